@@ -280,7 +280,9 @@ function alone(kernel: string): void {
 
   it(`runs the demo on Linux ${kernel}`, async () => {
     expect((await machine.run("uname -r")).split(".", 2).join(".")).toBe(kernel);
-    expect(await machine.run("baton demo", testMs)).toContain("PASSED");
+    const report = await machine.run("baton demo", testMs);
+    console.log(report);
+    expect(report).toContain("PASSED");
   });
 
   it("starts the units of NATS, tracker, coordinator and agent, and `baton doctor` finds no fault", async () => {

@@ -2,28 +2,35 @@
 import { Client } from "../traffic/driver.ts";
 import type { Download, Http3 } from "../traffic/http3.ts";
 import type { DatagramSummary } from "../traffic/protocol.ts";
+import { bytesPerSecondAt } from "./pace.ts";
 import { type ConnectionSet, type FamilyState, type Group, groups, type SetSummary } from "./state.ts";
+
+const intervalsPerVisit = 2.5;
 
 export class Clients implements AsyncDisposable {
   readonly address: string;
   readonly measuring: Client;
   readonly #prefix: readonly string[];
+  readonly #intervalMs: number;
   readonly #http3: Http3 | undefined;
   readonly #downloads = new Map<Group, readonly Download[]>();
   readonly #endedDatagrams = new Map<Group, Promise<DatagramSummary>>();
 
   /** Without `http3` there are no such downloads. */
-  constructor(address: string, prefix: readonly string[], http3: Http3 | undefined) {
+  constructor(address: string, prefix: readonly string[], intervalMs: number, http3: Http3 | undefined) {
     this.address = address;
     this.measuring = new Client(prefix);
     this.#prefix = prefix;
+    this.#intervalMs = intervalMs;
     this.#http3 = http3;
   }
 
-  async open(group: Group, { open, [group]: count }: ConnectionSet): Promise<void> {
-    const [to, http3] = [this.address, this.#http3];
-    if (open.kind === "udp") await this.measuring.datagrams({ group, to, count, intervalMs: open.intervalMs });
-    else if (open.kind !== "http3") await this.measuring.open({ group, to, count, ...open });
+  async open(group: Group, { kind, [group]: count }: ConnectionSet): Promise<void> {
+    const [to, intervalMs, http3] = [this.address, this.#intervalMs, this.#http3];
+    const bytesPerSecond = bytesPerSecondAt(intervalMs);
+    if (kind === "udp") await this.measuring.datagrams({ group, to, count, intervalMs });
+    else if (kind === "echo") await this.measuring.open({ group, to, count, kind });
+    else if (kind !== "http3") await this.measuring.open({ group, to, count, kind, intervalMs, bytesPerSecond });
     else if (http3 !== undefined)
       this.#downloads.set(
         group,
@@ -31,7 +38,12 @@ export class Clients implements AsyncDisposable {
       );
   }
 
-  async close(group: Group, { open: { kind } }: ConnectionSet): Promise<void> {
+  /** Opens short HTTP connections, until the measuring client is told to rest. */
+  visit(): Promise<void> {
+    return this.measuring.visit(this.address, intervalsPerVisit * this.#intervalMs);
+  }
+
+  async close(group: Group, { kind }: ConnectionSet): Promise<void> {
     if (kind === "http3") await Promise.all((this.#downloads.get(group) ?? []).map((download) => download.finish()));
     else if (kind !== "udp") await this.measuring.close(group, kind);
     else {

@@ -7,7 +7,7 @@
  */
 
 import { isAbort, sleep, waitFor } from "../../../src/runtime/retry.ts";
-import { fabricPrefixes } from "../addresses.ts";
+import { fabricPrefixes, firstPublicAddresses } from "../addresses.ts";
 import type { OpenLab } from "../directory.ts";
 import { createLab, hostOf, removeLab } from "../lab.ts";
 import { LabError } from "../lab-error.ts";
@@ -16,6 +16,7 @@ import { startServer } from "../traffic/driver.ts";
 import { Http3, hasHttp3Programs, http3Packages } from "../traffic/http3.ts";
 import { type RemapJson, runBaton } from "./baton.ts";
 import { Clients } from "./clients.ts";
+import { bytesPerSecondAt, intervalMsFor, measureRoundTripMs } from "./pace.ts";
 import { Screen } from "./screen.ts";
 import {
   clientHost,
@@ -27,7 +28,6 @@ import {
   newServer,
   oldServer,
   publicAddresses,
-  visitEveryMs,
 } from "./state.ts";
 import { readCardWatch, startCardWatch } from "./watch.ts";
 
@@ -117,7 +117,7 @@ async function perform(
     `\nOpening connections from ${clientHost} to ${publicAddresses.join(" and ")}, which are mapped to ${oldServer}`,
   );
   await openAll(all, groups.old);
-  for (const { measuring, address } of all) await measuring.visit(address, visitEveryMs);
+  for (const clients of all) await clients.visit();
   await progress.until(sleep(beforeRemapMs, signal), signal);
   await progress.draw(true);
   for (const { measuring } of all) await measuring.mark();
@@ -182,13 +182,18 @@ async function run(screen: Screen, signal: AbortSignal): Promise<number> {
     signal,
   );
   const inside = (host: string) => ["ip", "netns", "exec", hostOf(lab, host).namespace];
-  const http3 = hasHttp3Programs() ? cleanUp.use(new Http3()) : undefined;
+  for (const server of [oldServer, newServer]) cleanUp.use(await startServer(inside(server), server));
+  const roundTripMs = await measureRoundTripMs(inside(clientHost), firstPublicAddresses[0].ipv4);
+  const intervalMs = intervalMsFor(roundTripMs);
+  screen.say(
+    `  A round trip takes ${roundTripMs.toFixed(2)} ms here. Each busy connection carries a message every ${intervalMs} ms, or ${bytesPerSecondAt(intervalMs) / 1e3} kB a second.`,
+  );
+  const http3 = hasHttp3Programs() ? cleanUp.use(new Http3(intervalMs)) : undefined;
   if (http3 === undefined) screen.say(`  HTTP/3 is left out. To see it, run: apt-get install ${http3Packages}`);
-  for (const server of [oldServer, newServer]) {
-    await http3?.serve(inside(server), server);
-    cleanUp.use(await startServer(inside(server), server));
-  }
-  const all = publicAddresses.map((address) => cleanUp.use(new Clients(address, inside(clientHost), http3)));
+  for (const server of [oldServer, newServer]) await http3?.serve(inside(server), server);
+  const all = publicAddresses.map((address) =>
+    cleanUp.use(new Clients(address, inside(clientHost), intervalMs, http3)),
+  );
   const faults = await perform(lab, all, screen, signal);
   return faults.length === 0 ? 0 : 1;
 }

@@ -1,6 +1,6 @@
 /** The demo's connections, its state at one moment, and the checks of its result. */
 import { firstPublicAddresses } from "../addresses.ts";
-import type { KindSummary, OpenCommand, Visit } from "../traffic/protocol.ts";
+import type { Kind, KindSummary, Visit } from "../traffic/protocol.ts";
 import type { RemapJson } from "./baton.ts";
 import type { CardCounts } from "./watch.ts";
 
@@ -13,14 +13,6 @@ export const clientHost = "client1";
 export const groups = { old: "before", fresh: "after" } as const;
 export type Group = (typeof groups)[keyof typeof groups];
 
-const rateBytes = 2_000_000;
-const pushMs = 20;
-
-type OpenOptions =
-  | Omit<OpenCommand, "do" | "group" | "to" | "count">
-  | { readonly kind: "udp"; readonly intervalMs: number }
-  | { readonly kind: "http3" };
-
 /** Connections of one kind, to each of the addresses. */
 export interface ConnectionSet {
   readonly title: string;
@@ -28,31 +20,29 @@ export interface ConnectionSet {
   readonly before: number;
   /** Number of connections that are opened after the switch. */
   readonly after: number;
-  readonly open: OpenOptions;
+  readonly kind: Kind | "udp" | "http3";
 }
 
 /** In the order of the report. */
 export const connectionSets: readonly ConnectionSet[] = [
-  { title: "TCP push every 20 ms", before: 20, after: 4, open: { kind: "push", intervalMs: pushMs } },
-  { title: "WebSocket push every 20 ms", before: 20, after: 4, open: { kind: "websocket", intervalMs: pushMs } },
-  { title: "HTTP keep-alive download", before: 4, after: 2, open: { kind: "download", bytesPerSecond: rateBytes } },
-  { title: "TCP upload", before: 2, after: 2, open: { kind: "upload", bytesPerSecond: rateBytes } },
-  { title: "TCP idle", before: 20, after: 2, open: { kind: "echo" } },
-  { title: "UDP echo every 20 ms", before: 10, after: 2, open: { kind: "udp", intervalMs: pushMs } },
-  { title: "HTTP/3 download (QUIC)", before: 2, after: 1, open: { kind: "http3" } },
+  { title: "TCP push", before: 20, after: 4, kind: "push" },
+  { title: "WebSocket push", before: 20, after: 4, kind: "websocket" },
+  { title: "HTTP keep-alive download", before: 4, after: 2, kind: "download" },
+  { title: "TCP upload", before: 2, after: 2, kind: "upload" },
+  { title: "TCP idle", before: 20, after: 2, kind: "echo" },
+  { title: "UDP echo", before: 10, after: 2, kind: "udp" },
+  { title: "HTTP/3 download (QUIC)", before: 2, after: 1, kind: "http3" },
 ];
 
-export const visitEveryMs = 50;
-
 function titleOf(kind: string): string {
-  return connectionSets.find((set) => set.open.kind === kind)?.title ?? kind;
+  return connectionSets.find((set) => set.kind === kind)?.title ?? kind;
 }
 
 /** What the connections of one kind and group have seen. A kind leaves out what it does not measure. */
 export interface SetSummary
   extends Pick<KindSummary, "group" | "count" | "states" | "servers" | "failures">,
     Partial<Pick<KindSummary, "messages" | "bytes" | "longestSilenceMs">> {
-  readonly kind: OpenOptions["kind"];
+  readonly kind: ConnectionSet["kind"];
 }
 
 /** The clients and the remap of one public address. */

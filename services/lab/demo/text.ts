@@ -121,9 +121,9 @@ type Counted = "open" | "intact";
 /** A row for each kind and group of connections, with the addresses side by side. */
 function tableLines({ families }: DemoState, counted: Counted, paint: Paint): string[] {
   const rows = Object.values(groups).flatMap((group) =>
-    connectionSets.flatMap(({ title, open }) => {
+    connectionSets.flatMap((set) => {
       const kinds = families.map((family) =>
-        family.kinds.find((kind) => kind.group === group && kind.kind === open.kind),
+        family.kinds.find((kind) => kind.group === group && kind.kind === set.kind),
       );
       if (kinds.every((kind) => kind === undefined)) return [];
       const style = kinds.some((kind) => (kind?.states.failed ?? 0) > 0)
@@ -132,7 +132,7 @@ function tableLines({ families }: DemoState, counted: Counted, paint: Paint): st
           ? "bold"
           : "cyan";
       const cells = kinds.map((kind) => (kind === undefined ? "" : kindCells(kind, counted)));
-      return [paint(style, row(title, group, cells))];
+      return [paint(style, row(set.title, group, cells))];
     }),
   );
   const addresses = families.map((family) => `${familyName(family)} ${family.address}`);

@@ -19,12 +19,18 @@ const port = "443";
 const fileName = "content";
 /** The file begins with the name of its server. */
 const nameBytes = 64;
-/** Lasts for more than a minute at the slow pace. */
-const fileBytes = 16_000_000;
-const paces = { slow: { bytes: 4_096, everyMs: 20 }, fast: { bytes: 65_536, everyMs: 1 } } as const;
+const slowReadBytes = 4_096;
+/** How long the file lasts at the slow pace. */
+const fileMs = 80_000;
+const fastPace: Pace = { bytes: 65_536, everyMs: 1 };
 const windows = ["--max-data=64K", "--max-window=64K"];
 /** Debian installs the server there. */
 const env = { ...process.env, PATH: `${process.env["PATH"]}:/usr/sbin` };
+
+interface Pace {
+  readonly bytes: number;
+  readonly everyMs: number;
+}
 
 export const http3Packages = "ngtcp2-client ngtcp2-server openssl";
 
@@ -36,7 +42,14 @@ export function hasHttp3Programs(): boolean {
 /** Servers and their downloads. `prefix` is the command that runs a program at its place, such as `ip netns exec NAME`. */
 export class Http3 implements AsyncDisposable {
   readonly #resources = new AsyncDisposableStack();
-  readonly #content = randomBytes(fileBytes - nameBytes);
+  readonly #slowPace: Pace;
+  readonly #content: Buffer;
+
+  /** `readEveryMs`: time between two reads of a download, until it is told to finish. */
+  constructor(readEveryMs = 20) {
+    this.#slowPace = { bytes: slowReadBytes, everyMs: readEveryMs };
+    this.#content = randomBytes(Math.ceil(fileMs / readEveryMs) * slowReadBytes);
+  }
 
   async serve(prefix: readonly string[], name: string): Promise<void> {
     const cwd = this.#directory();
@@ -53,7 +66,7 @@ export class Http3 implements AsyncDisposable {
     const pipe = openSync(join(cwd, fileName), constants.O_RDONLY | constants.O_NONBLOCK);
     const options = ["-q", "--exit-on-all-streams-close", "--download=.", ...windows];
     const client = this.#start([...prefix, "gtlsclient", ...options, to, port, `https://localhost/${fileName}`], cwd);
-    const download = new Download(client, pipe, this.#content);
+    const download = new Download(client, pipe, this.#content, this.#slowPace);
     await download.begun;
     return download;
   }
@@ -85,10 +98,11 @@ export class Download {
   failure: string | undefined;
   readonly #begun = Promise.withResolvers<void>();
   readonly #ended: Promise<void>;
-  #pace: keyof typeof paces = "slow";
+  #pace: Pace;
 
   /** Takes over the descriptor `pipe`. The client ends by itself if its server is silent for 30 seconds. */
-  constructor(client: ChildProcess, pipe: number, content: Buffer) {
+  constructor(client: ChildProcess, pipe: number, content: Buffer, pace: Pace) {
+    this.#pace = pace;
     this.#ended = this.#read(client, pipe, content).then((failure) => {
       closeSync(pipe);
       this.failure = failure;
@@ -103,18 +117,17 @@ export class Download {
 
   /** Reads the rest at full speed. */
   finish(): Promise<void> {
-    this.#pace = "fast";
+    this.#pace = fastPace;
     return this.#ended;
   }
 
   /** Returns why the download has failed. */
   async #read(client: ChildProcess, pipe: number, content: Buffer): Promise<string | undefined> {
-    for (; ; await delay(paces[this.#pace].everyMs)) {
+    for (; ; await delay(this.#pace.everyMs)) {
       const hasExited = client.exitCode !== null || client.signalCode !== null;
       const at = this.bytes - nameBytes;
-      const piece = available(pipe, at < 0 ? -at : paces[this.#pace].bytes);
-      if (piece.length === 0 && hasExited)
-        return this.bytes === fileBytes ? undefined : `ended after ${this.bytes} bytes`;
+      const piece = available(pipe, at < 0 ? -at : this.#pace.bytes);
+      if (piece.length === 0 && hasExited) return at === content.length ? undefined : `ended after ${this.bytes} bytes`;
       if (at < 0) this.server += piece.toString().trim();
       else if (!piece.equals(content.subarray(at, at + piece.length))) return `wrong bytes after ${this.bytes}`;
       this.bytes += piece.length;

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { RemapJson } from "../../../services/lab/demo/baton.ts";
+import { intervalMsFor } from "../../../services/lab/demo/pace.ts";
 import { connectionSets, type DemoState, type FamilyState, faultsOf } from "../../../services/lab/demo/state.ts";
 import { coloured, liveLines, plain, progressLine, reportLines } from "../../../services/lab/demo/text.ts";
 import type { KindSummary, Visit } from "../../../services/lab/traffic/protocol.ts";
@@ -96,8 +97,8 @@ describe("the demo's report", () => {
 
   it("shows which server each kind of connection reached, and what baton measured", () => {
     const text = lines.join("\n");
-    expect(text).toMatch(/TCP push every 20 ms +before( +vm-a +40 +0 +40.0 kB +12 ms){2}/);
-    expect(text).toMatch(/TCP push every 20 ms +after +vm-b +40/);
+    expect(text).toMatch(/TCP push +before( +vm-a +40 +0 +40.0 kB +12 ms){2}/);
+    expect(text).toMatch(/TCP push +after +vm-b +40/);
     expect(text).toMatch(/short HTTP +always( +2 at vm-a, 1 at vm-b, 0 broken){2}/);
     expect(text).toContain("preparing 250 ms, arming 50 ms, switching 100 ms, draining 9.0 s, finalizing 100 ms");
     expect(text).toContain("direct, tested with packets of 1500 bytes");
@@ -128,7 +129,7 @@ describe("the demo's report", () => {
 });
 
 it("the demo opens connections of every kind, before the switch and after it", () => {
-  expect(connectionSets.map((set) => set.open.kind)).toEqual([
+  expect(connectionSets.map((set) => set.kind)).toEqual([
     "push",
     "websocket",
     "download",
@@ -138,4 +139,13 @@ it("the demo opens connections of every kind, before the switch and after it", (
     "http3",
   ]);
   expect(connectionSets.every((set) => set.before > 0 && set.after > 0)).toBe(true);
+});
+
+it.each([
+  [0.1, 20],
+  [0.3, 50],
+  [1.5, 200],
+  [60, 500],
+])("where a round trip takes %d ms, the demo sends a message every %d ms", (roundTripMs, intervalMs) => {
+  expect(intervalMsFor(roundTripMs)).toBe(intervalMs);
 });
