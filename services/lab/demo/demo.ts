@@ -6,6 +6,7 @@
  * that; it imports nothing from baton. The lab is removed at the end, also after an error or Ctrl-C.
  */
 
+import { availableParallelism } from "node:os";
 import { isAbort, sleep, waitFor } from "../../../src/runtime/retry.ts";
 import { fabricPrefixes, firstPublicAddresses } from "../addresses.ts";
 import type { OpenLab } from "../directory.ts";
@@ -16,7 +17,7 @@ import { startServer } from "../traffic/driver.ts";
 import { Http3, hasHttp3Programs, http3Packages } from "../traffic/http3.ts";
 import { type RemapJson, runBaton } from "./baton.ts";
 import { Clients } from "./clients.ts";
-import { bytesPerSecondAt, intervalMsFor, measureRoundTripMs } from "./pace.ts";
+import { bytesPerSecondAt, intervalMsFor, measureRoundTripMs, overflowedDatagrams } from "./pace.ts";
 import { Screen } from "./screen.ts";
 import {
   clientHost,
@@ -184,9 +185,9 @@ async function run(screen: Screen, signal: AbortSignal): Promise<number> {
   const inside = (host: string) => ["ip", "netns", "exec", hostOf(lab, host).namespace];
   for (const server of [oldServer, newServer]) cleanUp.use(await startServer(inside(server), server));
   const roundTripMs = await measureRoundTripMs(inside(clientHost), firstPublicAddresses[0].ipv4);
-  const intervalMs = intervalMsFor(roundTripMs);
+  const intervalMs = intervalMsFor(roundTripMs, availableParallelism());
   screen.say(
-    `  A round trip takes ${roundTripMs.toFixed(2)} ms here. Each busy connection carries a message every ${intervalMs} ms, or ${bytesPerSecondAt(intervalMs) / 1e3} kB a second.`,
+    `  A round trip costs ${roundTripMs.toFixed(2)} ms here. Each busy connection carries a message every ${intervalMs} ms, or ${bytesPerSecondAt(intervalMs) / 1e3} kB a second.`,
   );
   const http3 = hasHttp3Programs() ? cleanUp.use(new Http3(intervalMs)) : undefined;
   if (http3 === undefined) screen.say(`  HTTP/3 is left out. To see it, run: apt-get install ${http3Packages}`);
@@ -195,5 +196,10 @@ async function run(screen: Screen, signal: AbortSignal): Promise<number> {
     cleanUp.use(new Clients(address, inside(clientHost), intervalMs, http3)),
   );
   const faults = await perform(lab, all, screen, signal);
-  return faults.length === 0 ? 0 : 1;
+  if (faults.length === 0) return 0;
+  for (const server of [oldServer, newServer]) {
+    const dropped = await overflowedDatagrams(hostOf(lab, server).namespace);
+    if (dropped > 0) screen.say(`${dropped} datagrams reached ${server}, whose server had no time to read them.`);
+  }
+  return 1;
 }

@@ -2,17 +2,24 @@
  * How much traffic the demo makes. One machine runs both ends of all connections and every host between them. If its
  * processors are overloaded, datagrams are lost with or without a remap, so a slow machine gets less traffic.
  */
+import { runCommand } from "../command.ts";
 import { Client } from "../traffic/driver.ts";
 
 /** Times between two messages of a connection. All other rates follow from the chosen one. */
 const intervalsMs = [20, 50, 100, 200, 500] as const;
-/** The demo's traffic costs about as much processor time in each interval as 50 round trips. This leaves half idle. */
-const roundTripsPerInterval = 100;
-const samples = 500;
+/**
+ * The demo's traffic costs about as much processor time in each interval as 100 round trips. The remaps need the rest. A
+ * server can use only one processor, so more than two don't count.
+ */
+const roundTripsPerInterval = 400;
+const processorsMax = 2;
+/** A single connection would mostly measure how long a sleeping processor takes to wake up. */
+const connections = 50;
+const samples = 50;
 const measuringMsMax = 2_000;
 
-export function intervalMsFor(roundTripMs: number): number {
-  const neededMs = roundTripMs * roundTripsPerInterval;
+export function intervalMsFor(roundTripMs: number, processors: number): number {
+  const neededMs = (roundTripMs * roundTripsPerInterval) / Math.min(processors, processorsMax);
   return intervalsMs.find((intervalMs) => intervalMs >= neededMs) ?? Math.max(...intervalsMs);
 }
 
@@ -21,18 +28,24 @@ export function bytesPerSecondAt(intervalMs: number): number {
   return 40_000_000 / intervalMs;
 }
 
-/** The median time in which a client at `prefix` gets a message back from the server, as seen by this process. */
+/** What a message from a client at `prefix` and its echo cost this machine: the median time for each of many. */
 export async function measureRoundTripMs(prefix: readonly string[], to: string): Promise<number> {
   const group = "pace";
   await using client = new Client(prefix);
-  await client.open({ group, kind: "echo", to, count: 1 });
+  await client.open({ group, kind: "echo", to, count: connections });
   const endMs = performance.now() + measuringMsMax;
   const timesMs: number[] = [];
   while (timesMs.length < samples && performance.now() < endMs) {
     const startMs = performance.now();
     await client.ping(group);
-    timesMs.push(performance.now() - startMs);
+    timesMs.push((performance.now() - startMs) / connections);
   }
   await client.close(group);
   return timesMs.sort((left, right) => left - right)[timesMs.length >> 1] ?? 0;
+}
+
+/** Datagrams that reached a socket in the namespace, and were dropped there because its program read too slowly. */
+export async function overflowedDatagrams(namespace: string): Promise<number> {
+  const sockets = await runCommand("ip", ["netns", "exec", namespace, "ss", "--udp", "--all", "--memory"]);
+  return [...sockets.matchAll(/,d(\d+)\)/g)].reduce((sum, [, drops]) => sum + Number(drops), 0);
 }

@@ -142,10 +142,11 @@ it("the demo opens connections of every kind, before the switch and after it", (
 });
 
 it.each([
-  [0.1, 20],
-  [0.3, 50],
-  [1.5, 200],
-  [60, 500],
-])("where a round trip takes %d ms, the demo sends a message every %d ms", (roundTripMs, intervalMs) => {
-  expect(intervalMsFor(roundTripMs)).toBe(intervalMs);
+  [0.09, 2, 20],
+  [0.09, 1, 50],
+  [0.4, 1, 200],
+  [0.4, 64, 100],
+  [60, 2, 500],
+])("with round trips of %d ms on %d processors, the demo sends every %d ms", (roundTripMs, processors, intervalMs) => {
+  expect(intervalMsFor(roundTripMs, processors)).toBe(intervalMs);
 });
