@@ -169,7 +169,7 @@ export class Agent {
     await nextTurn();
     this.#distribute(desired.state);
     this.report();
-    await this.#parts.kept.keep(desired);
+    this.#parts.kept.keep(desired);
   }
 
   /** Checks everything that changes without a new state: connections, counters, listeners and the rules themselves. */

@@ -107,7 +107,7 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   });
   const passage = new ForwardingCheck({ table, nftables, devices, log });
   const disk = stateDisk(config);
-  using kept = new KeptState<DesiredStateOf<"gateway">>({
+  await using kept = new KeptState<DesiredStateOf<"gateway">>({
     write: (desired) => disk.write(desired),
     onError: (error) => log.error({ error }, notOnDisk),
   });
@@ -151,12 +151,13 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
     (ended) => tick({ gateway, table, prover, passage, keepForwarding, report }, ended),
     (ended) => keepIdentity({ log, known: () => config.coordinators }, ended),
   ]);
+  await kept[Symbol.asyncDispose]();
   await disk.merge().catch((error: unknown) => log.warn({ error }, "could not merge the files of the saved state"));
 }
 
 /**
  * Reports a state before it is saved to disk, because a switch waits for the report and the kernel already holds the
- * fence. The next state waits until this one is saved.
+ * fence.
  */
 async function applyStates(
   states: AsyncIterable<DesiredStateOf<"gateway">>,
@@ -169,7 +170,7 @@ async function applyStates(
     report();
     if (!applied) continue;
     await setImmediate();
-    await kept.keep(desired);
+    kept.keep(desired);
   }
 }
 

@@ -1,8 +1,8 @@
 /**
  * The gateway's state on disk: a file with a whole state, and one with the changes since.
  *
- * A state with sixty thousand mappings takes a tenth of a second to write, and the next state waits for it. A change takes
- * a millisecond. The whole state is written again when the changes have become long.
+ * A state with sixty thousand mappings takes a tenth of a second to write, and a change a millisecond.
+ * The whole state is written again when the changes have become long.
  */
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";

@@ -1,7 +1,6 @@
 /**
- * Keeps the newest state on disk. A failed write is retried until it succeeds or a newer state replaces it.
- *
- * Only one write runs at a time.
+ * Keeps the newest state on disk, without letting its caller wait for the disk. One write runs at a time, and of the states
+ * that arrive meanwhile only the newest is written. A failed write is retried until it succeeds or a newer state replaces it.
  */
 
 export interface KeptStateOptions<State> {
@@ -13,52 +12,51 @@ export interface KeptStateOptions<State> {
 
 const retryDefaultMs = 5_000;
 
-export class KeptState<State> implements Disposable {
+export class KeptState<State> implements AsyncDisposable {
   readonly #options: KeptStateOptions<State>;
-  #unwritten: { readonly state: State } | undefined;
+  #newest: State | undefined;
   #failed = false;
-  #last: Promise<void> = Promise.resolve();
+  #writing: Promise<void> | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #disposed = false;
 
   constructor(options: KeptStateOptions<State>) {
     this.#options = options;
   }
 
-  /** True if the newest state could not be written. After a reboot, an older one would be loaded. */
+  /** True if the last write has failed. After a reboot, an older state would be loaded. */
   get behind(): boolean {
     return this.#failed;
   }
 
-  /** Resolves after the first attempt, successful or not. Never rejects. */
-  keep(state: State): Promise<void> {
-    this.#unwritten = { state };
-    return this.#write();
+  keep(state: State): void {
+    this.#newest = state;
+    clearTimeout(this.#timer);
+    this.#writing ??= this.#writeNewest();
   }
 
-  [Symbol.dispose](): void {
-    this.#disposed = true;
+  /** Resolves when the newest state is on disk, or its write has failed. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#writing;
     clearTimeout(this.#timer);
-  }
-
-  #write(): Promise<void> {
-    clearTimeout(this.#timer);
-    this.#last = this.#last.then(() => this.#writeNewest());
-    return this.#last;
   }
 
   async #writeNewest(): Promise<void> {
-    const newest = this.#unwritten;
-    if (newest === undefined) return;
+    let state: State;
+    do {
+      state = this.#newest as State;
+      await this.#attempt(state);
+    } while (state !== this.#newest);
+    this.#writing = undefined;
+    if (this.#failed) this.#timer = setTimeout(() => this.keep(state), this.#options.retryMs ?? retryDefaultMs).unref();
+  }
+
+  async #attempt(state: State): Promise<void> {
     try {
-      await this.#options.write(newest.state);
-      if (this.#unwritten === newest) this.#unwritten = undefined;
+      await this.#options.write(state);
       this.#failed = false;
     } catch (error) {
       this.#failed = true;
       this.#options.onError(error);
-      if (!this.#disposed)
-        this.#timer = setTimeout(() => void this.#write(), this.#options.retryMs ?? retryDefaultMs).unref();
     }
   }
 }

@@ -13,15 +13,28 @@ describe("a state that is kept on disk", () => {
       if (!room) throw new Error("ENOSPC");
       written.push(state);
     };
-    using kept = new KeptState<number>({ write, onError: (error) => errors.push(error), retryMs: 5 });
-    await kept.keep(1);
-    await kept.keep(2);
-    expect(kept.behind).toBe(true);
+    await using kept = new KeptState<number>({ write, onError: (error) => errors.push(error), retryMs: 5 });
+    kept.keep(1);
+    kept.keep(2);
     await waitFor(() => errors.length > 3, { signal, timeoutMs: 5_000, what: "more attempts" });
+    expect(kept.behind).toBe(true);
     room = true;
     await waitFor(() => !kept.behind, { signal, timeoutMs: 5_000, what: "the state to be on disk" });
     expect(written).toEqual([2]);
-    await kept.keep(3);
+    kept.keep(3);
     expect(written).toEqual([2, 3]);
+  });
+
+  it("replaces the states that arrive during a slow write, and is on disk when it is disposed of", async () => {
+    const written: number[] = [];
+    const disk = Promise.withResolvers<void>();
+    const write = (state: number) => disk.promise.then(() => void written.push(state));
+    {
+      await using kept = new KeptState<number>({ write, onError: () => undefined });
+      for (const state of [1, 2, 3]) kept.keep(state);
+      expect(written).toEqual([]);
+      setImmediate(disk.resolve);
+    }
+    expect(written).toEqual([1, 3]);
   });
 });
