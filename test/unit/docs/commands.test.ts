@@ -34,6 +34,18 @@ describe("docs/commands.md", () => {
     expect(headings.toSorted()).toEqual(commands.map(([usage]) => usage).toSorted());
   });
 
+  it.each(["remap", "remaps cut", "remaps abort", "remaps release"])(
+    "says, as the help does, that `baton %s` asks nobody without a terminal",
+    (name) => {
+      const [, command] = leavesOf(program, []).find(([leaf]) => leaf === name) ?? [];
+      const help = command?.helpInformation().replaceAll(/\s+/g, " ");
+      expect(help).toMatch(/Without a terminal, it \w+ at once, also without --yes/);
+      expect(/Without a terminal they act at once[^#]*?\n\n/.exec(page.text)?.[0]).toContain(
+        `${name.split(" ").at(-1)}\``,
+      );
+    },
+  );
+
   it.each(commands)("has a row for every option of %s, with choices and default", (usage, command) => {
     const own = command.options.filter(({ flags }) => !commonFlags.includes(flags));
     const rows = new Map(rowsBelow(page, `\`${usage}\``).map(([flags, meaning = ""]) => [codeIn(flags), meaning]));
