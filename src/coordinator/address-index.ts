@@ -32,7 +32,8 @@ export class AddressIndex {
   /** `own`: all remaps of the address that are remembered. */
   set(chain: Chain, own: readonly RemapState[]): void {
     const { address } = chain.base;
-    this.delete(address);
+    // Deleting a key and adding it again would make a large map slower each time.
+    this.#release(address);
     const reserved = reservationsOf(chain, own);
     const instances = new Set([...instancesOf(chain), ...reserved.map(({ instance }) => instance)]);
     const links = linksInUse(chain, own);
@@ -46,9 +47,14 @@ export class AddressIndex {
   }
 
   delete(address: IpAddress): void {
+    this.#release(address);
+    this.#entries.delete(address);
+  }
+
+  /** Removes the address from the indexes by instance and by link. */
+  #release(address: IpAddress): void {
     const entry = this.#entries.get(address);
     if (entry === undefined) return;
-    this.#entries.delete(address);
     for (const instance of entry.instances) {
       const addresses = this.#byInstance.get(instance);
       addresses?.delete(address);

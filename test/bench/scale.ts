@@ -31,7 +31,7 @@ export interface ScaleOptions {
 }
 
 export const scaleDefaults = { agents: 1_000, addresses: 10_000, coordinators: 1, nats: 1, finished: 0 };
-export const scaleMeasurements = { inTurn: 20, atOnce: 100, waves: 5, settleMs: 2_000 };
+export const scaleMeasurements = { inTurn: 50, atOnce: 100, waves: 5, settleMs: 2_000 };
 
 export interface ScaleResult extends Pick<ScaleOptions, keyof typeof scaleDefaults> {
   readonly bench: "scale";
@@ -65,6 +65,8 @@ interface Wave {
 }
 
 const gateways = 3;
+/** Processor time has a resolution of 10 ms, so a short idle time would distort what a remap costs beyond it. */
+const idleSettles = 3;
 const timeoutMs = 300_000;
 const copiedAtOnce = 500;
 
@@ -90,8 +92,8 @@ export async function benchScale(options: ScaleOptions): Promise<ScaleResult> {
   // The leader removes the last keys of the waves ten seconds later.
   await sleep(6 * settleMs, signal);
   const idleMs = await cluster.leaderClock();
-  await sleep(settleMs, signal);
-  const idleCpuShare = idleMs() / settleMs;
+  await sleep(idleSettles * settleMs, signal);
+  const idleCpuShare = idleMs() / (idleSettles * settleMs);
   say(`${inTurn} remaps, one after the other`);
   const oneRemap = await remapsInTurn(cluster, waves.length * many, inTurn, idleCpuShare);
   const remapsEndMs = Date.now();
