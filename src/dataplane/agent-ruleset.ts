@@ -269,7 +269,13 @@ function tracked(scope: RuleScope): string[] {
 
 function outputRoute(scope: RuleScope): string[] {
   const { state } = scope;
+  const external = ({ private: own }: AgentAddress) => `ip saddr ${own} ip daddr != ${scope.fabric}`;
+  const toEgress = ({ private: own }: AgentAddress) => `goto ${chainFor.egress(own)}`;
   return [
+    // Nearly all packets of old connections. None of the next rules concerns them.
+    ...state.addresses
+      .filter(({ egress, holdOpens }) => egress.kind !== "normal" && !holdOpens)
+      .map((address) => `${external(address)} ct state established ${toEgress(address)}`),
     ...state.links
       .filter((link) => link.ownerEnd)
       .flatMap((link) => {
@@ -282,13 +288,10 @@ function outputRoute(scope: RuleScope): string[] {
         ];
       }),
     ...reportRefused(scope),
-    ...state.addresses.flatMap((address) => {
-      const external = `ip saddr ${address.private} ip daddr != ${scope.fabric}`;
-      return [
-        ...(address.holdOpens ? [`${external}${scope.exceptControl} ${pureSyn} drop`] : []),
-        ...(address.egress.kind === "normal" ? [] : [`${external} goto ${chainFor.egress(address.private)}`]),
-      ];
-    }),
+    ...state.addresses.flatMap((address) => [
+      ...(address.holdOpens ? [`${external(address)}${scope.exceptControl} ${pureSyn} drop`] : []),
+      ...(address.egress.kind === "normal" ? [] : [`${external(address)} ${toEgress(address)}`]),
+    ]),
   ];
 }
 

@@ -181,15 +181,26 @@ export function translatedOpens(scope: RuleScope): Chain[] {
     ({ egress, moving }) => egress.kind !== "relay" && moving?.kind !== "only",
   );
   const known = addresses.flatMap((address) => translateKnown(scope, address));
-  const learnt = addresses.flatMap((address) => learnTranslated(scope, address));
+  const learnt = except(
+    "ct state != new",
+    addresses.flatMap((address) => learnTranslated(scope, address)),
+  );
   // After the translation of destinations, because the set has the destinations that packets leave with.
-  const diverted = addresses.flatMap((address) => divertTranslated(scope, address));
+  const diverted = except(
+    `meta mark & ${formatMark(scope.host.marks.mask)} != 0`,
+    addresses.flatMap((address) => divertTranslated(scope, address)),
+  );
   return [
     { name: "prerouting_opens", hook: "type filter hook prerouting priority -80", rules: diverted },
     { name: "output_opens", hook: "type route hook output priority -80", rules: diverted },
     { name: "postrouting_known", hook: "type nat hook postrouting priority srcnat - 10", rules: known },
     { name: "postrouting_opens", hook: "type filter hook postrouting priority srcnat + 10", rules: learnt },
   ];
+}
+
+/** Lets packets that none of the rules concerns leave the chain at its first rule. */
+function except(packets: string, rules: readonly string[]): readonly string[] {
+  return rules.length === 0 ? [] : [`${packets} accept`, ...rules];
 }
 
 function learnTranslated(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {
@@ -210,7 +221,7 @@ function divertTranslated(scope: RuleScope, { private: own, generation, egress }
   const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", generation));
   const known = isTranslated(egress.link);
   return [`${opens} ${known}`, `${asks} ${known}`, `${fresh} ct direction original ct reply ip daddr ${own}`].map(
-    (packet) => `${scope.hasMark(0)} ${packet} goto ${chainFor.egress(own)}`,
+    (packet) => `${packet} goto ${chainFor.egress(own)}`,
   );
 }
 
