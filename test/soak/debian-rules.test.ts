@@ -29,14 +29,13 @@ describe("the kernel of this machine's Debian release", () => {
   test("accepts the rules of agents and gateways in every state", { timeout: 10 * minuteMs }, async () => {
     const directory = mkdtempSync(join(tmpdir(), "baton-rules-"));
     try {
-      for (const { service, text } of trialRulesets(defaultMarks))
-        writeFileSync(join(directory, `${service}.nft`), text);
+      const trials = trialRulesets(defaultMarks).map(({ service, text }, index) => {
+        const file = join(directory, `trial${index}-${service}.nft`);
+        writeFileSync(file, text);
+        return file;
+      });
       const states = (await readdir(golden)).filter((name) => name.endsWith(".nft"));
-      const files = [
-        ...states.map((name) => join(golden, name)),
-        join(directory, "agent.nft"),
-        join(directory, "gateway.nft"),
-      ];
+      const files = [...states.map((name) => join(golden, name)), ...trials];
       const { stdout } = await run(join(scripts, "rules.sh"), files);
       expect(stdout.match(/^accepted /gm)).toHaveLength(files.length);
       // The trial must be able to fail.

@@ -109,6 +109,7 @@ function qemuCommand({ system, clock, network }: MachinePlan, socket: string, co
   return [
     network === undefined ? [] : ["ip", "netns", "exec", network.namespace],
     ["qemu-system-x86_64", "-nodefaults", "-display", "none", "-accel", "tcg", "-m", "3072"],
+    // With two emulated processors, Node.js crashes while V8 recompiles WebAssembly.
     ["-cpu", "Westmere", "-smp", "1"],
     clock === "real" ? [] : ["-icount", "shift=0"],
     ["-kernel", join(system, "vmlinuz"), "-initrd", join(system, "initrd"), "-append", kernelOptions],
