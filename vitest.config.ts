@@ -13,7 +13,7 @@ if (Number(process.versions.node.split(".")[0]) < nodeMajor)
 /**
  * Tests that take minutes each: failures in every phase, runs with 100,000 flows, tracker clusters that grow, are
  * partitioned or overloaded, a tracker beside an agent, gossip with single rules removed, and millions of malformed
- * datagrams. `npm run soak` runs them.
+ * datagrams. Also those that mostly wait for timeouts. `npm run soak` runs them.
  */
 const long = [
   "test/system/away.test.ts",
@@ -21,6 +21,13 @@ const long = [
   "test/system/hosting.test.ts",
   "test/system/flow-events.test.ts",
   "test/system/removals.test.ts",
+  "test/system/gossip-members.test.ts",
+  "test/system/hosting-offline.test.ts",
+  "test/system/remap-auto.test.ts",
+  "test/system/remap-buckets.test.ts",
+  "test/system/remap-direct-drain.test.ts",
+  "test/system/remap-lookups.test.ts",
+  "test/system/tracker-placement.test.ts",
   "test/soak/*.test.ts",
 ];
 
@@ -42,9 +49,7 @@ const unmeasured = [
   "documented-commands",
   "documented-subscriber",
   "events",
-  "gossip-members",
   "host-conditions",
-  "hosting-offline",
   "lab",
   "malformed",
   "nats-access",
@@ -55,8 +60,6 @@ const unmeasured = [
   "package",
   "refusals",
   "remap-abort",
-  "remap-auto",
-  "remap-direct-drain",
   "remap-lost",
   "remap-ports",
   "remap-steer",
