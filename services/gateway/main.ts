@@ -151,6 +151,7 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
     (ended) => tick({ gateway, table, prover, passage, keepForwarding, report }, ended),
     (ended) => keepIdentity({ log, known: () => config.coordinators }, ended),
   ]);
+  // The last write must end before the files are merged.
   await kept[Symbol.asyncDispose]();
   await disk.merge().catch((error: unknown) => log.warn({ error }, "could not merge the files of the saved state"));
 }
