@@ -2,6 +2,7 @@
  * Publishes a coordinator's messages on NATS: the streams of remaps, of the audit and of the cluster's members, and the
  * owners of addresses in the stream of flow events.
  */
+import type { ExistingStream } from "../../src/bus/bus.ts";
 import { serveFlowStream } from "../../src/bus/flow-stream.ts";
 import type { NatsBus } from "../../src/bus/nats.ts";
 import { newStreamBytesMax } from "../../src/bus/stream-sizes.ts";
@@ -14,6 +15,7 @@ import type { IpAddress } from "../../src/flow/address.ts";
 import { flowSubject } from "../../src/flow/events.ts";
 import { type Layout, shardsOf } from "../../src/flow/layout.ts";
 import { encodeFlowEventBatch } from "../../src/rpc/codec/flow-event-codec.ts";
+import { abortable } from "../../src/runtime/abortable.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { isAbort, retry } from "../../src/runtime/retry.ts";
 import type { CoordinatorConfig } from "./config.ts";
@@ -73,19 +75,36 @@ export class Publishing {
 
   /** Publishes queued messages, creates the stream that trackers ask for, and runs `others`, until {@link end}. */
   async run(others: readonly { run(signal: AbortSignal): Promise<void> }[]): Promise<void> {
-    const { bus, log } = this.#options;
+    const { bus } = this.#options;
     const { signal } = this.#end;
     try {
-      for (const stream of this.#streams())
-        await retry(() => bus.ensureStream(stream, signal), {
-          signal,
-          initialMs: retryInitialMs,
-          maxMs: retryMaxMs,
-          onError: (error) => log.warn({ error, stream: stream.name }, "could not create a stream; retrying"),
-        });
-      await Promise.all([serveFlowStream(bus, signal), ...[this.#outbox, ...others].map((each) => each.run(signal))]);
+      await this.#ensureStreams("set", signal);
+      const publishers = [this.#outbox, ...others].map((each) => each.run(signal));
+      await Promise.all([this.#restoreStreams(signal), serveFlowStream(bus, signal), ...publishers]);
     } catch (error) {
       if (!isAbort(error, signal)) throw error;
+    }
+  }
+
+  async #ensureStreams(existing: ExistingStream, signal: AbortSignal): Promise<void> {
+    const { bus, log } = this.#options;
+    for (const stream of this.#streams())
+      await retry(() => bus.ensureStream(stream, signal, existing), {
+        signal,
+        initialMs: retryInitialMs,
+        maxMs: retryMaxMs,
+        onError: (error) => log.warn({ error, stream: stream.name }, "could not create a stream; retrying"),
+      });
+  }
+
+  /** Creates missing streams after each new connection, because NATS may come back without its data. */
+  async #restoreStreams(signal: AbortSignal): Promise<never> {
+    let reconnected = Promise.withResolvers<void>();
+    using _status = this.#options.bus.onStatus((connected) => connected && reconnected.resolve());
+    for (;;) {
+      await abortable(reconnected.promise, signal);
+      reconnected = Promise.withResolvers();
+      await this.#ensureStreams("keep", signal);
     }
   }
 

@@ -93,6 +93,21 @@ export class KvBucket {
     }
   }
 
+  /**
+   * The newest value of a key; undefined if there is none or the store does not answer. Asks the leader of the bucket's
+   * stream: a direct read may be answered by a replica that does not have the newest value yet.
+   */
+  async read(key: string): Promise<Required<KvChange> | undefined> {
+    try {
+      const { streams } = await this.#manager();
+      const { data, seq } = await streams.getMessage(this.#stream, { last_by_subj: this.#subjectOf(key) });
+      return { key, value: data, revision: seq };
+    } catch (error) {
+      if (!(error instanceof NatsError)) throw error;
+      return undefined;
+    }
+  }
+
   /** Writes a key that no other process writes. Returns false if the write was not confirmed. */
   async renew(key: string, value: Uint8Array): Promise<boolean> {
     try {
@@ -214,18 +229,10 @@ export class KvBucket {
     return await this.#connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
   }
 
-  /**
-   * Whether this value is stored under the key. Asks the leader of the bucket's stream: a direct read may be answered by a
-   * replica that does not have the newest value yet.
-   */
+  /** Whether this value is stored under the key. */
   async #stored(key: string, value: Uint8Array): Promise<Created | "other" | "unknown"> {
-    try {
-      const manager = await this.#manager();
-      const found = await manager.streams.getMessage(this.#stream, { last_by_subj: this.#subjectOf(key) });
-      return Buffer.compare(found.data, value) === 0 ? { kind: "created", revision: found.seq } : "other";
-    } catch (error) {
-      if (!(error instanceof NatsError)) throw error;
-      return "unknown";
-    }
+    const found = await this.read(key);
+    if (found === undefined) return "unknown";
+    return Buffer.compare(found.value, value) === 0 ? { kind: "created", revision: found.revision } : "other";
   }
 }

@@ -218,7 +218,7 @@ export class NatsBus implements Bus {
         const reply = await connection.request(subject, data, { timeout: requestTimeoutMs, headers: head });
         return readAcknowledgement(reply.data);
       },
-      streamMissing,
+      isFlowSubject(subject) ? streamMissing : "its stream is missing: a coordinator creates it when it starts",
     );
   }
 

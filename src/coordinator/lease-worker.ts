@@ -6,7 +6,7 @@ import { KvBucket } from "../bus/kv.ts";
 import { connectBus } from "../bus/nats.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";
 import { hangMs, type LeaseOrder, type LeaseWorkerStart, sharedNowMs, sharedTime } from "./lease-protocol.ts";
-import { encodeEntry } from "./stored.ts";
+import { decodeLease, encodeEntry } from "./stored.ts";
 
 type Held = Extract<LeaseOrder, { kind: "hold" }>;
 
@@ -76,12 +76,17 @@ async function release(own: Held): Promise<void> {
   await write(own, 0, true);
 }
 
-/** False if it is not known to have happened. */
+/**
+ * False if it is not known to have happened. Only a store that has the lease is written: in one that was emptied, the lease
+ * would explain the nodes' states (SPEC F7).
+ */
 async function write({ key, lease, writer }: Held, beat: number, released: boolean): Promise<boolean> {
   let done = false;
   try {
     bucket ??= await KvBucket.bind(await bus.connection(end.signal));
-    done = await bucket.renew(key, encodeEntry({ ...lease, beat, released }, writer));
+    const stored = await bucket.read(key);
+    if (stored !== undefined && decodeLease(key, stored.value).process === lease.process)
+      done = await bucket.renew(key, encodeEntry({ ...lease, beat, released }, writer));
   } catch {
     // The next write tries again.
   }

@@ -344,6 +344,10 @@ describe("coordinators on NATS", () => {
     for (const gateway of bench.gateways)
       expect(gateway.gatewayState?.mappings).toMatchObject([{ address: publicA, private: "10.77.0.12" }]);
     expect(bench.nodes.flatMap(({ node }) => node.refused)).toEqual([]);
+    await using bus = connectBus({ servers: bench.nats.servers, name: "test" });
+    await bench.wait("the action to be in the new audit stream", () =>
+      bus.lastSequence("BATON_AUDIT", "baton.audit.begin-anew", signal).then(Boolean, () => false),
+    );
   });
 
   it("keep all decisions when the only coordinator restarts, and when NATS does", async () => {

@@ -4,6 +4,7 @@ import { KvBucket } from "../../src/bus/kv.ts";
 import { connectBus } from "../../src/bus/nats.ts";
 import { sharedNowMs } from "../../src/coordinator/lease-protocol.ts";
 import { LeaseRenewal } from "../../src/coordinator/lease-renewal.ts";
+import { encodeEntry } from "../../src/coordinator/stored.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { startNatsServer } from "../support/nats-server.ts";
 
@@ -12,6 +13,7 @@ const writers = 8;
 const busyMs = 1_500;
 const signal = AbortSignal.timeout(60_000);
 const bytes = (text: string): Uint8Array => Buffer.from(text);
+const lease = { leader: "c1", endpoint: "127.0.0.1:1", process: "ab".repeat(12), beat: 0, released: false };
 
 describe("the keys of the store", () => {
   const cleanUp = new AsyncDisposableStack();
@@ -90,8 +92,9 @@ describe("the keys of the store", () => {
       onError: (error) => failures.push(error),
     });
     await renewal.ready;
-    const lease = { leader: "c1", endpoint: "127.0.0.1:1", process: "ab".repeat(12), beat: 0, released: false };
-    expect(await buckets[0]?.create("lease.7", bytes("{}"), signal)).toMatchObject({ kind: "created" });
+    expect(await buckets[0]?.create("lease.7", encodeEntry(lease, "writer"), signal)).toMatchObject({
+      kind: "created",
+    });
     renewal.hold("lease.7", lease, "writer", sharedNowMs());
     const endMs = performance.now() + busyMs;
     while (performance.now() < endMs);
@@ -103,6 +106,18 @@ describe("the keys of the store", () => {
       what: "the released lease",
     });
     expect(failures).toEqual([]);
+  });
+
+  test("of a lease are not written into a store that has lost the lease (F7)", async () => {
+    const others = encodeEntry({ ...lease, process: "cd".repeat(12) }, "another writer");
+    await buckets[0]?.create("lease.9", others, signal);
+    const renewal = new LeaseRenewal({ bus: { servers, name: "lease" }, intervalMs: 50, onError: expect.unreachable });
+    await renewal.ready;
+    for (const key of ["lease.8", "lease.9"]) renewal.hold(key, lease, "writer", sharedNowMs());
+    // The thread releases both leases before it ends.
+    await renewal[Symbol.asyncDispose]();
+    const stored = await contents();
+    expect([stored.get("lease.8"), stored.get("lease.9")]).toEqual([undefined, Buffer.from(others).toString()]);
   });
 });
 
