@@ -21,10 +21,16 @@ const identity = identityFile === undefined ? undefined : Identity.read(identity
 const bus = connectBus({ ...busOptions, identity });
 let bucket: KvBucket | undefined;
 let held: Held | undefined;
+/** The lease that the store is known to have: its last write succeeded, and the connection has held since. */
+let stored: Held | undefined;
 /** Failed writes in a row. */
 let failures = 0;
 /** Writes are made one after the other, so that a release is the last one. */
 let last: Promise<void> = Promise.resolve();
+
+bus.onStatus(() => {
+  stored = undefined;
+});
 
 parentPort?.on("message", (order: LeaseOrder) => {
   const before = held;
@@ -76,23 +82,27 @@ async function release(own: Held): Promise<void> {
   await write(own, 0, true);
 }
 
-/**
- * False if it is not known to have happened. Only a store that has the lease is written: in one that was emptied, the lease
- * would explain the nodes' states (SPEC F7).
- */
-async function write({ key, lease, writer }: Held, beat: number, released: boolean): Promise<boolean> {
+/** False if it is not known to have happened. */
+async function write(own: Held, beat: number, released: boolean): Promise<boolean> {
+  const { key, lease, writer } = own;
   let done = false;
   try {
     bucket ??= await KvBucket.bind(await bus.connection(end.signal));
-    const stored = await bucket.read(key);
-    if (stored !== undefined && decodeLease(key, stored.value).process === lease.process)
+    if (stored === own || (await isIn(bucket, own)))
       done = await bucket.renew(key, encodeEntry({ ...lease, beat, released }, writer));
   } catch {
     // The next write tries again.
   }
+  stored = done ? own : undefined;
   failures = done ? 0 : failures + 1;
   if (failures > 0 && failures % reconnectAfter === 0) reconnect();
   return done;
+}
+
+/** In a store that was emptied, the lease would explain the nodes' states (SPEC F7). So it must not be written there. */
+async function isIn(store: KvBucket, { key, lease }: Held): Promise<boolean> {
+  const found = await store.read(key);
+  return found !== undefined && decodeLease(key, found.value).process === lease.process;
 }
 
 /** The server may be gone without having closed the connection. Another one may answer. */

@@ -111,7 +111,11 @@ describe("the keys of the store", () => {
   test("of a lease are not written into a store that has lost the lease (F7)", async () => {
     const others = encodeEntry({ ...lease, process: "cd".repeat(12) }, "another writer");
     await buckets[0]?.create("lease.9", others, signal);
-    const renewal = new LeaseRenewal({ bus: { servers, name: "lease" }, intervalMs: 50, onError: expect.unreachable });
+    const renewal = new LeaseRenewal({
+      bus: { servers, name: "lease" },
+      intervalMs: 50,
+      onError: (error) => expect.unreachable(String(error)),
+    });
     await renewal.ready;
     for (const key of ["lease.8", "lease.9"]) renewal.hold(key, lease, "writer", sharedNowMs());
     // The thread releases both leases before it ends.
