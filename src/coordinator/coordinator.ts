@@ -10,7 +10,7 @@ import type { KvBucket } from "../bus/kv.ts";
 import { replicationVersionMin } from "../bus/nats-version.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { PortSelection } from "../flow/port.ts";
-import type { NodeHello, NodeStatus } from "../node/status.ts";
+import type { NodeHello } from "../node/status.ts";
 import { hasEnded } from "../remap/phase.ts";
 import type { Remap } from "../remap/remap.ts";
 import { remapOf } from "../remap/view.ts";
@@ -27,7 +27,7 @@ import type {
   RemapWish,
 } from "../rpc/server/coordinator-server.ts";
 import { Refusal, type Reply } from "../rpc/server/handler.ts";
-import type { Greeting, NodeListener, NodeStream } from "../rpc/server/node-stream.ts";
+import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";
 import { arrivalsFor } from "./arrivals.ts";
 import { Election, type ElectionOptions } from "./election.ts";
@@ -69,8 +69,8 @@ const catchUpMs = 1_000;
 export class Coordinator {
   readonly #options: CoordinatorOptions;
   readonly #waiting = new WaitingNodes({
-    connect: (hello, stream) => this.#connect(hello, stream),
-    refusal: () => ({ error: this.notLeader(), final: this.otherLeader() !== undefined }),
+    leader: () => this.#leader?.conductor,
+    refusal: () => ({ error: this.notLeader(), final: this.#leader === undefined && this.otherLeader() !== undefined }),
   });
   #election: Election | undefined;
   #leader: Leader | undefined;
@@ -169,21 +169,9 @@ export class Coordinator {
     }
   }
 
-  /** Accepts or refuses the stream of a node, or lets it wait while nobody leads. */
+  /** Refuses the stream of a node, or lets it wait for its turn. */
   greet(hello: NodeHello, stream: NodeStream): Greeting {
-    const listener = this.#connect(hello, stream);
-    return listener === undefined ? this.#waiting.greet(hello, stream) : { kind: "welcome", listener };
-  }
-
-  #connect(hello: NodeHello, stream: NodeStream): NodeListener | undefined {
-    const leader = this.#leader;
-    if (leader === undefined) return undefined;
-    // The stream must have its listener before a desired state or a refusal is sent on it.
-    queueMicrotask(() => leader.conductor.connect(hello, stream));
-    return {
-      status: (status: NodeStatus) => leader.conductor.report(hello.name, stream, status),
-      closed: () => leader.conductor.disconnect(hello.name, stream),
-    };
+    return this.#waiting.greet(hello, stream);
   }
 
   createRemap(wish: RemapWish & { requestedBy: string; idempotencyKey: string }): Promise<Reply<Remap>> {

@@ -28,7 +28,8 @@ export class FakeCoordinator implements AsyncDisposable {
       const closed = (): void => {
         if (self.#stream === stream) self.#stream = undefined;
       };
-      return { kind: "welcome", listener: { status: (status) => self.statuses.push(status), closed } };
+      stream.welcome();
+      return { kind: "waits", listener: { status: (status) => self.statuses.push(status), closed } };
     });
     self.#server = await serveGrpc({
       endpoints: [endpoint],

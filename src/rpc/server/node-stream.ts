@@ -19,7 +19,7 @@ export interface NodePace {
 
 /** Sends to the node. */
 export interface NodeStream {
-  /** Tells the node that it is connected. Needed only after a greeting of kind `waits`. */
+  /** Tells the node that it is connected. */
   welcome(): void;
   send(desired: DesiredState): void;
   pace(pace: NodePace): void;
@@ -35,7 +35,6 @@ export interface NodeListener {
 }
 
 export type Greeting =
-  | { readonly kind: "welcome"; readonly listener: NodeListener }
   /** The node hears nothing until it is welcomed or the stream ends. */
   | { readonly kind: "waits"; readonly listener: NodeListener }
   | { readonly kind: "refused"; readonly error: DetailedError };
@@ -92,7 +91,6 @@ function serve(call: Call, greet: Greet): void {
     const greeting = greet(hello.value, stream);
     if (greeting.kind === "refused") return stream.end(greeting.error);
     listener = greeting.listener;
-    if (greeting.kind === "welcome") stream.welcome();
   });
   call.once("cancelled", close);
   call.once("error", close);

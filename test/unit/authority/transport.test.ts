@@ -38,9 +38,10 @@ describe("a connection", () => {
       },
     },
   ];
-  const nodes = nodeService((hello) => {
+  const nodes = nodeService((hello, stream) => {
     greeted.push(hello.name);
-    return { kind: "welcome", listener: { status: () => {}, closed: () => {} } };
+    stream.welcome();
+    return { kind: "waits", listener: { status: () => {}, closed: () => {} } };
   });
 
   beforeAll(async () => {
