@@ -8,6 +8,14 @@ import type { Cable, Host, LabPlan, NetworkName } from "./plan.ts";
 
 const bridgeOf: Readonly<Record<NetworkName, string>> = { fabric: "br-fabric", clients: "br-clients" };
 
+const childSocketTable = "/proc/sys/net/ipv4/tcp_child_ehash_entries";
+
+/**
+ * A shell command after which every namespace that is created from this one has a table of TCP sockets of its own, as a
+ * machine has. With one shared table, a host that lists its sockets visits those of all hosts. Linux 6.1 added the setting.
+ */
+export const separateSocketTables = `[ ! -e ${childSocketTable} ] || echo 65536 >${childSocketTable}`;
+
 /** Name of the nftables ruleset that packaging/systemd loads on such a host before its network is up. */
 export function gateOf(host: Host): "agent-gate.nft" | "gateway-gate.nft" | undefined {
   if (host.role === "instance") return "agent-gate.nft";

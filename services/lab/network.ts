@@ -4,7 +4,15 @@ import { join } from "node:path";
 import { installationDirectory } from "../../src/runtime/installation.ts";
 import { runCommand } from "./command.ts";
 import type { LabDirectory } from "./directory.ts";
-import { bridgeLines, cableLines, gateOf, hostScript, portLines, unplugLines } from "./network-script.ts";
+import {
+  bridgeLines,
+  cableLines,
+  gateOf,
+  hostScript,
+  portLines,
+  separateSocketTables,
+  unplugLines,
+} from "./network-script.ts";
 import { type Host, isNamespaceOf, type LabPlan } from "./plan.ts";
 
 /** Directory in which iproute2 keeps named namespaces. */
@@ -13,6 +21,7 @@ const gateDirectory = join(installationDirectory, "packaging/systemd");
 
 export async function buildNetwork(plan: LabPlan, directory: LabDirectory): Promise<void> {
   await batch(directory, "fabric-namespace", [`netns add ${plan.fabricNamespace}`]);
+  await runCommand("ip", ["netns", "exec", plan.fabricNamespace, "sh", "-c", separateSocketTables]);
   await batch(directory, "fabric-bridges", bridgeLines(plan), plan.fabricNamespace);
   await boot(plan, directory, plan.hosts);
 }
@@ -42,7 +51,9 @@ export async function removeNamespaces(namespaces: readonly string[]): Promise<v
 async function boot(plan: LabPlan, directory: LabDirectory, hosts: readonly Host[]): Promise<void> {
   const label = hosts.length === 1 ? (hosts[0]?.name ?? "") : "all";
   const namespaces = hosts.map((host) => `netns add ${host.namespace}`);
-  await batch(directory, `${label}-namespaces`, namespaces);
+  const file = writeBatch(directory, `${label}-namespaces`, namespaces);
+  // Not `ip -n`: it would hide the names of the new namespaces from other processes.
+  await runCommand("nsenter", [`--net=${join(namespaceDirectory, plan.fabricNamespace)}`, "ip", "-batch", file]);
   await Promise.all(hosts.map(loadGate));
   await batch(directory, `${label}-cables`, cableLines(plan, hosts));
   await batch(directory, `${label}-ports`, portLines(hosts), plan.fabricNamespace);
@@ -67,7 +78,12 @@ async function batch(
   lines: readonly string[],
   namespace?: string,
 ): Promise<void> {
+  const file = writeBatch(directory, name, lines);
+  await runCommand("ip", [...(namespace === undefined ? [] : ["-n", namespace]), "-batch", file]);
+}
+
+function writeBatch(directory: LabDirectory, name: string, lines: readonly string[]): string {
   const file = directory.script(`${name}.batch`);
   writeFileSync(file, `${lines.join("\n")}\n`);
-  await runCommand("ip", [...(namespace === undefined ? [] : ["-n", namespace]), "-batch", file]);
+  return file;
 }
