@@ -36,10 +36,9 @@ export function renderUpdate(table: string, content: TableContent, present: Tabl
   const staleChains = without(present.chains, wanted.chains);
   const lines = [
     `add table ${table}`,
-    ...chains.map(
-      (chain) =>
-        `add chain ${table} ${chain.name}${chain.hook === undefined ? "" : ` { ${chain.hook}; policy accept; }`}`,
-    ),
+    ...chains
+      .filter(({ name }) => !known.chains.includes(name))
+      .map(({ name, hook }) => `add chain ${table} ${name}${hook === undefined ? "" : ` { ${hook}; policy accept; }`}`),
     ...[...staleChains, ...chains.map(({ name }) => name)].map((name) => `flush chain ${table} ${name}`),
     ...staleChains.map((name) => `delete chain ${table} ${name}`),
     ...without(present.sets, wanted.sets).map((name) => `delete set ${table} ${name}`),

@@ -14,21 +14,21 @@ import type { SetChange } from "../../../src/dataplane/flow-sets.ts";
 import { agentGuard } from "../../../src/dataplane/guard-table.ts";
 import { firewallText } from "../../../src/dataplane/host-conflicts.ts";
 import { connectionMark, type MarkLayout } from "../../../src/dataplane/mark.ts";
-import { isChannelDevice, setName, tableName } from "../../../src/dataplane/names.ts";
-import { type HostRule, type Routing, renderRouting } from "../../../src/dataplane/routing.ts";
+import { setName, tableName } from "../../../src/dataplane/names.ts";
+import { type Routing, renderRouting } from "../../../src/dataplane/routing.ts";
 import { type AgentHost, type HostedPort, RuleScope } from "../../../src/dataplane/rule-scope.ts";
 import { noObjects, type TableObjects } from "../../../src/dataplane/table-update.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import { dumpConntrack, openConntrack, setConntrackMark } from "../../../src/kernel/conntrack.ts";
 import { hasTable, readFence, standsUnder } from "../../../src/kernel/fence-table.ts";
 import { Guard } from "../../../src/kernel/guard.ts";
-import { listDevices, type NetworkDevice } from "../../../src/kernel/link.ts";
+import type { NetworkDevice } from "../../../src/kernel/link.ts";
 import type { NetlinkSocket } from "../../../src/kernel/netlink.ts";
 import { type Counter, listObjects, readCounters } from "../../../src/kernel/nft-objects.ts";
 import { Nftables } from "../../../src/kernel/nftables.ts";
 import { RoutingEvents } from "../../../src/kernel/routing-events.ts";
-import { batonProtocol, openRouteSocket } from "../../../src/kernel/rtnetlink.ts";
-import { listAllRules, separateLocalTable } from "../../../src/kernel/rule.ts";
+import { openRouteSocket } from "../../../src/kernel/rtnetlink.ts";
+import { separateLocalTable } from "../../../src/kernel/rule.ts";
 import { commit, transactionsOf } from "../../../src/kernel/set-changes.ts";
 import { readSysctl, SavedSysctls, type Sysctl } from "../../../src/kernel/sysctl.ts";
 import { TableWatch } from "../../../src/kernel/table-watch.ts";
@@ -37,6 +37,7 @@ import { Wireguard, type WireguardKeys } from "../../../src/kernel/wireguard.ts"
 import type { Fence } from "../../../src/node/fence.ts";
 import type { AgentState, ChannelKind, LinkId } from "../../../src/node/state.ts";
 import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
+import { HostNetwork } from "./host-network.ts";
 import { addRouting, missingRouting, type RoutingSockets, removeRouting, supportedTunnels } from "./routing-kernel.ts";
 
 export interface KernelStateOptions {
@@ -82,6 +83,7 @@ export class KernelState implements Disposable {
   readonly #guard: Guard;
   readonly #tableWatch: TableWatch;
   readonly #routingEvents: RoutingEvents;
+  readonly #network: HostNetwork;
   readonly #fastPath: FastPathKernel;
   #objects: TableObjects;
   /** What the rules written last were rendered from. */
@@ -90,6 +92,8 @@ export class KernelState implements Disposable {
   #state: AgentState | undefined;
   /** The routing for it that is in the kernel. */
   #routing: Routing | undefined;
+  /** A change of the routing has begun and not ended. */
+  #isRoutingPartial = false;
   #gated: boolean;
   /** A write has created sets anew that another program had removed with their elements. */
   #emptied = false;
@@ -111,6 +115,7 @@ export class KernelState implements Disposable {
     this.#guard = this.#resources.use(new Guard());
     this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, [tableName, fastTableName]));
     this.#routingEvents = this.#resources.use(new RoutingEvents());
+    this.#network = this.#resources.use(new HostNetwork(this.#routes));
     this.#objects = this.#listObjects(tableName) ?? noObjects;
     const canForward = options.fastPath && this.#tableWatch.during(() => canForwardAtIngress(this.#nftables));
     const fastPath = !options.fastPath ? "off" : canForward ? "on" : "unsupported";
@@ -197,6 +202,7 @@ export class KernelState implements Disposable {
   damage(depth: CheckDepth): KernelDamage {
     const complete = depth === "everything";
     const disturbed = this.#routingEvents.take();
+    if (complete) this.#network.forget();
     return {
       rules: this.#damagedRules(complete),
       routing: [
@@ -232,7 +238,7 @@ export class KernelState implements Disposable {
 
   /** The host's network devices, without those of baton. */
   devices(): readonly NetworkDevice[] {
-    return listDevices(this.#routes).filter((device) => !isChannelDevice(device.name));
+    return this.#network.current().devices;
   }
 
   /** The kinds of channels that this kernel supports, found by trying. */
@@ -261,16 +267,20 @@ export class KernelState implements Disposable {
     this.#gated = false;
   }
 
-  /** @throws KernelError, or Error with nft's message. The next apply repeats the steps that were done. */
+  /**
+   * Leaves the routing alone if the state does not change it, as in a switch: {@link damage} finds what it lacks.
+   * @throws KernelError, or Error with nft's message. The next apply repeats the steps that were done.
+   */
   apply(state: AgentState, fence: Fence): void {
     const routing = this.#render(state);
-    this.#prepare(routing);
+    const reroutes = this.#isRoutingPartial || JSON.stringify(routing) !== JSON.stringify(this.#routing);
+    if (reroutes) this.#prepare(routing);
     const host = { ...this.#host(this.#guarded(routing)), guardedIpv6: routing.guardedIpv6 };
     this.#write(state, host, `${renderFence(fence)}${this.#gated ? removeGate : ""}`);
     this.#gated = false;
     this.#written = fence;
     this.#state = state;
-    if (JSON.stringify(routing) !== JSON.stringify(this.#routing)) this.#finish(routing);
+    if (reroutes) this.#finish(routing);
     this.#guardFollowed(state);
     this.#markOpening(state);
   }
@@ -345,14 +355,9 @@ export class KernelState implements Disposable {
   }
 
   #render(state: AgentState): Routing {
-    const rules = listAllRules(this.#routes)
-      .filter(({ protocol }) => protocol !== batonProtocol)
-      .map(({ preference, table, from, to, mark, incomingDevice, selective }): HostRule => {
-        const bySource = [to, mark, incomingDevice, selective].every((selector) => selector === undefined);
-        return { preference, table, ...(bySource && from !== undefined && { source: from }) };
-      });
+    const { deviceOf, rules } = this.#network.current();
     const originalSysctl = (path: string) => this.#sysctls.originalValue(path);
-    return renderRouting(state, { marks: this.#options.marks, deviceOf: this.#deviceOf(), rules, originalSysctl });
+    return renderRouting(state, { marks: this.#options.marks, deviceOf, rules, originalSysctl });
   }
 
   /** The guard only covers the time in which other programs have damaged the rules, so the state holds without it. */
@@ -365,6 +370,7 @@ export class KernelState implements Disposable {
 
   /** Adds the routing even if it was there before, because a device that goes down loses its routes. */
   #prepare(routing: Routing): void {
+    this.#isRoutingPartial = true;
     addRouting(this.#sockets, routing);
     this.#sysctls.add([...alwaysSysctls, ...routing.sysctls.filter((sysctl) => !isForwarding(sysctl.path))]);
   }
@@ -374,6 +380,7 @@ export class KernelState implements Disposable {
     this.#sysctls.apply([...alwaysSysctls, ...routing.sysctls]);
     removeRouting(this.#routes, routing);
     this.#routing = routing;
+    this.#isRoutingPartial = false;
   }
 
   /**
@@ -405,15 +412,11 @@ export class KernelState implements Disposable {
   #host(guardedDevices: readonly string[]): AgentHost {
     const { marks, hostedPorts, controlPeers = () => [] } = this.#options;
     const rulesOf = { marks, trackExternalOnly: this.#trackExternalOnly, hostedPorts, controlPeers: controlPeers() };
-    return { ...rulesOf, guardedDevices, deviceOf: this.#deviceOf() };
+    return { ...rulesOf, guardedDevices, deviceOf: this.#network.current().deviceOf };
   }
 
   #guarded(routing: Routing): string[] {
     return routing.forwarding.filter((device) => this.#sysctls.originalValue(forwardingPath(device)) === "0");
-  }
-
-  #deviceOf(): ReadonlyMap<IpAddress, string> {
-    return new Map(this.devices().flatMap(({ name, addresses }) => addresses.map(({ address }) => [address, name])));
   }
 
   /**

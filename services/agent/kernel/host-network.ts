@@ -1,0 +1,57 @@
+/**
+ * The devices and routing rules of this host that are not baton's. They are listed again only after the kernel has notified
+ * of a change, so that a switch does not wait for the listings.
+ */
+import { isChannelDevice } from "../../../src/dataplane/names.ts";
+import type { HostRule } from "../../../src/dataplane/routing.ts";
+import type { IpAddress } from "../../../src/flow/address.ts";
+import { listDevices, type NetworkDevice } from "../../../src/kernel/link.ts";
+import type { NetlinkSocket } from "../../../src/kernel/netlink.ts";
+import { RoutingEvents } from "../../../src/kernel/routing-events.ts";
+import { batonProtocol } from "../../../src/kernel/rtnetlink.ts";
+import { listAllRules } from "../../../src/kernel/rule.ts";
+
+export interface NetworkListing {
+  readonly devices: readonly NetworkDevice[];
+  /** Device of each address. */
+  readonly deviceOf: ReadonlyMap<IpAddress, string>;
+  readonly rules: readonly HostRule[];
+}
+
+export class HostNetwork implements Disposable {
+  readonly #routes: NetlinkSocket;
+  readonly #events = new RoutingEvents();
+  #listing: NetworkListing | undefined;
+
+  constructor(routes: NetlinkSocket) {
+    this.#routes = routes;
+  }
+
+  /** @throws KernelError */
+  current(): NetworkListing {
+    if (this.#events.take()) this.forget();
+    this.#listing ??= this.#list();
+    return this.#listing;
+  }
+
+  /** Makes the next call of {@link current} ask the kernel. */
+  forget(): void {
+    this.#listing = undefined;
+  }
+
+  [Symbol.dispose](): void {
+    this.#events[Symbol.dispose]();
+  }
+
+  #list(): NetworkListing {
+    const devices = listDevices(this.#routes).filter((device) => !isChannelDevice(device.name));
+    const deviceOf = new Map(devices.flatMap(({ name, addresses }) => addresses.map(({ address }) => [address, name])));
+    const rules = listAllRules(this.#routes)
+      .filter(({ protocol }) => protocol !== batonProtocol)
+      .map(({ preference, table, from, to, mark, incomingDevice, selective }): HostRule => {
+        const bySource = [to, mark, incomingDevice, selective].every((selector) => selector === undefined);
+        return { preference, table, ...(bySource && from !== undefined && { source: from }) };
+      });
+    return { devices, deviceOf, rules };
+  }
+}
