@@ -2,7 +2,7 @@
 import { familyOf, type IpAddress, ipAddressFromBytes, writeIpAddressWords } from "../flow/address.ts";
 import type { FlowKey, FlowState, Protocol } from "../flow/flow.ts";
 import type { LinkId } from "../node/state.ts";
-import { type FollowSet, halfSeconds, type OwnerSet, ownSynSeconds, setName, tableName } from "./names.ts";
+import { type FollowSet, halfSeconds, type OwnerSet, ownSynSeconds, setName } from "./names.ts";
 
 /** Identifies a flow within a set. */
 export type FlowTuple = Pick<FlowKey, "peer" | "peerPort" | "port">;
@@ -10,8 +10,6 @@ export type FlowTuple = Pick<FlowKey, "peer" | "peerPort" | "port">;
 export interface SetChange {
   /** Both succeed whether or not the set has the flows. */
   readonly action: "add" | "remove";
-  /** Family and name: "inet baton". */
-  readonly table: string;
   readonly set: string;
   /** Of one address family, each at most once. */
   readonly flows: readonly FlowTuple[];
@@ -81,7 +79,7 @@ export function muteSockets(link: LinkId, sockets: readonly SocketEnds[]): SetCh
 
 function changeOf([action, kind, timeoutSeconds]: Effect, link: LinkId, flows: readonly FlowTuple[]): SetChange {
   const set = setName.ofLink(kind, link);
-  return { action, table: tableName, set, flows, ...(timeoutSeconds !== undefined && { timeoutSeconds }) };
+  return { action, set, flows, ...(timeoutSeconds !== undefined && { timeoutSeconds }) };
 }
 
 function tupleOf({ remote, remotePort, localPort }: SocketEnds): FlowTuple {

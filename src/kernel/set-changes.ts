@@ -1,6 +1,7 @@
 /** Changes sets of flows over netlink. libnftables needs about ten times as long to parse and send an element. */
 import { elementKeyBytes, type FlowTuple, type SetChange, writeElementKey } from "../dataplane/flow-sets.ts";
 import { attribute, concatBytes, nestedAttribute, textAttribute, viewOf } from "./attributes.ts";
+import { KernelError } from "./kernel-error.ts";
 import { messageFlags, type NetlinkRequest, type NetlinkSocket } from "./netlink.ts";
 import { aboutTable, nftablesSubsystem, nftMessage } from "./nft-message.ts";
 import { elementField, listField } from "./set-elements.ts";
@@ -19,13 +20,25 @@ const endBatch: NetlinkRequest = { type: 17, flags: 0, payload: batchHeader };
 /** Messages that the kernel applies all or not at all. */
 export type Transaction = readonly NetlinkRequest[];
 
-/** Encodes the changes in their order, in as few transactions as the kernel accepts. One has room for 4,000 elements. */
-export function* transactionsOf(changes: readonly SetChange[]): Generator<Transaction> {
+export class SetFull extends Error {
+  override readonly name = "SetFull";
+}
+
+/**
+ * Encodes the changes in their order, in as few transactions as the kernel accepts. One has room for 4,000 elements.
+ * @param tablesOf the tables that have a set of this name, each with its family: "inet baton"
+ */
+export function* transactionsOf(
+  changes: readonly SetChange[],
+  tablesOf: (set: string) => readonly string[],
+): Generator<Transaction> {
   let transaction: NetlinkRequest[] = [];
   let bytes = 0;
   for (const change of changes) {
     for (let start = 0; start < change.flows.length; start += elementsPerMessageMax) {
-      const messages = messagesOf(change, change.flows.slice(start, start + elementsPerMessageMax));
+      const flows = change.flows.slice(start, start + elementsPerMessageMax);
+      const elements = nestedAttribute(listField.elements, encodeElements(flows, change.timeoutSeconds));
+      const messages = tablesOf(change.set).flatMap((table) => messagesOf(change, table, elements));
       const needed = messages.reduce((sum, { payload }) => sum + payload.length, 0);
       if (bytes + needed > transactionBytesMax) {
         yield transaction;
@@ -38,14 +51,18 @@ export function* transactionsOf(changes: readonly SetChange[]): Generator<Transa
   if (transaction.length > 0) yield transaction;
 }
 
-/** @throws KernelError ENOENT if a set is missing, ENFILE if one is full */
+/** @throws SetFull, or KernelError ENOENT if a set is missing */
 export function commit(netlink: NetlinkSocket, transaction: Transaction): void {
-  netlink.batch([beginBatch, ...transaction, endBatch], "change the sets of flows");
+  try {
+    netlink.batch([beginBatch, ...transaction, endBatch], "change the sets of flows");
+  } catch (error) {
+    if (error instanceof KernelError && error.errno === "ENFILE") throw new SetFull("a set of flows is full");
+    throw error;
+  }
 }
 
 /** A removal adds the elements first, because the kernel refuses to delete a missing one. */
-function messagesOf({ action, table, set, timeoutSeconds }: SetChange, flows: readonly FlowTuple[]): NetlinkRequest[] {
-  const elements = nestedAttribute(listField.elements, encodeElements(flows, timeoutSeconds));
+function messagesOf({ action, set }: SetChange, table: string, elements: Uint8Array): NetlinkRequest[] {
   const payload = concatBytes([aboutTable(table), textAttribute(listField.set, set), elements]);
   const add = { type: nftMessage.newElements, flags: messageFlags.create, payload };
   return action === "add" ? [add] : [add, { type: nftMessage.deleteElements, flags: 0, payload }];

@@ -101,6 +101,26 @@ describe("an agent's changes to the kernel", () => {
     expect(host.exec("nft", "list", "set", "inet", "baton", "learnt_5")).toContain(followed);
   });
 
+  test("add and remove open flows in both tables, also while a SYN flood has filled the set of handshakes", async () => {
+    const tablesWithFlow = () =>
+      ["inet", "netdev"].filter((family) => host.exec("nft", `list set ${family} baton follow_5`).includes(followed));
+    await apply("targetArmed", 1);
+    await agent.call("follow", "half-open", 100_000, 65_536);
+    await agent.call("follow", "half-open", 200_000, 1_000);
+    await agent.call("follow", "open", 40_000, 1);
+    expect(tablesWithFlow()).toEqual(["inet", "netdev"]);
+    await agent.call("follow", "closed", 40_000, 1);
+    expect(tablesWithFlow()).toEqual([]);
+  });
+
+  test("follow a routing rule that the host has added since the last state", async () => {
+    await apply("targetArmed", 1);
+    await agent.call("apply", "targetArmed", 1);
+    host.ip("rule add pref 5000 from 10.77.0.12 lookup 100");
+    await agent.call("apply", "targetDraining", 2);
+    expect(host.ip("rule")).toMatch(/fwmark \S+ lookup 100/);
+  });
+
   test("are removed with the link that needs them", async () => {
     const sysctl = () => host.exec("cat", "/proc/sys/net/ipv4/conf/eth0/forwarding").trim();
     await apply("steady", 1);

@@ -7,7 +7,7 @@
  * or the tracker was offline.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { followFlows, type ReportedFlow } from "../../../src/dataplane/flow-sets.ts";
+import type { ReportedFlow } from "../../../src/dataplane/flow-sets.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import type { FlowAnswer } from "../../../src/flow/answer.ts";
 import type { Flow, FlowKey } from "../../../src/flow/flow.ts";
@@ -17,6 +17,7 @@ import type { WatchEvent, WatchQuery } from "../../../src/rpc/client/tracker-que
 import type { Logger } from "../../../src/runtime/log.ts";
 import { isAbort, sleep } from "../../../src/runtime/retry.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
+import { FlowWriter } from "./flow-writer.ts";
 import { FollowedClients } from "./followed-clients.ts";
 
 export interface FollowSetsParts {
@@ -68,10 +69,12 @@ interface Watched {
 
 export class FollowSets implements Disposable {
   readonly #parts: FollowSetsParts;
+  readonly #writer: FlowWriter;
   readonly #watched = new Map<LinkId, Watched>();
 
   constructor(parts: FollowSetsParts) {
     this.#parts = parts;
+    this.#writer = new FlowWriter(parts.kernel, parts.log);
   }
 
   /**
@@ -210,7 +213,7 @@ export class FollowSets implements Disposable {
     const stepMax = flows.some(({ state }) => state === "closed") ? endsPerStepMax : flowsPerStepMax;
     for (const some of chunksOf(flows, stepMax)) {
       stop.signal.throwIfAborted();
-      kernel.changeSets(followFlows(follow.link, some));
+      this.#writer.write(follow.link, some);
       const affinity = clients?.change(some.filter(({ key }) => key.protocol === "tcp")) ?? "";
       if (affinity !== "") kernel.run(affinity);
       await nextTurn();

@@ -5,7 +5,6 @@
  *
  * A single packet is looked up at once. Packets that arrive during a look-up or shortly after it share the next one.
  */
-import { followFlows } from "../../../src/dataplane/flow-sets.ts";
 import { logGroups } from "../../../src/dataplane/names.ts";
 import { parseTcpPacket } from "../../../src/dataplane/packet.ts";
 import type { FlowAnswer } from "../../../src/flow/answer.ts";
@@ -16,6 +15,7 @@ import type { Logger } from "../../../src/runtime/log.ts";
 import { BoundedQueue } from "../../../src/runtime/queue.ts";
 import { sleep } from "../../../src/runtime/retry.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
+import { FlowWriter } from "./flow-writer.ts";
 
 export interface UnknownPacketsParts {
   /** The tracker's answers, in the order of the keys. */
@@ -34,12 +34,14 @@ export const unknownPacketLog = { groups: [logGroups.unknown], gatherPackets: 1 
 
 export class UnknownPackets {
   readonly #parts: UnknownPacketsParts;
+  readonly #writer: FlowWriter;
   readonly #waiting = new BoundedQueue<FlowKey>(waitingMax);
   #state: AgentState | undefined;
   dropped = 0;
 
   constructor(parts: UnknownPacketsParts) {
     this.#parts = parts;
+    this.#writer = new FlowWriter(parts.kernel, parts.log);
   }
 
   watch(state: AgentState): void {
@@ -74,7 +76,7 @@ export class UnknownPackets {
     for (const address of this.#state?.addresses ?? []) {
       for (const follow of address.follows) {
         const owned = flows.filter((flow) => flow.key.address === address.address && flow.owner === follow.owner);
-        this.#parts.kernel.changeSets(followFlows(follow.link, owned));
+        this.#writer.write(follow.link, owned);
       }
     }
   }

@@ -7,7 +7,6 @@ import {
   fastPathTable,
   fastTableName,
 } from "../../../src/dataplane/fast-path.ts";
-import type { SetChange } from "../../../src/dataplane/flow-sets.ts";
 import type { RuleScope } from "../../../src/dataplane/rule-scope.ts";
 import { noObjects, objectsOf, renderUpdate, type TableObjects } from "../../../src/dataplane/table-update.ts";
 import { familyOf } from "../../../src/flow/address.ts";
@@ -46,11 +45,6 @@ export class FastPathKernel implements Disposable {
 
   get sets(): readonly string[] {
     return this.#objects?.sets ?? [];
-  }
-
-  /** The same changes for those sets that this table has, too. A rule can only use sets of its own table. */
-  copiesOf(changes: readonly SetChange[]): SetChange[] {
-    return changes.filter(({ set }) => this.sets.includes(set)).map((change) => ({ ...change, table: fastTableName }));
   }
 
   /** Call {@link written} when the kernel has executed the commands. */

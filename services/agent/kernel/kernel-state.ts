@@ -37,7 +37,7 @@ import { Wireguard, type WireguardKeys } from "../../../src/kernel/wireguard.ts"
 import type { Fence } from "../../../src/node/fence.ts";
 import type { AgentState, ChannelKind, LinkId } from "../../../src/node/state.ts";
 import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
-import { HostNetwork } from "./host-network.ts";
+import { HostNetwork, type NetworkListing } from "./host-network.ts";
 import { addRouting, missingRouting, type RoutingSockets, removeRouting, supportedTunnels } from "./routing-kernel.ts";
 
 export interface KernelStateOptions {
@@ -92,8 +92,8 @@ export class KernelState implements Disposable {
   #state: AgentState | undefined;
   /** The routing for it that is in the kernel. */
   #routing: Routing | undefined;
-  /** A change of the routing has begun and not ended. */
-  #isRoutingPartial = false;
+  /** The host's network as it was when that routing was last known to be complete. */
+  #routedIn: NetworkListing | undefined;
   #gated: boolean;
   /** A write has created sets anew that another program had removed with their elements. */
   #emptied = false;
@@ -172,12 +172,21 @@ export class KernelState implements Disposable {
       !this.#fastPath.isOutdated(this.#scope, depth === "everything" ? depth : "notified")
     )
       return;
-    const update = this.#fastPath.update(this.#scope);
-    if (this.#tableWatch.run(update.text).ok) this.#fastPath.written(update);
-    // The kernel is not at fault if another program has just removed the sets. The next check restores them.
-    else if (this.#tableWatch.hasChanged()) return;
-    else this.#dropFastPath(this.#scope);
+    if (!this.#writeFastPath(this.#scope)) {
+      // The kernel is not at fault if another program has just removed the sets. The next check restores them.
+      if (this.#tableWatch.hasChanged()) return;
+      // Older kernels remove a chain together with its device, without a transaction.
+      this.#fastPath.reread(this.#listObjects(fastTableName));
+      if (!this.#writeFastPath(this.#scope)) this.#dropFastPath(this.#scope);
+    }
     this.#tableWatch.rewritten();
+  }
+
+  #writeFastPath(scope: RuleScope): boolean {
+    const update = this.#fastPath.update(scope);
+    const { ok } = this.#tableWatch.run(update.text);
+    if (ok) this.#fastPath.written(update);
+    return ok;
   }
 
   /** Tracks connections within the fabric, too, if a stateful firewall or address translation has started. */
@@ -268,12 +277,12 @@ export class KernelState implements Disposable {
   }
 
   /**
-   * Leaves the routing alone if the state does not change it, as in a switch: {@link damage} finds what it lacks.
+   * Leaves the routing alone if neither the state nor the host has changed it, as in a switch.
    * @throws KernelError, or Error with nft's message. The next apply repeats the steps that were done.
    */
   apply(state: AgentState, fence: Fence): void {
     const routing = this.#render(state);
-    const reroutes = this.#isRoutingPartial || JSON.stringify(routing) !== JSON.stringify(this.#routing);
+    const reroutes = this.#routedIn !== this.#network.current() || !this.#isWritten(routing);
     if (reroutes) this.#prepare(routing);
     const host = { ...this.#host(this.#guarded(routing)), guardedIpv6: routing.guardedIpv6 };
     this.#write(state, host, `${renderFence(fence)}${this.#gated ? removeGate : ""}`);
@@ -291,9 +300,10 @@ export class KernelState implements Disposable {
     if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
   }
 
-  /** Changes sets of flows, and their copies in the table of the fast path. @throws KernelError */
+  /** Changes sets of flows, and their copies in the table of the fast path. @throws KernelError, SetFull */
   changeSets(changes: readonly SetChange[]): void {
-    for (const transaction of transactionsOf([...changes, ...this.#fastPath.copiesOf(changes)]))
+    const tablesOf = (set: string) => (this.#fastPath.sets.includes(set) ? [tableName, fastTableName] : [tableName]);
+    for (const transaction of transactionsOf(changes, tablesOf))
       this.#tableWatch.during(() => commit(this.#netfilter, transaction));
   }
 
@@ -343,10 +353,19 @@ export class KernelState implements Disposable {
    */
   #damagedRouting(): readonly string[] {
     if (this.#state === undefined) return [];
+    const network = this.#network.current();
     const routing = this.#render(this.#state);
-    if (JSON.stringify(routing) === JSON.stringify(this.#routing)) return missingRouting(this.#sockets, routing);
-    this.restoreRouting();
-    return [];
+    if (!this.#isWritten(routing)) {
+      this.restoreRouting();
+      return [];
+    }
+    const missing = missingRouting(this.#sockets, routing);
+    this.#routedIn = missing.length === 0 ? network : undefined;
+    return missing;
+  }
+
+  #isWritten(routing: Routing): boolean {
+    return JSON.stringify(routing) === JSON.stringify(this.#routing);
   }
 
   #damagedSysctls(): readonly string[] {
@@ -370,7 +389,7 @@ export class KernelState implements Disposable {
 
   /** Adds the routing even if it was there before, because a device that goes down loses its routes. */
   #prepare(routing: Routing): void {
-    this.#isRoutingPartial = true;
+    this.#routedIn = undefined;
     addRouting(this.#sockets, routing);
     this.#sysctls.add([...alwaysSysctls, ...routing.sysctls.filter((sysctl) => !isForwarding(sysctl.path))]);
   }
@@ -380,7 +399,7 @@ export class KernelState implements Disposable {
     this.#sysctls.apply([...alwaysSysctls, ...routing.sysctls]);
     removeRouting(this.#routes, routing);
     this.#routing = routing;
-    this.#isRoutingPartial = false;
+    this.#routedIn = this.#network.current();
   }
 
   /**

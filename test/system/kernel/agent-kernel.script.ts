@@ -1,13 +1,17 @@
 /** An actor that runs an agent's kernel code in its namespace. */
 
+import { FlowWriter } from "../../../services/agent/follow/flow-writer.ts";
 import { KernelState } from "../../../services/agent/kernel/kernel-state.ts";
 import { defaultMarkMask, markLayout } from "../../../src/dataplane/mark.ts";
+import type { FlowKey, FlowState } from "../../../src/flow/flow.ts";
 import { createWireguardKeys } from "../../../src/kernel/wireguard.ts";
 import type { AgentState } from "../../../src/node/state.ts";
-import { states } from "../../unit/dataplane/agent-states.ts";
+import { quietLog } from "../../support/tracker.ts";
+import { ip, plain, states } from "../../unit/dataplane/agent-states.ts";
 import { serveCalls } from "./actor.ts";
 
 let kernel: KernelState | undefined;
+let writer: FlowWriter | undefined;
 
 function opened(): KernelState {
   if (kernel === undefined) throw new Error("call open first");
@@ -39,6 +43,16 @@ const calls = {
     });
   },
   run: (commands: string) => opened().run(commands),
+  /** Reports `count` flows of link 5, with the peer ports from `first` on. */
+  follow(state: FlowState, first: number, count: number) {
+    writer ??= new FlowWriter(opened(), quietLog);
+    const keyOf = (n: number): FlowKey => {
+      const [peer, peerPort] = [ip(`198.51.100.${2 + (n >> 16)}`), n & 0xffff];
+      return { address: plain.address, protocol: "tcp", peer, peerPort, port: 80 };
+    };
+    const flows = Array.from({ length: count }, (_, index) => ({ key: keyOf(first + index), state }));
+    for (let at = 0; at < count; at += 500) writer.write(5, flows.slice(at, at + 500));
+  },
   generation: () => Number(opened().fence?.generation ?? 0n),
   channels: () => opened().channels(),
   counters: () => [...opened().counters().keys()],
