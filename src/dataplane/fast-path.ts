@@ -20,6 +20,7 @@ import {
 import type { Protocol } from "../flow/flow.ts";
 import type { AgentState, Link, LinkId } from "../node/state.ts";
 import { counterName, setName } from "./names.ts";
+import { forStayingPorts } from "./port-rules.ts";
 import { inIpv6 } from "./rule-family.ts";
 import { inbound, inboundDatagram, outbound, outboundDatagram, type RuleScope } from "./rule-scope.ts";
 import type { Chain, TableContent } from "./table-update.ts";
@@ -40,7 +41,6 @@ export interface WayOut {
 
 const noWayOutTexts = {
   "no gateway": "the target has no default route through gateways on one device",
-  unreachable: "no gateway of the target's default route answers",
   "small MTU": "the target's default route has a smaller MTU than its device",
   "own rules": "the target has routing rules of its own",
   "many routes": `the target has more than ${exceptionsMax} routes beside its default route`,
@@ -114,7 +114,11 @@ export function fastPathTable(scope: RuleScope, host: FastPathHost): TableConten
       ([device, here]): Chain => ({
         name: `ingress_${device.replaceAll(/[^A-Za-z0-9]/g, "_")}`,
         hook: `type filter hook ingress device "${device}" priority ${priority}`,
-        rules: ["meta pkttype != host accept", ...here.flatMap((link) => rulesOf(scope, link, host))],
+        rules: [
+          "meta pkttype != host accept",
+          ...new Set(here.flatMap((link) => keepStaying(scope, link))),
+          ...here.flatMap((link) => rulesOf(scope, link, host)),
+        ],
       }),
     ),
     sets: new Map(
@@ -132,6 +136,14 @@ function followedLinks({ addresses, links }: AgentState): Link[] {
 
 function inFamilyOf({ localPrivate }: Link, text: string): string {
   return familyOf(localPrivate) === 6 ? inIpv6(text) : text;
+}
+
+/** The sets may have flows of ports that stay with the holder, because trackers list the flows of the whole address. */
+function keepStaying({ state }: RuleScope, link: Link): string[] {
+  return state.addresses
+    .filter((address) => address.private === link.localPrivate)
+    .flatMap((address) => forStayingPorts(address, `ip daddr ${address.private}`, "accept"))
+    .map((rule) => inFamilyOf(link, rule));
 }
 
 /** With direct return only the owner's datagrams come back through the channel. */

@@ -1,4 +1,4 @@
-/** Link-layer addresses of neighbours: finds them, and sets permanent ones. */
+/** Link-layer addresses of neighbours: finds them, has the kernel ask for them, and sets permanent ones. */
 
 import { familyOf, type IpAddress } from "../flow/address.ts";
 import { attribute, concatBytes, decodeAttributes, u8Attribute, viewOf } from "./attributes.ts";
@@ -39,6 +39,8 @@ const state = {
   noArp: 0x40,
 } as const;
 const permanent = 0x80;
+/** NTF_USE: treat the entry as if a packet needed it. */
+const useFlag = 1;
 const neighbourHeaderBytes = 12;
 
 export function findNeighbour(socket: NetlinkSocket, key: NeighbourKey): FoundNeighbour | undefined {
@@ -47,6 +49,18 @@ export function findNeighbour(socket: NetlinkSocket, key: NeighbourKey): FoundNe
   if (outcome.ok) return outcome.messages.map(({ payload }) => decodeNeighbour(payload, key))[0];
   if (outcome.error.errno === "ENOENT") return undefined;
   throw outcome.error;
+}
+
+/** Whether the kernel has the neighbour's link-layer address. If not, the kernel asks the network for it. */
+export function resolveNeighbour(socket: NetlinkSocket, key: NeighbourKey): boolean {
+  const isResolved = (): boolean => (findNeighbour(socket, key)?.linkAddress ?? "") !== "";
+  if (isResolved()) return true;
+  const payload = concatBytes([
+    header(socket, key, state.none, useFlag),
+    attribute(field.address, rawAddress(key.address)),
+  ]);
+  const outcome = socket.tryRequest(message.create, messageFlags.create, payload, `resolve neighbour ${key.address}`);
+  return outcome.ok && isResolved();
 }
 
 /** Sets a permanent entry, so that the kernel does not ask the network. */
@@ -69,12 +83,13 @@ export function hasNeighbour(socket: NetlinkSocket, neighbour: Neighbour): boole
 }
 
 /** struct ndmsg */
-function header(socket: NetlinkSocket, key: NeighbourKey, wantedState: number): Uint8Array {
+function header(socket: NetlinkSocket, key: NeighbourKey, wantedState: number, flags = 0): Uint8Array {
   const bytes = new Uint8Array(neighbourHeaderBytes);
   const view = viewOf(bytes);
   view.setUint8(0, familyNumber[familyOf(key.address)]);
   view.setInt32(4, requireLink(socket, key.device).index, true);
   view.setUint16(8, wantedState, true);
+  view.setUint8(10, flags);
   return bytes;
 }
 

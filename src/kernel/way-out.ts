@@ -3,7 +3,7 @@ import { exceptionsMax, type NoWayOut, type WayOut } from "../dataplane/fast-pat
 import { type AddressFamily, type IpAddress, isLinkScoped, type Prefix, parsePrefix } from "../flow/address.ts";
 import { type Attributes, concatBytes, decodeAttributes, u32Attribute, viewOf, walkAttributes } from "./attributes.ts";
 import { listLinks } from "./link.ts";
-import { findNeighbour } from "./neighbour.ts";
+import { resolveNeighbour } from "./neighbour.ts";
 import type { NetlinkSocket } from "./netlink.ts";
 import { addressFromRaw, batonProtocol, familyNumber } from "./rtnetlink.ts";
 import { listRules } from "./rule.ts";
@@ -50,8 +50,9 @@ export function readWayOut(socket: NetlinkSocket, family: AddressFamily): WayOut
   if (link === undefined || all.length !== best?.hops.length) return "no gateway";
   if (best.mtu !== undefined && best.mtu < link.mtu) return "small MTU";
   const device = link.name;
-  const gateways = all.filter((address) => findNeighbour(socket, { device, address })?.state !== "failed");
-  return gateways.length === 0 ? "unreachable" : { device, gateways, exceptions };
+  // The state "failed" says too little: under traffic the kernel is always asking a dead gateway again.
+  const answering = all.filter((address) => resolveNeighbour(socket, { device, address }));
+  return { device, gateways: answering.length > 0 ? answering : all, exceptions };
 }
 
 /** Includes routes that drop or refuse packets. They have no gateway. */

@@ -57,6 +57,14 @@ describe("the fast path", () => {
     await until("no reply to pass gw1", 20_000, async () => (await repliesThroughGateways())[0] === 0);
   });
 
+  it("leaves out a gateway until it answers", async () => {
+    for (const { flag, gateways, absent } of families)
+      await route(flag, "nexthop", "via", gateways[0], "nexthop", "via", absent);
+    await until("no reply to pass gw2", 20_000, async () => (await repliesThroughGateways())[1] === 0);
+    await fixture.exec("gw2", "ip", "address", "add", `${families[0].absent}/32`, "dev", "eth1");
+    await until("replies to pass gw2", 20_000, async () => (await repliesThroughGateways())[1] > 0);
+  });
+
   it("has lost no datagram in all of this, and has counted the packets", async () => {
     for (const [index, { group }] of families.entries()) {
       const datagrams = await client.collect(group, { end: true });
@@ -64,12 +72,6 @@ describe("the fast path", () => {
       const { id = "", followed } = remaps[index] ?? {};
       await fixture.follow(id, (now) => Number(now.followed.packets) > Number(followed?.packets) + 10 * count);
     }
-  });
-
-  it("leaves out a gateway that does not answer", async () => {
-    for (const { flag, gateways, absent } of families)
-      await route(flag, "nexthop", "via", gateways[0], "nexthop", "via", absent);
-    await until("no reply to pass gw2", 40_000, async () => (await repliesThroughGateways())[1] === 0);
   });
 
   it("gives way to a default route with a smaller MTU, and says so", async () => {

@@ -35,11 +35,19 @@ describe("the fast path", () => {
     expect(text).toContain("jhash ip daddr . tcp dport mod 2 seed 0x1 map { 0 : 10.77.0.1, 1 : 10.77.0.2 }");
   });
 
+  test("leaves packets for ports that stay to the holder, before it looks for their flows", () => {
+    const moving = { kind: "except", ports: ["udp/53"] };
+    const addresses = states.targetDraining.addresses.map((address) => ({ ...address, moving }));
+    const text = render({ ...states.targetDraining, addresses } as AgentState, usual) ?? "";
+    expect(text.split("@follow_5")[0]).toMatch(/ip daddr 10.77.0.12 .* th dport \{ udp . 53 \} accept/);
+  });
+
   test.each<[string, AgentState, Partial<FastPathHost>, string]>([
     ["its configuration", states.targetDraining, { use: "off" }, "fastPath is false"],
     ["its kernel", states.targetDraining, { use: "unsupported" }, "nft_fwd_netdev"],
     ["a tunnel", states.targetArmedByVxlan, {}, "vxlan"],
     ["no default route", states.targetDraining, by("no gateway"), "no default route"],
+    ["rules of the host", states.targetDraining, by("own rules"), "routing rules of its own"],
     ["a way out by another device", states.targetDraining, by({ ...wayOut, device: "eth1" }), "uses eth1"],
   ])("is not used because of %s, and the reason is known", (_what, state, change, reason) => {
     const fastPath = { ...usual, ...change };
