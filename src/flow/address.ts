@@ -31,7 +31,9 @@ const mappedPrefix = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff] as const;
 /** The third of the four words of an IPv4-mapped address. */
 const mappedWord = 0xffff;
 const octetTexts = Array.from({ length: 256 }, (_, octet) => String(octet));
-const [dot, digitZero, colon] = [0x2e, 0x30, 0x3a];
+const [dot, digitZero, colon, letterA] = [0x2e, 0x30, 0x3a, 0x61];
+/** The IPv6 address that is being converted. It is reused, because a target converts a million in a few seconds. */
+const groups = new Uint16Array(8);
 
 export function parseIpAddress(text: string): IpAddress | undefined {
   if (isIPv4(text)) return text as IpAddress;
@@ -104,8 +106,8 @@ export function ipAddressFromBytes(bytes: Uint8Array): IpAddress {
   if (bytes.length === 4) return bytes.join(".") as IpAddress;
   if (bytes.length !== mappedBytes) throw new RangeError(`an IP address has 4 or 16 bytes, not ${bytes.length}`);
   if (mappedPrefix.every((byte, index) => bytes[index] === byte)) return bytes.subarray(12).join(".") as IpAddress;
-  const groups = Array.from({ length: 8 }, (_, i) => ((bytes[2 * i] ?? 0) << 8) | (bytes[2 * i + 1] ?? 0));
-  return formatGroups(groups) as IpAddress;
+  for (let i = 0; i < 8; i++) groups[i] = ((bytes[2 * i] ?? 0) << 8) | (bytes[2 * i + 1] ?? 0);
+  return groupsText();
 }
 
 /** Writes the bytes of {@link ipAddressToBytes} as four big-endian words, for tables of many addresses. */
@@ -115,7 +117,7 @@ export function writeIpAddressWords(address: IpAddress, words: Uint32Array, at =
   for (let index = 0; index < address.length; index++) {
     const code = address.charCodeAt(index);
     if (code === colon) {
-      writeBytesAsWords(ipv6TextToBytes(address), words, at);
+      writeIpv6Words(address, words, at);
       return;
     }
     if (code !== dot) octet = 10 * octet + code - digitZero;
@@ -134,8 +136,8 @@ export function writeIpAddressWords(address: IpAddress, words: Uint32Array, at =
 export function ipAddressFromWords(words: Uint32Array, at = 0): IpAddress {
   const ipv4 = ipv4WordOf(words, at);
   if (ipv4 !== undefined) return ipv4Text(ipv4);
-  const groups = Array.from({ length: 8 }, (_, i) => ((words[at + (i >> 1)] ?? 0) >>> (i % 2 === 0 ? 16 : 0)) & 0xffff);
-  return formatGroups(groups) as IpAddress;
+  for (let i = 0; i < 8; i++) groups[i] = (words[at + (i >> 1)] ?? 0) >>> (i % 2 === 0 ? 16 : 0);
+  return groupsText();
 }
 
 /**
@@ -146,9 +148,18 @@ export function ipv4WordOf(words: Uint32Array, at = 0): number | undefined {
   return isMapped ? words[at + 3] : undefined;
 }
 
-function writeBytesAsWords(bytes: Uint8Array, words: Uint32Array, at: number): void {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  for (let index = 0; index < 4; index++) words[at + index] = view.getUint32(4 * index);
+/** Canonical text has only lower-case groups, and at most one "::". */
+function writeIpv6Words(address: IpAddress, words: Uint32Array, at: number): void {
+  groups.fill(0);
+  let [last, gap] = [0, -1];
+  for (let index = 0; index < address.length; index++) {
+    const code = address.charCodeAt(index);
+    if (code !== colon) groups[last] = 16 * (groups[last] ?? 0) + code - (code < letterA ? digitZero : letterA - 10);
+    else if (address.charCodeAt(index - 1) === colon) gap = last;
+    else last++;
+  }
+  if (gap >= 0) groups.copyWithin(gap + 7 - last, gap, last + 1).fill(0, gap, gap + 7 - last);
+  for (let word = 0; word < 4; word++) words[at + word] = ((groups[2 * word] ?? 0) << 16) | (groups[2 * word + 1] ?? 0);
 }
 
 function ipv4Text(word: number): IpAddress {
@@ -163,17 +174,18 @@ function networkOf(address: IpAddress, length: number): IpAddress {
   return ipAddressFromBytes(masked);
 }
 
-/** Abbreviates the longest run of two or more zero groups as "::" (RFC 5952, section 4.2). */
-function formatGroups(groups: readonly number[]): string {
-  let best = { start: 0, length: 1 };
-  for (let start = 0; start < groups.length; start++) {
-    let length = 0;
-    while (groups[start + length] === 0) length++;
-    if (length > best.length) best = { start, length };
+/** The text of {@link groups}. Abbreviates the longest run of two or more zero groups as "::" (RFC 5952, section 4.2). */
+function groupsText(): IpAddress {
+  let [gap, gapLength] = [-1, 1];
+  for (let index = 0, zeros = 0; index < 8; index++) {
+    zeros = groups[index] === 0 ? zeros + 1 : 0;
+    if (zeros > gapLength) [gap, gapLength] = [index + 1 - zeros, zeros];
   }
-  const hex = groups.map((group) => group.toString(16));
-  if (best.length < 2) return hex.join(":");
-  return `${hex.slice(0, best.start).join(":")}::${hex.slice(best.start + best.length).join(":")}`;
+  const parts: string[] = gap === 0 ? [""] : [];
+  for (let index = 0; index < 8; index += index === gap ? gapLength : 1)
+    parts.push(index === gap ? "" : (groups[index] ?? 0).toString(16));
+  if (gap + gapLength === 8) parts.push("");
+  return parts.join(":") as IpAddress;
 }
 
 function ipv6TextToBytes(text: string): Uint8Array {
@@ -183,8 +195,8 @@ function ipv6TextToBytes(text: string): Uint8Array {
   const left = head === "" ? [] : head.split(":");
   const right = tail === undefined || tail === "" ? [] : tail.split(":");
   const zeros = tail === undefined ? 0 : 8 - left.length - right.length;
-  const groups = [...left, ...Array<string>(zeros).fill("0"), ...right].map((group) => Number.parseInt(group, 16));
-  return Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 0xff]));
+  const numbers = [...left, ...Array<string>(zeros).fill("0"), ...right].map((group) => Number.parseInt(group, 16));
+  return Uint8Array.from(numbers.flatMap((group) => [group >> 8, group & 0xff]));
 }
 
 function dottedToGroups(dotted: string): string {

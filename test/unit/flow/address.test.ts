@@ -4,11 +4,13 @@ import {
   formatPrefix,
   type IpAddress,
   ipAddressFromBytes,
+  ipAddressFromWords,
   ipAddressToBytes,
   parseIpAddress,
   parsePrefix,
   prefixContains,
   sortedIpAddresses,
+  writeIpAddressWords,
 } from "../../../src/flow/address.ts";
 
 function ip(text: string): IpAddress {
@@ -86,4 +88,17 @@ describe("prefixes", () => {
     const prefix = parsePrefix(text);
     expect(prefix !== undefined && prefixContains(prefix, ip(address))).toBe(contained);
   });
+});
+
+test("IPv6 addresses with zeros in any groups have the text that URLs give them, and are read back", () => {
+  const values = [0x2001, 0xdb8, 0xa, 0xf0, 0x9, 0xfffe, 0x100, 0xabcd];
+  for (let zeros = 0; zeros < 256; zeros++) {
+    const groups = values.map((value, index) => ((zeros >> index) & 1 ? 0 : value));
+    const words = Uint32Array.from([0, 2, 4, 6], (at) => (groups[at] ?? 0) * 0x10000 + (groups[at + 1] ?? 0));
+    const address = ipAddressFromWords(words);
+    expect(`[${address}]`).toBe(new URL(`http://[${groups.map((group) => group.toString(16)).join(":")}]`).hostname);
+    const read = new Uint32Array(4);
+    writeIpAddressWords(address, read);
+    expect(read).toEqual(words);
+  }
 });
