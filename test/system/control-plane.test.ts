@@ -8,7 +8,7 @@ import { Failover } from "../../src/rpc/client/failover.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { ScaleCluster } from "../bench/scale/cluster.ts";
 import { addressAt, agentName } from "../bench/scale/simulated-node.ts";
-import { start } from "../unit/cli/baton.ts";
+import { type Running, start } from "../unit/cli/baton.ts";
 
 const signal = AbortSignal.timeout(300_000);
 const agents = 20;
@@ -63,6 +63,7 @@ describe("baton evacuate", () => {
   });
 
   test("starts no further remaps after Ctrl-C, and moves the rest to the emptiest instance when it is run again", async () => {
+    let again: Running;
     {
       // Without the tracker, the first remap waits before its switch.
       using _paused = cluster.pause("tracker");
@@ -70,9 +71,11 @@ describe("baton evacuate", () => {
       await until("the first remap", () => running.out().includes("preparing"));
       running.child.kill("SIGINT");
       expect(await running.ended).toMatchObject({ code: 130, err: expect.stringContaining("1 of 6 remaps") });
+      again = run("evacuate vm-00003 --linger 0s");
+      await until("the second run", () => again.out().includes("preparing"));
     }
-    await until("the remap that had started", async () => (await heldBy(3)) === each - 1);
-    expect(await run("evacuate vm-00003 --linger 0s").ended).toMatchObject({ code: 0 });
+    expect(await again.ended).toMatchObject({ code: 0, out: expect.not.stringContaining("refused") });
+    expect(await remapsFrom(3)).toHaveLength(each);
     expect(await Promise.all([3, 0].map(heldBy))).toEqual([0, each]);
   });
 });

@@ -4,7 +4,7 @@ import type { RemapGoal } from "../../../src/remap/goal.ts";
 import { remapToJson } from "../../../src/remap/report.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { action, addCommand, type Host, integerArgument } from "../command.ts";
-import { type Move, planEvacuation } from "../evacuation/plan.ts";
+import { type Evacuation, type Move, planEvacuation } from "../evacuation/plan.ts";
 import { evacuate, type Progress } from "../evacuation/run.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -31,7 +31,8 @@ export function registerEvacuate(program: Command, host: Host): void {
     summary: "move every address of an instance to other instances",
     details:
       "Each address goes to the target that has the fewest addresses. On a terminal, baton first shows the plan and asks. " +
-      "Ctrl-C starts no further remaps; those that have started continue. Run the command again to continue.",
+      "Ctrl-C starts no further remaps; those that have started continue. Run the command again to continue: " +
+      "it also waits for remaps from the instance that are under way.",
     exitCodes:
       "0 every address reached the phase of --wait, 1 an address did not or not confirmed, 3 impossible, 130 stopped by Ctrl-C",
     examples: [
@@ -44,7 +45,7 @@ export function registerEvacuate(program: Command, host: Host): void {
     ],
   })
     .argument("<instance>", "instance to evacuate")
-    .option("--to <instance...>", "possible targets (default: all other connected instances)")
+    .option("--to <instance...>", "possible targets (default: all other connected instances that do not drain)")
     .option(
       "--parallel <number>",
       `maximum number of addresses that are being switched at a time (default: ${parallelDefault})`,
@@ -68,46 +69,47 @@ async function run(
   options: EvacuateOptions,
 ): Promise<ExitCode> {
   const { terminal, signal } = shell;
-  const [instances, addresses] = await Promise.all([
-    coordinators.listInstances(),
-    coordinators.listAddresses({ instance: source }),
-  ]);
-  const plan = planEvacuation(source, instances, addresses, options.to);
+  // Remaps are read first. In the other order, one that ends in between would show in neither list.
+  const open = await coordinators.listRemaps({ openOnly: true, limit: Number.POSITIVE_INFINITY });
+  // The addresses of one instance would lack those that it relays, or of which it has only ports.
+  const [instances, addresses] = await Promise.all([coordinators.listInstances(), coordinators.listAddresses()]);
+  const plan = planEvacuation(source, instances, addresses, options.to, open);
   if (plan.kind === "impossible") throw new CommandFailed(exitCodes.refused, plan.message, plan.next);
   const { moves } = plan;
   if (options.dryRun || (!options.json && (moves.length === 0 || (terminal.interactive && !options.yes)))) {
-    if (options.json) terminal.json(planJson(source, moves));
-    else terminal.lines(planLines(source, moves));
-    if (options.dryRun || moves.length === 0) return exitCodes.done;
-    if (!(await terminal.confirm("Move them?", signal))) {
+    if (options.json) terminal.json(planJson(source, plan));
+    else terminal.lines(planLines(source, plan));
+    if (options.dryRun || moves.length + plan.underWay.length === 0) return exitCodes.done;
+    if (moves.length > 0 && !(await terminal.confirm("Move them?", signal))) {
       terminal.note("Nothing was started.");
       return exitCodes.failed;
     }
   }
-  return await carryOut(shell, coordinators, source, moves, options);
+  return await carryOut(shell, coordinators, source, plan, options);
 }
 
 async function carryOut(
   shell: Shell,
   coordinators: BatonClient,
   source: string,
-  moves: readonly Move[],
+  { moves, underWay }: Evacuation,
   options: EvacuateOptions,
 ): Promise<ExitCode> {
   const { signal, idempotencyKey } = shell;
-  const all = new Map<string, Progress>(moves.map((move) => [move.address, { kind: "waiting", move }]));
+  const all = new Map<Move, Progress>(moves.map((move) => [move, { kind: "waiting", move }]));
   try {
     using sink = sinkOf(shell, source, all, options.json === true);
     await evacuate(coordinators, {
       moves,
+      underWay,
       policy: policyOf(options),
       parallel: Math.max(1, options.parallel ?? parallelDefault),
       goal: options.wait ?? "draining",
       idempotencyKey,
       signal,
       onProgress(progress) {
-        const before = all.get(progress.move.address);
-        all.set(progress.move.address, progress);
+        const before = all.get(progress.move);
+        all.set(progress.move, progress);
         sink.show(progress, before);
       },
     });
@@ -126,7 +128,7 @@ interface Sink extends Disposable {
 }
 
 /** One live view on a terminal; otherwise a line or a JSON object for each change of a phase. */
-function sinkOf({ terminal }: Shell, source: string, all: ReadonlyMap<string, Progress>, json: boolean): Sink {
+function sinkOf({ terminal }: Shell, source: string, all: ReadonlyMap<Move, Progress>, json: boolean): Sink {
   if (terminal.live && !json) {
     const screen = new Screen(terminal);
     const draw = (): void => screen.draw(progressLines(source, [...all.values()]));

@@ -1,5 +1,6 @@
 /** Plans which instance receives each address of an instance that is evacuated. Pure. */
 import { type AddressFamily, familyOf, type IpAddress } from "../../../src/flow/address.ts";
+import type { Remap } from "../../../src/remap/remap.ts";
 import type { AddressView, InstanceView } from "../../../src/rpc/codec/inventory-codec.ts";
 
 export interface Move {
@@ -7,27 +8,44 @@ export interface Move {
   readonly target: string;
 }
 
-export type EvacuationPlan =
-  | { readonly kind: "moves"; readonly moves: readonly Move[] }
-  /** `next`: what the operator can do. */
-  | { readonly kind: "impossible"; readonly message: string; readonly next: string };
+export interface Evacuation {
+  /** Remaps to start. */
+  readonly moves: readonly Move[];
+  /** Remaps from the instance that have started before. The evacuation waits for them too. */
+  readonly underWay: readonly Remap[];
+}
+
+interface Impossible {
+  readonly kind: "impossible";
+  readonly message: string;
+  /** What the operator can do. */
+  readonly next: string;
+}
+
+export type EvacuationPlan = ({ readonly kind: "moves" } & Evacuation) | Impossible;
+
+/** Instances that one message names. */
+const namedMax = 10;
 
 interface Candidate {
   readonly name: string;
   load: number;
+  /** Public addresses that have a private address here. One that moves here needs no second one. */
+  readonly placed: ReadonlySet<IpAddress>;
   /** Number of unused private addresses. */
   readonly free: Record<AddressFamily, number>;
 }
 
 /**
- * Gives each address to the instance that then has the fewest. `to`: names of possible targets; without them, all other
- * connected instances.
+ * Gives each address to the instance that then has the fewest. `addresses` and `open`: all addresses and open remaps of
+ * the cluster. `to`: names of possible targets; without them, all connected instances that no address is leaving.
  */
 export function planEvacuation(
   source: string,
   instances: readonly InstanceView[],
   addresses: readonly AddressView[],
   to: readonly string[] | undefined,
+  open: readonly Remap[] = [],
 ): EvacuationPlan {
   const known = new Set(instances.map(({ name }) => name));
   const unknown = [source, ...(to ?? [])].find((name) => !known.has(name));
@@ -35,26 +53,67 @@ export function planEvacuation(
     return { kind: "impossible", message: `there is no instance ${unknown}`, next: "list them: baton instances" };
   if (to?.includes(source))
     return { kind: "impossible", message: `${source} can't be its own target`, next: "name others with --to" };
-  const [obstacle] = addresses.flatMap((view) => obstaclesOf(view, source));
+  const [obstacle] = [
+    ...open.filter(isBeforeFlip).flatMap((remap) => comingObstaclesOf(remap, addresses, source)),
+    ...addresses.flatMap((view) => obstaclesOf(view, source)),
+  ];
   if (obstacle !== undefined) return obstacle;
-  const held = addresses.filter(({ instance }) => instance === source).map(({ address }) => address);
-  const candidates = instances
-    .filter((instance) => isTarget(instance, source, to))
-    .map(({ name, addresses: own, privateAddresses }): Candidate => {
-      const free = (family: AddressFamily): number => countOf(privateAddresses, family) - countOf(own, family);
-      return { name, load: own.length, free: { 4: free(4), 6: free(6) } };
-    });
+  const leaving = open.filter((remap) => remap.source !== remap.target && remap.phase !== "aborting");
+  const underWay = leaving.filter((remap) => remap.source === source);
+  const going = new Set(underWay.filter((one) => isBeforeFlip(one) && !one.policy.ports).map(({ address }) => address));
+  const held = addresses.flatMap(({ address, instance }) =>
+    instance === source && !going.has(address) ? [address] : [],
+  );
+  // An instance that drains may be under evacuation itself, and would be chosen first because it is empty.
+  const draining = new Set(to === undefined ? leaving.map((remap) => remap.source) : []);
+  const targets = instances.filter((instance) => isTarget(instance, source, to));
+  const relayed = addresses.filter(({ relay }) => relay !== undefined);
+  const candidates = targets.filter(({ name }) => !draining.has(name)).map((one) => candidateOf(one, relayed, open));
+  const leftOut = targets.map(({ name }) => name).filter((name) => draining.has(name));
+  const moves = spread(source, held, candidates, leftOut);
+  return "kind" in moves ? moves : { kind: "moves", moves, underWay };
+}
+
+function isBeforeFlip({ phase }: Remap): boolean {
+  return phase === "preparing" || phase === "arming";
+}
+
+/** An open remap reserves a private address at both of its ends, and a relay keeps its own. */
+function candidateOf(instance: InstanceView, relayed: readonly AddressView[], open: readonly Remap[]): Candidate {
+  const { name, addresses, privateAddresses } = instance;
+  const coming = open.filter((remap) => remap.target === name && isBeforeFlip(remap)).map(({ address }) => address);
+  const reserved = [
+    ...open.filter(({ source, target }) => source === name || target === name),
+    ...relayed.filter(({ relay }) => relay === name),
+  ];
+  const placed = new Set([...addresses, ...reserved.map(({ address }) => address)]);
+  const free = (family: AddressFamily): number => countOf(privateAddresses, family) - countOf([...placed], family);
+  return { name, load: new Set([...addresses, ...coming]).size, placed, free: { 4: free(4), 6: free(6) } };
+}
+
+/** `leftOut`: instances that would be targets if they did not drain. */
+function spread(
+  source: string,
+  held: readonly IpAddress[],
+  candidates: readonly Candidate[],
+  leftOut: readonly string[],
+): Move[] | Impossible {
+  const returning = new Set(held.filter((address) => candidates.some(({ placed }) => placed.has(address))));
   for (const family of [4, 6] as const) {
-    const room = candidates.reduce((sum, { free }) => sum + Math.max(0, free[family]), 0);
+    const room = candidates.reduce((sum, { free }) => sum + Math.max(0, free[family]), countOf([...returning], family));
     if (room >= countOf(held, family)) continue;
-    const lack = candidates.length === 0 ? "no target is connected" : `the targets have room for ${room}`;
+    const lack =
+      candidates.length + leftOut.length === 0 ? "no target is connected" : `the targets have room for ${room}`;
     const message = `${source} has ${countOf(held, family)} IPv${family} addresses, but ${lack}`;
-    return { kind: "impossible", message, next: "give agents more private addresses, or name more targets with --to" };
+    const more = leftOut.length > namedMax ? ` and ${leftOut.length - namedMax} more` : "";
+    const names = `${leftOut.slice(0, namedMax).join(" ")}${more}`;
+    const hint = leftOut.length === 0 ? "" : `; left out because addresses are moving away from them: ${names}`;
+    const next = `give agents more private addresses, or name more targets with --to${hint}`;
+    return { kind: "impossible", message, next };
   }
-  return {
-    kind: "moves",
-    moves: held.map((address) => ({ address, target: takeTarget(candidates, familyOf(address)) })),
-  };
+  // Addresses that can return choose last, so that they take no private address that another one needs.
+  const ordered = [...held.filter((address) => !returning.has(address)), ...returning];
+  return ordered.map((address) => ({ address, target: takeTarget(candidates, address) }));
 }
 
 function countOf(addresses: readonly IpAddress[], family: AddressFamily): number {
@@ -72,16 +131,27 @@ function obstaclesOf({ address, instance, relay, ports = [] }: AddressView, sour
   return own === "" ? [] : [{ kind: "impossible", message: `${source} has ${own} of ${address}`, next }];
 }
 
+/** A remap before its flip does not show in the list of addresses, but may bring packets to the source afterwards. */
+function comingObstaclesOf(remap: Remap, addresses: readonly AddressView[], source: string): EvacuationPlan[] {
+  const { id, address, target, policy } = remap;
+  const next = `wait until it drains, or abort it: baton remaps abort ${id}`;
+  if (target === source)
+    return [{ kind: "impossible", message: `remap ${id} is moving ${address} to ${source}`, next }];
+  if (remap.source !== source || policy.steer !== "source") return [];
+  if (addresses.some((view) => view.address === address && view.relay !== undefined)) return [];
+  return [{ kind: "impossible", message: `remap ${id} makes ${source} the relay of ${address}`, next }];
+}
+
 function isTarget({ name, connected, heldBack }: InstanceView, source: string, to: readonly string[] | undefined) {
   return name !== source && connected && heldBack === undefined && (to?.includes(name) ?? true);
 }
 
-function takeTarget(candidates: readonly Candidate[], family: AddressFamily): string {
-  const open = candidates.filter(({ free }) => free[family] > 0);
-  const [first, ...others] = open;
+function takeTarget(candidates: readonly Candidate[], address: IpAddress): string {
+  const family = familyOf(address);
+  const [first, ...others] = candidates.filter(({ free, placed }) => free[family] > 0 || placed.has(address));
   if (first === undefined) throw new Error("the plan has more addresses than places");
   const least = others.reduce((best, candidate) => (candidate.load < best.load ? candidate : best), first);
   least.load++;
-  least.free[family]--;
+  if (!least.placed.has(address)) least.free[family]--;
   return least.name;
 }

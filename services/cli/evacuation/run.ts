@@ -3,17 +3,16 @@ import { hasEnded, hasReached, type RemapGoal } from "../../../src/remap/goal.ts
 import type { Remap, RemapPolicy } from "../../../src/remap/remap.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/rpc/client/failover.ts";
-import type { Move } from "./plan.ts";
+import type { Evacuation, Move } from "./plan.ts";
 
-/** The state of one address. */
+/** The state of one remap. `move` is the same object in all its states; an address can have several remaps. */
 export type Progress =
   | { readonly kind: "waiting"; readonly move: Move }
   | { readonly kind: "moving"; readonly move: Move; readonly remap: Remap }
   /** The coordinators refused the remap. */
   | { readonly kind: "refused"; readonly move: Move; readonly message: string };
 
-export interface EvacuationOptions {
-  readonly moves: readonly Move[];
+export interface EvacuationOptions extends Evacuation {
   readonly policy: Partial<RemapPolicy>;
   /** Maximum number of remaps that have not passed their switch. */
   readonly parallel: number;
@@ -26,13 +25,18 @@ export interface EvacuationOptions {
 
 /** Resolves when every remap has reached the goal or has failed. Rejects with the abort reason. */
 export async function evacuate(coordinators: BatonClient, options: EvacuationOptions): Promise<void> {
-  const { moves, parallel, signal } = options;
+  const { moves, underWay, parallel, signal, onProgress } = options;
+  const adopted = new Map<Move, Remap>(
+    underWay.map((remap) => [{ address: remap.address, target: remap.target }, remap]),
+  );
+  for (const [move, remap] of adopted) onProgress({ kind: "moving", move, remap });
   const followed: Promise<void>[] = [];
-  const waiting = [...moves];
-  const workers = Array.from({ length: Math.min(parallel, moves.length) }, async () => {
+  // Remaps that are under way come first, so that they count towards the limit until they have switched.
+  const waiting = [...adopted.keys(), ...moves];
+  const workers = Array.from({ length: Math.min(parallel, waiting.length) }, async () => {
     for (let move = waiting.shift(); move !== undefined; move = waiting.shift()) {
       signal.throwIfAborted();
-      const remap = await begin(coordinators, move, options);
+      const remap = adopted.get(move) ?? (await begin(coordinators, move, options));
       if (remap === undefined) continue;
       const { promise: switched, resolve } = Promise.withResolvers<void>();
       const following = follow(coordinators, move, remap, options, resolve).finally(resolve);

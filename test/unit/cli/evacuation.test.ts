@@ -3,7 +3,7 @@ import { planEvacuation } from "../../../services/cli/evacuation/plan.ts";
 import { progressLines } from "../../../services/cli/render/evacuation.ts";
 import type { InstanceView } from "../../../src/rpc/codec/inventory-codec.ts";
 import { ip } from "../dataplane/gateway-states.ts";
-import { freshRemap } from "../rpc/remap-samples.ts";
+import { drainingRemap, freshRemap } from "../rpc/remap-samples.ts";
 
 function instance(name: string, own: string, connected = true): InstanceView {
   return {
@@ -43,6 +43,49 @@ test.each([
   ["b", "there is no instance b"],
 ])("an evacuation to %s is impossible: %s", (target, cause) => {
   expect(planEvacuation("a", instances, held, [target])).toMatchObject({ message: expect.stringContaining(cause) });
+});
+
+const own = { address: ip("203.0.113.1"), instance: "a", private: ip("10.0.0.1"), generation: 1n };
+const other = ip("203.0.113.2");
+
+test.each([
+  ["a drain", [], [{ ...drainingRemap, address: other, source: "four", target: "off" }]],
+  ["a remap before its flip", [], [{ ...freshRemap, address: other, source: "off", target: "four" }]],
+  ["a relay", [{ ...own, address: other, instance: "off", relay: "four" }], []],
+])("a private address that %s uses is not free", (_what, addresses, open) => {
+  expect(planEvacuation("a", instances, [own, ...addresses], ["four"], open)).toMatchObject({
+    message: expect.stringContaining("room for 0"),
+  });
+});
+
+test("an address can return to the private address that its drain uses, and leaves a free one to another address", () => {
+  const open = [{ ...drainingRemap, address: own.address, source: "four", target: "a" }];
+  const all = [instance("free", "10.0.0.5"), ...instances];
+  expect(planEvacuation("a", all, [own, { ...own, address: other }], ["free", "four"], open)).toMatchObject({
+    moves: [
+      { address: other, target: "free" },
+      { address: own.address, target: "four" },
+    ],
+  });
+});
+
+test("an evacuation names the instances that it left out because they drain", () => {
+  const open = [{ ...drainingRemap, address: other, source: "four", target: "off" }];
+  expect(planEvacuation("a", instances, [own], undefined, open)).toMatchObject({
+    next: expect.stringContaining("left out because addresses are moving away from them: four"),
+  });
+});
+
+test.each([
+  ["is aborting", { phase: "aborting" }, 0],
+  ["moves only a port", { policy: { ...freshRemap.policy, ports: ["tcp/443"] } }, 1],
+  ["drains although the address has returned", { phase: "draining" }, 1],
+] as const)("an address still has to move if its remap %s", (_what, change, followed) => {
+  const remap = { ...freshRemap, address: own.address, source: "a", target: "off", ...change };
+  expect(planEvacuation("a", instances, [own], undefined, [remap])).toMatchObject({
+    moves: [{ address: own.address }],
+    underWay: { length: followed },
+  });
 });
 
 test("the view of an evacuation counts all addresses, names failures, and fits a terminal", () => {
