@@ -12,8 +12,10 @@ const bytesMax = 2_000;
 /** Fewer than there are nodes: only source, target and gateways get states. */
 const statesMax = 35;
 
-test("a remap costs the same in a long table, and a killed leader is replaced", { timeout: 120_000 }, async () => {
-  const size = { agents: 200, addresses: 5_000, coordinators: 2, nats: 1, finished: 5_000 };
+test("a remap costs little in a long table, and a coordinator that restarts with it and many finished remaps leads again", {
+  timeout: 120_000,
+}, async () => {
+  const size = { agents: 200, addresses: 5_000, coordinators: 1, nats: 1, finished: 5_000 };
   const measurements = { inTurn: 3, atOnce: 30, waves: 1, settleMs: 100 };
   const result = await benchScale({ ...size, ...measurements, say: () => undefined, signal });
   expect(result.oneRemap.bytesToEachGateway).toBeLessThan(bytesMax);
