@@ -29,6 +29,8 @@ export function explainFailure(error: unknown): Failure {
 function explainCall({ received, unreachable }: CallFailed): Failure {
   if (unreachable)
     return failure(exitCodes.unreachable, received.message, received.code === "NOT_LEADER" ? leaderless : noAnswer);
+  if (received.details["outcome"] === "unknown")
+    return failure(exitCodes.failed, `${received.message} (${received.code})`);
   if (!received.stated)
     return failure(exitCodes.failed, `the coordinator returned an unexpected error: ${received.message}`);
   const exitCode = exitCodeOf[received.code];

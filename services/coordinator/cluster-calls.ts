@@ -1,8 +1,9 @@
 /** The coordinator's gRPC calls. Those about members and shards also query the trackers and the event stream. */
+import { BusError } from "../../src/bus/bus.ts";
 import type { NatsBus } from "../../src/bus/nats.ts";
 import type { Membership } from "../../src/cluster/membership.ts";
 import type { Coordinator } from "../../src/coordinator/coordinator.ts";
-import { isHistoryToken, remapHistory } from "../../src/coordinator/remap-history.ts";
+import { isHistoryToken, remapHistory, remapInHistory } from "../../src/coordinator/remap-history.ts";
 import { BucketChanges } from "../../src/coordinator/shards/bucket-changes.ts";
 import { candidatesMax, livingTrackers } from "../../src/coordinator/shards/candidates.ts";
 import { ShardMoves } from "../../src/coordinator/shards/shard-moves.ts";
@@ -49,9 +50,9 @@ export class ClusterCalls {
     return {
       createRemap: (wish) => coordinator.createRemap(wish),
       previewRemap: (wish, signal) => coordinator.previewRemap(wish, signal),
-      getRemap: (id) => coordinator.getRemap(id),
+      getRemap: (id) => this.#remap(id),
       listRemaps: (query, signal) => this.#remaps(query, signal),
-      watchRemap: (id, signal) => coordinator.watchRemap(id, signal),
+      watchRemap: (id, signal) => this.#watch(id, signal),
       orderRemap: (id, order, by) => coordinator.orderRemap(id, order, by),
       listAddresses: (query) => coordinator.listAddresses(query),
       addAddress: (wish, by) => coordinator.addAddress(wish, by),
@@ -72,6 +73,30 @@ export class ClusterCalls {
     const { current } = this.#options.epochs;
     if (current === undefined) throw new Refusal(noEpoch);
     return current;
+  }
+
+  /** A remap that the leader knows, or else an older one from the stream. */
+  async #remap(id: string): Promise<Reply<Remap>> {
+    const { coordinator, bus } = this.#options;
+    const known = await coordinator.getRemap(id);
+    if (known.ok || known.error.code !== "UNKNOWN_REMAP") return known;
+    const signal = AbortSignal.timeout(askDeadlineMs);
+    try {
+      const old = await remapInHistory(bus, id, signal);
+      return old === undefined ? known : { ok: true, value: old };
+    } catch (error) {
+      if (!(error instanceof BusError) && !signal.aborted) throw error;
+      const message = `the leader does not know remap ${id}, and could not read the history from NATS: try again`;
+      return { ok: false, error: { code: "STORE_UNAVAILABLE", message } };
+    }
+  }
+
+  async *#watch(id: string, signal: AbortSignal): AsyncGenerator<Remap, void, undefined> {
+    const { coordinator } = this.#options;
+    if (coordinator.leader?.cluster.remaps.has(id) !== false) return yield* coordinator.watchRemap(id, signal);
+    const old = await this.#remap(id);
+    if (!old.ok) throw new Refusal(old.error);
+    yield old.value;
   }
 
   /** Remaps that the leader knows, and then, page by page, older ones from the stream. */

@@ -1,39 +1,66 @@
 /**
- * Waits, after a takeover, for the nodes that a remap needs.
+ * Waits, after a takeover, for the nodes that a request is about.
  *
- * The nodes of the previous leader connect within seconds. Until then they are neither down nor up, so a request that needs
- * one of them waits, or is answered with "retry", and is never refused because of it.
+ * The nodes of the previous leader connect within seconds. Until then they are neither down nor up, so such a request
+ * waits, or is answered with "retry". A node is neither refused, listed nor removed as disconnected before it has had its
+ * time.
  */
 import type { IpAddress } from "../flow/address.ts";
 import { instancesOf } from "../remap/chain.ts";
+import { isUnheard } from "../remap/world.ts";
 import type { DetailedError } from "../rpc/codec/errors.ts";
 import { sleep } from "../runtime/retry.ts";
 import type { Leader } from "./leader.ts";
-import { paceOf } from "./node-pace.ts";
+import { noLongerLeader } from "./leadership.ts";
+import { arrivalMs } from "./node-pace.ts";
 
-/** Time for nodes to notice a silent loss of their leader and to connect, besides that in which they are spread. */
-const arrivalMs = 8_000;
-/** A node whose connection times out is spread again. */
-const spreadsMax = 4;
 /** Callers give up after five seconds and ask again. */
 const waitMaxMs = 3_500;
 const lookMs = 50;
+/** Callers give up for good after 45 s, and a dead node must not keep a list from them. */
+const listGraceMaxMs = 30_000;
 
 type Wish = { readonly address: IpAddress; readonly target: string };
 
-/** Undefined once all needed nodes are connected, or have had their time. Otherwise the caller should retry. */
-export async function arrivalsFor(
-  { address, target }: Wish,
-  { cluster, ledSinceMs, conductor }: Leader,
+export interface Awaited {
+  /** The nodes that the request is about. */
+  readonly names: (cluster: Leader["cluster"]) => Iterable<string>;
+  /** Time after the takeover from which the request does not wait, even if nodes may still connect. */
+  readonly graceMaxMs?: number;
+}
+
+export function nodesOfRemap({ address, target }: Wish): Awaited {
+  return {
+    names(cluster) {
+      const chain = cluster.chain(address);
+      return [...cluster.world.gateways.keys(), target, ...(chain === undefined ? [] : instancesOf(chain))];
+    },
+  };
+}
+
+export function nodesOfList(kind: "agents" | "gateways"): Awaited {
+  return { names: ({ world }) => world[kind].keys(), graceMaxMs: listGraceMaxMs };
+}
+
+export function oneNode(name: string): Awaited {
+  return { names: () => [name] };
+}
+
+/** Undefined once all these nodes have connected, or have had their time. Otherwise the caller should retry. */
+export async function arrivalsOf(
+  { names, graceMaxMs = Number.POSITIVE_INFINITY }: Awaited,
+  { cluster, conductor }: Leader,
 ): Promise<DetailedError | undefined> {
-  const beganMs = performance.now();
-  const graceEndMs = ledSinceMs + arrivalMs + spreadsMax * paceOf(cluster.nodes.size).reconnectWithinMs;
+  const beganMs = conductor.ledMs;
   for (;;) {
-    const missing = missingNode(address, target, cluster);
-    const now = performance.now();
-    if (missing === undefined || now >= graceEndMs || conductor.stopped) return undefined;
-    if (now - beganMs >= waitMaxMs) {
-      const ledS = Math.round((now - ledSinceMs) / 1_000);
+    if (conductor.stopped) return noLongerLeader;
+    const { ledMs } = conductor;
+    if (ledMs >= Math.min(graceMaxMs, arrivalMs(cluster.nodes.size))) return undefined;
+    const { world } = cluster;
+    const missing = [...names(cluster)].find((name) => isUnheard(world, name));
+    if (missing === undefined) return undefined;
+    if (ledMs - beganMs >= waitMaxMs) {
+      const ledS = Math.round(ledMs / 1_000);
       return {
         code: "NOT_LEADER",
         message: `this coordinator began to lead ${ledS} s ago, and ${missing} has not connected yet: retry`,
@@ -41,13 +68,4 @@ export async function arrivalsFor(
     }
     await sleep(lookMs, AbortSignal.timeout(waitMaxMs));
   }
-}
-
-/** A node that the remap needs and that has not connected since this coordinator leads. */
-function missingNode(address: IpAddress, target: string, cluster: Leader["cluster"]): string | undefined {
-  const chain = cluster.chain(address);
-  const agents = [target, ...(chain === undefined ? [] : instancesOf(chain))];
-  const { agents: known, gateways } = cluster.world;
-  const facts = [...gateways.values(), ...agents.flatMap((name) => known.get(name) ?? [])];
-  return facts.find(({ hello }) => hello === undefined)?.name;
 }

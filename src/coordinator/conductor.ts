@@ -50,6 +50,11 @@ export class Conductor {
     return this.#leadership.stopped;
   }
 
+  /** Time since this leadership began. */
+  get ledMs(): number {
+    return this.#leadership.ledMs;
+  }
+
   /** Calls back when this leadership ends. */
   onStop(listener: () => void): Disposable {
     return this.#leadership.onStop(listener);
@@ -125,13 +130,16 @@ export class Conductor {
 
   /** Stores that the nodes' present states are accepted, and sends held-back nodes their desired states. */
   async beginAnew(audit: Audit): Promise<Answer<readonly string[]>> {
+    if (this.#leadership.isOver()) return reject(noLongerLeader);
     const { acceptedTerm, term } = this.#cluster;
+    const heldBack = this.#cluster.unexplained().flatMap(({ name, acceptable }) => (acceptable ? [name] : []));
     try {
       if (acceptedTerm < term) await this.#ports.store.putAccepted(term, audit);
     } catch (error) {
       return this.#leadership.storeFailed(error);
     }
-    if (this.#leadership.isOver()) return reject(noLongerLeader);
+    // The acceptance is stored, so the next leader releases the nodes.
+    if (this.#leadership.isOver()) return accept(heldBack);
     const released = this.#cluster.acceptAll();
     this.#log.warn({ nodes: released }, "an operator ran begin-anew: these nodes are no longer held back");
     this.observeAll();
@@ -140,15 +148,16 @@ export class Conductor {
 
   /** Stores a new remap and starts it. */
   async begin(record: RemapRecord, audit: Audit): Promise<Answer<RemapState>> {
+    if (this.#leadership.isOver()) return reject(noLongerLeader);
     using _reserved = this.#cluster.reserve(record);
     try {
       await this.#ports.store.putRemap(record, audit);
     } catch (error) {
       return this.#leadership.storeFailed(error);
     }
-    if (this.#leadership.isOver()) return reject(noLongerLeader);
     const state = takeUp(record, false);
-    this.#steps.begin(state);
+    // If the leadership has ended meanwhile, the next leader starts the stored remap.
+    if (!this.#leadership.isOver()) this.#steps.begin(state);
     return accept(state);
   }
 

@@ -29,7 +29,7 @@ import type {
 import { Refusal, type Reply } from "../rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";
-import { arrivalsFor } from "./arrivals.ts";
+import { type Awaited, arrivalsOf, nodesOfList, nodesOfRemap, oneNode } from "./arrivals.ts";
 import { Election, type ElectionOptions } from "./election.ts";
 import { type Leader, type LeaderOptions, lead, takeOver } from "./leader.ts";
 import { Mirror } from "./mirror.ts";
@@ -128,6 +128,7 @@ export class Coordinator {
       .finally(() => end.abort(new Error("the watch of the store ended")));
     try {
       await this.#checkCopy(bucket, mirror, signal);
+      mirror.stopCountingKeys();
       while (!signal.aborted) await this.#term(election, bucket, mirror, signal);
     } catch (error) {
       if (!isAbort(error, signal)) throw error;
@@ -175,16 +176,13 @@ export class Coordinator {
   }
 
   createRemap(wish: RemapWish & { requestedBy: string; idempotencyKey: string }): Promise<Reply<Remap>> {
-    return this.#led(async (leader) => {
-      const error = await arrivalsFor(wish, leader);
-      return error === undefined ? await leader.remaps.create(wish) : { ok: false, error };
-    });
+    return this.#ledWith(nodesOfRemap(wish), (leader) => leader.remaps.create(wish));
   }
 
   previewRemap(wish: RemapWish, signal: AbortSignal): Promise<Reply<RemapPreview>> {
-    return this.#led(async (leader) => {
-      const missing = await arrivalsFor(wish, leader);
-      if (missing !== undefined) return { ok: false, error: missing };
+    return this.#ledWith(nodesOfRemap(wish), async (leader) => {
+      const same = leader.remaps.underWay(wish);
+      if (same !== undefined) return { ok: true, value: previewOfRepeat(same) };
       const plan = leader.remaps.plan({ ...wish, requestedBy: "", idempotencyKey: "" });
       const [refusal] = plan.refusals;
       if (plan.source === "")
@@ -265,19 +263,22 @@ export class Coordinator {
   }
 
   listInstances(query: PageQuery): Promise<Reply<Page<InstanceView>>> {
-    return this.#led(async (leader) => ({ ok: true, value: leader.inventory.instances(query) }));
+    return this.#ledWith(nodesOfList("agents"), async (leader) => ({
+      ok: true,
+      value: leader.inventory.instances(query),
+    }));
   }
 
   removeInstance(name: string, by: string): Promise<Reply<void>> {
-    return this.#led((leader) => leader.inventory.removeInstance(name, by));
+    return this.#ledWith(oneNode(name), (leader) => leader.inventory.removeInstance(name, by));
   }
 
   listGateways(): Promise<Reply<readonly GatewayView[]>> {
-    return this.#led(async (leader) => ({ ok: true, value: leader.inventory.gateways() }));
+    return this.#ledWith(nodesOfList("gateways"), async (leader) => ({ ok: true, value: leader.inventory.gateways() }));
   }
 
   removeGateway(name: string, by: string): Promise<Reply<void>> {
-    return this.#led((leader) => leader.inventory.removeGateway(name, by));
+    return this.#ledWith(oneNode(name), (leader) => leader.inventory.removeGateway(name, by));
   }
 
   beginAnew(by: string): Promise<Reply<readonly string[]>> {
@@ -285,8 +286,16 @@ export class Coordinator {
   }
 
   async #led<T>(work: (leader: Leader) => Promise<Reply<T>>): Promise<Reply<T>> {
-    const leader = this.#leader;
+    const { leader } = this;
     return leader === undefined ? { ok: false, error: this.notLeader() } : await work(leader);
+  }
+
+  /** For requests whose answer depends on whether these nodes are connected. */
+  #ledWith<T>(nodes: Awaited, work: (leader: Leader) => Promise<Reply<T>>): Promise<Reply<T>> {
+    return this.#led(async (leader) => {
+      const error = await arrivalsOf(nodes, leader);
+      return error === undefined ? await work(leader) : { ok: false, error };
+    });
   }
 
   /**
@@ -311,6 +320,14 @@ export class Coordinator {
     const message = `${this.#options.name} does not lead: connect to ${endpoint}`;
     return { code: "NOT_LEADER", message, details: { leader: endpoint } };
   }
+}
+
+/** The request would return this remap instead of starting one. */
+function previewOfRepeat(remap: Remap): RemapPreview {
+  const { id, address, source, target, targetPrivate, policy, channel, flows } = remap;
+  const remarks = [`remap ${id} is under way already: it continues with its own options, and no other one starts`];
+  const route = { address, source, target, targetPrivate, ...(channel && { channel }) };
+  return { ...route, policy, flows: flows.remaining, refusals: [], remarks };
 }
 
 function refusalOf(reply: Reply<unknown>): DetailedError {

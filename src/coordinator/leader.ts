@@ -55,8 +55,6 @@ const tickMs = 200;
 
 export interface Leader {
   readonly term: bigint;
-  /** When this leadership began, by `performance.now()`. */
-  readonly ledSinceMs: number;
   readonly cluster: ClusterState;
   readonly conductor: Conductor;
   readonly remaps: RemapRequests;
@@ -116,7 +114,6 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   log.info({ term: String(term.term), remaps: cluster.openRemaps().length }, "leading");
   return {
     term: term.term,
-    ledSinceMs: performance.now(),
     cluster,
     conductor,
     remaps: new RemapRequests(cluster, conductor, ports, turns),

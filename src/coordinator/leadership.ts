@@ -12,12 +12,19 @@ export const noLongerLeader = {
 } as const;
 
 export class Leadership {
-  readonly #ports: Pick<ConductorPorts, "leads" | "lost">;
+  readonly #ports: Pick<ConductorPorts, "leads" | "lost" | "clock">;
+  readonly #beganMs: number;
   readonly #listeners = new Set<() => void>();
   #over = false;
 
-  constructor(ports: Pick<ConductorPorts, "leads" | "lost">) {
+  constructor(ports: Pick<ConductorPorts, "leads" | "lost" | "clock">) {
     this.#ports = ports;
+    this.#beganMs = ports.clock.monotonicMs();
+  }
+
+  /** Time since this leadership began. */
+  get ledMs(): number {
+    return this.#ports.clock.monotonicMs() - this.#beganMs;
   }
 
   get stopped(): boolean {

@@ -20,8 +20,8 @@ export class Mirror {
   #progress = Promise.withResolvers<void>();
   #waiting = false;
   #revision = 0;
-  /** At least the number of keys that the store has: every one of them was read once. */
-  #changesRead = 0;
+  /** The keys that were read, removed ones included; undefined after {@link stopCountingKeys}. */
+  #keysRead: Set<string> | undefined = new Set();
   #complete = false;
 
   /** The newest epoch records, by key. */
@@ -32,7 +32,7 @@ export class Mirror {
   apply(change: KvChange): void {
     const { key, value, revision } = change;
     this.#revision = Math.max(this.#revision, revision);
-    this.#changesRead++;
+    this.#keysRead?.add(key);
     const isEpoch = epochOfKey(key) !== undefined;
     if (isEpoch && value !== undefined) this.#keepEpoch(key, value);
     const writer = isEpoch ? undefined : this.stored.apply(change);
@@ -45,7 +45,13 @@ export class Mirror {
    * it can't be told, because that revision has not been read. Ask right after the store was read.
    */
   lacksKeys({ keys, revision }: { readonly keys: number; readonly revision: number }): boolean | undefined {
-    return this.#complete && revision <= this.#revision ? this.#changesRead < keys : undefined;
+    if (this.#keysRead === undefined || !this.#complete || revision > this.#revision) return undefined;
+    return this.#keysRead.size < keys;
+  }
+
+  /** Frees the names that {@link lacksKeys} needs, which would otherwise grow with every record. */
+  stopCountingKeys(): void {
+    this.#keysRead = undefined;
   }
 
   /** Calls the listener at every later change, until the signal aborts. */

@@ -15,10 +15,19 @@ const patienceMs = 4_000;
 /** Time that one connecting node may take of a coordinator's processor. */
 const reconnectMsEach = 2;
 const turnMs = 50;
+/** Time for nodes to notice a silent loss of their leader and to connect, besides that in which they are spread. */
+const noticeMs = 8_000;
+/** A node whose connection times out is spread again. */
+const spreadsMax = 4;
 
 export function paceOf(nodes: number): NodePace & { readonly intervalMs: number } {
   const intervalMs = Math.max(intervalMinMs, intervalMsEach * nodes);
   return { intervalMs, heardWithinMs: 2 * intervalMs + patienceMs, reconnectWithinMs: reconnectMsEach * nodes };
+}
+
+/** Time after a takeover within which every healthy node has connected. */
+export function arrivalMs(nodes: number): number {
+  return noticeMs + spreadsMax * paceOf(nodes).reconnectWithinMs;
 }
 
 /** Resolves when the signal aborts. */

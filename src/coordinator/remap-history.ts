@@ -7,10 +7,13 @@ import { parseIpAddress } from "../flow/address.ts";
 import { parsePort } from "../flow/port.ts";
 import type { ChannelKind } from "../node/state.ts";
 import type { Remap } from "../remap/remap.ts";
+import { parseUdpChoice } from "../remap/udp-choice.ts";
 import type { Page, RemapQuery } from "../rpc/server/coordinator-server.ts";
-import { remapStreamName } from "./remap-feed.ts";
+import { remapStreamName, remapSubject } from "./remap-feed.ts";
 
 const tokenForm = /^history(?:\.(\d{1,19}))?$/;
+/** Other texts are no ids, and may not be valid in a subject. */
+const idForm = /^[\w-]+$/;
 /** Messages that are read at the same time. */
 const readAtOnce = 64;
 /** Maximum number of messages that are read for one page. A remap has about seven, of which only the last one counts. */
@@ -52,6 +55,17 @@ export async function remapHistory(
   return { items, nextPageToken: before > first ? historyToken(before) : "" };
 }
 
+/** Undefined if the stream does not have the end of this remap. Throws {@link BusError}. */
+export async function remapInHistory(
+  bus: Pick<Bus, "lastSequence" | "messageAt">,
+  id: string,
+  signal: AbortSignal,
+): Promise<Remap | undefined> {
+  const sequence = idForm.test(id) ? await bus.lastSequence(remapStreamName, remapSubject(id), signal) : 0n;
+  const message = sequence === 0n ? undefined : await bus.messageAt(remapStreamName, sequence, signal);
+  return message === undefined ? undefined : endedRemap(message.data);
+}
+
 /** Undefined if the message is about another phase, or can't be read. */
 function endedRemap(data: Uint8Array): Remap | undefined {
   const text = new TextDecoder().decode(data);
@@ -71,6 +85,7 @@ function remapOfMessage(message: RemapMessage): Remap | undefined {
   if (address === undefined || sourcePrivate === undefined || targetPrivate === undefined) return undefined;
   const { id, source, target, phase, requestedBy, flows, policy, channel, error, offline, remarks } = message;
   const times = Object.entries(message.phaseAt).map(([name, at]) => [name, Date.parse(at)] as const);
+  const udp = policy.udp === undefined ? undefined : parseUdpChoice(policy.udp);
   return {
     ...{ id, address, source, sourcePrivate, target, targetPrivate, phase, requestedBy, flows },
     generation: BigInt(message.generation),
@@ -84,6 +99,7 @@ function remapOfMessage(message: RemapMessage): Remap | undefined {
       channel: policy.channel as ChannelKind | "auto",
       follow: policy.follow,
       offlineSource: policy.offlineSource,
+      ...(udp !== undefined && policy.udpIdle !== undefined && { udp: { ...udp, idleMs: policy.udpIdle } }),
       ...(policy.affinityGrace !== undefined && { clientAffinityMs: policy.affinityGrace }),
       ...(policy.steer && { steer: policy.steer }),
       ...(policy.ports && { ports: policy.ports.flatMap((text) => parsePort(text) ?? []) }),
@@ -97,6 +113,7 @@ function remapOfMessage(message: RemapMessage): Remap | undefined {
         mtu: channel.mtu,
         provenMtu: channel.provenMtu,
         ...(channel.reason !== undefined && { reason: channel.reason }),
+        ...(channel.fastPath !== undefined && { fastPathObstacle: channel.fastPathObstacle ?? "" }),
       },
     }),
     ...(message.switchMs !== undefined && { switchMs: message.switchMs }),

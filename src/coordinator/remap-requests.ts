@@ -40,8 +40,8 @@ export class RemapRequests {
     return this.#turns.takeFor([request.address, request.idempotencyKey], async () => {
       const earlier = this.#cluster.remapByKey(request.idempotencyKey);
       if (earlier !== undefined) return sameWish(earlier, request);
-      const same = this.#underWay(request);
-      if (same !== undefined) return accept(remapOf(same));
+      const same = this.underWay(request);
+      if (same !== undefined) return accept(same);
       const plan = this.plan(request);
       const [refusal] = plan.refusals;
       if (plan.draft === undefined)
@@ -62,14 +62,17 @@ export class RemapRequests {
 
   /**
    * The open remap that has moved the address to this target. Whoever repeats a command, because its answer was lost,
-   * gets the remap that the first one started.
+   * gets the remap that the first one started. Before the flip a repeat is refused with that remap's id instead, as
+   * version 0.1.0 promises.
    */
-  #underWay({ address, target, policy }: RemapRequest): RemapState | undefined {
+  underWay({ address, target, policy }: Pick<RemapRequest, "address" | "target" | "policy">): Remap | undefined {
     const chain = this.#cluster.chain(address);
     const newest = chain?.pending === undefined ? chain?.flipped[0] : undefined;
     if (newest === undefined || newest.record.target !== target || hasEnded(newest.record)) return undefined;
     const endsRelay = relayLinkOf(newest.record) !== undefined && policy.steer === undefined;
-    return endsRelay || !areSamePorts(newest.record.policy.ports, policy.ports) ? undefined : newest;
+    const wantsRelay = policy.steer === "source" && newest.record.policy.steer === undefined;
+    const isOther = endsRelay || wantsRelay || !areSamePorts(newest.record.policy.ports, policy.ports);
+    return isOther ? undefined : remapOf(newest);
   }
 
   plan(request: RemapRequest): Plan {

@@ -15,6 +15,7 @@ import { remapOf } from "../remap/view.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { ClusterState } from "./cluster-state.ts";
 import { type Leadership, noLongerLeader } from "./leadership.ts";
+import { arrivalMs } from "./node-pace.ts";
 import { type Answer, type Audit, accept, type ConductorPorts, reject } from "./ports.ts";
 import { RemapAdmission } from "./remap-admission.ts";
 import { RemapQueries } from "./remap-queries.ts";
@@ -189,7 +190,8 @@ export class RemapSteps {
   #transition(state: RemapState, event: RemapEvent): Step {
     const { clock } = this.#ports;
     const now = { wallMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
-    return step(state, event, { view: this.#cluster.view(state), now, bounds: this.#bounds });
+    const nodesArriving = this.#leadership.ledMs < arrivalMs(this.#cluster.nodes.size);
+    return step(state, event, { view: this.#cluster.view(state), now, bounds: this.#bounds, nodesArriving });
   }
 
   /**

@@ -30,13 +30,14 @@ import {
   stay,
   waitedMs,
 } from "./transition.ts";
+import { isUnheard } from "./world.ts";
 
 export function observePreparing(state: StateIn<"preparing">, _event: EventOf<"observed">, context: Context): Step {
   const { view } = context;
   const linksUp = state.live.linksUp || linkWaits(state, view).length === 0;
   const waiting = restartTimeLimit(
     state,
-    awaiting(amend(state, { linksUp }), preparingWaits(state, view), context),
+    awaitingNodes(amend(state, { linksUp }), preparingWaits(state, view), context),
     context,
   );
   const { preparingMs, trackersMs = Number.POSITIVE_INFINITY } = context.bounds;
@@ -52,6 +53,13 @@ export function observePreparing(state: StateIn<"preparing">, _event: EventOf<"o
   const proven = activeOwners(view.chain, state).map((owner) => provenSize(state, view, owner));
   const provenMtu = proven.length === 0 ? 0 : Math.min(...proven);
   return enter(waiting, { kind: "arming" }, context, { owners, provenMtu });
+}
+
+/** After a takeover, the time limit begins when the awaited nodes have connected, or have had their time. */
+function awaitingNodes(state: RemapState, waits: readonly Wait[], context: Context): RemapState {
+  const { view, now, nodesArriving } = context;
+  const isEarly = nodesArriving === true && waits.some(({ node }) => isUnheard(view.world, node));
+  return awaiting(isEarly ? amend(state, { enteredMs: now.monotonicMs }) : state, waits, context);
 }
 
 /**
@@ -76,7 +84,7 @@ function snapshotBarrier(state: RemapState, { view }: Context): readonly Effect[
 }
 
 export function observeArming(state: StateIn<"arming">, _event: EventOf<"observed">, context: Context): Step {
-  const waiting = awaiting(state, armingWaits(state, context.view), context);
+  const waiting = awaitingNodes(state, armingWaits(state, context.view), context);
   const failure = failureOf(waiting, context, context.bounds.armingMs);
   if (failure !== undefined) return giveUp(waiting, failure, context);
   if (waiting.live.waits.length > 0) return stay(waiting);

@@ -75,6 +75,8 @@ export interface Context {
   readonly view: View;
   readonly now: Now;
   readonly bounds: Bounds;
+  /** The leader is so new that healthy nodes may not have connected yet. */
+  readonly nodesArriving?: boolean;
 }
 
 export type EventOf<K extends RemapEvent["kind"]> = Extract<RemapEvent, { readonly kind: K }>;

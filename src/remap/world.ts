@@ -22,3 +22,9 @@ export interface World {
   readonly agents: ReadonlyMap<string, AgentFacts>;
   readonly gateways: ReadonlyMap<string, GatewayFacts>;
 }
+
+/** The node is known, and has not connected since this coordinator became the leader. */
+export function isUnheard({ agents, gateways }: World, name: string): boolean {
+  const facts = agents.get(name) ?? gateways.get(name);
+  return facts !== undefined && facts.hello === undefined;
+}

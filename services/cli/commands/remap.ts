@@ -150,7 +150,8 @@ async function createAll(shell: Shell, coordinators: BatonClient, wishes: readon
     } catch (error) {
       if (index === 0 || !(error instanceof CallFailed)) throw error;
       const started = remaps.map(({ id, address }) => `${id} (${address})`).join(", ");
-      const message = `the remap of ${wish.address} could not be started: ${error.message}`;
+      const verdict = error.inDoubt ? "was not confirmed" : "could not be started";
+      const message = `the remap of ${wish.address} ${verdict}: ${error.message}`;
       throw new CommandFailed(exitCodes.failed, message, `these remaps continue, unless you abort them: ${started}`);
     }
   }

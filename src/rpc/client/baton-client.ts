@@ -14,6 +14,7 @@ import { RemapServiceClient } from "../../gen/baton/v1/remap.ts";
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
 import type { ErrorCode } from "../../node/error.ts";
 import { hasReached, type RemapGoal } from "../../remap/goal.ts";
+import { type EndingOrder, remapBack, showsEffect } from "../../remap/order-effect.ts";
 import type { Remap, RemapPolicy } from "../../remap/remap.ts";
 import {
   addressShardsFromProto,
@@ -187,22 +188,22 @@ export class BatonClient implements Disposable {
   }
 
   async abortRemap(id: string, options?: CallOptions): Promise<Remap> {
-    return await this.#order("abortRemap", id, options);
+    return await this.#order("abort", id, options);
   }
 
   async cutRemap(id: string, options?: CallOptions): Promise<Remap> {
-    return await this.#order("cutRemap", id, options);
+    return await this.#order("cut", id, options);
   }
 
   async releaseRemap(id: string, options?: CallOptions): Promise<Remap> {
-    return await this.#order("releaseRemap", id, options);
+    return await this.#order("release", id, options);
   }
 
   /** `deadlineMs`: milliseconds from now. Without it, the deadline is removed. */
   async setDeadline(id: string, deadlineMs?: number, options?: CallOptions): Promise<Remap> {
     const deadline = { deadlineMs: deadlineMs === undefined ? undefined : BigInt(deadlineMs) };
     const request = { id, ...deadline, requestedBy: this.#requestedBy };
-    return valid(remapFromProto(await this.#ask(RemapServiceClient, "setDeadline", request, options)));
+    return valid(remapFromProto(await this.#change(RemapServiceClient, "setDeadline", request, options)));
   }
 
   /** In the order of their numbers. `instance`: only addresses of this instance. */
@@ -235,7 +236,7 @@ export class BatonClient implements Disposable {
       return valid(addressFromProto(await this.#change(InventoryServiceClient, "addAddress", request, options)));
     } catch (error) {
       if (!isRefusedRepeat(error, "ADDRESS_EXISTS")) throw error;
-      const held = await this.listAddresses({ instance }, options);
+      const held = await this.listAddresses({ instance }, options).catch(throwInDoubt);
       const added = held.find((view) => view.address === parseIpAddress(address));
       if (added === undefined || (privateAddress && added.private !== parseIpAddress(privateAddress))) throw error;
       return added;
@@ -280,7 +281,7 @@ export class BatonClient implements Disposable {
       "beginAnew",
       { requestedBy: this.#requestedBy },
       options,
-    );
+    ).catch(throwFailedChange);
     return valid(decode(() => readList("nodes", nodes, nodesMax, (name, field) => readName(field, name))));
   }
 
@@ -330,13 +331,23 @@ export class BatonClient implements Disposable {
     return (await this.#once(ClusterServiceClient, "moveShard", request, options)).epoch;
   }
 
-  async #order(
-    method: "abortRemap" | "cutRemap" | "releaseRemap",
-    id: string,
-    options: CallOptions | undefined,
-  ): Promise<Remap> {
+  async #order(order: EndingOrder, id: string, options: CallOptions | undefined): Promise<Remap> {
     const request = { id, requestedBy: this.#requestedBy };
-    return valid(remapFromProto(await this.#ask(RemapServiceClient, method, request, options)));
+    try {
+      return valid(remapFromProto(await this.#change(RemapServiceClient, `${order}Remap`, request, options)));
+    } catch (error) {
+      if (!isRefusedRepeat(error, "WRONG_PHASE")) throw error;
+      const effect = await this.#effectOf(order, id, options).catch(throwInDoubt);
+      if (effect === undefined) throw error;
+      return effect;
+    }
+  }
+
+  /** The remap with which an earlier attempt of this order was answered; undefined if none had an effect. */
+  async #effectOf(order: EndingOrder, id: string, options: CallOptions | undefined): Promise<Remap | undefined> {
+    const remap = await this.getRemap(id, options);
+    if (showsEffect(order, remap)) return remap;
+    return order === "abort" ? remapBack(remap, await this.listRemaps({ address: remap.address }, options)) : undefined;
   }
 
   #wish({ address, target, policy }: RemapRequest) {
@@ -359,20 +370,15 @@ export class BatonClient implements Disposable {
     return this.#failover.call(Constructor, method, request, { signal: this.#bounded(options), repeatable: true });
   }
 
-  /** For changes that are repeated until a leader answers. If none does, the error says that the outcome is unknown. */
+  /** For changes that are repeated until a leader confirms or refuses them. If none does, the error says that the outcome is unknown. */
   async #change<C extends Client, Name extends UnaryMethodName<C>>(
     Constructor: ClientConstructor<C>,
     method: Name,
     request: UnaryTypes<C[Name]>[0],
     options: CallOptions | undefined,
   ): Promise<UnaryTypes<C[Name]>[1]> {
-    try {
-      const terms = { signal: this.#bounded(options), repeatable: true, persistent: true };
-      return await this.#failover.call(Constructor, method, request, terms);
-    } catch (error) {
-      if (!(error instanceof CallFailed) || !error.inDoubt || !error.unreachable) throw error;
-      throw new CallFailed(withUnknownOutcome(error.received), true, true);
-    }
+    const terms = { signal: this.#bounded(options), repeatable: true, persistent: true };
+    return await this.#failover.call(Constructor, method, request, terms).catch(throwFailedChange);
   }
 
   /**
@@ -386,6 +392,20 @@ export class BatonClient implements Disposable {
   ): Promise<UnaryTypes<C[Name]>[1]> {
     return this.#failover.call(Constructor, method, request, { signal: this.#bounded(options), repeatable: false });
   }
+}
+
+/** Throws the error of a change. It says that the outcome is unknown if the change was neither confirmed nor refused. */
+function throwFailedChange(error: unknown): never {
+  if (error instanceof CallFailed && error.inDoubt && (error.unreachable || error.code === "STORE_UNAVAILABLE"))
+    throwInDoubt(error);
+  throw error;
+}
+
+/** Throws the error of a call that leaves the outcome of a change unknown. */
+function throwInDoubt(error: unknown): never {
+  throw error instanceof CallFailed
+    ? new CallFailed(withUnknownOutcome(error.received), error.unreachable, true)
+    : error;
 }
 
 /** Whether the call was refused with this code after an attempt that may have been executed. */

@@ -239,10 +239,13 @@ function routable(received: ReceivedError, endpoints: readonly string[]): TryOut
   return { kind: "not-leader", cause, ...(named !== undefined && !isForeign && { leader: named.text }) };
 }
 
+/** Says in the message, and in the detail `outcome`, that a change may have been made. */
 export function withUnknownOutcome(received: ReceivedError): ReceivedError {
+  if (received.details["outcome"] === "unknown") return received;
   return {
     ...received,
-    message: `no answer arrived, so it is unknown whether the request was executed; check before you try again (${received.message})`,
+    details: { ...received.details, outcome: "unknown" },
+    message: `no confirmation arrived, so it is unknown whether the request was executed; check before you try again (${received.message})`,
   };
 }
 

@@ -366,7 +366,6 @@ describe("error handling", () => {
     ["ADDRESS_EXISTS", 3, "refused"],
     ["UNSUPPORTED", 3, "refused"],
     ["INVALID_ARGUMENT", 2, "failed"],
-    ["STORE_UNAVAILABLE", 1, "failed"],
     ["NODE_TIMEOUT", 1, "failed"],
   ] as const)("after error %s, exits with %d and prints the error to standard error", async (code, exitCode, verb) => {
     await using setup = await setUp({ refuse: { createRemap: { code, message: "cause: next step" } } });

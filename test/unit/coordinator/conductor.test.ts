@@ -58,6 +58,19 @@ describe("a conductor", () => {
       expect(await cluster.inventory.beginAnew("test")).toMatchObject({ error: { code: "WRONG_PHASE" } });
     });
 
+    it("confirms begin-anew if its lease expires while the acceptance is stored", async () => {
+      cluster.connectAll();
+      cluster.lead();
+      cluster.connectAll();
+      await cluster.settle();
+      cluster.slowStore = true;
+      const begun = cluster.inventory.beginAnew("test");
+      await cluster.flush();
+      cluster.lost = "the lease has expired";
+      cluster.finishWrite();
+      expect(await begun).toEqual({ ok: true, value: expect.arrayContaining(["gw1", "vm-a"]) });
+    });
+
     it("remembers what an operator accepted, for later leaders and for nodes that connect later", async () => {
       const late = cluster.node("gw2");
       const others = cluster.nodes.filter((node) => node !== late);

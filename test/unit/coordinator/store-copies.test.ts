@@ -1,8 +1,12 @@
 /** Copies of a replicated store that may have drifted apart. */
 import { expect, test, vi } from "vitest";
 import { judgeGreeting } from "../../../services/cli/doctor/cluster.ts";
-import type { KvBucket } from "../../../src/bus/kv.ts";
+import type { CoordinatorConfig } from "../../../services/coordinator/config.ts";
+import { Store } from "../../../services/coordinator/store.ts";
+import { KvBucket } from "../../../src/bus/kv.ts";
+import type { NatsBus } from "../../../src/bus/nats.ts";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
+import type { Logger } from "../../../src/runtime/log.ts";
 import { sleep } from "../../../src/runtime/retry.ts";
 
 test.each([
@@ -15,9 +19,28 @@ test.each([
   });
 });
 
-test("a coordinator claims no term from a copy that lacks keys, and reads the store again", async () => {
+test.each([
+  ["2.9.10", 3, 1],
+  ["2.9.10", 1, 0],
+  ["2.11.5", 3, 0],
+])(
+  "a coordinator that opens the store twice at nats-server %s with %d replicas logs %d warnings",
+  async (version, replicas, warnings) => {
+    using _open = vi.spyOn(KvBucket, "open").mockResolvedValue({} as KvBucket);
+    const warn = vi.fn();
+    const bus = { connection: async () => ({ info: { version } }) } as unknown as NatsBus;
+    const store = new Store({ store: { replicas } } as CoordinatorConfig, bus, { warn } as unknown as Logger);
+    for (let time = 0; time < 2; time++) await store.open(new AbortController().signal);
+    expect(warn.mock.calls).toEqual(Array(warnings).fill([{ version }, expect.stringContaining("can drift apart")]));
+  },
+);
+
+test.each([
+  ["lacks keys", ["b"]],
+  ["lacks a key while another one is renewed", ["b", "b"]],
+])("a coordinator claims no term from a copy that %s, and reads the store again", async (_what, damaged) => {
   const end = new AbortController();
-  const copies = [["b"], ["a", "b"]];
+  const copies = [damaged, ["a", "b"]];
   const create = vi.fn(async () => {
     end.abort();
     return { kind: "taken" as const };

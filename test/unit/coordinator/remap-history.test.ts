@@ -1,0 +1,55 @@
+/** Remaps that the leader has forgotten, and that only the stream has. */
+import { beforeEach, expect, test } from "vitest";
+import { ClusterCalls, type ClusterCallsOptions } from "../../../services/coordinator/cluster-calls.ts";
+import { remapStreamName, remapSubject } from "../../../src/coordinator/remap-feed.ts";
+import type { Remap } from "../../../src/remap/remap.ts";
+import { remapToText } from "../../../src/remap/report.ts";
+import type { CoordinatorApi } from "../../../src/rpc/server/coordinator-server.ts";
+import { Refusal } from "../../../src/rpc/server/handler.ts";
+import { MemoryBus } from "../../support/memory-bus.ts";
+import { freshRemap } from "../rpc/remap-samples.ts";
+
+const signal = new AbortController().signal;
+const error = { code: "UNKNOWN_REMAP", message: "there is no such remap" } as const;
+const old: Remap = {
+  ...freshRemap,
+  phase: "completed",
+  outcome: "completed",
+  waitingFor: [],
+  policy: { ...freshRemap.policy, udp: { flows: "move", exceptPorts: [443], idleMs: 7_000 } },
+  channel: { kind: "direct", mtu: 1500, provenMtu: 1500, fastPathObstacle: "" },
+};
+let bus: MemoryBus;
+let api: CoordinatorApi;
+
+beforeEach(async () => {
+  bus = new MemoryBus();
+  const limits = { maxAgeMs: 1_000, maxBytes: 100_000, duplicateWindowMs: 1_000, replicas: 1 };
+  await bus.ensureStream({ name: remapStreamName, subjects: [remapSubject(">")], ...limits }, signal);
+  await bus.publish(remapSubject(old.id), Buffer.from(remapToText(old)), { messageId: "1", signal });
+  const coordinator = {
+    leader: { cluster: { remaps: new Map() } },
+    getRemap: async () => ({ ok: false, error }),
+  };
+  api = new ClusterCalls({ coordinator, bus } as unknown as ClusterCallsOptions).api();
+});
+
+test("the history lists a remap with its UDP policy and its fast path", async () => {
+  const query = { address: undefined, openOnly: false, pageSize: 10, pageToken: "history" };
+  expect(await api.listRemaps(query, signal)).toEqual({ ok: true, value: { items: [old], nextPageToken: "" } });
+});
+
+test("a remap of the history can be shown and watched", async () => {
+  expect(await api.getRemap(old.id)).toEqual({ ok: true, value: old });
+  expect(await Array.fromAsync(api.watchRemap(old.id, signal))).toEqual([old]);
+});
+
+test.each(["other", "*", ">"])("the id %s, which the history does not have, is unknown", async (id) => {
+  expect(await api.getRemap(id)).toEqual({ ok: false, error });
+  await expect(Array.fromAsync(api.watchRemap(id, signal))).rejects.toBeInstanceOf(Refusal);
+});
+
+test("an id is not called unknown if the history can't be read", async () => {
+  bus.deleteStream(remapStreamName);
+  expect(await api.getRemap(old.id)).toMatchObject({ error: { code: "STORE_UNAVAILABLE" } });
+});
