@@ -22,14 +22,14 @@ const listGraceMaxMs = 30_000;
 
 type Wish = { readonly address: IpAddress; readonly target: string };
 
-export interface Awaited {
+export interface AwaitedNodes {
   /** The nodes that the request is about. */
   readonly names: (cluster: Leader["cluster"]) => Iterable<string>;
   /** Time after the takeover from which the request does not wait, even if nodes may still connect. */
   readonly graceMaxMs?: number;
 }
 
-export function nodesOfRemap({ address, target }: Wish): Awaited {
+export function nodesOfRemap({ address, target }: Wish): AwaitedNodes {
   return {
     names(cluster) {
       const chain = cluster.chain(address);
@@ -38,17 +38,17 @@ export function nodesOfRemap({ address, target }: Wish): Awaited {
   };
 }
 
-export function nodesOfList(kind: "agents" | "gateways"): Awaited {
+export function nodesOfList(kind: "agents" | "gateways"): AwaitedNodes {
   return { names: ({ world }) => world[kind].keys(), graceMaxMs: listGraceMaxMs };
 }
 
-export function oneNode(name: string): Awaited {
+export function oneNode(name: string): AwaitedNodes {
   return { names: () => [name] };
 }
 
 /** Undefined once all these nodes have connected, or have had their time. Otherwise the caller should retry. */
 export async function arrivalsOf(
-  { names, graceMaxMs = Number.POSITIVE_INFINITY }: Awaited,
+  { names, graceMaxMs = Number.POSITIVE_INFINITY }: AwaitedNodes,
   { cluster, conductor }: Leader,
 ): Promise<DetailedError | undefined> {
   const beganMs = conductor.ledMs;

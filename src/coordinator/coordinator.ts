@@ -29,7 +29,7 @@ import type {
 import { Refusal, type Reply } from "../rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";
-import { type Awaited, arrivalsOf, nodesOfList, nodesOfRemap, oneNode } from "./arrivals.ts";
+import { type AwaitedNodes, arrivalsOf, nodesOfList, nodesOfRemap, oneNode } from "./arrivals.ts";
 import { Election, type ElectionOptions } from "./election.ts";
 import { type Leader, type LeaderOptions, lead, takeOver } from "./leader.ts";
 import { Mirror } from "./mirror.ts";
@@ -291,7 +291,7 @@ export class Coordinator {
   }
 
   /** For requests whose answer depends on whether these nodes are connected. */
-  #ledWith<T>(nodes: Awaited, work: (leader: Leader) => Promise<Reply<T>>): Promise<Reply<T>> {
+  #ledWith<T>(nodes: AwaitedNodes, work: (leader: Leader) => Promise<Reply<T>>): Promise<Reply<T>> {
     return this.#led(async (leader) => {
       const error = await arrivalsOf(nodes, leader);
       return error === undefined ? await work(leader) : { ok: false, error };
@@ -325,7 +325,7 @@ export class Coordinator {
 /** The request would return this remap instead of starting one. */
 function previewOfRepeat(remap: Remap): RemapPreview {
   const { id, address, source, target, targetPrivate, policy, channel, flows } = remap;
-  const remarks = [`remap ${id} is under way already: it continues with its own options, and no other one starts`];
+  const remarks = [`remap ${id} is under way already, so no other one starts`];
   const route = { address, source, target, targetPrivate, ...(channel && { channel }) };
   return { ...route, policy, flows: flows.remaining, refusals: [], remarks };
 }

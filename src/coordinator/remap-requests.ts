@@ -4,6 +4,7 @@
  *
  * Remaps of different addresses are stored together. Each reserves its private address and its links as soon as it is planned.
  */
+import { isDeepStrictEqual } from "node:util";
 import type { IpAddress } from "../flow/address.ts";
 import { areSamePorts } from "../flow/port.ts";
 import type { BatonError } from "../node/error.ts";
@@ -61,7 +62,7 @@ export class RemapRequests {
   }
 
   /**
-   * The open remap that has moved the address to this target. Whoever repeats a command, because its answer was lost,
+   * The open remap that has moved the address to this target with these options. Whoever repeats a command, because its answer was lost,
    * gets the remap that the first one started. Before the flip a repeat is refused with that remap's id instead, as
    * version 0.1.0 promises.
    */
@@ -71,8 +72,7 @@ export class RemapRequests {
     if (newest === undefined || newest.record.target !== target || hasEnded(newest.record)) return undefined;
     const endsRelay = relayLinkOf(newest.record) !== undefined && policy.steer === undefined;
     const wantsRelay = policy.steer === "source" && newest.record.policy.steer === undefined;
-    const isOther = endsRelay || wantsRelay || !areSamePorts(newest.record.policy.ports, policy.ports);
-    return isOther ? undefined : remapOf(newest);
+    return endsRelay || wantsRelay || !haveSameOptions(newest.record.policy, policy) ? undefined : remapOf(newest);
   }
 
   plan(request: RemapRequest): Plan {
@@ -182,4 +182,10 @@ function unknown(id: string) {
     code: "UNKNOWN_REMAP",
     message: `there is no remap ${id}: run "baton remaps list" to see all remaps`,
   } as const;
+}
+
+/** Apart from the steering, which depends on the address's relay. */
+function haveSameOptions(left: RemapPolicy, right: RemapPolicy): boolean {
+  const rest = ({ ports: _ports, steer: _steer, ...options }: RemapPolicy): object => options;
+  return areSamePorts(left.ports, right.ports) && isDeepStrictEqual(rest(left), rest(right));
 }

@@ -112,10 +112,9 @@ describe("the preview of a repeated remap", () => {
     const { id, policy } = await cluster.created(publicA, "vm-b");
     await cluster.until(() => cluster.remap(id).phase === "draining");
     const remarks = [expect.stringContaining(id)];
-    expect(await preview({ lingerMs: 1 })).toMatchObject({ value: { source: "vm-a", policy, refusals: [], remarks } });
+    expect(await preview()).toMatchObject({ value: { source: "vm-a", policy, refusals: [], remarks } });
     expect(await cluster.create(publicA, "vm-b")).toMatchObject({ value: { id } });
-    expect(await cluster.create(publicA, "vm-b", { steer: "source" })).toMatchObject({
-      error: { code: "SOURCE_IS_TARGET" },
-    });
+    for (const other of [{ steer: "source" }, { follow: false }, { deadlineMs: 1_000 }] as const)
+      expect(await cluster.create(publicA, "vm-b", other)).toMatchObject({ error: { code: "SOURCE_IS_TARGET" } });
   });
 });
