@@ -88,7 +88,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const trackers = resources.use(new TrackerClient(config.trackers, config.coordinators));
   const flowEvents = openFlowEvents({ config, boot, listings, log }, resources);
   const { observer } = flowEvents;
-  const datagrams = resources.use(new DatagramFlows(kernel.marks, systemClock));
+  const datagrams = resources.use(new DatagramFlows(kernel, systemClock));
   const unknownPackets = new UnknownPackets({
     lookup: (keys, signal) => trackers.lookup(keys, [], { signal }),
     kernel,

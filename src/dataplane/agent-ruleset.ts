@@ -17,7 +17,7 @@ import {
   toOwner,
   unservedPorts,
 } from "./holder-rules.ts";
-import { guardHosted } from "./hosted-rules.ts";
+import { guardHosted, guardSshServers } from "./hosted-rules.ts";
 import { decideErrors, errorsToClients, errorsToOwners, smallerPaths } from "./icmp-errors.ts";
 import { arrivedMark, formatMark, packetMark } from "./mark.ts";
 import {
@@ -51,6 +51,7 @@ import { objectsOf, renderUpdate, type TableObjects } from "./table-update.ts";
 import {
   answerAsAsked,
   datagramChains,
+  noteOwnDatagrams,
   ownDatagramPorts,
   ownerDatagramChains,
   rememberAsked,
@@ -69,7 +70,7 @@ export function renderAgentRuleset(state: AgentState, host: AgentHost, present: 
   const chains = ipv6 === undefined ? ipv4Chains : withIpv6Chains(ipv4Chains, allChains(new RuleScope(ipv6, host)));
   const sets = wantedSets(state);
   const counters = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
-  const content = { chains, sets, counters };
+  const content = { chains: [...chains, ...guardSshServers(state.links)], sets, counters };
   return { text: renderUpdate(tableName, content, present), objects: objectsOf(content) };
 }
 
@@ -137,6 +138,11 @@ function baseChains(scope: RuleScope): Chain[] {
       rules: scope.state.addresses.flatMap((address) => unservedPorts(scope, address)),
     },
     ...translatedOpens(scope),
+    {
+      name: "postrouting_own",
+      hook: "type filter hook postrouting priority srcnat + 15",
+      rules: noteOwnDatagrams(scope),
+    },
     // After all other rules, which distinguish packets by their marks.
     {
       name: "postrouting_tunnels",
@@ -297,7 +303,7 @@ function outputRoute(scope: RuleScope): string[] {
 
 function forward({ family, host }: RuleScope): string[] {
   const guarded = family === 4 ? host.guardedDevices : (host.guardedIpv6 ?? []);
-  const foreign = `meta mark & ${formatMark(host.marks.mask)} == 0 drop`;
+  const foreign = `meta nfproto ipv4 meta mark & ${formatMark(host.marks.mask)} == 0 drop`;
   if (guarded === "all") return [foreign];
   return guarded.length === 0 ? [] : [`iifname { ${guarded.map((device) => `"${device}"`).join(", ")} } ${foreign}`];
 }

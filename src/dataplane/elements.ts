@@ -40,3 +40,8 @@ export function setBoundPorts(address: IpAddress, ports: readonly number[]): str
   const flush = `flush set ${tableName} ${set}\n`;
   return ports.length === 0 ? flush : `${flush}add element ${tableName} ${set} { ${ports.join(", ")} }\n`;
 }
+
+/** Adds UDP ports that stay as they are when the owner sends from them. */
+export function addServedPorts(link: LinkId, ports: readonly number[]): string {
+  return `add element ${tableName} ${setName.ofLink("udp_served", link)} { ${ports.join(", ")} }\n`;
+}

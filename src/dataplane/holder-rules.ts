@@ -70,7 +70,7 @@ export function fromOwner(scope: RuleScope, link: Link): string[] {
     `${outbound} ${set("follow")} ${count} accept`,
     answered,
     `${toProber} accept`,
-    `udp sport ${openedPorts.udp} update ${set("asked")} { ${question} } accept`,
+    `udp sport ${openedPorts.udp} ${question} != ${set("udp")} update ${set("asked")} { ${question} } accept`,
     ...datagramsFromOwner(link),
     "meta l4proto != tcp accept",
   ];

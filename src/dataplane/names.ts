@@ -57,6 +57,8 @@ export const followSets = [
   { name: "udp", definition: `${tuple}; size ${followEntriesMax}; flags dynamic` },
   /** UDP flows that the kernel has learnt from the owner's packets. */
   { name: "udp_learnt", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
+  /** UDP flows in which the holder itself has sent. They are not learnt. */
+  { name: "udp_own", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
   /** QUIC packets of unknown peers that are shown to the owner now, and those that were shown to it. */
   { name: "quic_trying", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
   { name: "quic_tried", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
@@ -78,6 +80,8 @@ export const ownerSets = [
   },
   /** UDP flows in which the owner has sent within the idle time. */
   { name: "udp_sent", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
+  /** Ports in the range of clients at which the owner has had UDP flows. Only the agent changes this set. */
+  { name: "udp_served", definition: `type inet_service; size ${portEntriesMax}` },
 ] as const;
 
 /** Further sets at the owner's end of a link with direct return. */
@@ -163,6 +167,7 @@ function addressKey(address: IpAddress): string {
 
 /** OpenSSH accepts only a number for the name of its device, so the number is one that nobody else uses. */
 const sshDeviceBase = 7_000_000;
+const sshPortBase = 46_000;
 
 export function channelDeviceName({ id, kind }: Pick<Link, "id" | "kind">): string {
   return kind === "ssh" ? `tun${sshDeviceNumber(id)}` : `baton${id}`;
@@ -170,6 +175,11 @@ export function channelDeviceName({ id, kind }: Pick<Link, "id" | "kind">): stri
 
 export function sshDeviceNumber(link: LinkId): number {
   return sshDeviceBase + link;
+}
+
+/** TCP port of the server at the owner's end. */
+export function sshPort(link: LinkId): number {
+  return sshPortBase + link;
 }
 
 /** Whether a device belongs to a channel. */

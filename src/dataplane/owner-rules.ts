@@ -5,6 +5,7 @@ import { arrivedMark, connectionMark, formatMark, packetMark } from "./mark.ts";
 import { chainFor, counterName, logGroups, setName } from "./names.ts";
 import {
   type Chain,
+  clientPortMin,
   ephemeralPorts,
   inbound,
   openedPorts,
@@ -16,9 +17,12 @@ import {
 } from "./rule-scope.ts";
 
 const opens = `${pureSyn} ct state new`;
-/** The first packet of a UDP conversation that this host begins. A server keeps its port, which is below this range. */
-const asks = "udp sport 32768-65535 ct state new ct direction original";
-const asksBeforeNat = "meta l4proto udp ct original proto-src 32768-65535 ct state new ct direction original";
+
+/** The first packet of a UDP conversation that this host begins as a client. A server keeps its port. */
+function asks(link: LinkId, port: "udp sport" | "ct original proto-src" = "udp sport"): string {
+  const first = `meta l4proto udp ${port} ${clientPortMin}-65535 ct state new ct direction original`;
+  return `${first} ${port} != @${setName.ofLink("udp_served", link)}`;
+}
 
 /**
  * Lets a SYN from a channel reach only an existing connection, never a listener, unless the holder has decided that it
@@ -109,7 +113,7 @@ export function egress(scope: RuleScope, address: AgentAddress): string[] {
         `counter name ${counterName("returned", address.egress.link)} accept`,
       ];
     case "relay":
-      return [...ownOpens(scope, address, undefined), datagrams];
+      return [...ownOpens(scope, address, address.egress.link), datagrams];
     case "relayed":
       return [scope.setMark(packetMark(marks, "egress", address.egress.link))];
     case "direct":
@@ -124,15 +128,15 @@ export function egress(scope: RuleScope, address: AgentAddress): string[] {
   }
 }
 
-/** Sends what this host has opened since the switch through the channel, or without one by its own routes. */
-function ownOpens(scope: RuleScope, address: AgentAddress, link: LinkId | undefined): string[] {
+/** Sends what this host has opened since the switch through the channel. A relay sends it by its own routes. */
+function ownOpens(scope: RuleScope, address: AgentAddress, link: LinkId): string[] {
   const { marks } = scope.host;
-  const route = link === undefined ? "" : `${scope.setMark(packetMark(marks, "egress", link))} `;
+  const route = address.egress.kind === "relay" ? "" : `${scope.setMark(packetMark(marks, "egress", link))} `;
   const isNotOld = scope.connectionHas("!=", connectionMark(marks, "old", address.generation));
   const fresh = connectionMark(marks, "new", address.generation);
   return [
     `${opens} ${isNotOld} ${scope.setConnectionMark(fresh)}`,
-    `${asks} ${isNotOld} ${scope.setConnectionMark(fresh)}`,
+    `${asks(link)} ${isNotOld} ${scope.setConnectionMark(fresh)}`,
     `${scope.connectionHas("==", fresh)} ${route}accept`,
   ];
 }
@@ -210,7 +214,7 @@ function learnTranslated(scope: RuleScope, { private: own, generation, egress }:
   const astray = `ip saddr ${own} ip daddr != ${scope.fabric} meta mark & ${formatMark(marks.mask)} == 0`;
   if (egress.kind === "armed") return [`${astray} ${opens} ${scope.setConnectionMark(old)}`];
   const remember = `update @${setName.ofLink("translated", egress.link)} { ct original ip saddr . ip daddr }`;
-  return [opens, asksBeforeNat].flatMap((first) => {
+  return [opens, asks(egress.link, "ct original proto-src")].flatMap((first) => {
     const opening = `${astray} ${first} ${scope.connectionHas("!=", old)}`;
     return [`${opening} ${remember}`, `${opening} counter name ${counterName("refused", egress.link)} drop`];
   });
@@ -220,9 +224,11 @@ function divertTranslated(scope: RuleScope, { private: own, generation, egress }
   if (egress.kind === "normal" || egress.kind === "armed") return [];
   const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", generation));
   const known = isTranslated(egress.link);
-  return [`${opens} ${known}`, `${asks} ${known}`, `${fresh} ct direction original ct reply ip daddr ${own}`].map(
-    (packet) => `${packet} goto ${chainFor.egress(own)}`,
-  );
+  return [
+    `${opens} ${known}`,
+    `${asks(egress.link)} ${known}`,
+    `${fresh} ct direction original ct reply ip daddr ${own}`,
+  ].map((packet) => `${packet} goto ${chainFor.egress(own)}`);
 }
 
 function translateKnown(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {

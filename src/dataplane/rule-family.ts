@@ -25,6 +25,7 @@ export function stateOfFamily(state: AgentState, family: AddressFamily): AgentSt
 /** Words of nftables that differ between the families, for rules and for the types of sets. */
 const ipv6Words: readonly (readonly [RegExp, string])[] = [
   [/\bip (saddr|daddr)\b/g, "ip6 $1"],
+  [/\bnfproto ipv4\b/g, "nfproto ipv6"],
   [/\bip ttl\b/g, "ip6 hoplimit"],
   [/\bicmp (type|code|id|sequence)\b/g, "icmpv6 $1"],
   [/\bipv4_addr\b/g, "ipv6_addr"],

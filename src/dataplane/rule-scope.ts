@@ -50,6 +50,8 @@ export interface AgentHost {
 export const openedPorts = { tcp: "10000-32767", udp: "61001-65535" } as const;
 /** Default range of the kernel for outgoing connections (net.ipv4.ip_local_port_range). */
 export const ephemeralPorts = "32768-60999";
+/** A source takes UDP ports from here on for those of clients, unless it has had a flow there. */
+export const clientPortMin = 32_768;
 
 /**
  * Time to live of a SYN that may open a connection at the owner. The holder decreases it by one when it forwards the
@@ -98,16 +100,15 @@ export class RuleScope {
   }
 
   /**
-   * The other addresses from which the kernel may answer if a socket names none, as the right side of a match; undefined
-   * if there are none. For IPv4 it is the first address of the device. For IPv6 the choice depends on the peer (RFC 6724).
+   * Whether the device has other addresses, from which the kernel may answer if a socket names none. Its choice depends on
+   * the route, and for IPv6 on the peer (RFC 6724).
    */
-  preferredTo(own: IpAddress): string | undefined {
+  sharesDevice(own: IpAddress): boolean {
     const device = this.deviceOf(own);
-    const [first, second] = [...this.host.deviceOf]
-      .filter(([address, name]) => name === device && familyOf(address) === familyOf(own) && !isLinkScoped(address))
-      .map(([address]) => address);
-    if (familyOf(own) === 6) return second === undefined ? undefined : `!= ${own}`;
-    return first === own ? undefined : first;
+    return [...this.host.deviceOf].some(
+      ([address, name]) =>
+        name === device && address !== own && familyOf(address) === familyOf(own) && !isLinkScoped(address),
+    );
   }
 
   /** Sets the bits of baton's mask and keeps the others. */

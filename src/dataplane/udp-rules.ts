@@ -16,24 +16,30 @@ import {
   type LinkId,
 } from "../node/state.ts";
 import { formatMark, packetMark } from "./mark.ts";
-import { chainFor, counterName, logGroups, setName } from "./names.ts";
+import { chainFor, counterName, type FollowSet, logGroups, setName } from "./names.ts";
 import { holderBehind, relayDatagrams } from "./relay-rules.ts";
-import { type Chain, inboundDatagram, outboundDatagram, type RuleScope } from "./rule-scope.ts";
+import { type Chain, ephemeralPorts, inboundDatagram, outboundDatagram, type RuleScope } from "./rule-scope.ts";
 
 /** Datagrams for ports without a socket. Those of scans would otherwise all be forwarded. */
 const unheardLimit = "limit rate 20000/second burst 5000 packets";
 const refusalLimit = "limit rate 500/second burst 500 packets";
-/** First bytes of other protocols that use the same ports: two versions of DTLS, WireGuard, STUN, TURN; and OpenVPN. */
-const opensNoOther = "@th,64,16 != { 0x16fe, 0x1601, 0x0100, 0x0001, 0x0003 } @th,64,8 != { 0x38, 0x50 }";
+/** First bytes of other protocols that use the same ports. */
+const opensNoOther = [
+  // Two versions of DTLS, WireGuard, STUN, TURN.
+  "@th,64,16 != { 0x16fe, 0x1601, 0x0100, 0x0001, 0x0003 }",
+  // OpenVPN. With tls-crypt-v2 it begins like many QUIC packets, but has zeros in the middle of its packet number.
+  "@th,64,8 != 0x38",
+  "@th,64,96 & 0xff000000000000000000ffff != 0x500000000000000000000000",
+].join(" ");
 /**
  * A QUIC packet within a connection, at the ports of HTTP/3 and DNS. Only its first bit shows the short header (RFC 9000,
  * 17.3): peers may agree to vary the second one (RFC 9287).
  */
-const quic = `udp dport { 443, 853 } @th,64,1 0 ${opensNoOther}`;
+const quic = "udp dport { 443, 853 } @th,64,1 0";
 /** Long enough for a client's first repetitions and the answer. */
 const tryingMs = 1_000;
 const triedSeconds = 60;
-/** How long a wildcard server may take to answer. */
+/** How long a flow of a wildcard server may be silent. */
 const answerSeconds = 120;
 
 /** The holder's chains of an address that follows other owners. */
@@ -85,7 +91,7 @@ function movedPeers(match: string, link: LinkId, forward: string): string[] {
   const first = `add ${trying} { ${inboundDatagram} timeout ${tryingMs}ms } add ${tried} { ${inboundDatagram} timeout ${triedSeconds}s }`;
   return [
     `${match} ${inboundDatagram} ${trying} ${forward}`,
-    `${match} ${inboundDatagram} != ${tried} ${first} ${forward}`,
+    `${match} ${opensNoOther} ${inboundDatagram} != ${tried} ${first} ${forward}`,
   ];
 }
 
@@ -94,33 +100,54 @@ function previousHolder({ follows }: AgentAddress): Follow | undefined {
 }
 
 /** Matches the ports whose flows stay with the owner: "" for all, undefined for none. */
-export function followedPorts(scope: RuleScope, link: LinkId): string | undefined {
+export function followedPorts(scope: RuleScope, link: LinkId, field: "dport" | "sport" = "dport"): string | undefined {
   const { flows, exceptPorts } = scope.linkOf(link)?.udp ?? defaultUdpPolicy;
   const ports = `{ ${exceptPorts.join(", ")} } `;
-  if (flows === "follow") return exceptPorts.length === 0 ? "" : `udp dport != ${ports}`;
-  return exceptPorts.length === 0 ? undefined : `udp dport ${ports}`;
+  if (flows === "follow") return exceptPorts.length === 0 ? "" : `udp ${field} != ${ports}`;
+  return exceptPorts.length === 0 ? undefined : `udp ${field} ${ports}`;
 }
 
 /**
  * The holder's rules for datagrams from the owner. The kernel learns every flow in which the owner sends, so no event
- * has to arrive in time.
+ * has to arrive in time. Flows of the holder are the exception.
  */
 export function datagramsFromOwner(link: Link): string[] {
+  const set = (kind: FollowSet) => `@${setName.ofLink(kind, link.id)}`;
   return [
-    `${outboundDatagram} @${setName.ofLink("udp", link.id)} counter name ${counterName("returned", link.id)}`,
-    `meta l4proto udp update @${setName.ofLink("udp_learnt", link.id)} { ${outboundDatagram} timeout ${idleOf(link)} }`,
+    `${outboundDatagram} ${set("udp")} counter name ${counterName("returned", link.id)}`,
+    `${outboundDatagram} != ${set("udp_own")} update ${set("udp_learnt")} { ${outboundDatagram} timeout ${idleOf(link)} }`,
   ];
+}
+
+/**
+ * Notes the flows in which the holder sends, after all translations. Connection tracking knows them too, but never sees
+ * the owner's datagrams.
+ */
+export function noteOwnDatagrams(scope: RuleScope): string[] {
+  return sentFromFollowedPorts(scope).map(({ sent, link }) => {
+    const timeoutMs = Math.max(defaultUdpPolicy.idleMs, scope.linkOf(link)?.udp?.idleMs ?? 0);
+    const note = `update @${setName.ofLink("udp_own", link)} { ${outboundDatagram} timeout ${timeoutMs}ms }`;
+    return `${sent}ip daddr != ${scope.fabric} ct state new,established ${note}`;
+  });
 }
 
 /** Changes the source port of a new flow of the holder if its key would equal that of a followed one. */
 export function ownDatagramPorts(scope: RuleScope): string[] {
-  return scope.state.addresses.flatMap(({ private: own, follows }) =>
-    follows.flatMap(({ link }) =>
-      (["udp", "udp_learnt"] as const).map(
-        (kind) =>
-          `ip saddr ${own} ${outboundDatagram} @${setName.ofLink(kind, link)} snat ip to ${own}:32768-60999 fully-random`,
-      ),
+  return sentFromFollowedPorts(scope).flatMap(({ sent, own, link }) =>
+    (["udp", "udp_learnt"] as const).map(
+      (kind) =>
+        `${sent}${outboundDatagram} @${setName.ofLink(kind, link)} snat ip to ${own}:${ephemeralPorts} fully-random`,
     ),
+  );
+}
+
+/** For each owner, a match of the holder's datagrams from ports that do not move. */
+function sentFromFollowedPorts(scope: RuleScope): { sent: string; own: IpAddress; link: LinkId }[] {
+  return scope.state.addresses.flatMap(({ private: own, follows }) =>
+    follows.flatMap(({ link }) => {
+      const ports = followedPorts(scope, link, "sport");
+      return ports === undefined ? [] : [{ sent: `meta l4proto udp ip saddr ${own} ${ports}`, own, link }];
+    }),
   );
 }
 
@@ -155,30 +182,31 @@ export function reportRefused(scope: RuleScope): string[] {
  * one than the client has asked. These rules remember who has asked this host, and correct the source of the answer.
  */
 export function rememberAsked(scope: RuleScope): string[] {
-  return secondary(scope).flatMap(({ own, preferred }) => {
-    const contacted = `@${setName.ofAddress("contacted", own)}`;
+  return ambiguous(scope).flatMap(({ own, contacted }) => {
     const external = `ip saddr != ${scope.fabric}`;
+    const remember = `update ${contacted} { ${inboundDatagram} timeout ${answerSeconds}s }`;
     return [
-      `ip daddr ${own} ${external} ct direction original update ${contacted} { ${inboundDatagram} timeout ${answerSeconds}s }`,
-      `ip daddr ${preferred} ${external} ${inboundDatagram} ${contacted} delete ${contacted} { ${inboundDatagram} }`,
+      `ip daddr ${own} ${external} ct direction original ${remember}`,
+      // The server has sent first after connection tracking had lost the flow.
+      `ip daddr ${own} ${external} meta l4proto udp ct direction reply ${inboundDatagram} ${contacted} ${remember}`,
+      `ip daddr != ${own} ${external} ${inboundDatagram} ${contacted} delete ${contacted} { ${inboundDatagram} }`,
     ];
   });
 }
 
 /** Runs before connection tracking, which then recognises the answer, and routes the packet again. */
 export function answerAsAsked(scope: RuleScope): string[] {
-  return secondary(scope).map(
-    ({ own, preferred }) =>
-      `ip saddr ${preferred} ip daddr != ${scope.fabric} ${outboundDatagram} @${setName.ofAddress("contacted", own)} ip saddr set ${own}`,
-  );
+  return ambiguous(scope).map(({ own, contacted }) => {
+    const answer = `ip saddr != ${own} ip daddr != ${scope.fabric} ${outboundDatagram} ${contacted} socket wildcard 1`;
+    return `${answer} ip saddr set ${own} update ${contacted} { ${outboundDatagram} timeout ${answerSeconds}s }`;
+  });
 }
 
-/** The private addresses to which the kernel may prefer others. */
-function secondary(scope: RuleScope): { readonly own: IpAddress; readonly preferred: string }[] {
-  return scope.state.addresses.flatMap(({ private: own }) => {
-    const preferred = scope.preferredTo(own);
-    return preferred === undefined ? [] : [{ own, preferred }];
-  });
+/** The private addresses to which the kernel may prefer others, each with its set. */
+function ambiguous(scope: RuleScope): { readonly own: IpAddress; readonly contacted: string }[] {
+  return scope.state.addresses
+    .filter(({ private: own }) => scope.sharesDevice(own))
+    .map(({ private: own }) => ({ own, contacted: `@${setName.ofAddress("contacted", own)}` }));
 }
 
 function idleOf(link: Link | undefined): string {

@@ -41,6 +41,8 @@ test("10,000 TCP connections and 2,000 UDP flows stay with their servers through
 
   const messages = async () => (await client.report()).kinds.find(({ group }) => group === "vm-a")?.messages ?? 0;
   const atLastSwitch = await messages();
+  const sentAtLastSwitch = new Map<string, number>();
+  for (const group of opened.keys()) sentAtLastSwitch.set(group, (await client.collect(group, { end: false })).sent);
   await until(
     "two more messages of each connection",
     60_000,
@@ -54,7 +56,9 @@ test("10,000 TCP connections and 2,000 UDP flows stay with their servers through
       states: { open: tcp },
       servers: { [group]: tcp },
     });
-    expect(await client.collect(group, { end: true })).toMatchObject({ foreign: 0, servers: { [group]: udp } });
+    const { sent, ...datagrams } = await client.collect(group, { end: true });
+    expect(sent, `datagrams of ${group}`).toBeGreaterThanOrEqual((sentAtLastSwitch.get(group) ?? 0) + udp);
+    expect(datagrams).toMatchObject({ foreign: 0, lostAtMs: [], servers: { [group]: udp } });
   }
   expect(Math.max(...switchesMs)).toBeLessThan(switchMsMax);
   expect(silenceMs).toBeLessThan(silenceMsMax);

@@ -16,6 +16,8 @@ const instances = { "vm-a": "192.0.2.1", "vm-b": "192.0.2.2" } as const;
 /** How long the clients run. The remap must reach its drain meanwhile. */
 const runSeconds = 25;
 const rtpPort = 6_000;
+/** The second socket of the client that runs with this group id gets another address. */
+const roamingGroup = 4_242;
 
 /** Asks every 20 ms until its input ends, then prints the answers, each once if it was repeated. */
 const askingScript = `
@@ -47,7 +49,17 @@ describe.each(["ipv4", "ipv6"] as const)("programs that use UDP over %s", (famil
     mkdirSync(to);
     const quiet = ["-q", "--no-http-dump", "--no-quic-dump", "--exit-on-all-streams-close", "--timeout=60s"];
     const target = [publicAddress, "443", "https://localhost/who"];
-    return run(client, "gtlsclient", ...quiet, ...options, `--download=${to}`, `--qlog-file=${to}/qlog`, ...target);
+    const group = name === "roaming" ? ["setpriv", `--regid=${roamingGroup}`, "--clear-groups"] : [];
+    return run(
+      client,
+      ...group,
+      "gtlsclient",
+      ...quiet,
+      ...options,
+      `--download=${to}`,
+      `--qlog-file=${to}/qlog`,
+      ...target,
+    );
   };
   const received = (name: string): string => readFileSync(join(directory, client, name, "who"), "utf8");
   /** From the first packet of the request's stream to the last one, by the client's log. */
@@ -75,6 +87,10 @@ describe.each(["ipv4", "ipv6"] as const)("programs that use UDP over %s", (famil
       return sockets.every((text) => [":53 ", ":443 ", ":1194 ", ":5060 "].every((port) => text.includes(port)));
     });
     await fixture.nft(client, countRtp);
+    const otherAddress = `${clientAddress}9`;
+    const unpreferred = family === "ipv6" ? ["nodad", "preferred_lft", "0"] : [];
+    await fixture.exec(client, "ip", "addr", "add", otherAddress, "dev", "eth0", ...unpreferred);
+    await fixture.nft(client, roamTo(otherAddress));
     clients.set(
       "vpn",
       run(client, "openvpn", ...vpn("10.9.0.2", "10.9.0.1"), "--nobind", "--remote", publicAddress, "1194"),
@@ -103,6 +119,7 @@ describe.each(["ipv4", "ipv6"] as const)("programs that use UDP over %s", (famil
     clients.set("http3", http3("http3", `--delay-stream=${runSeconds}s`));
     const moving = [`--change-local-addr=${runSeconds - 3}s`, "--nat-rebinding", `--delay-stream=${runSeconds}s`];
     clients.set("moving", http3("moving", ...moving));
+    clients.set("roaming", http3("roaming", ...moving));
     const beganMs = performance.now();
     await fixture.remap("vm-b", "draining");
     expect(performance.now() - beganMs, "the remap took too long for this test").toBeLessThan((runSeconds - 4) * 1_000);
@@ -153,6 +170,12 @@ describe.each(["ipv4", "ipv6"] as const)("programs that use UDP over %s", (famil
     expect(received("moving")).toBe("vm-a\n");
   });
 
+  it("HTTP/3: an open connection stays at the source even if the client's address changes", async () => {
+    await result("roaming");
+    expect(received("roaming")).toBe("vm-a\n");
+    expect(await fixture.nft(client, "list table inet roaming")).toContain("counter packets 1 ");
+  });
+
   it("HTTP/3: a connection of the target continues after a pause if the client's port changes", async () => {
     const request = async (name: string, ...options: readonly string[]): Promise<number> => {
       clients.set(name, http3(name, "--delay-stream=1s", ...options));
@@ -182,6 +205,14 @@ add chain inet rtp input { type filter hook input priority 0; }
 add chain inet rtp output { type filter hook output priority 0; }
 add rule inet rtp input udp sport ${rtpPort} counter name returned
 add rule inet rtp output udp dport ${rtpPort} counter name sent`;
+
+function roamTo(address: string): string {
+  const translation = `snat ${address.includes(":") ? "ip6" : "ip"} to ${address}`;
+  return `
+add table inet roaming
+add chain inet roaming output { type nat hook postrouting priority srcnat; }
+add rule inet roaming output udp dport 443 meta skgid ${roamingGroup} numgen inc mod 2 == 1 counter ${translation}`;
+}
 
 function vpn(local: string, remote: string): string[] {
   return ["--dev", "tun7", "--secret", "key", "--cipher", "AES-256-CBC", "--ifconfig", local, remote];

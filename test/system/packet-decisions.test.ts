@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Follow } from "../../src/node/state.ts";
-import { states } from "../unit/dataplane/agent-states.ts";
+import { ip, states } from "../unit/dataplane/agent-states.ts";
 import { ipv6States } from "../unit/dataplane/ipv6-states.ts";
 import type { CraftedPacket } from "./kernel/craft.script.ts";
 import { until } from "./lab-fixture.ts";
@@ -31,8 +31,11 @@ const tcp = (flags: string, more: Partial<Sent> = {}): Sent => ({ port: open.tcp
 const udp = (port: number, more: Partial<Sent> = {}): Sent => ({ port, ...more });
 const [data, options] = [{ payload: "hello" }, { options: true }];
 const fragments = { payload: "x".repeat(100), fragmented: true };
-const [quicShort, quicLong] = [udp(open.quic, { payload: "\x40quic" }), udp(open.quic, { payload: "\xc0quic" })];
-const [quicGreased, dtlsHello] = [udp(open.quic, { payload: "\x05quic" }), udp(open.quic, { payload: "\x16\xfe\xfd" })];
+const atQuicPort = (start: string) => udp(open.quic, { payload: start.padEnd(24, "q") });
+const [quicShort, quicLong, quicGreased] = [atQuicPort("\x40"), atQuicPort("\xc0"), atQuicPort("\x05")];
+const [dtlsHello, openVpnHello] = [atQuicPort("\x16\xfe\xfd"), atQuicPort("\x50session!\x0f\0\0\x01")];
+/** A source gives its questions such ports. */
+const reserved = 62_000;
 
 // biome-ignore format: a table
 const settled: readonly Row[] = [
@@ -75,8 +78,12 @@ const settled: readonly Row[] = [
   ["QUIC",       "handshake of DTLS at its port",     dtlsHello,                  "",               "stays at the holder"],
   ["QUIC",       "short header, unknown peer",        quicShort,                  "",               "goes to the owner",     "quic_tried"],
   ["QUIC",       "the same without the fixed bit",    quicGreased,                "",               "goes to the owner",     "quic_tried"],
+  ["QUIC",       "handshake of OpenVPN at its port",  openVpnHello,               "",               "stays at the holder"],
+  ["QUIC",       "short header with the same start",  atQuicPort("\x50"),         "",               "goes to the owner",     "quic_tried"],
   ["QUIC",       "the owner has not answered it",     quicShort,                  "quic_tried",     "stays at the holder"],
   ["UDP return", "datagram of the owner (U7)",        udp(open.udp),              "",               "returns to the client", "udp_learnt"],
+  ["UDP return", "question of the owner (D21)",       udp(reserved),              "",               "returns to the client", "asked"],
+  ["UDP return", "old flow at such a port",           udp(reserved),              "udp",            "returns to the client", "udp udp_learnt"],
 ];
 
 // biome-ignore format: a table
@@ -94,6 +101,8 @@ interface Stage {
   readonly rows: readonly Row[];
   /** The flows are also in the sets of the fast path. */
   readonly fast?: true;
+  /** The holder also follows an earlier owner. */
+  readonly several?: true;
 }
 
 const stages: readonly Stage[] = [
@@ -102,7 +111,7 @@ const stages: readonly Stage[] = [
   {
     when: "with the fast path",
     follow: {},
-    rows: settled.filter(([, , , sets]) => /follow|udp$/.test(sets)),
+    rows: settled.filter(([, , , sets, , after]) => /follow|udp$/.test(sets) && after === undefined),
     fast: true,
   },
   {
@@ -115,12 +124,22 @@ const stages: readonly Stage[] = [
     follow: { unknown: "reset" },
     rows: [["TCP 7", "unknown flow", tcp("A"), "", "is reset"]],
   },
+  {
+    when: "with several predecessors",
+    follow: {},
+    rows: [
+      ["TCP 5", "flow that the trackers know", tcp("A"), "follow", "goes to the owner"],
+      ["TCP 7", "unknown flow", tcp("A"), "", "is dropped"],
+    ],
+    several: true,
+  },
 ];
 
-const watchedSets = ["closing", "follow", "half", "learnt", "own", "own_syn", "quic_tried", "udp", "udp_learnt"];
+const watchedSets = "asked closing follow half learnt own own_syn quic_tried udp udp_learnt".split(" ");
 
 describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
   const { targetDraining } = family === "ipv4" ? states : ipv6States;
+  const earlier = ip(family === "ipv4" ? "10.77.0.13" : "fd77::13");
   let network: PacketNetwork;
 
   beforeAll(async () => {
@@ -184,9 +203,16 @@ describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
       for (const row of stage.rows) if (row[2].port === open.echo) await askEcho(row);
       const addresses = targetDraining.addresses.map((address) => ({
         ...address,
-        follows: address.follows.map((follow) => ({ ...follow, ...stage.follow })),
+        follows: address.follows.flatMap((follow) => [
+          { ...follow, ...stage.follow },
+          ...(stage.several ? [{ ...follow, owner: "vm-c", ownerPrivate: earlier, link: 6 }] : []),
+        ]),
       }));
-      await network.apply({ ...targetDraining, addresses });
+      const links = targetDraining.links.flatMap((link) => [
+        link,
+        ...(stage.several ? [{ ...link, id: 6, peer: "vm-c", peerPrivate: earlier }] : []),
+      ]);
+      await network.apply({ ...targetDraining, addresses, links });
       const copied = stage.fast === undefined ? "" : nft("list sets netdev");
       const additions = stage.rows.flatMap((row) =>
         (row[3].match(/\w+/g) ?? []).flatMap((set) =>

@@ -11,6 +11,8 @@ type Family = (typeof families)[number];
 const intervalMs = 50;
 /** Ports of further servers. */
 const portOf = { hanging: 9_001, exiting: 9_002, logging: 9_003, moving: 9_004, sourceOnly: 9_005 } as const;
+/** WireGuard's port, which lies in the kernel's range for clients. */
+const highPort = 51_820;
 
 describe("UDP flows", () => {
   let lab: DualLab;
@@ -33,7 +35,7 @@ describe("UDP flows", () => {
     lab = await DualLab.start("udp");
     client = lab.fixture.client();
     for (const host of instances) {
-      for (const port of [portOf.hanging, portOf.exiting, portOf.moving])
+      for (const port of [portOf.hanging, portOf.exiting, portOf.moving, highPort])
         await lab.peers[host].call("serve", port, host);
       await lab.peers[host].call("serve", portOf.logging);
     }
@@ -43,6 +45,8 @@ describe("UDP flows", () => {
   afterAll(() => lab?.[Symbol.asyncDispose]());
 
   describe("in a remap with a short idle time", () => {
+    const tunnelPort = 20_001;
+    const tunnels = { ipv4: -1, ipv6: -1 };
     let inside: Client;
 
     beforeAll(async () => {
@@ -54,9 +58,17 @@ describe("UDP flows", () => {
           await begin(family, group, { port: portOf[group] });
         await expectServers(family, "old", { "vm-a": 50 });
         await expectServers(family, "hairpin", { "vm-a": 1 }, inside);
+        const { clientAddress, publicAddress } = addressesOf[family];
+        tunnels[family] = await lab.peers.client1.call(
+          "associate",
+          [clientAddress, tunnelPort],
+          [publicAddress, highPort],
+        );
+        await lab.peers.client1.call("send", tunnels[family], "hello");
+        await eventually(() => lab.peers.client1.call("receive", tunnels[family]), "vm-a hello");
       }
       for (const family of families) await begin(family, "during", { count: 75, apartMs: 30 });
-      await lab.remap("vm-b", "--udp-idle", "2s", "--udp", `move:${portOf.moving}`);
+      await lab.remap("vm-b", "--udp-idle", "2s", "--udp", `move:${portOf.moving},move:${highPort}`);
       await lab.peers["vm-a"].call("mute", portOf.hanging);
     });
 
@@ -106,6 +118,14 @@ describe("UDP flows", () => {
 
       it("end when the source is silent, although the client goes on sending (U3)", async () => {
         await expectServers(family, "hanging", { "vm-a, vm-b": 1 });
+      });
+
+      it("keep the port of a server that sends after their end, also in the range of clients", async () => {
+        const listed = async () =>
+          (await lab.fixture.baton("flows", publicAddress, "--peer", clientAddress)).json.flat();
+        await expect.poll(listed, soon).not.toContainEqual(expect.objectContaining({ port: highPort }));
+        await lab.peers["vm-a"].call("tell", highPort, [clientAddress, tunnelPort], "keepalive");
+        await eventually(() => lab.peers.client1.call("receive", tunnels[family]), "keepalive");
       });
 
       it("stay at the source without losing a datagram, also those of another instance (U1, G6)", async () => {

@@ -5,10 +5,12 @@
  * flow is deleted once this host has sent nothing for the idle time, or has refused a datagram because no socket has
  * the port any more. The deletion causes the event that ends the flow everywhere.
  */
+import { addServedPorts } from "../../../src/dataplane/elements.ts";
 import { flowOfElement } from "../../../src/dataplane/flow-sets.ts";
 import type { MarkLayout } from "../../../src/dataplane/mark.ts";
 import { setName, tableName } from "../../../src/dataplane/names.ts";
 import { parseRefusal } from "../../../src/dataplane/refusal.ts";
+import { clientPortMin } from "../../../src/dataplane/rule-scope.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import { type ConntrackRecord, observeConntrack, type Tuple } from "../../../src/flow/observe.ts";
 import { deleteConntrack, openConntrack, streamConntrack } from "../../../src/kernel/conntrack.ts";
@@ -34,19 +36,33 @@ const assured = 4;
 const answerMs = 2_000;
 const table = tableName.split(" ").at(-1) ?? tableName;
 
+export interface DatagramKernel {
+  readonly marks: MarkLayout;
+  /** Runs a transaction on baton's sets. */
+  run(commands: string): void;
+}
+
+interface Switch {
+  /** Of the address. A later remap may get the same link id. */
+  readonly generation: bigint;
+  /** When this agent has first seen the replies of the link move. */
+  readonly sinceMs: number;
+  /** Ports that this agent has put into the set `udp_served`. */
+  served: ReadonlySet<number>;
+}
+
 export class DatagramFlows implements Disposable {
-  readonly #marks: MarkLayout;
+  readonly #kernel: DatagramKernel;
   readonly #clock: Clock;
   readonly #resources = new DisposableStack();
   readonly #listing = this.#resources.use(openConntrack());
   readonly #changes = this.#resources.use(openConntrack());
   readonly #sets = this.#resources.use(new NetlinkSocket(netlinkFamily.netfilter));
   readonly #closed = new AbortController();
-  /** When this agent has first seen the replies of a link move. */
-  readonly #switchedMs = new Map<LinkId, number>();
+  readonly #switches = new Map<LinkId, Switch>();
 
-  constructor(marks: MarkLayout, clock: Clock) {
-    this.#marks = marks;
+  constructor(kernel: DatagramKernel, clock: Clock) {
+    this.#kernel = kernel;
     this.#clock = clock;
   }
 
@@ -55,13 +71,17 @@ export class DatagramFlows implements Disposable {
     const { egress } = address;
     const flows = await this.#list(address, state);
     if (!hasSwitched(egress)) return flows.length;
-    for (const link of this.#switchedMs.keys())
-      if (!state.links.some(({ id }) => id === link)) this.#switchedMs.delete(link);
+    for (const link of this.#switches.keys())
+      if (!state.links.some(({ id }) => id === link)) this.#switches.delete(link);
     const nowMs = this.#clock.monotonicMs();
-    const sinceMs = this.#switchedMs.get(egress.link) ?? nowMs;
-    this.#switchedMs.set(egress.link, sinceMs);
+    const known = this.#switches.get(egress.link);
+    const { generation } = address;
+    const switched =
+      known?.generation === generation ? known : { generation, sinceMs: nowMs, served: new Set<number>() };
+    this.#switches.set(egress.link, switched);
+    this.#keepPorts(flows, address, egress.link, switched);
     const policy = state.links.find(({ id }) => id === egress.link)?.udp ?? defaultUdpPolicy;
-    const elapsedMs = nowMs - sinceMs;
+    const elapsedMs = nowMs - switched.sinceMs;
     const sent = elapsedMs < policy.idleMs ? undefined : await this.#sent(egress.link, address.address);
     const hasEnded = (record: ConntrackRecord) =>
       isMoved(record, address, policy) ||
@@ -89,8 +109,20 @@ export class DatagramFlows implements Disposable {
     this.#resources.dispose();
   }
 
+  /** Without this, a server that sends after its flow's entry is gone would count as a client, and get another port. */
+  #keepPorts(flows: readonly ConntrackRecord[], address: AgentAddress, link: LinkId, switched: Switch): void {
+    const added = new Set<number>();
+    for (const record of flows) {
+      const port = sendingPort(record, address.private);
+      if (port >= clientPortMin && !switched.served.has(port) && !isQuestion(record, address)) added.add(port);
+    }
+    if (added.size === 0) return;
+    this.#kernel.run(addServedPorts(link, [...added]));
+    switched.served = new Set([...switched.served, ...added]);
+  }
+
   async #list(address: AgentAddress, state: AgentState): Promise<ConntrackRecord[]> {
-    const vantage = vantageOf(address, state, this.#marks);
+    const vantage = vantageOf(address, state, this.#kernel.marks);
     const flows: ConntrackRecord[] = [];
     const take = (rows: ConntrackRows) => {
       for (const record of rows) if (observeConntrack(record, vantage) !== undefined) flows.push(record);
@@ -128,6 +160,10 @@ function isMoved({ original, reply }: ConntrackRecord, { private: own }: AgentAd
 function sentText({ original, reply }: ConntrackRecord, own: IpAddress): string {
   if (original.destination === own) return `${original.source} ${original.sourcePort} ${reply.sourcePort}`;
   return `${original.destination} ${original.destinationPort} ${original.sourcePort}`;
+}
+
+function sendingPort({ original, reply }: ConntrackRecord, own: IpAddress): number {
+  return original.destination === own ? reply.sourcePort : original.sourcePort;
 }
 
 function reversed(tuple: Tuple): Tuple {

@@ -8,7 +8,7 @@
 import { spawn, spawnSync } from "node:child_process";
 import { accessSync, constants, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { sshDeviceNumber } from "../../../src/dataplane/names.ts";
+import { sshDeviceNumber, sshPort } from "../../../src/dataplane/names.ts";
 import { tunPath } from "../../../src/kernel/tun.ts";
 import type { Link } from "../../../src/node/state.ts";
 import type { Logger } from "../../../src/runtime/log.ts";
@@ -21,8 +21,6 @@ export interface SshTunnelsParts {
 }
 
 const server = "/usr/sbin/sshd";
-/** A link's TCP port is this number plus its id. */
-const portBase = 46_000;
 /** A tunnel that has failed is started again after this time. */
 const restartMs = 1_000;
 const aliveSeconds = 5;
@@ -102,7 +100,7 @@ function serverCommand(link: Link, directory: string, key: string): [string, ...
     mode: 0o600,
   });
   const settings = {
-    Port: portBase + link.id,
+    Port: sshPort(link.id),
     HostKey: key,
     AuthorizedKeysFile: authorized,
     AuthenticationMethods: "publickey",
@@ -127,7 +125,9 @@ function clientCommand(link: Link, directory: string, key: string): [string, ...
   writeFileSync(hosts, `baton ${publicKeyLine(link.peerKey ?? "")}\n`);
   const device = sshDeviceNumber(link.id);
   const settings = {
-    Port: portBase + link.id,
+    Port: sshPort(link.id),
+    // The owner's rules accept only this address and the host's `tunnelAddress`.
+    ...(link.peerEndpoint === undefined && { BindAddress: link.localPrivate }),
     User: "root",
     IdentityFile: key,
     IdentitiesOnly: "yes",

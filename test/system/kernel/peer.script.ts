@@ -60,6 +60,10 @@ const calls = {
     using trackers = new TrackerClient([tracker]);
     return await trackers.lookup(keys);
   },
+  /** The server at the port sends without being asked. */
+  tell(port: number, [address, peerPort]: End, text: string): void {
+    servers.get(port)?.socket.send(text, peerPort, address.includes(":") ? address : `::ffff:${address}`);
+  },
   mute(port: number): void {
     const server = servers.get(port);
     if (server !== undefined) server.name = undefined;

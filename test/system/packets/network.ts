@@ -66,12 +66,17 @@ export class PacketNetwork implements AsyncDisposable {
     this.#capture();
     const directory = mkdtempSync(join(tmpdir(), "baton-t-packets-"));
     this.#resources.defer(() => rmSync(directory, { recursive: true }));
-    const server = this.#resources.use(await Actor.start<PeerCalls>(this.hosts.holder, "peer.script.ts"));
+    const server = await this.peer("holder");
     await server.call("listen", open.tcp);
     for (const port of [open.dns, open.udp, open.quic]) await server.call("serve", port);
     await server.call("serve", open.echo, "holder");
     this.#agent = this.#resources.use(await Actor.start<AgentKernelCalls>(this.hosts.holder, "agent-kernel.script.ts"));
     await this.#agent.call("open", join(directory, "sysctls.json"));
+  }
+
+  /** Starts a process with sockets on a host. */
+  async peer(place: Place): Promise<Actor<PeerCalls>> {
+    return this.#resources.use(await Actor.start<PeerCalls>(this.hosts[place], "peer.script.ts"));
   }
 
   async apply(state: AgentState): Promise<void> {

@@ -245,7 +245,9 @@ describe("the agent's ruleset", () => {
     test("protects a wildcard listener on every address, and has no such rules while the fabric is unknown (H15)", () => {
       const everywhere = { ...host, hostedPorts: [{ protocol: "tcp", address: undefined, port: 7410 }] } as const;
       const rules = rulesOf(renderAgentRuleset(states.steady, everywhere, noObjects).text, "input");
-      expect(rules).toEqual(['iifname != "lo" ip saddr != 10.77.0.0/24 tcp dport 7410 counter drop']);
+      expect(rules.filter((rule) => rule.endsWith("drop"))).toEqual([
+        'iifname != "lo" ip saddr != 10.77.0.0/24 tcp dport 7410 counter drop',
+      ]);
       const unknown = { ...states.steady, fabric: [], addresses: [] };
       expect(renderAgentRuleset(unknown, everywhere, noObjects).text).not.toContain("7410");
     });

@@ -14,8 +14,8 @@ describe("the gateway's table", () => {
   test("forwards nothing between the devices while the gateway has no state", () => {
     const text = renderTable(closedTable(devices, [prefix("203.0.113.0/24")]));
     expect(rulesOf(text, "forward")).toEqual([
-      'iifname "eth0" oifname "eth1" counter name dropped_closed drop',
-      'iifname "eth1" oifname "eth0" counter name dropped_closed drop',
+      'iifname "eth0" oifname "eth1" meta nfproto ipv4 counter name dropped_closed drop',
+      'iifname "eth1" oifname "eth0" meta nfproto ipv4 counter name dropped_closed drop',
     ]);
     expect(rulesOf(text, "from_public")).toContain(
       "ip daddr { 203.0.113.0/24 } fib daddr type != local counter name dropped_unmapped drop",
@@ -27,11 +27,11 @@ describe("the gateway's table", () => {
     const text = renderTable(gatewayTable({ ...devices, guardedDevices: ["eth0", "eth1"] }, before, none));
     expect(rulesOf(text, "forward")).toEqual([
       'iifname "eth0" oifname "eth1" ip daddr { 10.77.0.0/24 } accept',
-      'iifname "eth0" counter name dropped_foreign drop',
+      'iifname "eth0" meta nfproto ipv4 counter name dropped_foreign drop',
       'iifname "eth1" oifname "eth0" ip saddr @translated accept',
       'iifname "eth1" oifname "eth0" icmp type { destination-unreachable, time-exceeded, parameter-problem } ip saddr { 10.77.0.0/24 } accept',
       'iifname "eth1" meta mark & 0x0fff0000 == 0x04000000 accept',
-      'iifname "eth1" counter name dropped_foreign drop',
+      'iifname "eth1" meta nfproto ipv4 counter name dropped_foreign drop',
     ]);
   });
 
