@@ -28,6 +28,8 @@ export interface AgentHost {
   readonly marks: MarkLayout;
   /** Device of each private address. */
   readonly deviceOf: ReadonlyMap<IpAddress, string>;
+  /** Source address of the IPv4 default route, if it is known. */
+  readonly defaultSource?: IpAddress | undefined;
   /** Devices on which baton has enabled forwarding. Only baton's own packets may be forwarded there. */
   readonly guardedDevices: readonly string[];
   /** The same for IPv6; none by default. */
@@ -100,15 +102,15 @@ export class RuleScope {
   }
 
   /**
-   * Whether the device has other addresses, from which the kernel may answer if a socket names none. Its choice depends on
-   * the route, and for IPv6 on the peer (RFC 6724).
+   * Whether the kernel may answer from another address of the device if a socket names none. For IPv4 it takes the source of
+   * the route, or else the device's first address. For IPv6 its choice depends on the peer (RFC 6724).
    */
-  sharesDevice(own: IpAddress): boolean {
+  mayPreferOther(own: IpAddress): boolean {
     const device = this.deviceOf(own);
-    return [...this.host.deviceOf].some(
-      ([address, name]) =>
-        name === device && address !== own && familyOf(address) === familyOf(own) && !isLinkScoped(address),
-    );
+    const [first, second] = [...this.host.deviceOf]
+      .filter(([address, name]) => name === device && familyOf(address) === familyOf(own) && !isLinkScoped(address))
+      .map(([address]) => address);
+    return second !== undefined && (first !== own || this.host.defaultSource !== own);
   }
 
   /** Sets the bits of baton's mask and keeps the others. */

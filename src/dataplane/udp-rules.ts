@@ -205,7 +205,7 @@ export function answerAsAsked(scope: RuleScope): string[] {
 /** The private addresses to which the kernel may prefer others, each with its set. */
 function ambiguous(scope: RuleScope): { readonly own: IpAddress; readonly contacted: string }[] {
   return scope.state.addresses
-    .filter(({ private: own }) => scope.sharesDevice(own))
+    .filter(({ private: own }) => scope.mayPreferOther(own))
     .map(({ private: own }) => ({ own, contacted: `@${setName.ofAddress("contacted", own)}` }));
 }
 

@@ -32,7 +32,7 @@ export interface ListedRoute extends Route {
 }
 
 const message = { create: 24, remove: 25, get: 26 } as const;
-const field = { destination: 1, output: 4, via: 5, metrics: 8, table: 15 } as const;
+const field = { destination: 1, output: 4, via: 5, preferredSource: 7, metrics: 8, table: 15 } as const;
 const metric = { lock: 1, mtu: 2 } as const;
 const kindNumber: Readonly<Record<RouteKind, number>> = { unicast: 1, blackhole: 6, unreachable: 7, throw: 9 };
 const scope = { universe: 0, link: 253, nowhere: 255 } as const;
@@ -100,6 +100,17 @@ export function reconcileRoutes(
   for (const route of wanted) if (!foundKeys.has(routeKey(route))) replaceRoute(socket, route);
   const destinations = new Set(wanted.map(destinationKey));
   for (const route of found) if (!destinations.has(destinationKey(route))) deleteRoute(socket, route);
+}
+
+/** The address from which a socket that names none would send to `destination`; undefined if there is no route. */
+export function sourceTowards(socket: NetlinkSocket, destination: IpAddress): IpAddress | undefined {
+  const raw = rawAddress(destination);
+  const header = new Uint8Array(routeHeaderBytes);
+  header.set([familyNumber[familyOf(destination)], 8 * raw.length]);
+  const request = concatBytes([header, attribute(field.destination, raw)]);
+  const outcome = socket.tryRequest(message.get, 0, request, `find the route to ${destination}`);
+  const route = outcome.ok ? outcome.messages[0]?.payload.subarray(routeHeaderBytes) : undefined;
+  return route && addressFromRaw(decodeAttributes(route)?.bytes(field.preferredSource));
 }
 
 function ownRoutes(socket: NetlinkSocket, table: number, family: AddressFamily): readonly ListedRoute[] {

@@ -121,6 +121,17 @@ describe("an agent's changes to the kernel", () => {
     expect(host.ip("rule")).toMatch(/fwmark \S+ lookup 100/);
   });
 
+  test("correct the answers of wildcard servers only while the default route prefers another address", async () => {
+    const corrects = () => host.exec("nft", "list ruleset").includes("ip saddr set 10.77.0.11");
+    host.ip("addr add 10.77.0.111/24 dev eth0");
+    host.ip("route add default via 10.77.0.1");
+    await agent.call("apply", "steady", 1);
+    expect(corrects()).toBe(false);
+    host.ip("route replace default via 10.77.0.1 src 10.77.0.111");
+    await agent.call("check");
+    expect(corrects()).toBe(true);
+  });
+
   test("are removed with the link that needs them", async () => {
     const sysctl = () => host.exec("cat", "/proc/sys/net/ipv4/conf/eth0/forwarding").trim();
     await apply("steady", 1);
@@ -138,7 +149,7 @@ describe("an agent's changes to the kernel", () => {
     host.exec("sh", "-c", "echo 0 > /proc/sys/net/ipv4/conf/eth0/forwarding");
     await apply("targetArmed", 1);
     expect(host.exec("cat", "/proc/sys/net/ipv4/conf/eth0/forwarding").trim()).toBe("1");
-    const guard = 'iifname "eth0" meta mark & 0x0fff0000 == 0x00000000 drop';
+    const guard = 'iifname "eth0" meta nfproto ipv4 meta mark & 0x0fff0000 == 0x00000000 drop';
     expect(host.exec("nft", "list", "chain", "inet", "baton", "forward")).toContain(guard);
     await agent[Symbol.asyncDispose]();
     agent = await start();

@@ -7,6 +7,7 @@ import type { HostRule } from "../../../src/dataplane/routing.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import { listDevices, type NetworkDevice } from "../../../src/kernel/link.ts";
 import type { NetlinkSocket } from "../../../src/kernel/netlink.ts";
+import { sourceTowards } from "../../../src/kernel/route.ts";
 import { RoutingEvents } from "../../../src/kernel/routing-events.ts";
 import { batonProtocol } from "../../../src/kernel/rtnetlink.ts";
 import { listAllRules } from "../../../src/kernel/rule.ts";
@@ -16,7 +17,12 @@ export interface NetworkListing {
   /** Device of each address. */
   readonly deviceOf: ReadonlyMap<IpAddress, string>;
   readonly rules: readonly HostRule[];
+  /** Source address of the IPv4 default route. A change of that route alone causes no notification here. */
+  readonly defaultSource: IpAddress | undefined;
 }
+
+/** Reserved for documentation (RFC 5737), so that only the default route leads there. */
+const outside = "192.0.2.1" as IpAddress;
 
 export class HostNetwork implements Disposable {
   readonly #routes: NetlinkSocket;
@@ -52,6 +58,6 @@ export class HostNetwork implements Disposable {
         const bySource = [to, mark, incomingDevice, selective].every((selector) => selector === undefined);
         return { preference, table, ...(bySource && from !== undefined && { source: from }) };
       });
-    return { devices, deviceOf, rules };
+    return { devices, deviceOf, rules, defaultSource: sourceTowards(this.#routes, outside) };
   }
 }

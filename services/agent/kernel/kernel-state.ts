@@ -164,9 +164,10 @@ export class KernelState implements Disposable {
     return firewallText(what, listing.ok ? listing.objects : [], { kind: "marked", marks: this.#options.marks });
   }
 
-  /** Adapts the fast path if the host's routes have changed, and connection tracking if its firewall has. */
+  /** Adapts the rules if the host's routes have changed, and connection tracking if its firewall has. */
   followRoutes(depth: CheckDepth): void {
     if (this.#tableWatch.wasDisturbed || depth === "everything") this.#followFirewall();
+    if (depth === "everything") this.#followDefaultSource();
     if (
       this.#scope === undefined ||
       !this.#fastPath.isOutdated(this.#scope, depth === "everything" ? depth : "notified")
@@ -195,6 +196,15 @@ export class KernelState implements Disposable {
     const scope = this.#scope;
     if (scope !== undefined) this.#write(this.#state ?? scope.state, { ...scope.host, trackExternalOnly: false }, "");
     this.#trackExternalOnly = false;
+  }
+
+  /** Servers that listen on all addresses answer from that address, unless the rules correct it. */
+  #followDefaultSource(): void {
+    const [scope, { deviceOf, defaultSource }] = [this.#scope, this.#network.current()];
+    if (this.#state === undefined || scope === undefined || defaultSource === undefined) return;
+    if (defaultSource === scope.host.defaultSource) return;
+    const host = { ...scope.host, defaultSource, deviceOf: new Map([...scope.host.deviceOf, ...deviceOf]) };
+    this.#write(scope.state, host, "");
   }
 
   #dropFastPath(scope: RuleScope): void {
@@ -431,7 +441,8 @@ export class KernelState implements Disposable {
   #host(guardedDevices: readonly string[]): AgentHost {
     const { marks, hostedPorts, controlPeers = () => [] } = this.#options;
     const rulesOf = { marks, trackExternalOnly: this.#trackExternalOnly, hostedPorts, controlPeers: controlPeers() };
-    return { ...rulesOf, guardedDevices, deviceOf: this.#network.current().deviceOf };
+    const { deviceOf, defaultSource } = this.#network.current();
+    return { ...rulesOf, guardedDevices, deviceOf, defaultSource };
   }
 
   #guarded(routing: Routing): string[] {

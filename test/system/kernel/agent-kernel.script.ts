@@ -53,6 +53,10 @@ const calls = {
     const flows = Array.from({ length: count }, (_, index) => ({ key: keyOf(first + index), state }));
     for (let at = 0; at < count; at += 500) writer.write(5, flows.slice(at, at + 500));
   },
+  check() {
+    opened().damage("everything");
+    opened().followRoutes("everything");
+  },
   generation: () => Number(opened().fence?.generation ?? 0n),
   channels: () => opened().channels(),
   counters: () => [...opened().counters().keys()],

@@ -23,7 +23,7 @@ describe("commands that change the agent's sets", () => {
         5,
         flows.map((key) => ({ key, state: "open" })),
       ),
-    ).toEqual([{ action: "add", table: "inet baton", set: "follow_5", flows }]);
+    ).toEqual([{ action: "add", set: "follow_5", flows }]);
   });
 
   test("delete an ended flow from every set that may contain it, and add it to the closing flows", () => {
