@@ -57,6 +57,7 @@ const unmeasured = [
   "nats-faults",
   "operations",
   "packet-decisions",
+  "packet-hosts",
   "package",
   "refusals",
   "remap-abort",

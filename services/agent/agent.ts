@@ -25,7 +25,8 @@ import { OwnConnections, type OwnConnectionsParts } from "./follow/own-connectio
 import type { UnknownPackets } from "./follow/unknown-packets.ts";
 import type { HostHealth } from "./host-health.ts";
 import type { Hosting } from "./hosting/hosting.ts";
-import type { CheckDepth, KernelState } from "./kernel/kernel-state.ts";
+import type { KernelState } from "./kernel/kernel-state.ts";
+import type { CheckDepth } from "./kernel/routing-state.ts";
 import { LinkCounters } from "./links/link-counters.ts";
 import type { LinkProbes } from "./links/link-probes.ts";
 import type { SshTunnels } from "./links/ssh-tunnels.ts";

@@ -15,7 +15,6 @@ import { agentGuard } from "../../../src/dataplane/guard-table.ts";
 import { firewallText } from "../../../src/dataplane/host-conflicts.ts";
 import { connectionMark, type MarkLayout } from "../../../src/dataplane/mark.ts";
 import { setName, tableName } from "../../../src/dataplane/names.ts";
-import { type Routing, renderRouting } from "../../../src/dataplane/routing.ts";
 import { type AgentHost, type HostedPort, RuleScope } from "../../../src/dataplane/rule-scope.ts";
 import { noObjects, type TableObjects } from "../../../src/dataplane/table-update.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
@@ -26,19 +25,19 @@ import type { NetworkDevice } from "../../../src/kernel/link.ts";
 import type { NetlinkSocket } from "../../../src/kernel/netlink.ts";
 import { type Counter, listObjects, readCounters } from "../../../src/kernel/nft-objects.ts";
 import { Nftables } from "../../../src/kernel/nftables.ts";
-import { RoutingEvents } from "../../../src/kernel/routing-events.ts";
 import { openRouteSocket } from "../../../src/kernel/rtnetlink.ts";
 import { separateLocalTable } from "../../../src/kernel/rule.ts";
 import { commit, transactionsOf } from "../../../src/kernel/set-changes.ts";
-import { readSysctl, SavedSysctls, type Sysctl } from "../../../src/kernel/sysctl.ts";
+import { SavedSysctls } from "../../../src/kernel/sysctl.ts";
 import { TableWatch } from "../../../src/kernel/table-watch.ts";
 import { othersNeedTracking } from "../../../src/kernel/tracking-rules.ts";
 import { Wireguard, type WireguardKeys } from "../../../src/kernel/wireguard.ts";
 import type { Fence } from "../../../src/node/fence.ts";
 import type { AgentState, ChannelKind, LinkId } from "../../../src/node/state.ts";
 import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
-import { HostNetwork, type NetworkListing } from "./host-network.ts";
-import { addRouting, missingRouting, type RoutingSockets, removeRouting, supportedTunnels } from "./routing-kernel.ts";
+import { HostNetwork } from "./host-network.ts";
+import { supportedTunnels } from "./routing-kernel.ts";
+import { type CheckDepth, RoutingState } from "./routing-state.ts";
 
 export interface KernelStateOptions {
   readonly marks: MarkLayout;
@@ -55,12 +54,6 @@ export interface KernelStateOptions {
   onUnguarded(message: string): void;
 }
 
-/**
- * What to compare: only what the kernel has notified this process of, which takes microseconds if nothing has changed; also
- * sysctls, most of which cause no notification; or everything.
- */
-export type CheckDepth = "notified" | "sysctls" | "everything";
-
 /** What other programs have removed from the kernel or changed there. */
 export interface KernelDamage {
   /** `damaged`: rules are missing or different. `lost`: sets with their elements are missing, too. */
@@ -69,31 +62,22 @@ export interface KernelDamage {
   readonly routing: readonly string[];
 }
 
-/** Without this setting, connections that were opened while no agent was listening would never cause an event. */
-const alwaysSysctls: readonly Sysctl[] = [{ path: "net/netfilter/nf_conntrack_events", value: "1" }];
-
 export class KernelState implements Disposable {
   readonly #options: KernelStateOptions;
   readonly #resources = new DisposableStack();
   readonly #nftables: Nftables;
   readonly #routes: NetlinkSocket;
-  readonly #sockets: RoutingSockets;
   readonly #netfilter: NetlinkSocket;
-  readonly #sysctls: SavedSysctls;
   readonly #guard: Guard;
   readonly #tableWatch: TableWatch;
-  readonly #routingEvents: RoutingEvents;
   readonly #network: HostNetwork;
+  readonly #routing: RoutingState;
   readonly #fastPath: FastPathKernel;
   #objects: TableObjects;
   /** What the rules written last were rendered from. */
   #scope: RuleScope | undefined;
   /** The state applied last, for which the kernel is checked. */
   #state: AgentState | undefined;
-  /** The routing for it that is in the kernel. */
-  #routing: Routing | undefined;
-  /** The host's network as it was when that routing was last known to be complete. */
-  #routedIn: NetworkListing | undefined;
   #gated: boolean;
   /** A write has created sets anew that another program had removed with their elements. */
   #emptied = false;
@@ -108,14 +92,16 @@ export class KernelState implements Disposable {
     this.#options = options;
     this.#nftables = this.#resources.use(new Nftables());
     this.#routes = this.#resources.use(openRouteSocket());
-    this.#sockets = { routes: this.#routes, wireguard: this.#resources.use(new Wireguard(options.wireguardKeys)) };
+    const sockets = { routes: this.#routes, wireguard: this.#resources.use(new Wireguard(options.wireguardKeys)) };
     this.#netfilter = this.#resources.use(openConntrack());
     this.#trackExternalOnly = options.trackExternalOnly && !othersNeedTracking(this.#netfilter);
-    this.#sysctls = new SavedSysctls(options.sysctlFile, options.onSysctlsLost);
+    const sysctls = new SavedSysctls(options.sysctlFile, options.onSysctlsLost);
     this.#guard = this.#resources.use(new Guard());
     this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, [tableName, fastTableName]));
-    this.#routingEvents = this.#resources.use(new RoutingEvents());
     this.#network = this.#resources.use(new HostNetwork(this.#routes));
+    this.#routing = this.#resources.use(
+      new RoutingState({ marks: options.marks, sockets, network: this.#network, sysctls }),
+    );
     this.#objects = this.#listObjects(tableName) ?? noObjects;
     const canForward = options.fastPath && this.#tableWatch.during(() => canForwardAtIngress(this.#nftables));
     const fastPath = !options.fastPath ? "off" : canForward ? "on" : "unsupported";
@@ -219,27 +205,12 @@ export class KernelState implements Disposable {
    * @throws KernelError, RangeError if the host lacks what the state needs
    */
   damage(depth: CheckDepth): KernelDamage {
-    const complete = depth === "everything";
-    const disturbed = this.#routingEvents.take();
-    if (complete) this.#network.forget();
-    return {
-      rules: this.#damagedRules(complete),
-      routing: [
-        ...(complete || disturbed ? this.#damagedRouting() : []),
-        ...(depth === "notified" && !disturbed ? [] : this.#damagedSysctls()),
-      ],
-    };
+    return { rules: this.#damagedRules(depth === "everything"), routing: this.#routing.damage(this.#state, depth) };
   }
 
   /** Restores routing and sysctls. @throws KernelError, RangeError */
   restoreRouting(): void {
-    if (this.#state === undefined) {
-      this.#sysctls.add(alwaysSysctls);
-      return;
-    }
-    const routing = this.#render(this.#state);
-    this.#prepare(routing);
-    this.#finish(routing);
+    this.#routing.restore(this.#state);
   }
 
   /** Reads the kernel's objects again, because another program has changed them. */
@@ -272,7 +243,7 @@ export class KernelState implements Disposable {
   begin(): void {
     separateLocalTable(this.#routes);
     if (this.#objects.chains.length === 0) this.#writeEmpty();
-    this.#sysctls.add(alwaysSysctls);
+    this.#routing.restore(undefined);
   }
 
   #writeEmpty(): void {
@@ -286,20 +257,16 @@ export class KernelState implements Disposable {
     this.#gated = false;
   }
 
-  /**
-   * Leaves the routing alone if neither the state nor the host has changed it, as in a switch.
-   * @throws KernelError, or Error with nft's message. The next apply repeats the steps that were done.
-   */
+  /** @throws KernelError, or Error with nft's message. The next apply repeats the steps that were done. */
   apply(state: AgentState, fence: Fence): void {
-    const routing = this.#render(state);
-    const reroutes = this.#routedIn !== this.#network.current() || !this.#isWritten(routing);
-    if (reroutes) this.#prepare(routing);
-    const host = { ...this.#host(this.#guarded(routing)), guardedIpv6: routing.guardedIpv6 };
-    this.#write(state, host, `${renderFence(fence)}${this.#gated ? removeGate : ""}`);
-    this.#gated = false;
-    this.#written = fence;
-    this.#state = state;
-    if (reroutes) this.#finish(routing);
+    const routing = this.#routing.render(state);
+    this.#routing.apply(routing, () => {
+      const host = { ...this.#host(this.#routing.guardedDevices(routing)), guardedIpv6: routing.guardedIpv6 };
+      this.#write(state, host, `${renderFence(fence)}${this.#gated ? removeGate : ""}`);
+      this.#gated = false;
+      this.#written = fence;
+      this.#state = state;
+    });
     this.#guardFollowed(state);
     this.#markOpening(state);
   }
@@ -331,11 +298,9 @@ export class KernelState implements Disposable {
   /** Removes everything that baton added to the kernel, and restores the sysctls that it changed. */
   cleanup(): void {
     this.run(`add table ${tableName}\ndelete table ${tableName}\n${removeFastPath}${removeFence}${removeGate}`);
-    removeRouting(this.#routes, { routes: [], rules: [], devices: [] });
-    this.#sysctls.restore();
+    this.#routing.remove();
     this.#guard.set(undefined);
     this.#objects = noObjects;
-    this.#routing = undefined;
     this.#state = undefined;
   }
 
@@ -357,59 +322,12 @@ export class KernelState implements Disposable {
     return hasSets(tableName, this.#objects.sets) && hasSets(fastTableName, this.#fastPath.sets);
   }
 
-  /**
-   * If other programs have changed what the routing depends on, for example their own rules, it is applied anew and does
-   * not count as damaged.
-   */
-  #damagedRouting(): readonly string[] {
-    if (this.#state === undefined) return [];
-    const network = this.#network.current();
-    const routing = this.#render(this.#state);
-    if (!this.#isWritten(routing)) {
-      this.restoreRouting();
-      return [];
-    }
-    const missing = missingRouting(this.#sockets, routing);
-    this.#routedIn = missing.length === 0 ? network : undefined;
-    return missing;
-  }
-
-  #isWritten(routing: Routing): boolean {
-    return JSON.stringify(routing) === JSON.stringify(this.#routing);
-  }
-
-  #damagedSysctls(): readonly string[] {
-    const sysctls = [...alwaysSysctls, ...(this.#routing?.sysctls ?? [])];
-    return sysctls.filter(({ path, value }) => readSysctl(path) !== value).map(({ path }) => `sysctl ${path}`);
-  }
-
-  #render(state: AgentState): Routing {
-    const { deviceOf, rules } = this.#network.current();
-    const originalSysctl = (path: string) => this.#sysctls.originalValue(path);
-    return renderRouting(state, { marks: this.#options.marks, deviceOf, rules, originalSysctl });
-  }
-
   /** The guard only covers the time in which other programs have damaged the rules, so the state holds without it. */
   #guardFollowed(state: AgentState): void {
     const guard = agentGuard(state, this.#options.marks);
     if (this.#guard.has(guard)) return;
     const refusal = this.#tableWatch.during(() => this.#guard.set(guard));
     if (refusal !== undefined) this.#options.onUnguarded(refusal);
-  }
-
-  /** Adds the routing even if it was there before, because a device that goes down loses its routes. */
-  #prepare(routing: Routing): void {
-    this.#routedIn = undefined;
-    addRouting(this.#sockets, routing);
-    this.#sysctls.add([...alwaysSysctls, ...routing.sysctls.filter((sysctl) => !isForwarding(sysctl.path))]);
-  }
-
-  /** Enables forwarding, now that the rules that restrict it are in place, and removes unused routing. */
-  #finish(routing: Routing): void {
-    this.#sysctls.apply([...alwaysSysctls, ...routing.sysctls]);
-    removeRouting(this.#routes, routing);
-    this.#routing = routing;
-    this.#routedIn = this.#network.current();
   }
 
   /**
@@ -445,10 +363,6 @@ export class KernelState implements Disposable {
     return { ...rulesOf, guardedDevices, deviceOf, defaultSource };
   }
 
-  #guarded(routing: Routing): string[] {
-    return routing.forwarding.filter((device) => this.#sysctls.originalValue(forwardingPath(device)) === "0");
-  }
-
   /**
    * Marks the connections that this host is opening when the switch is armed as old, even if their SYN is retransmitted
    * later.
@@ -474,12 +388,4 @@ export class KernelState implements Disposable {
   #listObjects(table: string): TableObjects | undefined {
     return hasTable(this.#nftables, table) ? listObjects(this.#netfilter, table) : undefined;
   }
-}
-
-function forwardingPath(device: string): string {
-  return `net/ipv4/conf/${device}/forwarding`;
-}
-
-function isForwarding(path: string): boolean {
-  return path.endsWith("forwarding");
 }
