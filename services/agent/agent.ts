@@ -75,7 +75,6 @@ export class Agent {
   /** The saved state, until it is applied to the kernel. */
   #pending: AgentDesired | undefined;
   #ticks = 0;
-  #rewritten = 0;
   #emptied = new EmptiedSets();
   #fault: NodeFault | undefined;
   #unrestored: string | undefined;
@@ -108,7 +107,7 @@ export class Agent {
 
   /** How often the agent restored rules that another program had removed. */
   get rewritten(): number {
-    return this.#rewritten;
+    return this.#parts.kernel.restorations;
   }
 
   /** Why the agent can't restore what another program has removed from the kernel; undefined if nothing is missing. */
@@ -257,7 +256,6 @@ export class Agent {
       this.#own.syncBoundPorts(held.state);
       followSets.refill(held.state.addresses);
     }
-    this.#rewritten++;
     // Without the tracking rules, connection events were lost.
     observer.onOverflow();
     this.report();

@@ -124,6 +124,12 @@ describe("UDP flows", () => {
         const listed = async () =>
           (await lab.fixture.baton("flows", publicAddress, "--peer", clientAddress)).json.flat();
         await expect.poll(listed, soon).not.toContainEqual(expect.objectContaining({ port: highPort }));
+        // The ports are also known again after another program has damaged the table.
+        const sets = (await lab.fixture.nft("vm-a", "list sets inet")).match(/udp_served_\d+/g) ?? [];
+        const damage = [...sets.map((set) => `flush set inet baton ${set}`), "add chain inet baton stranger"];
+        await lab.fixture.nft("vm-a", damage.join("; "));
+        for (const set of sets)
+          await expect.poll(() => lab.fixture.nft("vm-a", `list set inet baton ${set}`), soon).toContain(`${highPort}`);
         await lab.peers["vm-a"].call("tell", highPort, [clientAddress, tunnelPort], "keepalive");
         await eventually(() => lab.peers.client1.call("receive", tunnels[family]), "keepalive");
       });

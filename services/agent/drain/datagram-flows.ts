@@ -38,6 +38,8 @@ const table = tableName.split(" ").at(-1) ?? tableName;
 
 export interface DatagramKernel {
   readonly marks: MarkLayout;
+  /** Grows when the sets may have lost their elements. */
+  readonly restorations: number;
   /** Runs a transaction on baton's sets. */
   run(commands: string): void;
 }
@@ -49,6 +51,8 @@ interface Switch {
   readonly sinceMs: number;
   /** Ports that this agent has put into the set `udp_served`. */
   served: ReadonlySet<number>;
+  /** The kernel's number of restorations at that time. */
+  restorations: number;
 }
 
 export class DatagramFlows implements Disposable {
@@ -77,7 +81,9 @@ export class DatagramFlows implements Disposable {
     const known = this.#switches.get(egress.link);
     const { generation } = address;
     const switched =
-      known?.generation === generation ? known : { generation, sinceMs: nowMs, served: new Set<number>() };
+      known?.generation === generation
+        ? known
+        : { generation, sinceMs: nowMs, served: new Set<number>(), restorations: 0 };
     this.#switches.set(egress.link, switched);
     this.#keepPorts(flows, address, egress.link, switched);
     const policy = state.links.find(({ id }) => id === egress.link)?.udp ?? defaultUdpPolicy;
@@ -111,7 +117,8 @@ export class DatagramFlows implements Disposable {
 
   /** Without this, a server that sends after its flow's entry is gone would count as a client, and get another port. */
   #keepPorts(flows: readonly ConntrackRecord[], address: AgentAddress, link: LinkId, switched: Switch): void {
-    const added = new Set<number>();
+    const { restorations } = this.#kernel;
+    const added = new Set(restorations === switched.restorations ? [] : switched.served);
     for (const record of flows) {
       const port = sendingPort(record, address.private);
       if (port >= clientPortMin && !switched.served.has(port) && !isQuestion(record, address)) added.add(port);
@@ -119,6 +126,7 @@ export class DatagramFlows implements Disposable {
     if (added.size === 0) return;
     this.#kernel.run(addServedPorts(link, [...added]));
     switched.served = new Set([...switched.served, ...added]);
+    switched.restorations = restorations;
   }
 
   async #list(address: AgentAddress, state: AgentState): Promise<ConntrackRecord[]> {

@@ -3,6 +3,7 @@
  * the others: a SYN flood at the owner fills the set of handshakes. Flows that are left out count as unknown.
  */
 import { followFlows, type ReportedFlow, type SetChange } from "../../../src/dataplane/flow-sets.ts";
+import { setName } from "../../../src/dataplane/names.ts";
 import { SetFull } from "../../../src/kernel/set-changes.ts";
 import type { LinkId } from "../../../src/node/state.ts";
 import type { Logger } from "../../../src/runtime/log.ts";
@@ -22,7 +23,10 @@ export class FlowWriter {
     this.#log = log;
   }
 
-  /** @throws KernelError ENOENT if a set is missing */
+  /**
+   * @throws KernelError ENOENT if a set is missing; SetFull if ended flows stay in a set from which they don't expire soon.
+   * The comparison with the next snapshot removes them.
+   */
   write(link: LinkId, flows: readonly ReportedFlow[]): void {
     const nowMs = performance.now();
     for (const [kind, atMs] of this.#refusedAtMs) if (nowMs - atMs >= pauseMs) this.#refusedAtMs.delete(kind);
@@ -30,6 +34,8 @@ export class FlowWriter {
     if (this.#fits(changes)) return;
     for (const change of changes) {
       if (this.#fits([change])) continue;
+      if (change.action === "remove" && change.set !== setName.ofLink("half", link))
+        throw new SetFull(`could not remove ended flows from the full set ${change.set}`);
       this.#refusedAtMs.set(kindOf(change), nowMs);
       this.#log.warn({ set: change.set }, "a set of flows is full: the policy for unknown packets applies to the rest");
     }

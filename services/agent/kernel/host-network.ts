@@ -21,8 +21,8 @@ export interface NetworkListing {
   readonly defaultSource: IpAddress | undefined;
 }
 
-/** Reserved for documentation (RFC 5737), so that only the default route leads there. */
-const outside = "192.0.2.1" as IpAddress;
+/** Reserved for documentation (RFC 5737), so that hosts have no route of their own for it. */
+const outside = "192.0.2.254" as IpAddress;
 
 export class HostNetwork implements Disposable {
   readonly #routes: NetlinkSocket;

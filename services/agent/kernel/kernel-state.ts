@@ -79,6 +79,7 @@ export class KernelState implements Disposable {
   /** The state applied last, for which the kernel is checked. */
   #state: AgentState | undefined;
   #gated: boolean;
+  #restorations = 0;
   /** A write has created sets anew that another program had removed with their elements. */
   #emptied = false;
   /** Stays false once another program has needed all connections tracked, because firewalls reload their rules. */
@@ -113,6 +114,11 @@ export class KernelState implements Disposable {
 
   get marks(): MarkLayout {
     return this.#options.marks;
+  }
+
+  /** How often rules were restored. Sets may have lost their elements each time. */
+  get restorations(): number {
+    return this.#restorations;
   }
 
   /** Public, base64. */
@@ -222,6 +228,7 @@ export class KernelState implements Disposable {
 
   /** Takes the rules for complete that were just restored. */
   restored(): void {
+    this.#restorations++;
     this.#emptied = false;
     this.#tableWatch.accept();
   }
