@@ -7,8 +7,10 @@
  */
 import type { IpAddress } from "../flow/address.ts";
 import { instancesOf } from "../remap/chain.ts";
+import { hasEnded, isFlipped } from "../remap/phase.ts";
 import { isUnheard } from "../remap/world.ts";
 import type { DetailedError } from "../rpc/codec/errors.ts";
+import type { RemapOrder } from "../rpc/server/coordinator-server.ts";
 import { sleep } from "../runtime/retry.ts";
 import type { Leader } from "./leader.ts";
 import { noLongerLeader } from "./leadership.ts";
@@ -17,8 +19,8 @@ import { arrivalMs } from "./node-pace.ts";
 /** Callers give up after five seconds and ask again. */
 const waitMaxMs = 3_500;
 const lookMs = 50;
-/** Callers give up for good after 45 s, and a dead node must not keep a list from them. */
-const listGraceMaxMs = 30_000;
+/** A dead node must not keep a list from its caller. Those of version 0.1.0 give up after 15 s, the election included. */
+const listGraceMaxMs = 10_000;
 
 type Wish = { readonly address: IpAddress; readonly target: string };
 
@@ -34,6 +36,17 @@ export function nodesOfRemap({ address, target }: Wish): AwaitedNodes {
     names(cluster) {
       const chain = cluster.chain(address);
       return [...cluster.world.gateways.keys(), target, ...(chain === undefined ? [] : instancesOf(chain))];
+    },
+  };
+}
+
+/** An abort after the flip starts a remap back. Other orders need no node. */
+export function nodesOfOrder(id: string, order: RemapOrder): AwaitedNodes {
+  return {
+    names(cluster) {
+      const record = cluster.remaps.get(id)?.record;
+      if (order.kind !== "abort" || record === undefined || !isFlipped(record) || hasEnded(record)) return [];
+      return nodesOfRemap({ address: record.address, target: record.source }).names(cluster);
     },
   };
 }

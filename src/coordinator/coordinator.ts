@@ -29,7 +29,7 @@ import type {
 import { Refusal, type Reply } from "../rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";
-import { type AwaitedNodes, arrivalsOf, nodesOfList, nodesOfRemap, oneNode } from "./arrivals.ts";
+import { type AwaitedNodes, arrivalsOf, nodesOfList, nodesOfOrder, nodesOfRemap, oneNode } from "./arrivals.ts";
 import { Election, type ElectionOptions } from "./election.ts";
 import { type Leader, type LeaderOptions, lead, takeOver } from "./leader.ts";
 import { Mirror } from "./mirror.ts";
@@ -245,7 +245,7 @@ export class Coordinator {
   }
 
   orderRemap(id: string, order: RemapOrder, by: string): Promise<Reply<Remap>> {
-    return this.#led((leader) =>
+    return this.#ledWith(nodesOfOrder(id, order), (leader) =>
       leader.remaps.command(id, { ...order, by } as Parameters<Leader["remaps"]["command"]>[1], by),
     );
   }

@@ -62,9 +62,9 @@ export class RemapRequests {
   }
 
   /**
-   * The open remap that has moved the address to this target with these options. Whoever repeats a command, because its answer was lost,
-   * gets the remap that the first one started. Before the flip a repeat is refused with that remap's id instead, as
-   * version 0.1.0 promises.
+   * The open remap that has moved the address to this target with these options. Whoever repeats a command, because its
+   * answer was lost, gets the remap that the first one started. Before the flip a repeat is refused with that remap's id
+   * instead, as version 0.1.0 promises.
    */
   underWay({ address, target, policy }: Pick<RemapRequest, "address" | "target" | "policy">): Remap | undefined {
     const chain = this.#cluster.chain(address);

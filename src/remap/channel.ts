@@ -152,10 +152,12 @@ function keyOf(hello: NodeHello, kind: ChannelKind): string | undefined {
 
 function tunnelEnds(kind: ChannelKind, owner: NodeHello, target: NodeHello): Partial<ChosenChannel> {
   const [ownerKey, targetKey] = [keyOf(owner, kind), keyOf(target, kind)];
+  // The server of ssh accepts only an address of the target that it knows.
+  const ownerEndpoint = kind === "ssh" && target.tunnelAddress === undefined ? undefined : owner.tunnelAddress;
   return {
     ...(ownerKey !== undefined && { ownerKey }),
     ...(targetKey !== undefined && { targetKey }),
-    ...(owner.tunnelAddress !== undefined && { ownerEndpoint: owner.tunnelAddress }),
+    ...(ownerEndpoint !== undefined && { ownerEndpoint }),
     ...(target.tunnelAddress !== undefined && { targetEndpoint: target.tunnelAddress }),
   };
 }

@@ -26,13 +26,17 @@ export async function checkCoordinator(endpoint: string, signal: AbortSignal): P
   };
 }
 
-/** Problems of instances and gateways that the leader reports. Empty if no coordinator leads. */
+/** Problems of instances and gateways that the leader reports. */
 export async function checkNodes(endpoints: readonly string[], outer: AbortSignal): Promise<CheckResult[]> {
   if (endpoints.length === 0) return [];
   const signal = AbortSignal.any([outer, AbortSignal.timeout(reachTimeoutMs)]);
   using coordinators = new BatonClient(endpoints, { requestedBy: "baton doctor", signal });
-  const lists = await Promise.all([coordinators.listInstances(), coordinators.listGateways()]).catch(() => []);
+  const lists = await Promise.all([coordinators.listInstances(), coordinators.listGateways()]).catch(() => undefined);
   outer.throwIfAborted();
+  if (lists === undefined) {
+    const next = "run baton doctor again when a coordinator has led for ten seconds";
+    return [{ name: "nodes", state: "unknown", found: "no coordinator has listed the instances and gateways", next }];
+  }
   return lists
     .flat()
     .flatMap(({ name, troubles = [] }): CheckResult[] =>

@@ -45,7 +45,7 @@ export function planEvacuation(
   instances: readonly InstanceView[],
   addresses: readonly AddressView[],
   to: readonly string[] | undefined,
-  open: readonly Remap[] = [],
+  open: readonly Remap[],
 ): EvacuationPlan {
   const known = new Set(instances.map(({ name }) => name));
   const unknown = [source, ...(to ?? [])].find((name) => !known.has(name));
@@ -60,7 +60,7 @@ export function planEvacuation(
   if (obstacle !== undefined) return obstacle;
   const leaving = open.filter((remap) => remap.source !== remap.target && remap.phase !== "aborting");
   const underWay = leaving.filter((remap) => remap.source === source);
-  const going = new Set(underWay.filter((one) => isBeforeFlip(one) && !one.policy.ports).map(({ address }) => address));
+  const going = new Set(underWay.filter(isBeforeFlip).map(({ address }) => address));
   const held = addresses.flatMap(({ address, instance }) =>
     instance === source && !going.has(address) ? [address] : [],
   );
@@ -137,6 +137,8 @@ function comingObstaclesOf(remap: Remap, addresses: readonly AddressView[], sour
   const next = `wait until it drains, or abort it: baton remaps abort ${id}`;
   if (target === source)
     return [{ kind: "impossible", message: `remap ${id} is moving ${address} to ${source}`, next }];
+  if (remap.source === source && policy.ports !== undefined)
+    return [{ kind: "impossible", message: `remap ${id} is moving ports of ${address}`, next }];
   if (remap.source !== source || policy.steer !== "source") return [];
   if (addresses.some((view) => view.address === address && view.relay !== undefined)) return [];
   return [{ kind: "impossible", message: `remap ${id} makes ${source} the relay of ${address}`, next }];

@@ -55,7 +55,7 @@ async function begin(coordinators: BatonClient, move: Move, options: EvacuationO
   try {
     return await coordinators.createRemap({ ...move, policy, idempotencyKey: `${idempotencyKey}.${move.address}` });
   } catch (error) {
-    if (!(error instanceof CallFailed) || error.unreachable) throw error;
+    if (!(error instanceof CallFailed) || error.unreachable || error.inDoubt) throw error;
     onProgress({ kind: "refused", move, message: `${error.code}: ${error.message}` });
     return undefined;
   }

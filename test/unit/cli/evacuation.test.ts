@@ -31,7 +31,7 @@ const held = ["203.0.113.1", "2001:db8::1"].map((text) => ({
 }));
 
 test("an evacuation gives each address to a connected instance with a private address of its family", () => {
-  expect(planEvacuation("a", instances, held, undefined)).toMatchObject({
+  expect(planEvacuation("a", instances, held, undefined, [])).toMatchObject({
     moves: [{ target: "four" }, { target: "six" }],
   });
 });
@@ -42,7 +42,7 @@ test.each([
   ["a", "its own target"],
   ["b", "there is no instance b"],
 ])("an evacuation to %s is impossible: %s", (target, cause) => {
-  expect(planEvacuation("a", instances, held, [target])).toMatchObject({ message: expect.stringContaining(cause) });
+  expect(planEvacuation("a", instances, held, [target], [])).toMatchObject({ message: expect.stringContaining(cause) });
 });
 
 const own = { address: ip("203.0.113.1"), instance: "a", private: ip("10.0.0.1"), generation: 1n };
@@ -78,7 +78,6 @@ test("an evacuation names the instances that it left out because they drain", ()
 
 test.each([
   ["is aborting", { phase: "aborting" }, 0],
-  ["moves only a port", { policy: { ...freshRemap.policy, ports: ["tcp/443"] } }, 1],
   ["drains although the address has returned", { phase: "draining" }, 1],
 ] as const)("an address still has to move if its remap %s", (_what, change, followed) => {
   const remap = { ...freshRemap, address: own.address, source: "a", target: "off", ...change };
@@ -86,6 +85,12 @@ test.each([
     moves: [{ address: own.address }],
     underWay: { length: followed },
   });
+});
+
+test("an evacuation is refused while a remap of some ports keeps an address from moving", () => {
+  const policy = { ...freshRemap.policy, ports: ["tcp/443"] } as const;
+  const remap = { ...freshRemap, address: own.address, source: "a", target: "off", policy };
+  expect(planEvacuation("a", instances, [own], undefined, [remap])).toMatchObject({ kind: "impossible" });
 });
 
 test("the view of an evacuation counts all addresses, names failures, and fits a terminal", () => {

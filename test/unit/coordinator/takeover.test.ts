@@ -61,6 +61,16 @@ describe("a new leader (R18)", () => {
     });
   });
 
+  it("moves an address back after an abort if its source connects only then", async () => {
+    const { id } = await cluster.created(publicA, "vm-b");
+    await cluster.until(() => cluster.remap(id).phase === "draining");
+    await leadWithout("vm-a");
+    const answer = coordinator.orderRemap(id, { kind: "abort" }, "test");
+    await cluster.flush();
+    cluster.connectAll();
+    expect(await answer).toMatchObject({ value: { target: "vm-a" } });
+  });
+
   describe.each(["preparing", "arming"])("of 10,000 nodes, with an inherited remap that is %s", (phase) => {
     let id: string;
     beforeEach(async () => {

@@ -106,6 +106,7 @@ describe.each([
       cluster.inventory.instances().items,
       cluster.inventory.addresses().items,
       undefined,
+      [],
     );
     expect(plan).toMatchObject({ kind: "impossible", next: expect.stringContaining(advice) });
   });
