@@ -393,3 +393,14 @@ export class FakeCluster {
 export function bigintText(_key: string, value: unknown): unknown {
   return typeof value === "bigint" ? value.toString() : value;
 }
+
+/** Three instances and two gateways, all connected. vm-a has {@link publicA}, with five open connections. */
+export async function servingCluster(): Promise<FakeCluster> {
+  const cluster = new FakeCluster({ instances: 3, gateways: 2 });
+  cluster.connectAll();
+  await cluster.settle();
+  await cluster.addAddress(publicA, "vm-a");
+  cluster.node("vm-a").open(publicA, 5);
+  await cluster.settle();
+  return cluster;
+}

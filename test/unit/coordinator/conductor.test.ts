@@ -1,16 +1,11 @@
 /** Overlapping events at the conductor: a leadership that ends, a removal, a write that fails. */
 import { beforeEach, describe, expect, it } from "vitest";
-import { FakeCluster, publicA } from "../../support/fake-cluster.ts";
+import { type FakeCluster, publicA, servingCluster } from "../../support/fake-cluster.ts";
 
 describe("a conductor", () => {
   let cluster: FakeCluster;
   beforeEach(async () => {
-    cluster = new FakeCluster({ instances: 3, gateways: 2 });
-    cluster.connectAll();
-    await cluster.settle();
-    await cluster.addAddress(publicA, "vm-a");
-    cluster.node("vm-a").open(publicA, 5);
-    await cluster.settle();
+    cluster = await servingCluster();
   });
 
   describe("whose store was emptied (F7)", () => {

@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
 import type { Leader } from "../../../src/coordinator/leader.ts";
-import { FakeCluster, publicA } from "../../support/fake-cluster.ts";
+import { type FakeCluster, publicA, servingCluster } from "../../support/fake-cluster.ts";
 
 const signal = new AbortController().signal;
 const all = { pageSize: 0, pageToken: "" };
@@ -10,12 +10,7 @@ let cluster: FakeCluster;
 let coordinator: Coordinator;
 
 beforeEach(async () => {
-  cluster = new FakeCluster({ instances: 3, gateways: 2 });
-  cluster.connectAll();
-  await cluster.settle();
-  await cluster.addAddress(publicA, "vm-a");
-  cluster.node("vm-a").open(publicA, 5);
-  await cluster.settle();
+  cluster = await servingCluster();
   coordinator = new Coordinator({ flowAges: async () => ({ flows: 5 }) } as unknown as CoordinatorOptions);
   vi.spyOn(coordinator, "leader", "get").mockImplementation(() => cluster as unknown as Leader);
 });
