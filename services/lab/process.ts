@@ -73,6 +73,19 @@ export function stateOf(identity: ProcessIdentity): ProcessState {
   return stat.state === "T" ? "paused" : "running";
 }
 
+/**
+ * A kernel with autogroups (sched(7)) divides the processors among sessions, and a nice value counts only within its session.
+ * Each launched process has a session of its own.
+ */
+export function setSessionNice(identity: ProcessIdentity, nice: number): void {
+  if (stateOf(identity) === "gone") return;
+  try {
+    writeFileSync(`/proc/${identity.pid}/autogroup`, String(nice), { flag: "r+" });
+  } catch {
+    // The kernel has no autogroups, or this process may not raise priorities. The lab works without them.
+  }
+}
+
 /** Does nothing if the process has ended. */
 export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals): void {
   if (stateOf(identity) === "gone") return;

@@ -8,7 +8,7 @@ import { healthPortOf } from "./config-files.ts";
 import type { OpenLab } from "./directory.ts";
 import { LabError, labCommand } from "./lab-error.ts";
 import { hostNamed, type Service } from "./plan.ts";
-import { launch, type ProcessState, readProcessFile, signalProcess, stateOf } from "./process.ts";
+import { launch, type ProcessState, readProcessFile, setSessionNice, signalProcess, stateOf } from "./process.ts";
 import { askReadiness, type Readiness } from "./readiness.ts";
 
 /** Time for a service to stop. The service itself exits after 10 s at the latest. */
@@ -19,7 +19,7 @@ const killTimeoutMs = 5_000;
  * The priority that the systemd units set. A switch consists of a few short steps, and lasts as long as these wait for
  * a processor.
  */
-const highPriority = ["nice", "-n", "-10"];
+const serviceNice = -10;
 
 /** Lines of the log that are shown when a service has failed. */
 const excerptLines = 12;
@@ -45,6 +45,15 @@ export function startService(lab: OpenLab, service: Service): void {
     logFile: lab.directory.log(service.name),
     processFile: lab.directory.processFile(service.name),
   });
+}
+
+/**
+ * Lets the priority of a service count against other sessions, too. Call it when the service is ready: a start would take
+ * the processors from everything else for seconds.
+ */
+export function preferService(lab: OpenLab, service: Service): void {
+  const identity = readProcessFile(lab.directory.processFile(service.name));
+  if (identity !== undefined) setSessionNice(identity, serviceNice);
 }
 
 /** Sends SIGTERM and waits until the process has ended. SIGCONT lets a paused process handle the signal. */
@@ -114,7 +123,15 @@ function namespaceOf(lab: OpenLab, service: Service): string {
 function commandOf(lab: OpenLab, service: Service): readonly string[] {
   const config = lab.directory.config(service.name);
   if (service.kind === "nats") return ["nats-server", "--config", config];
-  return [...highPriority, join(installationDirectory, "bin/baton"), service.kind, "--config", config];
+  return [
+    "nice",
+    "-n",
+    String(serviceNice),
+    join(installationDirectory, "bin/baton"),
+    service.kind,
+    "--config",
+    config,
+  ];
 }
 
 /**
