@@ -1,8 +1,7 @@
 /**
  * Everything that a leader knows: the inventory, the remaps and the nodes. Computes every node's desired state from it.
  *
- * All methods are synchronous. A node's report therefore leads to new desired states within the same turn of the event
- * loop.
+ * All methods are synchronous.
  */
 import type { IpAddress } from "../flow/address.ts";
 import { changedLayouts, type LayoutMap } from "../flow/layout.ts";

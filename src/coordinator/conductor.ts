@@ -80,7 +80,7 @@ export class Conductor {
   /** Evaluates every open remap. The leader also calls this at intervals, so that deadlines are noticed. */
   observeAll(): void {
     this.#steps.observe(this.#cluster.openRemaps().map(({ record }) => record.id));
-    this.#steps.publishProgress();
+    this.#ports.later(() => this.#steps.publishProgress());
   }
 
   /**

@@ -97,6 +97,7 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
     tracker: options.tracker,
     events,
     clock,
+    later: setImmediate,
     newId: options.newId,
     leads: term.held,
     lost(reason, nodeTerm) {

@@ -78,6 +78,8 @@ export interface ConductorPorts {
   readonly tracker: TrackerPort;
   readonly events: EventPort;
   readonly clock: Clock;
+  /** Calls back after the messages that have arrived are read, and those that were written are sent. */
+  readonly later: (work: () => void) => void;
   /** Returns an id that is never used again: letters, digits and "-". */
   readonly newId: () => string;
   /** Whether the lease is still valid by the clock. If not, nothing may be sent or stored. */

@@ -2,14 +2,15 @@
  * Advances remaps: passes events to the pure state machine and carries out the effects that it returns.
  *
  * Invariant: after a step of one remap, all remaps that the step may affect are evaluated again until nothing changes.
- * A remap whose record is being written is evaluated when the write is done.
+ * A remap whose record is being written is evaluated when the write is done. Reports that arrive together cause one
+ * evaluation, and orders leave before the next remap is evaluated.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { ShardPosition } from "../node/state.ts";
 import { stayingOf } from "../remap/chain.ts";
 import { step } from "../remap/machine.ts";
 import { hasEnded } from "../remap/phase.ts";
-import type { RemapRecord, RemapState } from "../remap/record.ts";
+import type { PhaseState, RemapRecord, RemapState } from "../remap/record.ts";
 import type { Bounds, Effect, RemapEvent, Step } from "../remap/transition.ts";
 import { remapOf } from "../remap/view.ts";
 import type { Logger } from "../runtime/log.ts";
@@ -20,9 +21,6 @@ import { type Answer, type Audit, accept, type ConductorPorts, reject } from "./
 import { RemapAdmission } from "./remap-admission.ts";
 import { RemapQueries } from "./remap-queries.ts";
 import { type Outcome, RemapWrites, type Request } from "./remap-writes.ts";
-
-/** Maximum number of evaluations in one run. More would mean that the state machine runs in a circle. */
-const roundsMax = 100_000;
 
 /** Time for which remaps are evaluated before other work gets its turn. */
 const sliceMs = 10;
@@ -39,9 +37,10 @@ export class RemapSteps {
   readonly #dirty = new Set<string>();
   /** Remaps whose waits or figures have changed since they were published. */
   readonly #progressed = new Set<string>();
-  /** The last logged step of each open remap. */
-  readonly #logged = new Map<string, number>();
-  #pumping = false;
+  /** The last logged phase of each open remap. */
+  readonly #logged = new Map<string, PhaseState>();
+  #isDue = false;
+  #commits = 0;
 
   constructor(cluster: ClusterState, ports: ConductorPorts, bounds: Bounds, log: Logger, leadership: Leadership) {
     this.#cluster = cluster;
@@ -61,13 +60,13 @@ export class RemapSteps {
     this.#cluster.putRemap(state);
     this.#ports.events.remapChanged(remapOf(state), state.record.step);
     this.#admission.enqueue(state.record.id);
-    this.#pump();
+    this.#evaluateLater();
   }
 
   /** Evaluates these remaps, and then those that change because of it. */
   observe(ids: Iterable<string>): void {
     for (const id of ids) if (!this.#admission.isWaiting(id)) this.#dirty.add(id);
-    this.#pump();
+    this.#evaluateLater();
   }
 
   /** Publishes what has changed within steps. Most waits last milliseconds, and are never published. */
@@ -91,6 +90,7 @@ export class RemapSteps {
   /** Applies a remap's new state, sends the nodes their new desired states, and publishes the change. */
   #commit(state: RemapState): void {
     const { record } = state;
+    this.#commits++;
     this.#cluster.putRemap(state);
     this.#admission.note(record);
     this.#progressed.delete(record.id);
@@ -102,33 +102,36 @@ export class RemapSteps {
     const others = [...relays, ...stayingOf(chain)].map(({ instance }) => instance);
     this.#cluster.project([...agents, later.holder, ...related, ...others], true);
     for (const other of siblings) if (other.record.id !== record.id) this.#dirty.add(other.record.id);
-    if (this.#logged.get(record.id) !== record.step) {
-      this.#logged.set(record.id, record.step);
+    if (this.#logged.get(record.id) !== record.phase) {
+      this.#logged.set(record.id, record.phase);
       this.#log.info({ remap: record.id, address: record.address, ...describe(record) }, "remap advanced");
     }
     if (hasEnded(record)) this.#logged.delete(record.id);
     this.#ports.events.remapChanged(remapOf(state), record.step);
   }
 
-  #pump(): void {
-    if (this.#pumping || this.#leadership.isOver()) return;
-    this.#pumping = true;
-    const endMs = this.#ports.clock.monotonicMs() + sliceMs;
-    try {
-      for (let round = 0; !this.#leadership.stopped; round++) {
-        if (round > roundsMax)
-          throw new Error(`the state machine of remaps did not come to rest after ${roundsMax} evaluations`);
-        const [id = this.#admit()] = this.#dirty;
-        if (id === undefined) return;
-        this.#dirty.delete(id);
-        if (!this.#writes.isWriting(id)) this.#step(id, { event: { kind: "observed" } });
-        if (this.#ports.clock.monotonicMs() < endMs) continue;
-        setImmediate(() => this.#pump());
-        return;
-      }
-    } finally {
-      this.#pumping = false;
+  #evaluateLater(): void {
+    if (this.#isDue) return;
+    this.#isDue = true;
+    this.#ports.later(() => {
+      const isAtRest = this.#evaluate();
+      this.#isDue = false;
+      if (!isAtRest) this.#evaluateLater();
+    });
+  }
+
+  /** Evaluates remaps until one has given orders, or the slice has ended. Returns true if none is left. */
+  #evaluate(): boolean {
+    const { clock } = this.#ports;
+    const [commits, endMs] = [this.#commits, clock.monotonicMs() + sliceMs];
+    while (this.#commits === commits && clock.monotonicMs() < endMs) {
+      if (this.#leadership.isOver()) return true;
+      const [id = this.#admit()] = this.#dirty;
+      if (id === undefined) return true;
+      this.#dirty.delete(id);
+      if (!this.#writes.isWriting(id)) this.#step(id, { event: { kind: "observed" } });
     }
+    return false;
   }
 
   /** Sends the first orders of the next remap that waits, if it has a place. Returns its id. */
@@ -200,19 +203,18 @@ export class RemapSteps {
    */
   #commitIfChanged(before: RemapState, state: RemapState): void {
     if (before.record === state.record && isDeepStrictEqual(before.live, state.live)) return;
-    if (before.record !== state.record || before.live.linksUp !== state.live.linksUp) this.#commit(state);
-    else {
+    if (before.record === state.record && before.live.linksUp === state.live.linksUp) {
       this.#cluster.putRemap(state);
       this.#progressed.add(state.record.id);
+      return;
     }
+    this.#commit(state);
+    if (before.record.phase !== state.record.phase) this.#dirty.add(state.record.id);
   }
 
   #perform(effect: Effect, state: RemapState): void {
     const { id, address, source, target, generation } = state.record;
     switch (effect.kind) {
-      case "store-after":
-        this.#writes.writeAfter(state.record);
-        return;
       case "barrier":
         this.#queries.barrier(id, effect.id, effect.positions as readonly ShardPosition[]);
         return;

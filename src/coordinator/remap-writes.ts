@@ -1,8 +1,7 @@
 /**
  * Writes remaps' records. Each remap has at most one write in flight, and requests for the remap wait until it is done.
  *
- * Invariant: a record is stored before anything that depends on it is sent. Records written by {@link writeAfter} are
- * the exception.
+ * Invariant: a record is stored before anything that depends on it is sent.
  */
 import type { AddressRecord } from "../inventory/inventory.ts";
 import type { BatonError } from "../node/error.ts";
@@ -32,8 +31,6 @@ export class RemapWrites {
   readonly #store: RemapStore;
   readonly #leadership: Leadership;
   readonly #waiting = new Map<string, Request[]>();
-  /** The newest write of each remap that was started by {@link writeAfter}. The remap's next write waits for it. */
-  readonly #after = new Map<string, Promise<void>>();
 
   constructor(store: RemapStore, leadership: Leadership) {
     this.#store = store;
@@ -67,7 +64,6 @@ export class RemapWrites {
     const { id } = record;
     this.#waiting.set(id, []);
     try {
-      await this.#after.get(id);
       for (const place of places) await this.#store.putInventory({ kind: "address-set", record: place });
       await this.#store.putRemap(record, audit);
     } catch (error) {
@@ -85,15 +81,6 @@ export class RemapWrites {
     const waiting = this.#waiting.get(id) ?? [];
     this.#waiting.delete(id);
     return waiting;
-  }
-
-  /** Stores a record after its effects were sent: the orders of a switch can't wait for the store. */
-  writeAfter(record: RemapRecord): void {
-    const before = this.#after.get(record.id) ?? Promise.resolve();
-    const write = before.then(() => this.#store.putRemap(record));
-    const settled = write.catch((error: unknown) => void this.#leadership.storeFailed(error));
-    this.#after.set(record.id, settled);
-    void settled.then(() => this.#after.get(record.id) === settled && this.#after.delete(record.id));
   }
 
   #refuseAll(requests: readonly Request[]): void {

@@ -1,9 +1,9 @@
 /**
  * What the coordinator stores about a remap, and what it keeps only in memory.
  *
- * A {@link RemapRecord} is stored before the coordinator sends anything that depends on it. The only exception is
- * {@link SwitchStage} `return`, which is stored right after its orders are sent (see switching.ts). {@link RemapLive}
- * may be lost at any time: the coordinator rebuilds it from the nodes' statuses.
+ * A {@link RemapRecord} is stored before the coordinator sends anything that depends on it. The only exceptions are the
+ * stages `return` and `barrier` (see switching.ts). {@link RemapLive} may be lost at any time: the coordinator rebuilds it
+ * from the nodes' statuses.
  */
 import type { IpAddress } from "../flow/address.ts";
 import type { Holder } from "../inventory/inventory.ts";
@@ -140,6 +140,8 @@ export interface RemapLive {
   readonly enteredMs?: number;
   /** The record was read from the store, so the previous leader may have been one stage further. */
   readonly resumed: boolean;
+  /** The store has an earlier stage of the switch. */
+  readonly unstored?: true;
   /** Both ends of every channel are up, so the gateways can send proofs. */
   readonly linksUp: boolean;
   readonly barriersPassed: readonly string[];

@@ -3,9 +3,9 @@
  * needs it any more (SPEC.md, O1 to O6).
  *
  * From here on nothing is rolled back and nothing times out: the remap waits for what is missing, and reports it. There
- * is no store write between the gateways' acknowledgements and the order to the source: stage `return` is stored after
- * its orders are sent. A leader that finds stage `flip` in the store therefore can't know whether the source already
- * has its orders. Until all gateways have answered, it sends nothing to the source, the target and the other owners
+ * is no store write between the gateways' acknowledgements and the order to the source: the stages `return` and `barrier`
+ * are stored only if they last. A leader that finds stage `flip` in the store therefore can't know whether the source
+ * already has its orders. Until all gateways have answered, it sends nothing to the source, the target and the other owners
  * (see {@link heldBack}).
  */
 import { type Chain, placementOf, structuresOf } from "./chain.ts";
@@ -30,24 +30,33 @@ import {
   type EventOf,
   enter,
   faultOf,
+  passTo,
   type StateIn,
   type Step,
   stay,
+  store,
+  waitedMs,
 } from "./transition.ts";
 
 type Switching = StateIn<"switching">;
 
+/** A stage that lasts this long is stored, so that the next leader need not hold its nodes back. */
+const unstoredMaxMs = 200;
+
 export function observeSwitching(state: Switching, _event: EventOf<"observed">, context: Context): Step {
-  const { later } = context.view;
+  const { chain, later } = context.view;
   if (later.settled) return overtaken(state, context);
+  // A later remap must not be stored as flipped while this one seems to be at its flip: neither could continue.
+  if (state.live.unstored && (later.exists || chain.pending !== undefined)) return store(state);
   const troubled = noteTrouble(hasReached(state.record.phase, "return") ? measure(state, context) : state, context);
   if (later.exists)
     return stay(awaiting(troubled, [{ node: later.holder, what: "to take over the address", kind: "node" }], context));
   const { stage } = state.record.phase;
   const measured = stage === "return" ? measureSwitch(troubled, context) : troubled;
   const waiting = awaiting(measured, stageWaits[stage](measured, context.view), context);
-  if (waiting.live.waits.length > 0) return stay(waiting, stage === "barrier" ? switchBarrier(state, context) : []);
-  return nextStage(waiting, stage, context);
+  if (waiting.live.waits.length === 0) return nextStage(waiting, stage, context);
+  if (waiting.live.unstored && waitedMs(waiting, context) >= unstoredMaxMs) return store(waiting);
+  return stay(waiting, stage === "barrier" ? switchBarrier(waiting, context) : []);
 }
 
 const stageWaits: Readonly<Record<SwitchStage, (state: RemapState, view: Context["view"]) => readonly Wait[]>> = {
@@ -63,9 +72,9 @@ function nextStage(state: RemapState, stage: SwitchStage, context: Context): Ste
     case "flip":
       // An entry that makes the flip can't be held back, so a new leader must find this stage in the store.
       if (keepsEntry(state.record)) return enter(state, { kind: "switching", stage: "return" }, context);
-      return enter(state, { kind: "switching", stage: "return" }, context, {}, [{ kind: "store-after" }]);
+      return passTo(state, "return");
     case "return":
-      return enter(state, { kind: "switching", stage: "barrier" }, context);
+      return passTo(state, "barrier");
     case "barrier":
       return enter(state, { kind: "switching", stage: "settle" }, context);
     case "settle":

@@ -4,7 +4,7 @@ import type { BatonError, ErrorCode } from "../node/error.ts";
 import type { ShardPosition } from "../node/state.ts";
 import type { View } from "./checklist.ts";
 import { entryOf } from "./entry.ts";
-import type { PhaseState, RemapLive, RemapRecord, RemapState, Wait } from "./record.ts";
+import type { PhaseState, RemapLive, RemapRecord, RemapState, SwitchStage, Wait } from "./record.ts";
 import type { RemapPhase } from "./remap.ts";
 
 export type RemapEvent =
@@ -31,8 +31,6 @@ export type RemapEvent =
 export type Effect =
   /** Store the record, then send `committed` and act on the record. */
   | { readonly kind: "store" }
-  /** Act on the record at once and store it afterwards, because the switch must not wait for a disk. */
-  | { readonly kind: "store-after" }
   /** Store the address's new holder together with the record. */
   | { readonly kind: "place"; readonly record: AddressRecord }
   /** Ask the trackers to apply these positions; they answer with event `barrier`. */
@@ -106,6 +104,18 @@ function revise(state: RemapState, change: Partial<RemapRecord>): RemapState {
   return { ...state, record: { ...state.record, flows, traffic, counts, ...change, step: state.record.step + 1 } };
 }
 
+/** Stores the record as it is, and keeps the waits. */
+export function store(state: RemapState): Step {
+  const { unstored: _unstored, ...live } = state.live;
+  return { state: revise({ ...state, live }, {}), effects: [{ kind: "store" }] };
+}
+
+/** Goes on to a stage of the switch without a new version of the record. */
+export function passTo(state: RemapState, stage: SwitchStage): Step {
+  const record = { ...state.record, phase: { kind: "switching", stage } } as const;
+  return stay({ record, live: { ...atStart(state.live), unstored: true } });
+}
+
 export function enter(
   state: RemapState,
   phase: PhaseState,
@@ -116,8 +126,12 @@ export function enter(
   const sameKind = state.record.phase.kind === phase.kind;
   const phaseAtMs = sameKind ? state.record.phaseAtMs : { ...state.record.phaseAtMs, [phase.kind]: now.wallMs };
   const revised = revise(state, { ...more, phase, phaseAtMs });
-  const { enteredMs: _entered, quiet: _quiet, barrierTrouble: _trouble, ...kept } = revised.live;
-  return { state: { ...revised, live: { ...kept, waits: [], resumed: false } }, effects };
+  return { state: { ...revised, live: atStart(revised.live) }, effects };
+}
+
+function atStart(live: RemapLive): RemapLive {
+  const { enteredMs: _entered, quiet: _quiet, barrierTrouble: _trouble, unstored: _unstored, ...kept } = live;
+  return { ...kept, waits: [], resumed: false };
 }
 
 export function amend(state: RemapState, change: Partial<RemapLive>): RemapState {

@@ -15,7 +15,7 @@ type Op =
       readonly kind: "order" | "hear" | "skip" | "repeat" | "disconnect" | "reconnect" | "cut-off" | "power-cycle";
       readonly node: number;
     }
-  | { readonly kind: "write" | "fail-write" | "answer" | "prove" | "crash" | "settle" }
+  | { readonly kind: "write" | "fail-write" | "answer" | "prove" | "evaluate" | "crash" | "settle" }
   | { readonly kind: "tick"; readonly ms: number }
   | {
       readonly kind: "create";
@@ -38,6 +38,7 @@ const opArbitrary: fc.Arbitrary<Op> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant("reconnect"), node }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom("cut-off", "power-cycle"), node: fc.nat({ max: 2 }) }) },
   { weight: 6, arbitrary: fc.record({ kind: fc.constantFrom("write", "answer", "prove") }) },
+  { weight: 6, arbitrary: fc.record({ kind: fc.constant("evaluate") }) },
   { weight: 4, arbitrary: fc.record({ kind: fc.constant("settle") }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom("crash", "fail-write") }) },
   {
@@ -84,6 +85,7 @@ class Simulation {
     await this.cluster.settle();
     this.cluster.slowStore = true;
     this.cluster.slowTracker = true;
+    this.cluster.slowEvaluation = true;
     for (const each of this.cluster.nodes) each.onApply = () => this.check(each);
   }
 
@@ -144,6 +146,9 @@ class Simulation {
         break;
       case "prove":
         cluster.prove();
+        break;
+      case "evaluate":
+        cluster.evaluate();
         break;
       case "crash":
         cluster.lead();

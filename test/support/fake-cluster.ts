@@ -73,6 +73,8 @@ export class FakeCluster {
   slowStore = false;
   /** If true, barriers and counts wait for {@link answerTracker}. */
   slowTracker = false;
+  /** If true, evaluations of remaps wait for {@link evaluate}. */
+  slowEvaluation = false;
   /** How long the next leader waits for trackers. */
   trackersMs: number | undefined;
   /** Number of flows that the trackers report, if it differs from the number of open ones. */
@@ -85,6 +87,7 @@ export class FakeCluster {
   inventory!: InventoryRequests;
   readonly #writes: PendingWrite[] = [];
   readonly #inquiries: (() => void)[] = [];
+  readonly #evaluations: (() => void)[] = [];
   #stored: { inventory: InventoryTables; remaps: Map<string, RemapRecord> } = {
     inventory: emptyInventory(),
     remaps: new Map(),
@@ -115,6 +118,7 @@ export class FakeCluster {
   lead(): void {
     this.#writes.length = 0;
     this.#inquiries.length = 0;
+    this.#evaluations.length = 0;
     this.conductor?.stop();
     this.lost = undefined;
     this.#term = nextTerm(this.#term, this.heard);
@@ -216,6 +220,12 @@ export class FakeCluster {
     return inquiry !== undefined;
   }
 
+  evaluate(): boolean {
+    const evaluation = this.#evaluations.shift();
+    evaluation?.();
+    return evaluation !== undefined;
+  }
+
   async tick(ms: number): Promise<void> {
     this.nowMs += ms;
     this.#probe(BigInt(Math.ceil(ms / 1_000)));
@@ -236,7 +246,7 @@ export class FakeCluster {
       const moved = this.nodes.map((node) => this.order(node) || this.hear(node)).some(Boolean);
       const wrote = this.finishWrite();
       const answered = this.answerTracker();
-      if (!moved && !wrote && !answered) return;
+      if (!this.evaluate() && !moved && !wrote && !answered) return;
     }
     throw new Error("the cluster does not settle");
   }
@@ -374,6 +384,7 @@ export class FakeCluster {
         takenOver: () => undefined,
       },
       clock: { nowMs: () => this.nowMs, monotonicMs: () => this.nowMs },
+      later: (work) => (this.slowEvaluation ? void this.#evaluations.push(work) : work()),
       newId: () => `r${++this.#ids}`,
       leads: () => this.lost === undefined,
       lost: (reason, heard) => {

@@ -849,6 +849,47 @@ describe("more than one remap", () => {
   });
 });
 
+describe("the stages return and barrier (R2)", () => {
+  /** Runs a remap up to its flip, and loses the source's next state. */
+  async function withoutSourceReturn() {
+    const cluster = await openWatched({ instances: 3 });
+    const { id } = await cluster.created(publicA, "vm-b");
+    const order = cluster.order.bind(cluster);
+    cluster.order = (node) => {
+      const [next] = node.inbox;
+      return next?.kind === "agent" && next.state.addresses[0]?.egress.kind === "channel" ? false : order(node);
+    };
+    await cluster.settle();
+    expect(cluster.remap(id).waitingFor).toMatchObject([{ node: "vm-a" }]);
+    const stored = () => cluster.stored().get(id)?.phase;
+    expect(stored()).toEqual({ kind: "switching", stage: "flip" });
+    return { cluster, id, stored };
+  }
+
+  it("are not stored if the nodes answer at once", async () => {
+    const cluster = await openWatched();
+    const { id } = await cluster.created(publicA, "vm-b");
+    await cluster.settle();
+    // preparing, arming, flip, settle, retire, draining
+    expect(cluster.stored().get(id)).toMatchObject({ step: 6, phase: { kind: "draining" }, switchMs: 0 });
+  });
+
+  it("are stored if they last, and the wait keeps its start", async () => {
+    const { cluster, id, stored } = await withoutSourceReturn();
+    const { waitingFor } = cluster.remap(id);
+    await cluster.tick(200);
+    expect(stored()).toEqual({ kind: "switching", stage: "return" });
+    expect(cluster.remap(id).waitingFor).toEqual(waitingFor);
+  });
+
+  it("are stored before a later remap of the address gives orders", async () => {
+    const { cluster, stored } = await withoutSourceReturn();
+    await cluster.created(publicA, "vm-c");
+    await cluster.flush();
+    expect(stored()).toEqual({ kind: "switching", stage: "return" });
+  });
+});
+
 describe("a coordinator that takes over", () => {
   it.each(["preparing", "arming", "switching", "draining", "finalizing"] as const)(
     "continues a remap that is %s",
