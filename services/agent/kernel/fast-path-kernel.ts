@@ -31,6 +31,8 @@ export class FastPathKernel implements Disposable {
   /** Undefined if the kernel has no such table. */
   #objects: TableObjects | undefined;
   #waysOut: FastPathHost["waysOut"] = new Map();
+  /** No change of the routes was noticed since {@link #waysOut} was read. */
+  #isCurrent = false;
   #obstacles: ReadonlyMap<LinkId, string> = new Map();
 
   constructor(use: FastPathHost["use"], routes: NetlinkSocket, present: TableObjects | undefined) {
@@ -47,9 +49,12 @@ export class FastPathKernel implements Disposable {
     return this.#objects?.sets ?? [];
   }
 
-  /** Call {@link written} when the kernel has executed the commands. */
+  /**
+   * Call {@link written} when the kernel has executed the commands. Routes that packets already take are not read again, so
+   * that a switch does not wait for the listings.
+   */
   update(scope: RuleScope): FastPathUpdate {
-    const host = this.#host(scope);
+    const host = this.#host(scope, this.#isCurrent ? this.#waysOut : new Map());
     const content = fastPathTable(scope, host);
     const { waysOut } = host;
     const obstacles = fastPathObstacles(scope, host);
@@ -67,11 +72,13 @@ export class FastPathKernel implements Disposable {
     this.#obstacles = obstacles;
     this.#objects = objects;
     this.#waysOut = waysOut;
+    this.#isCurrent = [...waysOut.values()].every((way) => typeof way !== "string");
   }
 
   /** Called when another program has changed the kernel's tables. */
   reread(present: TableObjects | undefined): void {
     this.#objects = present;
+    this.#isCurrent = false;
   }
 
   /** Called when the kernel has refused the table's rules. All packets take the normal way from then on. */
@@ -86,7 +93,10 @@ export class FastPathKernel implements Disposable {
   isOutdated(scope: RuleScope, depth: "notified" | "everything"): boolean {
     if (!this.isPresent) return false;
     const notified = this.#events.take() && [...this.#waysOut.values()].some((way) => typeof way !== "string");
-    return (notified || depth === "everything") && !isDeepStrictEqual(this.#host(scope).waysOut, this.#waysOut);
+    if (!notified && depth !== "everything") return false;
+    if (isDeepStrictEqual(this.#host(scope, new Map()).waysOut, this.#waysOut)) return false;
+    this.#isCurrent = false;
+    return true;
   }
 
   [Symbol.dispose](): void {
@@ -99,10 +109,11 @@ export class FastPathKernel implements Disposable {
   }
 
   /** Reads only the routes that the state needs, so a host that follows nobody reads none. */
-  #host({ state }: RuleScope): FastPathHost {
+  #host({ state }: RuleScope, known: FastPathHost["waysOut"]): FastPathHost {
     const links = this.#use === "on" ? fastPathLinks(state) : [];
     const families = [...new Set(links.map(({ localPrivate }) => familyOf(localPrivate)))];
-    return { use: this.#use, waysOut: new Map(families.map((family) => [family, readWayOut(this.#routes, family)])) };
+    const ways = families.map((family) => [family, known.get(family) ?? readWayOut(this.#routes, family)] as const);
+    return { use: this.#use, waysOut: new Map(ways) };
   }
 }
 
