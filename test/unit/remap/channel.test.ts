@@ -25,6 +25,7 @@ function hello(
     privateAddresses: [ip(address)],
     channels,
     wireguardKey: `key of ${name}`,
+    sshKey: `ssh key of ${name}`,
     ...(options.tunnelAddress && { tunnelAddress: options.tunnelAddress }),
     publicMtu: 0,
   };
@@ -146,6 +147,44 @@ describe("the automatic choice between tunnels", () => {
       ownerKey: "key of a",
       targetKey: "key of c",
       ownerEndpoint: "192.0.2.7",
+    });
+  });
+});
+
+describe("a channel of kind ssh", () => {
+  const [ofOwner, ofTarget] = [ip("192.0.2.7"), ip("192.0.2.8")];
+  const choose = (wanted: ChannelKind | "auto", mtu: number, atOwner?: IpAddress, atTarget?: IpAddress) => {
+    const options = (tunnelAddress?: IpAddress) => ({ mtu, channels: ["vxlan", "ssh"], tunnelAddress });
+    const choice = chooseChannel(wanted, owner(options(atOwner)), far(options(atTarget)), [gateway(mtu, 1500)], fabric);
+    if (!choice.ok) throw new Error(choice.refusal.message);
+    return choice.channel;
+  };
+
+  it("joins the tunnel addresses of instances without wireguard, although vxlan would fit", () => {
+    expect(choose("auto", 1600, ofOwner, ofTarget)).toMatchObject({
+      kind: "ssh",
+      ownerKey: "ssh key of a",
+      targetKey: "ssh key of c",
+      ownerEndpoint: ofOwner,
+      targetEndpoint: ofTarget,
+    });
+  });
+
+  describe.each([
+    ["owner", ofOwner, undefined],
+    ["target", undefined, ofTarget],
+  ])("if only the %s has a tunnelAddress", (_who, atOwner, atTarget) => {
+    it("is chosen only if packets fit through no other tunnel", () => {
+      expect(choose("auto", 1600, atOwner, atTarget).kind).toBe("vxlan");
+      expect(choose("auto", 1500, atOwner, atTarget)).toMatchObject({
+        kind: "ssh",
+        reason: expect.stringContaining("ssh divides them"),
+      });
+    });
+
+    it.each(["auto", "ssh"] as const)("leads to the owner's private address with --channel %s", (wanted) => {
+      const { kind, ownerEndpoint, targetEndpoint } = choose(wanted, 1500, atOwner, atTarget);
+      expect([kind, ownerEndpoint, targetEndpoint]).toEqual(["ssh", undefined, atTarget]);
     });
   });
 });
