@@ -5,9 +5,10 @@
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { fabricPrefixes } from "../../services/lab/addresses.ts";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
-import { LabFixture, publicAddress, until } from "../system/lab-fixture.ts";
+import { LabFixture, until } from "../system/lab-fixture.ts";
 
 const connections = 20;
 const progressMs = 30_000;
@@ -24,15 +25,15 @@ function isSupported(kind: string): boolean {
   }
 }
 
-describe("a remap through a tunnel", () => {
+describe.each(["ipv4", "ipv6"] as const)("a remap over %s through a tunnel", (family) => {
   let fixture: LabFixture;
   let client: Client;
   let target = "vm-b";
 
   beforeAll(async () => {
-    fixture = await LabFixture.start("channels", { mtu: 1600 }, { BATON_SSH_TUNNELS: "true" });
+    fixture = await LabFixture.start("channels", { mtu: 1600, family }, { BATON_SSH_TUNNELS: "true" });
     client = fixture.client();
-    await startCardWatch(fixture.namespace("client1"), "10.77.0.0/24");
+    for (const fabric of fabricPrefixes) await startCardWatch(fixture.namespace("client1"), fabric);
   });
 
   afterAll(async () => {
@@ -41,7 +42,7 @@ describe("a remap through a tunnel", () => {
 
   it.each(kinds)("of kind %s keeps every connection, with full-size packets in both directions", async (kind) => {
     const source = target === "vm-b" ? "vm-a" : "vm-b";
-    const open = { group: kind, to: publicAddress };
+    const open = { group: kind, to: fixture.publicAddress };
     await client.open({ ...open, kind: "push", count: connections, intervalMs: 20 });
     await client.open({ ...open, kind: "upload", count: 1, bytesPerSecond: 1_000_000 });
     await client.open({ ...open, kind: "download", count: 1, bytesPerSecond: 1_000_000 });
