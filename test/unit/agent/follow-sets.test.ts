@@ -4,6 +4,7 @@ import { FollowSets } from "../../../services/agent/follow/follow-sets.ts";
 import type { SetChange } from "../../../src/dataplane/flow-sets.ts";
 import type { FlowAnswer } from "../../../src/flow/answer.ts";
 import type { Flow, FlowKey, FlowState } from "../../../src/flow/flow.ts";
+import { SetFull } from "../../../src/kernel/set-changes.ts";
 import type { WatchEvent } from "../../../src/rpc/client/tracker-queries.ts";
 import { BoundedQueue } from "../../../src/runtime/queue.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
@@ -31,6 +32,8 @@ class Rig implements Disposable {
   readonly held = new Set<number>();
   inherited = false;
   visits = 0;
+  /** The kernel refuses every transaction that changes this set. */
+  full: string | undefined;
   readonly sets = new FollowSets({
     watch: (query, watchSignal) => {
       this.watched.push({ owner: query.owner, aborted: () => watchSignal.aborted });
@@ -45,6 +48,7 @@ class Rig implements Disposable {
     kernel: {
       run: () => {},
       changeSets: (changes) => {
+        if (changes.some(({ set }) => set === this.full)) throw new SetFull("a set of flows is full");
         const commands = changes.map(lineOf).join("\n");
         this.commands.push(commands);
         for (const change of followChanges(commands)) {
@@ -188,6 +192,29 @@ describe("sets of followed flows", () => {
     answered.resolve();
     await waitFor(() => removed().length > 0, { ...soon, what: "what has ended" });
     expect([rig.asked, removed()]).toEqual([[2, 3], ["-3"]]);
+  });
+
+  test("lose an ended flow after the next snapshot if a full set has refused its removal (E5)", async () => {
+    rig.answer = () => ({ kind: "closed", owner: "vm-a", appliedSequence: 9n });
+    await resumed(1, 2, 3, 4);
+    rig.full = "follow_5";
+    rig.events.push({ kind: "changes", flows: [flow(2, "closed")], positions });
+    await waitFor(() => rig.watched.length === 2, { signal, timeoutMs: 10_000, what: "another watch" });
+    expect(removed()).toEqual([]);
+    rig.full = undefined;
+    const flows = [1, 3, 4, 99].map((port) => flow(port, "open"));
+    rig.events.push({ kind: "snapshot", flows, first: true, complete: true, positions });
+    await waitFor(() => removed().length > 0, { ...soon, what: "what has ended" });
+    expect([...rig.held]).toEqual([1, 3, 4, 99]);
+  });
+
+  test.each(["half_5", "closing_5"])("keep their watch if the set %s is full, whose flows expire (D7)", async (set) => {
+    await resumed(1, 2, 3, 4);
+    rig.full = set;
+    rig.events.push({ kind: "changes", flows: [flow(2, "closed")], positions });
+    rig.events.push({ kind: "changes", flows: [flow(98, "open")], positions });
+    await waitFor(() => rig.held.has(98), { ...soon, what: "the changes" });
+    expect([removed(), rig.watched.length]).toEqual([["-2"], 1]);
   });
 
   test("are not read from the kernel if this run has filled them with its first snapshot", async () => {
