@@ -2,7 +2,8 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { Follow } from "../../src/node/state.ts";
+import { setBoundPorts } from "../../src/dataplane/elements.ts";
+import type { Follow, Link } from "../../src/node/state.ts";
 import { ip, states } from "../unit/dataplane/agent-states.ts";
 import { ipv6States } from "../unit/dataplane/ipv6-states.ts";
 import type { CraftedPacket } from "./kernel/craft.script.ts";
@@ -22,6 +23,8 @@ const ways = {
 
 type Sent = Pick<CraftedPacket, "flags" | "payload" | "options" | "fragmented"> & {
   readonly port: number;
+  /** The holder has an open connection with these ports, and only this part of its kernel can show that. */
+  readonly knownTo?: "tracking" | "socket";
 };
 /** `sets` contain the flow before the packet, `after` afterwards; by default the same. */
 type Row = readonly [rule: string, what: string, packet: Sent, sets: string, way: keyof typeof ways, after?: string];
@@ -34,6 +37,9 @@ const fragments = { payload: "x".repeat(100), fragmented: true };
 const atQuicPort = (start: string) => udp(open.quic, { payload: start.padEnd(24, "q") });
 const [quicShort, quicLong, quicGreased] = [atQuicPort("\x40"), atQuicPort("\xc0"), atQuicPort("\x05")];
 const [dtlsHello, openVpnHello] = [atQuicPort("\x16\xfe\xfd"), atQuicPort("\x50session!\x0f\0\0\x01")];
+/** The rules don't ask the sockets about a port in the set `bound`. */
+const tracked = tcp("A", { port: open.bound, knownTo: "tracking" });
+const untracked = tcp("A", { knownTo: "socket" });
 /** A source gives its questions such ports. */
 const reserved = 62_000;
 
@@ -59,6 +65,8 @@ const settled: readonly Row[] = [
   ["TCP 6",      "flow that was opened anew",         tcp("R"),                   "learnt own_syn", "stays at the holder"],
   ["TCP 6",      "the holder's older flow",           tcp("R"),                   "own",            "stays at the holder"],
   ["TCP 6",      "its fragments",                     tcp("R", fragments),        "own",            "stays at the holder"],
+  ["TCP 6",      "tracked flow with a reply",         tracked,                    "",               "stays at the holder"],
+  ["TCP 6",      "flow with only a socket (D9)",      untracked,                  "",               "stays at the holder"],
   ["TCP 7",      "unknown flow (D3)",                 tcp("A"),                   "",               "goes to the owner"],
   ["return 1",   "flow that the trackers know",       tcp("A"),                   "follow",         "returns to the client"],
   ["return 1",   "IP options",                        tcp("A", options),          "follow",         "returns to the client"],
@@ -95,6 +103,13 @@ const unsettled: readonly Row[] = [
   ["UDP 3",      "port that moves",                   udp(open.dns),              "",               "stays at the holder"],
 ];
 
+// biome-ignore format: a table
+const tunnelled: readonly Row[] = [
+  ["TCP 4",      "SYN without a listener (D22)",      tcp("S", { port: closed }), "",               "may open at the owner"],
+  ...settled.filter(([rule]) => ["TCP 5", "TCP 7", "return 1", "UDP 1"].includes(rule)),
+  ["UDP return", "datagram of the owner (U7)",        udp(open.quic),             "",               "returns to the client", "udp_learnt"],
+];
+
 interface Stage {
   readonly when: string;
   readonly follow: Partial<Follow>;
@@ -103,6 +118,8 @@ interface Stage {
   readonly fast?: true;
   /** The holder also follows an earlier owner. */
   readonly several?: true;
+  /** Such stages come last, because the owner keeps its rules. */
+  readonly tunnel?: Link["kind"];
 }
 
 const stages: readonly Stage[] = [
@@ -133,12 +150,14 @@ const stages: readonly Stage[] = [
     ],
     several: true,
   },
+  { when: "through vxlan", follow: {}, rows: tunnelled, tunnel: "vxlan" },
+  { when: "through ssh", follow: {}, rows: tunnelled, tunnel: "ssh" },
 ];
 
 const watchedSets = "asked closing follow half learnt own own_syn quic_tried udp udp_learnt".split(" ");
 
 describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
-  const { targetDraining } = family === "ipv4" ? states : ipv6States;
+  const { targetDraining, sourceSwitched } = family === "ipv4" ? states : ipv6States;
   const earlier = ip(family === "ipv4" ? "10.77.0.13" : "fd77::13");
   let network: PacketNetwork;
 
@@ -199,8 +218,21 @@ describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
       );
     }
 
+    /** Opens the holder's connections while it follows nobody, so that no set has them. */
+    async function openConnections(): Promise<void> {
+      const addresses = targetDraining.addresses.map((address) => ({ ...address, follows: [] }));
+      await network.apply({ ...targetDraining, addresses, links: [] });
+      const connect = async (knownTo: Sent["knownTo"]) => {
+        for (const row of stage.rows) if (row[2].knownTo === knownTo) await network.connect(portOf(row), row[2].port);
+      };
+      await connect("socket");
+      await network.hosts.holder.script("../forget-connections.ts", network.plan.holder);
+      await connect("tracking");
+    }
+
     beforeAll(async () => {
       for (const row of stage.rows) if (row[2].port === open.echo) await askEcho(row);
+      if (stage.rows.some((row) => row[2].knownTo !== undefined)) await openConnections();
       const addresses = targetDraining.addresses.map((address) => ({
         ...address,
         follows: address.follows.flatMap((follow) => [
@@ -212,7 +244,10 @@ describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
         link,
         ...(stage.several ? [{ ...link, id: 6, peer: "vm-c", peerPrivate: earlier }] : []),
       ]);
-      await network.apply({ ...targetDraining, addresses, links });
+      const holder = { ...targetDraining, addresses, links };
+      if (stage.tunnel === undefined) await network.apply(holder);
+      else await network.applyWithTunnel(stage.tunnel, { holder, owner: sourceSwitched });
+      nft(setBoundPorts(ip(network.plan.holder), [open.bound]));
       const copied = stage.fast === undefined ? "" : nft("list sets netdev");
       const additions = stage.rows.flatMap((row) =>
         (row[3].match(/\w+/g) ?? []).flatMap((set) =>

@@ -2,6 +2,7 @@
 
 import { FlowWriter } from "../../../services/agent/follow/flow-writer.ts";
 import { KernelState } from "../../../services/agent/kernel/kernel-state.ts";
+import { SshTunnels } from "../../../services/agent/links/ssh-tunnels.ts";
 import { defaultMarkMask, markLayout } from "../../../src/dataplane/mark.ts";
 import type { FlowKey, FlowState } from "../../../src/flow/flow.ts";
 import { createWireguardKeys } from "../../../src/kernel/wireguard.ts";
@@ -12,6 +13,7 @@ import { serveCalls } from "./actor.ts";
 
 let kernel: KernelState | undefined;
 let writer: FlowWriter | undefined;
+let sshTunnels: SshTunnels | undefined;
 
 function opened(): KernelState {
   if (kernel === undefined) throw new Error("call open first");
@@ -34,13 +36,21 @@ const calls = {
     });
     kernel.begin();
   },
-  apply(state: keyof typeof states | AgentState, generation: number) {
-    opened().apply(typeof state === "string" ? states[state] : state, {
+  /** Returns the public key. */
+  openSsh(directory: string): string {
+    sshTunnels = SshTunnels.open({ directory, log: quietLog });
+    if (sshTunnels === undefined) throw new Error("this host does not support channels of kind ssh");
+    return sshTunnels.publicKey;
+  },
+  apply(wanted: keyof typeof states | AgentState, generation: number) {
+    const state = typeof wanted === "string" ? states[wanted] : wanted;
+    opened().apply(state, {
       term: 1n,
       leader: "coordinator1",
       generation: BigInt(generation),
       digest: "ab".repeat(32),
     });
+    sshTunnels?.sync(state.links);
   },
   run: (commands: string) => opened().run(commands),
   /** Reports `count` flows of link 5, with the peer ports from `first` on. */

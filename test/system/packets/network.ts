@@ -1,24 +1,28 @@
 /**
  * A client, a gateway, a holder and an owner, each in a namespace. Gateway and holder have baton's rules. Every host
- * captures the crafted packets that reach it, by the client's port. Client and owner answer none.
+ * captures the crafted packets that reach it, by the client's port. Client and owner answer none. The owner gets baton's
+ * rules only as the end of a tunnel.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { removeSshTunnels } from "../../../services/agent/links/ssh-tunnels.ts";
 import { gatewayTable, renderTable } from "../../../src/dataplane/gateway-ruleset.ts";
-import type { AgentState } from "../../../src/node/state.ts";
+import type { AgentState, Link } from "../../../src/node/state.ts";
 import { targetLink } from "../../unit/dataplane/agent-states.ts";
 import { before, devices, ip, prefix } from "../../unit/dataplane/gateway-states.ts";
 import { Actor } from "../kernel/actor.ts";
 import type { AgentKernelCalls } from "../kernel/agent-kernel.script.ts";
 import { Namespace } from "../kernel/namespace.ts";
 import type { PeerCalls } from "../kernel/peer.script.ts";
+import { until } from "../lab-fixture.ts";
 
 const places = ["client", "gateway", "holder", "owner"] as const;
 export type Place = (typeof places)[number];
+type End = "holder" | "owner";
 
 /** The holder has sockets at these ports. Only the one at `echo` answers. */
-export const open = { tcp: 80, dns: 53, udp: 5_060, quic: 443, echo: 7 } as const;
+export const open = { tcp: 80, bound: 81, dns: 53, udp: 5_060, quic: 443, echo: 7 } as const;
 /** Every crafted packet has DSCP AF11 and ECT(1). A capture takes only packets that still have them. */
 export const trafficClass = 0x29;
 
@@ -51,7 +55,11 @@ export class PacketNetwork implements AsyncDisposable {
   readonly plan: (typeof plans)[keyof typeof plans];
   readonly hosts: Readonly<Record<Place, Namespace>>;
   readonly #resources = new AsyncDisposableStack();
-  #agent: Actor<AgentKernelCalls> | undefined;
+  readonly #agents = new Map<End, { readonly actor: Actor<AgentKernelCalls>; readonly directory: string }>();
+  /** The holder's listening TCP sockets, by their ports. */
+  readonly #listeners = new Map<number, number>();
+  #server: Actor<PeerCalls> | undefined;
+  #client: Actor<PeerCalls> | undefined;
   #generation = 0;
 
   constructor(family: keyof typeof plans) {
@@ -61,17 +69,15 @@ export class PacketNetwork implements AsyncDisposable {
   }
 
   async start(): Promise<void> {
-    this.#connect();
+    this.#cable();
     this.#translate();
     this.#capture();
-    const directory = mkdtempSync(join(tmpdir(), "baton-t-packets-"));
-    this.#resources.defer(() => rmSync(directory, { recursive: true }));
     const server = await this.peer("holder");
-    await server.call("listen", open.tcp);
+    this.#server = server;
+    for (const port of [open.tcp, open.bound]) this.#listeners.set(port, await server.call("listen", port));
     for (const port of [open.dns, open.udp, open.quic]) await server.call("serve", port);
     await server.call("serve", open.echo, "holder");
-    this.#agent = this.#resources.use(await Actor.start<AgentKernelCalls>(this.hosts.holder, "agent-kernel.script.ts"));
-    await this.#agent.call("open", join(directory, "sysctls.json"));
+    await this.#agentAt("holder");
   }
 
   /** Starts a process with sockets on a host. */
@@ -79,8 +85,35 @@ export class PacketNetwork implements AsyncDisposable {
     return this.#resources.use(await Actor.start<PeerCalls>(this.hosts[place], "peer.script.ts"));
   }
 
-  async apply(state: AgentState): Promise<void> {
-    await this.#agent?.call("apply", state, ++this.#generation);
+  async apply(state: AgentState, end: End = "holder"): Promise<void> {
+    await (await this.#agentAt(end)).actor.call("apply", state, ++this.#generation);
+  }
+
+  /** Applies the states with links of this kind. From then on, the owner takes the client's packets only from a tunnel. */
+  async applyWithTunnel(kind: Link["kind"], states: Readonly<Record<End, AgentState>>): Promise<void> {
+    const keys = kind === "ssh" && { holder: await this.#openSsh("owner"), owner: await this.#openSsh("holder") };
+    for (const end of ["owner", "holder"] as const) {
+      const links = states[end].links.map((link) => ({ ...link, kind, ...(keys && { peerKey: keys[end] }) }));
+      await this.apply({ ...states[end], links }, end);
+    }
+    const { ip, client, holder } = this.plan;
+    for (const rule of [`iifname "eth0" ${ip} saddr ${client} drop`, `${ip} saddr ${holder} accept`])
+      this.hosts.owner.exec("nft", `insert rule inet capture arrivals ${rule}`);
+    const hasCarrier = (end: End) => /(baton|tun)\d+ .*LOWER_UP/.test(this.hosts[end].ip("-brief link"));
+    await until("the tunnel", 20_000, () => hasCarrier("holder") && hasCarrier("owner"));
+  }
+
+  /** Opens a TCP connection from the client to the holder, and returns when the holder has accepted it. */
+  async connect(clientPort: number, port: number): Promise<void> {
+    const { client, public: service } = this.plan;
+    this.hosts.client.exec(
+      "nft",
+      `insert rule inet capture arrivals tcp dport ${clientPort} tcp flags & rst == 0 accept`,
+    );
+    this.#client ??= await this.peer("client");
+    await this.#client.call("connect", [client, clientPort], [service, port]);
+    const listener = this.#listeners.get(port) ?? -1;
+    await until("the connection", 10_000, async () => (await this.#server?.call("accept", listener)) !== -1);
   }
 
   /** For each port of the client, the hosts that have got its packet, with the packet's time to live there. */
@@ -104,7 +137,24 @@ export class PacketNetwork implements AsyncDisposable {
     return this.#resources.disposeAsync();
   }
 
-  #connect(): void {
+  async #agentAt(end: End) {
+    const known = this.#agents.get(end);
+    if (known !== undefined) return known;
+    const directory = mkdtempSync(join(tmpdir(), "baton-t-packets-"));
+    this.#resources.defer(() => rmSync(directory, { recursive: true }));
+    this.#resources.defer(() => removeSshTunnels(join(directory, "ssh")));
+    const actor = this.#resources.use(await Actor.start<AgentKernelCalls>(this.hosts[end], "agent-kernel.script.ts"));
+    await actor.call("open", join(directory, "sysctls.json"));
+    this.#agents.set(end, { actor, directory });
+    return { actor, directory };
+  }
+
+  async #openSsh(end: End): Promise<string> {
+    const { actor, directory } = await this.#agentAt(end);
+    return await actor.call("openSsh", join(directory, "ssh"));
+  }
+
+  #cable(): void {
     const { plan, hosts } = this;
     const { client, gateway } = hosts;
     for (const place of places) hosts[place].exec("sysctl", "-qw", "net.ipv6.conf.default.accept_dad=0");
