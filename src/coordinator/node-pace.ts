@@ -8,10 +8,14 @@ import type { NodePace } from "../rpc/server/node-stream.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";
 import type { ClusterState } from "./cluster-state.ts";
 
-const intervalMinMs = 1_000;
+const intervalMinMs = 500;
 const intervalMsEach = 2;
-/** A node misses two messages, and this time, before it looks for another coordinator: a busy host is not a dead one. */
-const patienceMs = 4_000;
+/**
+ * A node misses two messages, and waits some more, before it looks for another coordinator: a busy host is not a dead
+ * one. In a small cluster that is 3 to 3.5 s after the loss, when the default lease has just expired.
+ */
+const patienceMinMs = 2_500;
+const patienceMaxMs = 4_000;
 /** Time that one connecting node may take of a coordinator's processor. */
 const reconnectMsEach = 2;
 const turnMs = 50;
@@ -22,6 +26,7 @@ const spreadsMax = 4;
 
 export function paceOf(nodes: number): NodePace & { readonly intervalMs: number } {
   const intervalMs = Math.max(intervalMinMs, intervalMsEach * nodes);
+  const patienceMs = Math.min(patienceMaxMs, Math.max(patienceMinMs, 2 * intervalMs));
   return { intervalMs, heardWithinMs: 2 * intervalMs + patienceMs, reconnectWithinMs: reconnectMsEach * nodes };
 }
 

@@ -7,12 +7,18 @@
  * doubles with each connection that takes too long: a coordinator that is overrun gets fewer tries, not more. A hint
  * to the leader is followed without delay, but only a few times in a row: two coordinators that name each other would
  * otherwise keep a node switching between them.
+ *
+ * After the loss of a leader with few nodes the limit stays low for a while, so that they find the next one within two
+ * seconds even if they try two dead coordinators first.
  */
 
 /** Hints that are followed in a row without delay. */
 const hintsMax = 3;
 const firstBoundMs = 100;
 const boundMaxMs = 2_000;
+const searchBoundMs = 500;
+/** Failures in a row to which `searchBoundMs` applies: about 30 s. Each of them is a line in the node's log. */
+const searchFailuresMax = 120;
 const spreadMaxMs = 120_000;
 const spreadDoublingsMax = 3;
 
@@ -59,13 +65,20 @@ export class EndpointChoice {
       this.#hinted++;
       return { endpoint: end.leader, waitMs: this.#random() * withinMs };
     }
-    if (end.kind === "lost" && end.served) this.#failures = 0;
+    const lostLeader = end.kind === "lost" && end.served;
+    if (lostLeader) this.#failures = 0;
+    // The coordinator that named the lost leader is asked again, because the next in turn may be that leader.
+    if (!lostLeader || this.#hinted === 0) this.#index = (this.#index + 1) % this.#endpoints.length;
     this.#hinted = 0;
-    this.#index = (this.#index + 1) % this.#endpoints.length;
     const within = end.kind === "timeout" ? this.#widenedSpreadMs() : withinMs;
-    const bound = Math.max(within, Math.min(boundMaxMs, firstBoundMs * 2 ** this.#failures));
-    this.#failures = Math.min(this.#failures + 1, maxDoublings);
+    const bound = Math.max(within, Math.min(this.#boundLimitMs(), firstBoundMs * 2 ** this.#failures));
+    this.#failures = Math.min(this.#failures + 1, searchFailuresMax);
     return { endpoint: this.#current(), waitMs: this.#random() * bound };
+  }
+
+  #boundLimitMs(): number {
+    const searches = this.#spreadMs > 0 && this.#failures < searchFailuresMax;
+    return searches ? Math.min(boundMaxMs, Math.max(searchBoundMs, this.#spreadMs)) : boundMaxMs;
   }
 
   #widenedSpreadMs(): number {
@@ -76,5 +89,3 @@ export class EndpointChoice {
     return this.#endpoints[this.#index] ?? "";
   }
 }
-
-const maxDoublings = Math.ceil(Math.log2(boundMaxMs / firstBoundMs));

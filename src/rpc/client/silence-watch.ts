@@ -42,8 +42,9 @@ export class SilenceWatch implements Disposable {
   }
 
   #judge(dueMs: number): void {
-    // If this process itself stood still, it has not read yet what came meanwhile.
-    if (performance.now() - dueMs >= lateMs) this.heard();
+    // If this process itself stood still, it has not read yet what came meanwhile. It waits as long again.
+    const stoodMs = performance.now() - dueMs;
+    if (stoodMs >= lateMs) this.#heardAtMs = Math.min(performance.now(), this.#heardAtMs + 2 * stoodMs);
     const silentMs = performance.now() - this.#heardAtMs;
     if (silentMs < this.#pace.heardWithinMs) this.#wait();
     else this.#onSilence(Math.round(silentMs));

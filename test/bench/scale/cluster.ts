@@ -154,6 +154,15 @@ export class ScaleCluster implements AsyncDisposable {
     return Number(leader.slice("coordinator".length)) - 1;
   }
 
+  /** Stops the coordinator that leads with SIGSTOP, so that its connections stay open. Disposing kills it. */
+  async freezeLeader(): Promise<AsyncDisposable> {
+    const leader = await this.leader();
+    const child = this.#processes.get(leader);
+    child?.kill("SIGSTOP");
+    this.#processes.delete(leader);
+    return { [Symbol.asyncDispose]: () => killed(child) };
+  }
+
   /** Waits until every node has a state of a term after `term`. Returns the milliseconds since `sinceMs`. */
   async served(term: bigint, sinceMs: number, timeoutMs: number): Promise<number> {
     const done = (): boolean => this.nodes.every((node) => node.term > term);

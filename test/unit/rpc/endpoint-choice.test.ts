@@ -57,3 +57,22 @@ test("without a hint, the next coordinator is tried after a delay", () => {
   const choice = new EndpointChoice(endpoints, () => 0.5);
   expect(choice.after({ kind: "not-leader", leader: undefined })).toEqual({ endpoint: "c3:1", waitMs: 50 });
 });
+
+test("after the loss of their leader, few nodes keep their delays short for a while, and many nodes do not", () => {
+  const latestMs = (nodes: number, failures: number) => {
+    const choice = new EndpointChoice(endpoints, () => 1);
+    choice.after({ kind: "lost", served: true }, paceOf(nodes).reconnectWithinMs);
+    return Array.from({ length: failures }, () => choice.after(lost)).at(-1)?.waitMs;
+  };
+  expect([10, 500, 10_000].map((nodes) => latestMs(nodes, 100))).toEqual([500, 1_000, 2_000]);
+  expect(latestMs(10, 200)).toBe(2_000);
+});
+
+test.each([
+  ["is lost, the coordinator that named it is asked again", true, "c1:1"],
+  ["can't be reached, the next coordinator is tried", false, "c2:1"],
+])("if the leader that a hint named %s", (_what, served, next) => {
+  const choice = new EndpointChoice(endpoints, () => 0);
+  choice.after({ kind: "not-leader", leader: "c2:1" });
+  expect(choice.after({ kind: "lost", served }).endpoint).toBe(next);
+});
