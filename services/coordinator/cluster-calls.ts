@@ -12,10 +12,11 @@ import type { Assignment } from "../../src/placement/assignment.ts";
 import type { EpochHistory } from "../../src/placement/epoch-log.ts";
 import { trackersOf } from "../../src/placement/operator-move.ts";
 import type { PeerReport, Peers } from "../../src/placement/peers.ts";
+import { hasEnded } from "../../src/remap/goal.ts";
 import type { Remap } from "../../src/remap/remap.ts";
 import type { MemberView, ShardsView } from "../../src/rpc/codec/cluster-codec.ts";
 import type { DetailedError } from "../../src/rpc/codec/errors.ts";
-import type { CoordinatorApi, Page, RemapQuery } from "../../src/rpc/server/coordinator-server.ts";
+import type { CoordinatorApi, Page, RemapOrder, RemapQuery } from "../../src/rpc/server/coordinator-server.ts";
 import { Refusal, type Reply } from "../../src/rpc/server/handler.ts";
 import { bucketsOf, membersOf, shardsOf } from "./cluster-view.ts";
 
@@ -53,7 +54,7 @@ export class ClusterCalls {
       getRemap: (id) => this.#remap(id),
       listRemaps: (query, signal) => this.#remaps(query, signal),
       watchRemap: (id, signal) => this.#watch(id, signal),
-      orderRemap: (id, order, by) => coordinator.orderRemap(id, order, by),
+      orderRemap: (id, order, by) => this.#order(id, order, by),
       listAddresses: (query) => coordinator.listAddresses(query),
       addAddress: (wish, by) => coordinator.addAddress(wish, by),
       removeAddress: (address, by) => coordinator.removeAddress(address, by),
@@ -89,6 +90,17 @@ export class ClusterCalls {
       const message = `the leader does not know remap ${id}, and could not read the history from NATS: try again`;
       return { ok: false, error: { code: "STORE_UNAVAILABLE", message } };
     }
+  }
+
+  /** A remap that only the stream has is refused like an ended one that the leader knows. */
+  async #order(id: string, order: RemapOrder, by: string): Promise<Reply<Remap>> {
+    const answer = await this.#options.coordinator.orderRemap(id, order, by);
+    if (answer.ok || answer.error.code !== "UNKNOWN_REMAP") return answer;
+    const old = await this.#remap(id);
+    if (!old.ok) return old;
+    if (!hasEnded(old.value)) return answer;
+    const message = `${order.kind} is not possible while the remap is ${old.value.phase}: it has ended`;
+    return { ok: false, error: { code: "WRONG_PHASE", message } };
   }
 
   async *#watch(id: string, signal: AbortSignal): AsyncGenerator<Remap, void, undefined> {

@@ -30,6 +30,7 @@ beforeEach(async () => {
   const coordinator = {
     leader: { cluster: { remaps: new Map() } },
     getRemap: async () => ({ ok: false, error }),
+    orderRemap: async () => ({ ok: false, error }),
   };
   api = new ClusterCalls({ coordinator, bus } as unknown as ClusterCallsOptions).api();
 });
@@ -44,12 +45,22 @@ test("a remap of the history can be shown and watched", async () => {
   expect(await Array.fromAsync(api.watchRemap(old.id, signal))).toEqual([old]);
 });
 
+test.each(["abort", "cut", "release"] as const)("%s of a remap of the history says that it has ended", async (kind) => {
+  const message = `${kind} is not possible while the remap is completed: it has ended`;
+  expect(await api.orderRemap(old.id, { kind }, "test")).toEqual({
+    ok: false,
+    error: { code: "WRONG_PHASE", message },
+  });
+});
+
 test.each(["other", "*", ">"])("the id %s, which the history does not have, is unknown", async (id) => {
   expect(await api.getRemap(id)).toEqual({ ok: false, error });
+  expect(await api.orderRemap(id, { kind: "abort" }, "test")).toEqual({ ok: false, error });
   await expect(Array.fromAsync(api.watchRemap(id, signal))).rejects.toBeInstanceOf(Refusal);
 });
 
 test("an id is not called unknown if the history can't be read", async () => {
   bus.deleteStream(remapStreamName);
   expect(await api.getRemap(old.id)).toMatchObject({ error: { code: "STORE_UNAVAILABLE" } });
+  expect(await api.orderRemap(old.id, { kind: "cut" }, "test")).toMatchObject({ error: { code: "STORE_UNAVAILABLE" } });
 });
