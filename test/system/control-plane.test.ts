@@ -56,6 +56,13 @@ describe("baton evacuate", () => {
     expect(mostAtOnce(remaps)).toBe(2);
   });
 
+  test("gives no address to the instance that it has emptied, and says so in its plan", async () => {
+    const { out } = await run("evacuate vm-00003 --dry-run").ended;
+    expect(out).toContain("to vm-00004");
+    expect(out).not.toContain("to vm-00000");
+    expect(out).toMatch(/emptied +vm-00000: used only if no other instance has room/);
+  });
+
   test("starts nothing if the targets have too little room", async () => {
     const ran = await run("evacuate vm-00003 --to vm-00001").ended;
     expect(ran).toMatchObject({ code: 3, err: expect.stringContaining("the targets have room for 2") });
@@ -67,11 +74,11 @@ describe("baton evacuate", () => {
     {
       // Without the tracker, the first remap waits before its switch.
       using _paused = cluster.pause("tracker");
-      const running = run("evacuate vm-00003 --parallel 1 --linger 0s");
+      const running = run("evacuate vm-00003 --to vm-00000 vm-00004 --parallel 1 --linger 0s");
       await until("the first remap", () => running.out().includes("preparing"));
       running.child.kill("SIGINT");
       expect(await running.ended).toMatchObject({ code: 130, err: expect.stringContaining("1 of 6 remaps") });
-      again = run("evacuate vm-00003 --linger 0s");
+      again = run("evacuate vm-00003 --to vm-00000 vm-00004 --linger 0s");
       await until("the second run", () => again.out().includes("preparing"));
     }
     expect(await again.ended).toMatchObject({ code: 0, out: expect.not.stringContaining("refused") });
@@ -112,13 +119,15 @@ test("pages of addresses, instances and remaps have together what one whole answ
   }
 });
 
-test("baton remaps lists remaps that only the stream has", async () => {
+test("baton remaps lists remaps that only the stream has, and refuses to abort them", async () => {
   const [known] = await remapsFrom(0);
   if (known === undefined) throw new Error("no remap has ended");
   const text = remapToText({ ...known, id: "forgotten" });
   await cluster.bus.publish("baton.remaps.forgotten", Buffer.from(text), { messageId: "forgotten", signal });
   const { out } = await run(`remaps list --limit 2000 --address ${known.address} --json`).ended;
   expect(JSON.parse(out)).toEqual([JSON.parse(remapToText(known)), JSON.parse(text)]);
+  const aborted = await run("remaps abort forgotten").ended;
+  expect(aborted).toMatchObject({ code: 3, err: expect.stringContaining("it has ended") });
 });
 
 test("a follower's socket answers commands, here a filtered list", async () => {

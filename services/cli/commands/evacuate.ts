@@ -30,7 +30,8 @@ export function registerEvacuate(program: Command, host: Host): void {
     usage: "evacuate",
     summary: "move every address of an instance to other instances",
     details:
-      "Each address goes to the target that has the fewest addresses. On a terminal, baton first shows the plan and asks. " +
+      "Each address goes to the target that has the fewest addresses. Without --to, instances that remaps have emptied come last. " +
+      "On a terminal, baton first shows the plan and asks. " +
       "Ctrl-C starts no further remaps; those that have started continue. Run the command again to continue: " +
       "it also waits for remaps from the instance that are under way.",
     exitCodes:
@@ -73,7 +74,8 @@ async function run(
   const open = await coordinators.listRemaps({ openOnly: true, limit: Number.POSITIVE_INFINITY });
   // The addresses of one instance would lack those that it relays, or of which it has only ports.
   const [instances, addresses] = await Promise.all([coordinators.listInstances(), coordinators.listAddresses()]);
-  const plan = planEvacuation(source, instances, addresses, options.to, open);
+  const recent = options.to === undefined ? await coordinators.listRemaps() : [];
+  const plan = planEvacuation(source, instances, addresses, options.to, open, recent);
   if (plan.kind === "impossible") throw new CommandFailed(exitCodes.refused, plan.message, plan.next);
   const { moves } = plan;
   if (options.dryRun || (!options.json && (moves.length === 0 || (terminal.interactive && !options.yes)))) {

@@ -22,13 +22,20 @@ interface Impossible {
   readonly next: string;
 }
 
-export type EvacuationPlan = ({ readonly kind: "moves" } & Evacuation) | Impossible;
+export interface PlannedEvacuation extends Evacuation {
+  readonly kind: "moves";
+  /** Targets that remaps have emptied. They get only addresses for which no other target has room. */
+  readonly emptied: readonly string[];
+}
+
+export type EvacuationPlan = PlannedEvacuation | Impossible;
 
 /** Instances that one message names. */
 const namedMax = 10;
 
 interface Candidate {
   readonly name: string;
+  readonly emptied: boolean;
   load: number;
   /** Public addresses that have a private address here. One that moves here needs no second one. */
   readonly placed: ReadonlySet<IpAddress>;
@@ -39,6 +46,7 @@ interface Candidate {
 /**
  * Gives each address to the instance that then has the fewest. `addresses` and `open`: all addresses and open remaps of
  * the cluster. `to`: names of possible targets; without them, all connected instances that no address is leaving.
+ * `recent`: the newest remaps, which tell an instance that was emptied from one that is new.
  */
 export function planEvacuation(
   source: string,
@@ -46,6 +54,7 @@ export function planEvacuation(
   addresses: readonly AddressView[],
   to: readonly string[] | undefined,
   open: readonly Remap[],
+  recent: readonly Remap[] = [],
 ): EvacuationPlan {
   const known = new Set(instances.map(({ name }) => name));
   const unknown = [source, ...(to ?? [])].find((name) => !known.has(name));
@@ -68,10 +77,18 @@ export function planEvacuation(
   const draining = new Set(to === undefined ? leaving.map((remap) => remap.source) : []);
   const targets = instances.filter((instance) => isTarget(instance, source, to));
   const relayed = addresses.filter(({ relay }) => relay !== undefined);
-  const candidates = targets.filter(({ name }) => !draining.has(name)).map((one) => candidateOf(one, relayed, open));
+  const left = new Set(to === undefined ? recent.filter(hasMovedAway).map((remap) => remap.source) : []);
+  const candidates = targets
+    .filter(({ name }) => !draining.has(name))
+    .map((one) => ({ ...candidateOf(one, relayed, open), emptied: one.addresses.length === 0 && left.has(one.name) }));
   const leftOut = targets.map(({ name }) => name).filter((name) => draining.has(name));
   const moves = spread(source, held, candidates, leftOut);
-  return "kind" in moves ? moves : { kind: "moves", moves, underWay };
+  const emptied = candidates.filter((one) => one.emptied).map(({ name }) => name);
+  return "kind" in moves ? moves : { kind: "moves", moves, underWay, emptied };
+}
+
+function hasMovedAway({ source, target, phase }: Remap): boolean {
+  return source !== target && phase === "completed";
 }
 
 function isBeforeFlip({ phase }: Remap): boolean {
@@ -79,7 +96,11 @@ function isBeforeFlip({ phase }: Remap): boolean {
 }
 
 /** An open remap reserves a private address at both of its ends, and a relay keeps its own. */
-function candidateOf(instance: InstanceView, relayed: readonly AddressView[], open: readonly Remap[]): Candidate {
+function candidateOf(
+  instance: InstanceView,
+  relayed: readonly AddressView[],
+  open: readonly Remap[],
+): Omit<Candidate, "emptied"> {
   const { name, addresses, privateAddresses } = instance;
   const coming = open.filter((remap) => remap.target === name && isBeforeFlip(remap)).map(({ address }) => address);
   const reserved = [
@@ -150,7 +171,9 @@ function isTarget({ name, connected, heldBack }: InstanceView, source: string, t
 
 function takeTarget(candidates: readonly Candidate[], address: IpAddress): string {
   const family = familyOf(address);
-  const [first, ...others] = candidates.filter(({ free, placed }) => free[family] > 0 || placed.has(address));
+  const withRoom = candidates.filter(({ free, placed }) => free[family] > 0 || placed.has(address));
+  const preferred = withRoom.filter(({ emptied }) => !emptied);
+  const [first, ...others] = preferred.length > 0 ? preferred : withRoom;
   if (first === undefined) throw new Error("the plan has more addresses than places");
   const least = others.reduce((best, candidate) => (candidate.load < best.load ? candidate : best), first);
   least.load++;

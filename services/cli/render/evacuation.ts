@@ -1,7 +1,7 @@
 /** Renders the plan and the progress of an evacuation. */
 import type { RemapPhase } from "../../../src/remap/remap.ts";
 import type { Json } from "../../../src/remap/report.ts";
-import type { Evacuation } from "../evacuation/plan.ts";
+import type { PlannedEvacuation } from "../evacuation/plan.ts";
 import type { Progress } from "../evacuation/run.ts";
 import { labelled, phasePiece } from "./remap.ts";
 import { type Line, paint } from "./text.ts";
@@ -10,21 +10,25 @@ import { formatCount } from "./units.ts";
 /** Addresses that are shown by name, so that a live view fits a terminal. */
 const shownMax = 10;
 
-export function planJson(source: string, { moves, underWay }: Evacuation): Json {
+export function planJson(source: string, { moves, underWay, emptied }: PlannedEvacuation): Json {
   return {
     source,
     moves: moves.map(({ address, target }) => ({ address, target })),
     underWay: underWay.map(({ id, address, target, phase }) => ({ id, address, target, phase })),
+    emptied: [...emptied],
   };
 }
 
-export function planLines(source: string, { moves, underWay }: Evacuation): Line[] {
+export function planLines(source: string, { moves, underWay, emptied }: PlannedEvacuation): Line[] {
   const byTarget = new Map<string, string[]>();
   for (const { address, target } of moves) byTarget.set(target, [...(byTarget.get(target) ?? []), address]);
   return [
     [paint(source, "bold"), `  ${formatCount(moves.length)} ${moves.length === 1 ? "address" : "addresses"} to move`],
     ...[...byTarget].map(([target, addresses]) => labelled(`to ${target}`, listed(addresses))),
     ...(underWay.length === 0 ? [] : [labelled("under way", listed(underWay.map(({ address }) => address)))]),
+    ...(emptied.length === 0 || moves.length === 0
+      ? []
+      : [labelled("emptied", `${listed(emptied)}: used only if no other instance has room, or with --to`)]),
   ];
 }
 

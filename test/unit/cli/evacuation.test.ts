@@ -87,6 +87,25 @@ test.each([
   });
 });
 
+test.each([
+  ["comes last", "completed", undefined, ["new", "four"], ["four"]],
+  ["is like any other if --to names it", "completed", ["four", "new"], ["four", "new"], []],
+  ["is not one whose remap was aborted", "aborted", undefined, ["four", "new"], []],
+] as const)("an emptied instance %s", (_what, phase, to, targets, emptied) => {
+  const recent = [{ ...freshRemap, source: "four", target: "off", phase }];
+  const all = [...instances, instance("new", "10.0.0.5")];
+  expect(planEvacuation("a", all, [own, { ...own, address: other }], to, [], recent)).toMatchObject({
+    moves: targets.map((target) => ({ target })),
+    emptied,
+  });
+});
+
+test("an instance that still has an address is not emptied", () => {
+  const all = [instance("a", "10.0.0.1"), { ...instance("b", "10.0.0.2"), addresses: [ip("2001:db8::2")] }];
+  const recent = [{ ...freshRemap, source: "b", target: "a", phase: "completed" } as const];
+  expect(planEvacuation("a", all, [own], undefined, [], recent)).toMatchObject({ emptied: [] });
+});
+
 test("an evacuation is refused while a remap of some ports keeps an address from moving", () => {
   const policy = { ...freshRemap.policy, ports: ["tcp/443"] } as const;
   const remap = { ...freshRemap, address: own.address, source: "a", target: "off", policy };
