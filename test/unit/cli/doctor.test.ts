@@ -1,9 +1,14 @@
 import { describe, expect, test } from "vitest";
 import type { AgentConfig } from "../../../services/agent/config.ts";
+import { checkNodes } from "../../../services/cli/doctor/cluster.ts";
 import { judgeAgent, judgeCoordinator, judgeGateway, readNetwork } from "../../../services/cli/doctor/network.ts";
 import type { CoordinatorConfig } from "../../../services/coordinator/config.ts";
 import type { GatewayConfig } from "../../../services/gateway/config.ts";
 import { parsePrefix } from "../../../src/flow/address.ts";
+import { InventoryServiceService } from "../../../src/gen/baton/v1/inventory.ts";
+import { type Reply, unaryHandler } from "../../../src/rpc/server/handler.ts";
+import { serveGrpc } from "../../../src/rpc/server/server.ts";
+import { socketDirectory } from "../rpc/fake-remaps.ts";
 import { ip } from "../rpc/remap-samples.ts";
 
 /** As `ip -json` prints them. */
@@ -63,4 +68,33 @@ test("a coordinator's fabric that does not contain its host is named", () => {
   expect(judgeCoordinator(coordinator("10.78.0.0/24"), host)).toMatchObject([
     { state: "failed", found: "10.78.0.0/24 contains no address of this host (203.0.113.2, 10.77.0.11)" },
   ]);
+});
+
+describe("the nodes of a cluster", () => {
+  /** The coordinator lists no instances, and gives this answer about gateways. */
+  async function checked(gateways: Reply<unknown>) {
+    const { signal } = new AbortController();
+    const answer = (reply: Reply<unknown>) =>
+      unaryHandler(
+        async () => reply,
+        (bug) => expect.unreachable(String(bug)),
+      );
+    const listInstances = answer({ ok: true, value: { instances: [], nextPageToken: "" } });
+    using directory = socketDirectory();
+    const endpoints = [directory.endpoint("c.sock")];
+    const inventory = { listInstances, listGateways: answer(gateways) };
+    await using _server = await serveGrpc({ endpoints, signal, services: [[InventoryServiceService, inventory]] });
+    return await checkNodes(endpoints, signal);
+  }
+
+  test("get no line if none of them has trouble", async () => {
+    expect(await checked({ ok: true, value: { gateways: [] } })).toEqual([]);
+  });
+
+  test("are unknown, not healthy, while a new leader waits for one of them", async () => {
+    const error = { code: "NOT_LEADER", message: "gw1 has not connected yet: retry" } as const;
+    expect(await checked({ ok: false, error })).toMatchObject([
+      { name: "nodes", state: "unknown", next: expect.stringContaining("run baton doctor again") },
+    ]);
+  });
 });
