@@ -15,6 +15,7 @@ import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts"
 import { ports } from "../../services/lab/traffic/protocol.ts";
 import { repositoryRoot } from "../check/files.ts";
 import { addressesOf, publicAddress } from "../system/lab-fixture.ts";
+import { filterBetween, instances, narrowScript, tunnelAddressOf, uplinkScript } from "../system/separate-networks.ts";
 import { eventually, LabMachine } from "./debian/lab-machine.ts";
 import { Machine, stepMs } from "./debian/machine.ts";
 import { installedSystem } from "./debian/system.ts";
@@ -249,6 +250,38 @@ function atBothEnds(): void {
     expect(await greeting(1)).toContain(source);
     await lab.machine.run("systemctl stop ping; ip -n client2 link del wg1");
     expect(await lab.completed(remap)).toMatchObject({ outcome: "completed" });
+  });
+
+  describe("that share no network", sharingNoNetwork);
+}
+
+function sharingNoNetwork(): void {
+  const families = ["ipv4", "ipv6"] as const;
+
+  beforeAll(async () => {
+    await filterBetween(lab.fixture, "drop");
+    for (const family of families) await lab.runAt("vm-a", narrowScript(family));
+    for (const host of instances) await lab.runAt(host, uplinkScript(host, "client2"));
+    for (const family of families)
+      await expect(lab.runAt("vm-a", `ping -c 1 -W 3 ${addressesOf[family].privateOf["vm-b"]}`)).rejects.toThrow(
+        "100% packet loss",
+      );
+  });
+
+  describe.each(families)("with tunnel addresses of %s", (outer) => {
+    beforeAll(async () => {
+      for (const host of instances) await lab.restartAgent(host, { tunnelAddress: tunnelAddressOf(host, outer) });
+    });
+
+    it.each(families)("chooses wireguard, and keeps all connections over %s", async (family) => {
+      const address = addressesOf[family].publicAddress;
+      const [, target] = await endsOf(address);
+      const { channel } = await startFollowing(address, target);
+      const reason = expect.stringContaining("share no network");
+      expect(channel).toMatchObject({ kind: "wireguard", provenMtu: 1500, reason });
+      expect(await lab.runAt("vm-b", "wg show all endpoints")).toContain(tunnelAddressOf("vm-a", outer));
+      await expectDrained();
+    });
   });
 }
 

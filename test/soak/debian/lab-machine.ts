@@ -60,7 +60,7 @@ export class LabMachine implements AsyncDisposable {
   /** Starts the packaged agent and the test server. A nested host gets a copy of the agent's unit. */
   async startInstance(host: string): Promise<void> {
     const place = host === this.#own ? "" : `NetworkNamespacePath=/run/netns/${host}`;
-    const name = host === this.#own ? "agent" : `agent-${host}`;
+    const name = this.#agentName(host);
     const copy = `sed 's#baton/agent#baton/${name}#; s#^Nice=.*#&\\n${place}#' /lib/systemd/system/baton-agent.service`;
     await this.#configure(`agent-${host}`, name);
     await this.machine.run(`
@@ -77,6 +77,18 @@ END
 systemctl enable --now server-${host} baton-agent-gate baton-${name}`);
   }
 
+  /** Restarts an agent with more settings than the lab gives it. */
+  async restartAgent(host: string, settings: object): Promise<void> {
+    await this.#configure(`agent-${host}`, this.#agentName(host), settings);
+    await this.machine.run(`systemctl restart baton-${this.#agentName(host)}`);
+    await this.untilReady(host);
+  }
+
+  /** Runs a shell script in the network of a host that the machine replaces. */
+  async runAt(host: string, script: string): Promise<string> {
+    return await this.machine.run(`${this.#inside(host)} sh -e <<'SCRIPT'\n${script}\nSCRIPT`);
+  }
+
   async startGateway(): Promise<void> {
     await this.#configure(`gateway-${this.#own}`, "gateway");
     await this.machine.run("systemctl enable --now baton-gateway-gate baton-gateway");
@@ -85,7 +97,7 @@ systemctl enable --now server-${host} baton-agent-gate baton-${name}`);
   /** The answer of `/readyz`, with the HTTP status as its last line. */
   async readiness(host = this.#own): Promise<string> {
     const curl = `curl --silent --max-time 30 --write-out '\\n%{http_code}' http://127.0.0.1:9464/readyz`;
-    return (await this.machine.attempt(`${host === this.#own ? "" : `ip netns exec ${host}`} ${curl}`)).stdout;
+    return (await this.machine.attempt(`${this.#inside(host)} ${curl}`)).stdout;
   }
 
   async untilReady(host = this.#own): Promise<void> {
@@ -132,10 +144,18 @@ systemctl enable --now server-${host} baton-agent-gate baton-${name}`);
     await this.fixture[Symbol.asyncDispose]();
   }
 
+  #agentName(host: string): string {
+    return host === this.#own ? "agent" : `agent-${host}`;
+  }
+
+  #inside(host: string): string {
+    return host === this.#own ? "" : `ip netns exec ${host}`;
+  }
+
   /** Gives the machine the lab's configuration of a service, with the directories of the package. */
-  async #configure(service: string, name: string): Promise<void> {
+  async #configure(service: string, name: string, settings: object = {}): Promise<void> {
     const text = readFileSync(this.fixture.lab.directory.config(service), "utf8");
-    const config = stringify({ ...parse(text), stateDirectory: `/var/lib/baton/${name}` });
+    const config = stringify({ ...parse(text), ...settings, stateDirectory: `/var/lib/baton/${name}` });
     await this.machine.run(`cat >/etc/baton/${name}.yaml <<'END'\n${config}END`);
   }
 }
