@@ -94,8 +94,7 @@ export class Conductor {
       kind === "agent"
         ? this.#cluster.openRemapsAt(name)
         : this.#cluster.openRemaps().filter(({ live }) => live.waits.some(mayEnd));
-    // Newest first, so that a switch does not wait for the evaluation of older remaps that drain.
-    this.#steps.observe(concerned.map(({ record }) => record.id).reverse());
+    this.#steps.observe(concerned.map(({ record }) => record.id));
   }
 
   /** Stores an inventory entry and applies it. */

@@ -11,6 +11,7 @@ import { stayingOf } from "../remap/chain.ts";
 import { step } from "../remap/machine.ts";
 import { hasEnded } from "../remap/phase.ts";
 import type { PhaseState, RemapRecord, RemapState } from "../remap/record.ts";
+import { ownersAfterSource } from "../remap/switching.ts";
 import type { Bounds, Effect, RemapEvent, Step } from "../remap/transition.ts";
 import { remapOf } from "../remap/view.ts";
 import type { Logger } from "../runtime/log.ts";
@@ -34,7 +35,8 @@ export class RemapSteps {
   readonly #queries: RemapQueries;
   readonly #writes: RemapWrites;
   readonly #admission = new RemapAdmission();
-  readonly #dirty = new Set<string>();
+  /** Remaps to evaluate. Those that switch come first. */
+  readonly #dirty = { switching: new Set<string>(), other: new Set<string>() };
   /** Remaps whose waits or figures have changed since they were published. */
   readonly #progressed = new Set<string>();
   /** The last logged phase of each open remap. */
@@ -65,7 +67,7 @@ export class RemapSteps {
 
   /** Evaluates these remaps, and then those that change because of it. */
   observe(ids: Iterable<string>): void {
-    for (const id of ids) if (!this.#admission.isWaiting(id)) this.#dirty.add(id);
+    for (const id of ids) if (!this.#admission.isWaiting(id)) this.#markDirty(id);
     this.#evaluateLater();
   }
 
@@ -100,14 +102,24 @@ export class RemapSteps {
     const { chain, later } = this.#cluster.view(state);
     const relays = [state, ...siblings].flatMap((each) => each.record.relay ?? []);
     const others = [...relays, ...stayingOf(chain)].map(({ instance }) => instance);
-    this.#cluster.project([...agents, later.holder, ...related, ...others], true);
-    for (const other of siblings) if (other.record.id !== record.id) this.#dirty.add(other.record.id);
+    const next = ownersAfterSource(state);
+    const named = [...agents, later.holder, ...related, ...others];
+    this.#cluster.project(
+      named.filter((name) => !next.includes(name)),
+      true,
+    );
+    for (const other of siblings) if (other.record.id !== record.id) this.#markDirty(other.record.id);
     if (this.#logged.get(record.id) !== record.phase) {
       this.#logged.set(record.id, record.phase);
       this.#log.info({ remap: record.id, address: record.address, ...describe(record) }, "remap advanced");
     }
     if (hasEnded(record)) this.#logged.delete(record.id);
     this.#ports.events.remapChanged(remapOf(state), record.step);
+  }
+
+  #markDirty(id: string): void {
+    const isSwitching = this.#cluster.remaps.get(id)?.record.phase.kind === "switching";
+    this.#dirty[isSwitching ? "switching" : "other"].add(id);
   }
 
   #evaluateLater(): void {
@@ -126,9 +138,10 @@ export class RemapSteps {
     const [commits, endMs] = [this.#commits, clock.monotonicMs() + sliceMs];
     while (this.#commits === commits && clock.monotonicMs() < endMs) {
       if (this.#leadership.isOver()) return true;
-      const [id = this.#admit()] = this.#dirty;
+      const dirty = this.#dirty.switching.size > 0 ? this.#dirty.switching : this.#dirty.other;
+      const [id = this.#admit()] = dirty;
       if (id === undefined) return true;
-      this.#dirty.delete(id);
+      dirty.delete(id);
       if (!this.#writes.isWriting(id)) this.#step(id, { event: { kind: "observed" } });
     }
     return false;
@@ -209,7 +222,7 @@ export class RemapSteps {
       return;
     }
     this.#commit(state);
-    if (before.record.phase !== state.record.phase) this.#dirty.add(state.record.id);
+    if (before.record.phase !== state.record.phase) this.#markDirty(state.record.id);
   }
 
   #perform(effect: Effect, state: RemapState): void {

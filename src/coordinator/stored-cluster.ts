@@ -62,7 +62,8 @@ export class StoredCluster {
   );
   readonly #faults = new Map<string, StoredValueError>();
   readonly #obsolete = new Set<string>();
-  #audits: StoredAudit[] = [];
+  /** By the key of their record, oldest first. */
+  readonly #audits = new Map<string, StoredAudit>();
   /** Keys that are needed only for one of {@link audits}: a new leader finds there what was not published. */
   readonly #auditOnly = new Set<string>();
   /** Ids of the remaps among these keys; undefined if the keys have changed since. */
@@ -88,7 +89,7 @@ export class StoredCluster {
 
   /** Operators' newest actions that were stored with their results, oldest first. */
   get audits(): readonly StoredAudit[] {
-    return [...this.#audits].sort((a, b) => a.atMs - b.atMs);
+    return [...this.#audits.values()].sort((a, b) => a.atMs - b.atMs);
   }
 
   /** Takes at most `max` of the keys that can be removed from the store. */
@@ -141,7 +142,7 @@ export class StoredCluster {
   #putRecord(key: string, data: Uint8Array): string {
     const [kind, name = "", step = ""] = key.split(".");
     const { writer, value, audit } = readEnvelope(key, data);
-    if (audit !== undefined) this.#putAudit({ ...audit, key });
+    if (audit !== undefined) this.#putAudit(key, audit);
     if (kind === "accepted") this.#putAccepted(BigInt(name));
     if (kind === "inventory") this.#putEntry(Number(name), decodeInventoryEntry(key, value));
     if (kind === "remap" && Number(step) >= 1) {
@@ -212,16 +213,18 @@ export class StoredCluster {
     for (const replaced of old) this.#discard(inventoryKey(replaced));
   }
 
-  #putAudit(audit: StoredAudit): void {
+  #putAudit(key: string, audit: StoredAudit): void {
     this.#auditedRemaps = undefined;
-    this.#audits.push(audit);
-    const dropped = this.#audits.length > auditsKept ? this.#audits.shift() : undefined;
-    if (dropped?.key !== undefined && this.#auditOnly.delete(dropped.key)) this.#obsolete.add(dropped.key);
+    this.#audits.set(key, { ...audit, key });
+    if (this.#audits.size <= auditsKept) return;
+    const [oldest = key] = this.#audits.keys();
+    this.#audits.delete(oldest);
+    if (this.#auditOnly.delete(oldest)) this.#obsolete.add(oldest);
   }
 
   /** The key can be removed, or is needed only until there are enough newer audits. */
   #discard(key: string): void {
-    const isAudit = this.#audits.some((audit) => audit.key === key);
+    const isAudit = this.#audits.has(key);
     (isAudit ? this.#auditOnly : this.#obsolete).add(key);
     if (isAudit) this.#auditedRemaps = undefined;
   }

@@ -130,6 +130,15 @@ export function noteTrouble(state: RemapState, context: Context): RemapState {
   return { ...state, live: trouble === undefined ? live : { ...live, trouble } };
 }
 
+/**
+ * Older owners get the orders of stage `return` when the source has answered, or when the stage is stored. Their replies
+ * pass the source until then, and their work does not delay its answer on a host that they share.
+ */
+export function ownersAfterSource({ record, live }: RemapState): readonly string[] {
+  const awaitsSource = live.unstored && live.flipSentMs !== undefined && record.switchMs === undefined;
+  return awaitsSource ? record.owners.map(({ owner }) => owner).filter((owner) => owner !== record.source) : [];
+}
+
 /** Agents that must not get orders yet, because their state may be newer than what this leader read from the store. */
 export function heldBack(chain: Chain): ReadonlySet<string> {
   const names = new Set<string>();

@@ -890,6 +890,26 @@ describe("the stages return and barrier (R2)", () => {
   });
 });
 
+describe("an older owner", () => {
+  it.each(["has answered", "is late"])("gets its new channel when the source %s", async (source) => {
+    const cluster = await openWatched({ instances: 3 });
+    const first = await cluster.created(publicA, "vm-b");
+    await cluster.until(() => cluster.remap(first.id).phase === "draining");
+    const egress = (name: string) => cluster.node(name).agentState?.addresses[0]?.egress;
+    const before = egress("vm-a");
+    const hear = cluster.hear.bind(cluster);
+    cluster.hear = (node) => (node.name === "vm-b" && egress("vm-b")?.kind === "channel" ? false : hear(node));
+    await cluster.created(publicA, "vm-c");
+    await cluster.settle();
+    expect([egress("vm-a"), egress("vm-b")?.kind]).toEqual([before, "channel"]);
+    if (source === "has answered") cluster.hear = hear;
+    else await cluster.tick(200);
+    await cluster.settle();
+    expect(egress("vm-a")).toEqual({ kind: "channel", link: expect.toSatisfy((link) => link !== 1) });
+    expect(before).toEqual({ kind: "channel", link: 1 });
+  });
+});
+
 describe("a coordinator that takes over", () => {
   it.each(["preparing", "arming", "switching", "draining", "finalizing"] as const)(
     "continues a remap that is %s",
