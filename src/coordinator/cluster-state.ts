@@ -20,7 +20,7 @@ import type { View } from "../remap/checklist.ts";
 import type { Holdings } from "../remap/plan.ts";
 import { type ProjectionConfig, projectAgent } from "../remap/projection.ts";
 import type { RemapRecord, RemapState } from "../remap/record.ts";
-import { heldBack } from "../remap/switching.ts";
+import { isHeldBack } from "../remap/switching.ts";
 import type { AgentFacts, GatewayFacts, World } from "../remap/world.ts";
 import { AddressIndex } from "./address-index.ts";
 import { type Content, FencedNode, type Leadership } from "./fenced-node.ts";
@@ -269,7 +269,7 @@ export class ClusterState implements Holdings {
     if (node.kind === "gateway") this.#want(node, this.#wantedOfGateways());
     else {
       const chains = this.#addresses.chainsAt(name);
-      if (chains.some((chain) => heldBack(chain).has(name))) return;
+      if (chains.some((chain) => isHeldBack(name, chain))) return;
       this.#want(node, { kind: "agent", state: projectAgent(name, chains, this.config) });
     }
   }

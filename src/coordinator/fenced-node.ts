@@ -32,7 +32,7 @@ export interface Leadership extends OwnTerm {
 }
 
 /**
- * Number of states that are remembered. An acknowledgement may refer to an older one. While many remaps run, some states
+ * Number of unacknowledged states that are remembered. An acknowledgement may refer to an older one. While many remaps run, some states
  * of a gateway are replaced before they are sent.
  */
 const rememberedStatesMax = 64;
@@ -142,7 +142,7 @@ export class FencedNode {
     const origin = this.#judge();
     if (origin.kind === "newer") return applied;
     if (origin.kind === "unexplained") return undefined;
-    if (applied.term === this.#leadership.term) this.#applied = this.#contentOf(applied);
+    if (applied.term === this.#leadership.term) this.#acknowledge(applied);
     if (wasUnexplained) this.#resume();
     else this.#raise(applied);
     return undefined;
@@ -232,9 +232,12 @@ export class FencedNode {
     return true;
   }
 
-  #contentOf(fence: Fence): Content | undefined {
-    const content = this.#sent.get(fence.generation);
-    return content !== undefined && digestOf(content) === fence.digest ? content : undefined;
+  /** Forgets older states: a node returns to one only by a reboot, and then gets the desired state again. */
+  #acknowledge({ generation, digest }: Fence): void {
+    const content = this.#sent.get(generation);
+    this.#applied = content !== undefined && digestOf(content) === digest ? content : undefined;
+    if (this.#applied === undefined) return;
+    for (const older of this.#sent.keys()) if (older < generation) this.#sent.delete(older);
   }
 
   #remember(generation: bigint, content: Content): void {

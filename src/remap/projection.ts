@@ -54,24 +54,24 @@ export interface ProjectionConfig {
 
 /** `chains` has one entry for each address; their order does not affect the result. */
 export function projectAgent(name: string, chains: readonly Chain[], config: ProjectionConfig): AgentState {
-  const addresses: AgentAddress[] = [];
+  const addresses = chains.map((chain) => agentAddress(name, chain)).filter((address) => address !== undefined);
+  // Most addresses of an instance have neither remaps nor buckets, and nothing below concerns them.
+  const active = chains.filter(({ flipped, pending, layout }) => flipped.length > 0 || pending || layout);
   const links = new Map<number, Link>();
   const barriers: BarrierRequest[] = [];
-  for (const chain of chains) {
-    const address = agentAddress(name, chain);
-    if (address !== undefined) addresses.push(address);
+  for (const chain of active) {
     for (const link of agentLinks(name, chain)) links.set(link.id, link);
     barriers.push(...agentBarriers(name, chain), ...layoutBarriers(name, chain));
   }
   addresses.sort((a, b) => compare(a.address, b.address));
   barriers.sort((a, b) => compare(a.id, b.id));
   const { fabric, probeSource } = config;
-  const offline = chains.flatMap((chain) => offlineOrder(name, chain)).sort(compare)[0];
-  const discards = chains
+  const offline = active.flatMap((chain) => offlineOrder(name, chain)).sort(compare)[0];
+  const discards = active
     .flatMap((chain) => discardsOf(name, chain))
     .filter((own) => !addresses.some((entry) => entry.private === own))
     .sort(compare);
-  const vacates = chains.some((chain) => isToVacate(name, chain));
+  const vacates = active.some((chain) => isToVacate(name, chain));
   const departure = { ...(offline !== undefined && { offline }), ...(vacates && { vacate: true as const }) };
   const orders = { barriers, ...departure, ...(discards.length > 0 && { discards }) };
   return { fabric, probeSource, addresses, links: [...links.values()].sort((a, b) => a.id - b.id), ...orders };

@@ -6,7 +6,7 @@
  * is no store write between the gateways' acknowledgements and the order to the source: the stages `return` and `barrier`
  * are stored only if they last. A leader that finds stage `flip` in the store therefore can't know whether the source
  * already has its orders. Until all gateways have answered, it sends nothing to the source, the target and the other owners
- * (see {@link heldBack}).
+ * (see {@link isHeldBack}).
  */
 import { type Chain, placementOf, structuresOf } from "./chain.ts";
 import {
@@ -139,13 +139,11 @@ export function ownersAfterSource({ record, live }: RemapState): readonly string
   return awaitsSource ? record.owners.map(({ owner }) => owner).filter((owner) => owner !== record.source) : [];
 }
 
-/** Agents that must not get orders yet, because their state may be newer than what this leader read from the store. */
-export function heldBack(chain: Chain): ReadonlySet<string> {
-  const names = new Set<string>();
-  for (const { record, live } of structuresOf(chain)) {
+/** The agent must not get orders yet, because its state may be newer than what this leader read from the store. */
+export function isHeldBack(name: string, chain: Chain): boolean {
+  return structuresOf(chain).some(({ record, live }) => {
     if (!live.resumed || record.phase.kind !== "switching" || record.phase.stage !== "flip" || keepsEntry(record))
-      continue;
-    for (const name of [record.source, record.target, ...record.owners.map(({ owner }) => owner)]) names.add(name);
-  }
-  return names;
+      return false;
+    return record.source === name || record.target === name || record.owners.some(({ owner }) => owner === name);
+  });
 }

@@ -46,6 +46,17 @@ describe("a node under one leader", () => {
     expect(sent[0]?.fence.digest).toBe(sent[2]?.fence.digest);
   });
 
+  it("may acknowledge a state after a newer one was sent, and earlier ones are forgotten then", () => {
+    const node = fenced(1n);
+    node.connect(hello(), session, 0);
+    for (const link of [1, 2, 3]) node.want(content(link));
+    const acknowledge = (index: number) => {
+      node.report(session, { ...emptyStatus, applied: (sent[index] as DesiredState).fence }, 0);
+      return node.facts().applied;
+    };
+    expect([1, 0, 2].map(acknowledge)).toEqual([content(2).state, undefined, content(3).state]);
+  });
+
   it("is sent nothing if it already holds this state from the same leader", () => {
     const before = fenced(1n);
     before.connect(hello(), session, 0);
