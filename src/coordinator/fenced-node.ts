@@ -32,8 +32,8 @@ export interface Leadership extends OwnTerm {
 }
 
 /**
- * Number of unacknowledged states that are remembered. An acknowledgement may refer to an older one. While many remaps run, some states
- * of a gateway are replaced before they are sent.
+ * Number of states that are remembered, from the acknowledged one on. While many remaps run, some states of a gateway are
+ * replaced before they are sent.
  */
 const rememberedStatesMax = 64;
 

@@ -1,7 +1,7 @@
 /**
  * Writes remaps' records. Each remap has at most one write in flight, and requests for the remap wait until it is done.
  *
- * Invariant: a record is stored before anything that depends on it is sent.
+ * Invariant: the state machine continues with a record only when it is stored.
  */
 import type { AddressRecord } from "../inventory/inventory.ts";
 import type { BatonError } from "../node/error.ts";

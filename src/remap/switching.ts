@@ -44,10 +44,10 @@ type Switching = StateIn<"switching">;
 const unstoredMaxMs = 200;
 
 export function observeSwitching(state: Switching, _event: EventOf<"observed">, context: Context): Step {
-  const { chain, later } = context.view;
+  const { later } = context.view;
   if (later.settled) return overtaken(state, context);
-  // A later remap must not be stored as flipped while this one seems to be at its flip: neither could continue.
-  if (state.live.unstored && (later.exists || chain.pending !== undefined)) return store(state);
+  // The later remap was armed at every gateway, so they all have had this flip. It needs the nodes that are held back.
+  if (later.exists && holdsBack(state)) return enter(state, { kind: "switching", stage: "return" }, context);
   const troubled = noteTrouble(hasReached(state.record.phase, "return") ? measure(state, context) : state, context);
   if (later.exists)
     return stay(awaiting(troubled, [{ node: later.holder, what: "to take over the address", kind: "node" }], context));
@@ -132,7 +132,7 @@ export function noteTrouble(state: RemapState, context: Context): RemapState {
 
 /**
  * Older owners get the orders of stage `return` when the source has answered, or when the stage is stored. Their replies
- * pass the source until then, and their work does not delay its answer on a host that they share.
+ * take the old channel until then, and their work does not delay the source on a host that they share.
  */
 export function ownersAfterSource({ record, live }: RemapState): readonly string[] {
   const awaitsSource = live.unstored && live.flipSentMs !== undefined && record.switchMs === undefined;
@@ -141,9 +141,11 @@ export function ownersAfterSource({ record, live }: RemapState): readonly string
 
 /** The agent must not get orders yet, because its state may be newer than what this leader read from the store. */
 export function isHeldBack(name: string, chain: Chain): boolean {
-  return structuresOf(chain).some(({ record, live }) => {
-    if (!live.resumed || record.phase.kind !== "switching" || record.phase.stage !== "flip" || keepsEntry(record))
-      return false;
-    return record.source === name || record.target === name || record.owners.some(({ owner }) => owner === name);
-  });
+  return structuresOf(chain)
+    .filter(holdsBack)
+    .some(({ record }) => [record.source, record.target, ...record.owners.map(({ owner }) => owner)].includes(name));
+}
+
+function holdsBack({ record, live }: RemapState): boolean {
+  return live.resumed && record.phase.kind === "switching" && record.phase.stage === "flip" && !keepsEntry(record);
 }

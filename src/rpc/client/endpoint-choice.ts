@@ -9,7 +9,7 @@
  * otherwise keep a node switching between them.
  *
  * After the loss of a leader with few nodes the limit stays low for a while, so that they find the next one within two
- * seconds even if they try two dead coordinators first.
+ * seconds even if two coordinators refuse their connections first.
  */
 
 /** Hints that are followed in a row without delay. */

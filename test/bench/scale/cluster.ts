@@ -43,6 +43,7 @@ const writesAtOnce = 200;
 const program = new URL("../../../bin/baton", import.meta.url).pathname;
 const observer = new URL("./observed.script.ts", import.meta.url).href;
 const startTimeoutMs = 60_000;
+const quotedLines = 8;
 
 export class ScaleCluster implements AsyncDisposable {
   readonly size: ClusterSize;
@@ -166,7 +167,12 @@ export class ScaleCluster implements AsyncDisposable {
   /** Waits until every node has a state of a term after `term`. Returns the milliseconds since `sinceMs`. */
   async served(term: bigint, sinceMs: number, timeoutMs: number): Promise<number> {
     const done = (): boolean => this.nodes.every((node) => node.term > term);
-    await waitFor(done, { signal: this.signal, timeoutMs, what: "a state for every node" });
+    await waitFor(done, { signal: this.signal, timeoutMs, what: "a state for every node" }).catch((cause: Error) => {
+      const left = this.nodes.filter((node) => node.term <= term);
+      throw new Error(`${cause.message}: ${left.length} have none, such as ${left[0]?.name}\n${this.#logEnds()}`, {
+        cause,
+      });
+    });
     return Math.max(...this.nodes.map(({ servedAtMs }) => servedAtMs)) - sinceMs;
   }
 
@@ -305,6 +311,15 @@ export class ScaleCluster implements AsyncDisposable {
       .filter((line) => line.includes(`"msg":"${message}"`))
       .map((line) => JSON.parse(line) as { pid: number; time: string })
       .map(({ pid, time }) => ({ pid, atMs: Date.parse(time) }));
+  }
+
+  /** The logs are removed with the cluster, so an error must quote them. */
+  #logEnds(): string {
+    const ends = [...this.#processes].flatMap(([name, { exitCode }]) => [
+      `${name} ${exitCode === null ? "runs" : `has ended with ${exitCode}`}`,
+      ...linesOf(join(this.directory, `${name}.log`)).slice(-quotedLines),
+    ]);
+    return ends.join("\n");
   }
 
   #observedFile(name: string): string {

@@ -2,8 +2,9 @@
 import { describe, expect, it } from "vitest";
 import type { AgentState } from "../../../src/node/state.ts";
 import type { HostingReport } from "../../../src/node/status.ts";
+import type { RemapRecord } from "../../../src/remap/record.ts";
 import type { Remap, RemapPolicy } from "../../../src/remap/remap.ts";
-import { bigintText, type FakeCluster, ip, publicA, publicB, sourceLostMs } from "../../support/fake-cluster.ts";
+import { bigintText, FakeCluster, ip, publicA, publicB, sourceLostMs } from "../../support/fake-cluster.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import { openWatched } from "../../support/watched-cluster.ts";
 
@@ -882,11 +883,21 @@ describe("the stages return and barrier (R2)", () => {
     expect(cluster.remap(id).waitingFor).toEqual(waitingFor);
   });
 
-  it("are stored before a later remap of the address gives orders", async () => {
-    const { cluster, stored } = await withoutSourceReturn();
-    await cluster.created(publicA, "vm-c");
-    await cluster.flush();
-    expect(stored()).toEqual({ kind: "switching", stage: "return" });
+  it("need not be stored for a new leader to continue a later remap that has flipped", async () => {
+    const { cluster, id, stored } = await withoutSourceReturn();
+    const atFlip = cluster.stored().get(id) as RemapRecord;
+    cluster.order = FakeCluster.prototype.order;
+    await cluster.settle();
+    const later = await cluster.created(publicA, "vm-c");
+    cluster.hear = (node) =>
+      cluster.remap(later.id).phase !== "switching" && FakeCluster.prototype.hear.call(cluster, node);
+    await cluster.settle();
+    cluster.land(atFlip);
+    expect([stored(), cluster.stored().get(later.id)?.phase]).toEqual([atFlip.phase, atFlip.phase]);
+    cluster.hear = FakeCluster.prototype.hear;
+    cluster.lead();
+    cluster.connectAll();
+    await cluster.until(() => [id, later.id].every((each) => cluster.remap(each).phase === "draining"));
   });
 });
 
