@@ -20,7 +20,7 @@ import { buildNetwork, existingNamespaces, rebuildHost, removeNamespaces } from 
 import type { LabOptions } from "./options.ts";
 import { type Host, hostNamed, planLab, type Service, type ServiceKind, serviceNamed } from "./plan.ts";
 import { killAllIn, readProcessFile, signalProcess } from "./process.ts";
-import { logExcerpt, preferService, readinessOf, serviceState, startService } from "./services.ts";
+import { logExcerpt, raisePriority, readinessOf, serviceState, startService } from "./services.ts";
 
 /** Time from the start of a service until it must be ready. */
 const readyTimeoutMs = 30_000;
@@ -146,7 +146,7 @@ export async function untilReady(lab: OpenLab, services: readonly Service[], sig
   } finally {
     failed.abort();
   }
-  for (const service of services) preferService(lab, service);
+  for (const service of services) raisePriority(lab, service);
 }
 
 async function untilOneReady(lab: OpenLab, service: Service, endMs: number, signal: AbortSignal): Promise<void> {

@@ -51,7 +51,7 @@ export function startService(lab: OpenLab, service: Service): void {
  * Lets the priority of a service count against other sessions, too. Call it when the service is ready: a start would take
  * the processors from everything else for seconds.
  */
-export function preferService(lab: OpenLab, service: Service): void {
+export function raisePriority(lab: OpenLab, service: Service): void {
   const identity = readProcessFile(lab.directory.processFile(service.name));
   if (identity !== undefined) setSessionNice(identity, serviceNice);
 }

@@ -41,7 +41,8 @@ export class RemapSteps {
   readonly #progressed = new Set<string>();
   /** The last logged phase of each open remap. */
   readonly #logged = new Map<string, PhaseState>();
-  #isDue = false;
+  #isEvaluationScheduled = false;
+  /** Number of calls of {@link #commit}. It shows whether an evaluation has given orders. */
   #commits = 0;
 
   constructor(cluster: ClusterState, ports: ConductorPorts, bounds: Bounds, log: Logger, leadership: Leadership) {
@@ -102,10 +103,10 @@ export class RemapSteps {
     const { chain, later } = this.#cluster.view(state);
     const relays = [state, ...siblings].flatMap((each) => each.record.relay ?? []);
     const others = [...relays, ...stayingOf(chain)].map(({ instance }) => instance);
-    const next = ownersAfterSource(state);
+    const delayed = ownersAfterSource(state);
     const named = [...agents, later.holder, ...related, ...others];
     this.#cluster.project(
-      named.filter((name) => !next.includes(name)),
+      named.filter((name) => !delayed.includes(name)),
       true,
     );
     for (const other of siblings) if (other.record.id !== record.id) this.#markDirty(other.record.id);
@@ -123,11 +124,11 @@ export class RemapSteps {
   }
 
   #evaluateLater(): void {
-    if (this.#isDue) return;
-    this.#isDue = true;
+    if (this.#isEvaluationScheduled) return;
+    this.#isEvaluationScheduled = true;
     this.#ports.later(() => {
       const isAtRest = this.#evaluate();
-      this.#isDue = false;
+      this.#isEvaluationScheduled = false;
       if (!isAtRest) this.#evaluateLater();
     });
   }

@@ -405,9 +405,8 @@ export function bigintText(_key: string, value: unknown): unknown {
   return typeof value === "bigint" ? value.toString() : value;
 }
 
-/** Three instances and two gateways, all connected. vm-a has {@link publicA}, with five open connections. */
-export async function servingCluster(): Promise<FakeCluster> {
-  const cluster = new FakeCluster({ instances: 3, gateways: 2 });
+/** Connects all nodes, and gives vm-a {@link publicA} with five open connections. */
+export async function servingCluster(cluster = new FakeCluster({ instances: 3, gateways: 2 })): Promise<FakeCluster> {
   cluster.connectAll();
   await cluster.settle();
   await cluster.addAddress(publicA, "vm-a");
