@@ -40,6 +40,7 @@ import {
 } from "./bus.ts";
 import { credentialsOf, tlsOf } from "./nats-credentials.ts";
 import { apiCode, apiCodes, connectFault, plainServers, streamMissing, translated } from "./nats-fault.ts";
+import "./nats-requests.ts";
 import { StreamGuard, type StreamSighting } from "./stream-guard.ts";
 
 export interface BusTls {
@@ -358,12 +359,12 @@ export class NatsBus implements Bus {
   }
 
   async #whenConnected(signal: AbortSignal): Promise<void> {
-    const stop = AbortSignal.any([signal, this.#closed.signal]);
-    stop.throwIfAborted();
+    signal.throwIfAborted();
+    this.#closed.signal.throwIfAborted();
     if (this.#connected) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     using _status = this.onStatus((connected) => connected && resolve());
-    await abortable(promise, stop);
+    await abortable(promise, signal, this.#closed.signal);
   }
 
   async #ask<T>(
@@ -372,9 +373,9 @@ export class NatsBus implements Bus {
     op: (connection: NatsConnection) => Promise<T>,
     unanswered?: string,
   ): Promise<T> {
-    const stop = AbortSignal.any([signal, this.#closed.signal]);
-    const connection = await abortable(this.#connection, stop);
-    return await translated(what, abortable(op(connection), stop), unanswered);
+    const closed = this.#closed.signal;
+    const connection = this.#connected ? await this.#connection : await abortable(this.#connection, signal, closed);
+    return await translated(what, abortable(op(connection), signal, closed), unanswered);
   }
 }
 

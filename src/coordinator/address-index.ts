@@ -9,7 +9,7 @@ import { type Chain, holderOf, instancesOf, linksInUse, reservationsOf, stayingA
 import type { RemapState } from "../remap/record.ts";
 
 interface Entry {
-  readonly chain: Chain;
+  chain: Chain;
   readonly reserved: readonly Reservation[];
   readonly instances: ReadonlySet<string>;
   readonly links: readonly LinkId[];
@@ -44,6 +44,12 @@ export class AddressIndex {
       else addresses.add(address);
     }
     for (const link of links) this.#links.set(link, (this.#links.get(link) ?? 0) + 1);
+  }
+
+  /** For a chain that differs from the present one only in what the leader has observed of its remaps. */
+  replace(chain: Chain): void {
+    const entry = this.#entries.get(chain.base.address);
+    if (entry !== undefined) entry.chain = chain;
   }
 
   delete(address: IpAddress): void {

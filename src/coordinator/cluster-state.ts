@@ -242,6 +242,13 @@ export class ClusterState implements Holdings {
     this.#refresh(state.record.address);
   }
 
+  /** For a state with the same record as the present one, and with the same orders for all nodes. */
+  putProgress(state: RemapState): void {
+    this.#remaps.put(state);
+    const chain = this.#chainOf(state.record.address);
+    if (chain !== undefined) this.#addresses.replace(chain);
+  }
+
   /** Returns the node, and adds it if it is new. */
   node(name: string, kind: NodeKind): FencedNode {
     return this.#nodes.get(name) ?? this.#addNode(name, kind);
@@ -286,12 +293,17 @@ export class ClusterState implements Holdings {
 
   /** Computes again what depends on the address's record, its remaps or its layout. */
   #refresh(address: IpAddress): void {
-    const base = this.#inventory.addresses.get(address);
-    const own = this.remapsOf(address);
-    const layout = this.#layouts.get(address);
-    if (base === undefined) this.#addresses.delete(address);
-    else this.#addresses.set({ ...chainOf(base, own), ...(layout !== undefined && { layout }) }, own);
+    const chain = this.#chainOf(address);
+    if (chain === undefined) this.#addresses.delete(address);
+    else this.#addresses.set(chain, this.remapsOf(address));
     this.#gatewayProjection.touch(address);
+  }
+
+  #chainOf(address: IpAddress): Chain | undefined {
+    const base = this.#inventory.addresses.get(address);
+    const layout = this.#layouts.get(address);
+    const chain = base && chainOf(base, this.remapsOf(address));
+    return chain && layout ? { ...chain, layout } : chain;
   }
 
   #noteLinks({ record: { owners } }: RemapState): void {

@@ -110,7 +110,10 @@ export class Election {
   #hold(term: bigint, lease: string, revision: number, beganMs: number, outer: AbortSignal): Term {
     const { renewal, leaseMs, process } = this.#options;
     const end = new AbortController();
-    const signal = AbortSignal.any([outer, end.signal]);
+    // Not `AbortSignal.any`: its signal asks all its sources whenever it is read, and a leader reads it before every action.
+    const { signal } = end;
+    if (outer.aborted) end.abort(outer.reason);
+    outer.addEventListener("abort", () => end.abort(outer.reason), { signal });
     renewal.hold(leaseKey(term), this.#lease(lease, 0, false), process, beganMs);
     const held = (): boolean => !signal.aborted && renewal.ageMs() < leaseMs * stopShare;
     const resign = (reason: string): void => end.abort(new Error(reason));

@@ -11,27 +11,30 @@ import {
   changedGateway,
   compareText,
   type GatewayChange,
+  type GatewayTables,
   gatewayChange,
   mappingKey,
   proofKey,
 } from "../node/gateway-change.ts";
 import type { Accept, GatewayState, Mapping, ProofRequest } from "../node/state.ts";
 import type { Chain } from "../remap/chain.ts";
-import { type ProjectionConfig, projectGateway, repeatedProofsMax } from "../remap/projection.ts";
+import { gatewayPart } from "../remap/gateway-part.ts";
+import type { ProjectionConfig } from "../remap/projection.ts";
 import { digestOfGateway } from "../rpc/codec/gateway-digest.ts";
 
 /** Entries in one step of {@link GatewayProjection.load}. */
 const loadedAtOnce = 500;
 
-type Part = Pick<GatewayState, "mappings" | "accepts" | "proofs">;
-const noPart: Part = { mappings: [], accepts: [], proofs: [] };
+/** A gateway accepts more, so that there is always room for the proofs of new remaps. */
+const repeatedProofsMax = 128;
+
+const noPart: GatewayTables = { mappings: [], accepts: [], proofs: [] };
 
 export class GatewayProjection {
-  readonly #config: ProjectionConfig;
   readonly #chain: (address: IpAddress) => Chain | undefined;
   readonly #touched = new Set<IpAddress>();
   /** What each address contributes now. */
-  readonly #parts = new Map<IpAddress, Part>();
+  readonly #parts = new Map<IpAddress, GatewayTables>();
   /** Number of repeated proofs in all parts. */
   #repeated = 0;
   /** Number of all proofs in all parts. A gateway refuses a state with more than {@link proofsMax}. */
@@ -41,9 +44,8 @@ export class GatewayProjection {
   #state: GatewayState;
 
   constructor(config: ProjectionConfig, chain: (address: IpAddress) => Chain | undefined) {
-    this.#config = config;
     this.#chain = chain;
-    this.#state = projectGateway([], config);
+    this.#state = { ...config, ...noPart };
   }
 
   /** The address, or one of its remaps, has changed. */
@@ -65,7 +67,7 @@ export class GatewayProjection {
 
   /** Projects what was touched, in short steps. For the many addresses of a takeover. */
   *load(): Generator<void, void> {
-    const rows: Part[] = [];
+    const rows: GatewayTables[] = [];
     for (const address of this.#touched) {
       rows.push(this.#project(address));
       if (rows.length % loadedAtOnce === 0) yield;
@@ -89,7 +91,7 @@ export class GatewayProjection {
     return this.#state;
   }
 
-  #project(address: IpAddress): Part {
+  #project(address: IpAddress): GatewayTables {
     const before = this.#parts.get(address) ?? noPart;
     this.#repeated -= repeatedIn(before);
     this.#proofs -= before.proofs.length;
@@ -99,8 +101,8 @@ export class GatewayProjection {
       this.#parts.delete(address);
       return noPart;
     }
-    const { mappings, accepts, proofs } = projectGateway([chain], this.#config);
-    const all = { mappings, accepts, proofs };
+    const all = gatewayPart(chain);
+    const { proofs } = all;
     const hasRoom = this.#repeated + repeatedIn(all) <= repeatedProofsMax;
     const wanted = hasRoom ? proofs : proofs.filter(({ repeat }) => repeat !== true);
     const fits = this.#proofs + wanted.length <= proofsMax;
@@ -113,7 +115,7 @@ export class GatewayProjection {
   }
 }
 
-function repeatedIn({ proofs }: Part): number {
+function repeatedIn({ proofs }: GatewayTables): number {
   return proofs.filter(({ repeat }) => repeat === true).length;
 }
 

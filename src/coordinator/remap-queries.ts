@@ -17,9 +17,9 @@ const answerTimeoutMs = 5_000;
 export class RemapQueries {
   readonly #ports: ConductorPorts;
   readonly #deliver: (remap: string, event: RemapEvent) => void;
-  readonly #end = new AbortController();
-  readonly #running = new Set<string>();
+  readonly #running = new Map<string, AbortController>();
   readonly #startedMs = new Map<string, number>();
+  #stopped = false;
 
   constructor(ports: ConductorPorts, deliver: (remap: string, event: RemapEvent) => void) {
     this.#ports = ports;
@@ -27,7 +27,8 @@ export class RemapQueries {
   }
 
   stop(): void {
-    this.#end.abort(new Error("this coordinator no longer leads"));
+    this.#stopped = true;
+    for (const query of this.#running.values()) query.abort(new Error("this coordinator no longer leads"));
   }
 
   barrier(remap: string, id: string, positions: readonly ShardPosition[]): void {
@@ -62,14 +63,19 @@ export class RemapQueries {
   #run(key: string, query: (signal: AbortSignal) => Promise<() => void>): void {
     const now = this.#ports.clock.monotonicMs();
     const started = this.#startedMs.get(key);
-    if (this.#running.has(key) || (started !== undefined && now - started < pauseMs)) return;
-    this.#running.add(key);
+    if (this.#stopped || this.#running.has(key) || (started !== undefined && now - started < pauseMs)) return;
+    const end = new AbortController();
+    this.#running.set(key, end);
     this.#startedMs.set(key, now);
     this.#forgetOld(now);
-    const signal = AbortSignal.any([this.#end.signal, AbortSignal.timeout(answerTimeoutMs)]);
-    void query(signal).then((deliver) => {
+    const timer = setTimeout(
+      () => end.abort(new Error(`no answer within ${answerTimeoutMs} ms`)),
+      answerTimeoutMs,
+    ).unref();
+    void query(end.signal).then((deliver) => {
+      clearTimeout(timer);
       this.#running.delete(key);
-      if (!this.#end.signal.aborted) deliver();
+      if (!this.#stopped) deliver();
     });
   }
 

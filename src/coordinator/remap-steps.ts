@@ -39,8 +39,8 @@ export class RemapSteps {
   readonly #dirty = { switching: new Set<string>(), other: new Set<string>() };
   /** Remaps whose waits or figures have changed since they were published. */
   readonly #progressed = new Set<string>();
-  /** The last logged phase of each open remap. */
-  readonly #logged = new Map<string, PhaseState>();
+  /** The last published phase of each open remap. */
+  readonly #published = new Map<string, PhaseState>();
   #isEvaluationScheduled = false;
   /** Number of calls of {@link #commit}. It shows whether an evaluation has given orders. */
   #commits = 0;
@@ -61,7 +61,7 @@ export class RemapSteps {
   /** Takes up a new remap whose record is stored. */
   begin(state: RemapState): void {
     this.#cluster.putRemap(state);
-    this.#ports.events.remapChanged(remapOf(state), state.record.step);
+    this.#publish(state);
     this.#admission.enqueue(state.record.id);
     this.#evaluateLater();
   }
@@ -72,12 +72,12 @@ export class RemapSteps {
     this.#evaluateLater();
   }
 
-  /** Publishes what has changed within steps. Most waits last milliseconds, and are never published. */
+  /** Publishes what has changed within phases. Most waits and stages last milliseconds, and are never published. */
   publishProgress(): void {
     if (this.#leadership.isOver()) return;
     for (const id of this.#progressed) {
       const state = this.#cluster.remaps.get(id);
-      if (state !== undefined) this.#ports.events.remapChanged(remapOf(state), state.record.step);
+      if (state !== undefined) this.#publish(state);
     }
     this.#progressed.clear();
   }
@@ -96,7 +96,6 @@ export class RemapSteps {
     this.#commits++;
     this.#cluster.putRemap(state);
     this.#admission.note(record);
-    this.#progressed.delete(record.id);
     const agents = [record.source, record.target, ...record.owners.map(({ owner }) => owner)];
     const siblings = this.#cluster.remapsOf(record.address).filter((other) => !hasEnded(other.record));
     const related = siblings.flatMap((other) => [other.record.source, other.record.target]);
@@ -110,11 +109,19 @@ export class RemapSteps {
       true,
     );
     for (const other of siblings) if (other.record.id !== record.id) this.#markDirty(other.record.id);
-    if (this.#logged.get(record.id) !== record.phase) {
-      this.#logged.set(record.id, record.phase);
+    const { kind } = record.phase;
+    const isProgress = this.#published.get(record.id)?.kind === kind && (kind === "preparing" || kind === "switching");
+    if (isProgress) this.#progressed.add(record.id);
+    else this.#publish(state);
+  }
+
+  #publish(state: RemapState): void {
+    const { record } = state;
+    this.#progressed.delete(record.id);
+    if (this.#published.get(record.id) !== record.phase)
       this.#log.info({ remap: record.id, address: record.address, ...describe(record) }, "remap advanced");
-    }
-    if (hasEnded(record)) this.#logged.delete(record.id);
+    if (hasEnded(record)) this.#published.delete(record.id);
+    else this.#published.set(record.id, record.phase);
     this.#ports.events.remapChanged(remapOf(state), record.step);
   }
 
@@ -218,7 +225,7 @@ export class RemapSteps {
   #commitIfChanged(before: RemapState, state: RemapState): void {
     if (before.record === state.record && isDeepStrictEqual(before.live, state.live)) return;
     if (before.record === state.record && before.live.linksUp === state.live.linksUp) {
-      this.#cluster.putRemap(state);
+      this.#cluster.putProgress(state);
       this.#progressed.add(state.record.id);
       return;
     }

@@ -200,7 +200,7 @@ export function encodeRemap(record: RemapRecord, writer: string, audit?: StoredA
 
 function encode(envelope: object): Uint8Array {
   const json = JSON.stringify(envelope, (_key, item) => (typeof item === "bigint" ? item.toString() : item));
-  return new TextEncoder().encode(json);
+  return Buffer.from(json);
 }
 
 export class StoredValueError extends Error {
@@ -219,9 +219,11 @@ const envelopeForm = z
   })
   .transform(({ whole, ...envelope }) => ({ ...envelope, value: whole ?? envelope.value }));
 
+const utf8 = new TextDecoder();
+
 /** Throws {@link StoredValueError}, as all functions below. */
 export function readEnvelope(key: string, data: Uint8Array): Envelope {
-  return readable(key, () => envelopeForm.parse(JSON.parse(new TextDecoder().decode(data))));
+  return readable(key, () => envelopeForm.parse(JSON.parse(utf8.decode(data))));
 }
 
 export function decodeLease(key: string, data: Uint8Array): Lease {

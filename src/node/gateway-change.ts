@@ -29,9 +29,9 @@ export function compareText(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-type Tables = Pick<GatewayState, "mappings" | "accepts" | "proofs">;
+export type GatewayTables = Pick<GatewayState, "mappings" | "accepts" | "proofs">;
 
-export function gatewayChange(before: Tables, after: Tables): GatewayChange {
+export function gatewayChange(before: GatewayTables, after: GatewayTables): GatewayChange {
   return {
     mappings: mappingChange(before.mappings, after.mappings),
     accepts: listChange(before.accepts, after.accepts, acceptKey),

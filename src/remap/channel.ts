@@ -182,7 +182,7 @@ export function freeLinks(count: number, used: ReadonlySet<LinkId>, recent: read
   for (let link = 1; link <= linkIdMax && fresh.length < count; link++) {
     if (!used.has(link) && !aged.has(link)) fresh.push(link);
   }
-  const again = recent.filter((link, index) => !used.has(link) && recent.indexOf(link) === index);
+  const again = fresh.length < count ? [...aged].filter((link) => !used.has(link)) : [];
   return [...fresh, ...again].slice(0, count);
 }
 

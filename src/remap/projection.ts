@@ -1,31 +1,19 @@
 /**
- * Computes the complete desired state of every node from the address table, the remaps and the configuration.
+ * Computes the complete desired state of an agent from the address table, the remaps and the configuration.
  *
  * The functions are pure: the same input gives the same state, whatever happened before. A restart of the coordinator,
  * a repeated message and an abort are therefore harmless. A remap that is aborted before its flip contributes nothing,
  * so the nodes get exactly their previous state again.
  */
 import type { IpAddress, Prefix } from "../flow/address.ts";
-import type {
-  Accept,
-  AgentAddress,
-  AgentState,
-  BarrierRequest,
-  Egress,
-  Follow,
-  GatewayState,
-  Link,
-  Mapping,
-  ProofRequest,
-  ReturnPath,
-} from "../node/state.ts";
+import { compareText } from "../node/gateway-change.ts";
+import type { AgentAddress, AgentState, BarrierRequest, Egress, Follow, Link, ReturnPath } from "../node/state.ts";
 import {
   activeOwners,
   type Chain,
   drainingOwners,
   hasReturnedTo,
   holderOf,
-  mappedPrivate,
   movingAt,
   stayingAt,
   structuresOf,
@@ -35,16 +23,12 @@ import { hasReached, isSourceLost, stillHolds } from "./phase.ts";
 import {
   loadId,
   type OwnerLink,
-  proofId,
   type RemapRecord,
   type RemapState,
   snapshotBarrierId,
   switchBarrierId,
 } from "./record.ts";
-import { acceptsOf, returnPathOf } from "./return-path.ts";
-
-/** A gateway accepts more, so that there is always room for the proofs of new remaps. */
-export const repeatedProofsMax = 128;
+import { returnPathOf } from "./return-path.ts";
 
 export interface ProjectionConfig {
   readonly fabric: readonly Prefix[];
@@ -52,29 +36,66 @@ export interface ProjectionConfig {
   readonly probeSource: IpAddress;
 }
 
+/** What one address contributes to the state of an agent. */
+interface AgentPart {
+  readonly name: string;
+  readonly address: AgentAddress | undefined;
+  readonly links: readonly Link[];
+  readonly barriers: readonly BarrierRequest[];
+  readonly offline: readonly string[];
+  readonly discards: readonly IpAddress[];
+  readonly vacates: boolean;
+}
+
+/** The part that was computed last for each chain. A chain never changes, and most concern one agent. */
+const agentParts = new WeakMap<Chain, AgentPart>();
+/** Shared by the many addresses that have neither remaps nor buckets. */
+const noOrders = { links: [], barriers: [], offline: [], discards: [], vacates: false } as const;
+
 /** `chains` has one entry for each address; their order does not affect the result. */
 export function projectAgent(name: string, chains: readonly Chain[], config: ProjectionConfig): AgentState {
-  const addresses = chains.map((chain) => agentAddress(name, chain)).filter((address) => address !== undefined);
-  // Most addresses of an instance have neither remaps nor buckets, and nothing below concerns them.
-  const active = chains.filter(({ flipped, pending, layout }) => flipped.length > 0 || pending || layout);
+  const addresses: AgentAddress[] = [];
   const links = new Map<number, Link>();
   const barriers: BarrierRequest[] = [];
-  for (const chain of active) {
-    for (const link of agentLinks(name, chain)) links.set(link.id, link);
-    barriers.push(...agentBarriers(name, chain), ...layoutBarriers(name, chain));
+  const offlines: string[] = [];
+  const left: IpAddress[] = [];
+  let vacates = false;
+  for (const chain of chains) {
+    const part = agentPart(name, chain);
+    if (part.address !== undefined) addresses.push(part.address);
+    for (const link of part.links) links.set(link.id, link);
+    for (const barrier of part.barriers) barriers.push(barrier);
+    for (const id of part.offline) offlines.push(id);
+    for (const own of part.discards) left.push(own);
+    vacates ||= part.vacates;
   }
-  addresses.sort((a, b) => compare(a.address, b.address));
-  barriers.sort((a, b) => compare(a.id, b.id));
+  addresses.sort((a, b) => compareText(a.address, b.address));
+  barriers.sort((a, b) => compareText(a.id, b.id));
   const { fabric, probeSource } = config;
-  const offline = active.flatMap((chain) => offlineOrder(name, chain)).sort(compare)[0];
-  const discards = active
-    .flatMap((chain) => discardsOf(name, chain))
-    .filter((own) => !addresses.some((entry) => entry.private === own))
-    .sort(compare);
-  const vacates = active.some((chain) => isToVacate(name, chain));
+  const [offline] = offlines.sort(compareText);
+  const discards = left.filter((own) => !addresses.some((entry) => entry.private === own)).sort(compareText);
   const departure = { ...(offline !== undefined && { offline }), ...(vacates && { vacate: true as const }) };
   const orders = { barriers, ...departure, ...(discards.length > 0 && { discards }) };
   return { fabric, probeSource, addresses, links: [...links.values()].sort((a, b) => a.id - b.id), ...orders };
+}
+
+function agentPart(name: string, chain: Chain): AgentPart {
+  const known = agentParts.get(chain);
+  if (known?.name === name) return known;
+  const isQuiet = chain.flipped.length === 0 && chain.pending === undefined && chain.layout === undefined;
+  const part = { name, address: agentAddress(name, chain), ...(isQuiet ? noOrders : ordersOf(name, chain)) };
+  agentParts.set(chain, part);
+  return part;
+}
+
+function ordersOf(name: string, chain: Chain): Omit<AgentPart, "name" | "address"> {
+  return {
+    links: agentLinks(name, chain),
+    barriers: [...agentBarriers(name, chain), ...layoutBarriers(name, chain)],
+    offline: offlineOrder(name, chain),
+    discards: discardsOf(name, chain),
+    vacates: isToVacate(name, chain),
+  };
 }
 
 /**
@@ -109,15 +130,6 @@ function isToVacate(name: string, chain: Chain): boolean {
       record.phase.kind === "finalizing" &&
       !isSourceLost(record),
   );
-}
-
-/** All gateways get the same state. */
-export function projectGateway(chains: readonly Chain[], config: ProjectionConfig): GatewayState {
-  const mappings = chains.map(mappingOf).sort((a, b) => compare(a.address, b.address));
-  const accepts = chains.flatMap(acceptsOf).sort((a, b) => compare(acceptKey(a), acceptKey(b)));
-  const repeated = chains.flatMap(repeatedProofs).slice(0, repeatedProofsMax);
-  const proofs = [...chains.flatMap(proofsOf), ...repeated].sort((a, b) => compare(a.id, b.id));
-  return { ...config, mappings, accepts, proofs };
 }
 
 function agentAddress(name: string, chain: Chain): AgentAddress | undefined {
@@ -379,43 +391,4 @@ function agentBarriers(name: string, chain: Chain): BarrierRequest[] {
 
 function ownsIn(name: string, chain: Chain, state: RemapState): boolean {
   return drainingOwners(chain, state).some(({ owner }) => owner === name);
-}
-
-function mappingOf(chain: Chain): Mapping {
-  return { address: chain.base.address, private: mappedPrivate(chain), generation: holderOf(chain).generation };
-}
-
-function proofsOf(chain: Chain): ProofRequest[] {
-  const pending = chain.pending;
-  if (pending?.record.phase.kind !== "preparing" || !pending.live.linksUp) return [];
-  return proofsThrough(chain, pending);
-}
-
-function proofsThrough(chain: Chain, state: RemapState): ProofRequest[] {
-  const entry = entryOf(state.record).private;
-  return activeOwners(chain, state).map((owner) => ({
-    id: proofId(state.record.id, owner),
-    link: owner.link,
-    targetPrivate: entry,
-    mtu: owner.packetSize,
-    answerPrivate: returnPathOf(chain, state, owner) === "direct" ? owner.ownerPrivate : entry,
-  }));
-}
-
-/**
- * While connections are followed, the gateways send proofs all the time. By them the target notices that its host has
- * stopped forwarding.
- */
-function repeatedProofs(chain: Chain): ProofRequest[] {
-  const [ruling] = structuresOf(chain);
-  if (ruling === undefined || ruling.record.phase.kind === "switching") return [];
-  return proofsThrough(chain, ruling).map((proof) => ({ ...proof, repeat: true }));
-}
-
-function acceptKey(accept: Accept): string {
-  return `${accept.address} ${accept.private}`;
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }

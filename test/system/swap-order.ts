@@ -10,11 +10,16 @@ interface Swap {
 const at = (path: string) => new URL(path, import.meta.url).href;
 
 const swaps: readonly Swap[] = [
-  ...["cluster-state.ts", "gateway-projection.ts"].map((importer) => ({
-    importer: at(`../../src/coordinator/${importer}`),
+  {
+    importer: at("../../src/coordinator/cluster-state.ts"),
     right: at("../../src/remap/projection.ts"),
     swapped: at("swapped-projection.ts"),
-  })),
+  },
+  {
+    importer: at("../../src/coordinator/gateway-projection.ts"),
+    right: at("../../src/remap/gateway-part.ts"),
+    swapped: at("swapped-projection.ts"),
+  },
   {
     importer: at("../../src/remap/before-flip.ts"),
     right: at("../../src/remap/checklist.ts"),

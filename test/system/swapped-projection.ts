@@ -2,8 +2,10 @@
  * The projection with the wrong order: the source uses the channel before the gateways accept E_T→P. This violates SPEC
  * O1 and O3 on purpose. swap-order.ts loads it instead of the right one.
  */
-import type { AgentState, GatewayState } from "../../src/node/state.ts";
+import type { GatewayTables } from "../../src/node/gateway-change.ts";
+import type { AgentState } from "../../src/node/state.ts";
 import type { Chain } from "../../src/remap/chain.ts";
+import { gatewayPart as rightGatewayPart } from "../../src/remap/gateway-part.ts";
 import * as right from "../../src/remap/projection.ts";
 
 // biome-ignore lint/performance/noBarrelFile: replaces the whole module
@@ -18,10 +20,8 @@ export function projectAgent(name: string, chains: readonly Chain[], config: rig
   return { ...state, addresses };
 }
 
-export function projectGateway(chains: readonly Chain[], config: right.ProjectionConfig): GatewayState {
-  const state = right.projectGateway(chains, config);
-  const early = chains.flatMap(({ pending }) =>
-    pending?.record.phase.kind === "arming" ? [pending.record.targetPrivate] : [],
-  );
-  return { ...state, accepts: state.accepts.filter((accept) => !early.includes(accept.private)) };
+export function gatewayPart(chain: Chain): GatewayTables {
+  const part = rightGatewayPart(chain);
+  const early = chain.pending?.record.phase.kind === "arming" ? chain.pending.record.targetPrivate : undefined;
+  return { ...part, accepts: part.accepts.filter((accept) => accept.private !== early) };
 }

@@ -2,7 +2,7 @@
  * Reads single fields of received messages. Each reader returns a valid value or throws a {@link FieldFault}, which
  * {@link decode} converts to a result.
  */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../../flow/address.ts";
 import { idCharactersMax, nameCharactersMax, textCharactersMax, troublesMax } from "../limits.ts";
 
@@ -150,7 +150,7 @@ export function hexToBytes(hex: string): Uint8Array {
 
 /** SHA-256 of an encoded state, hexadecimal. */
 export function digestOfState(bytes: Uint8Array): string {
-  return createHash("sha256").update(bytes).digest("hex");
+  return hash("sha256", bytes);
 }
 
 /** Conditions that an operator should mend, in words. */

@@ -4,14 +4,14 @@
  */
 import { formatPrefix } from "../../flow/address.ts";
 import type { PortSelection } from "../../flow/port.ts";
-import {
-  type AgentAddress as AgentAddressMessage,
+import type {
+  AgentAddress as AgentAddressMessage,
   AgentState as AgentStateMessage,
-  type DesiredState as DesiredStateMessage,
-  type Fence as FenceMessage,
-  type Follow as FollowMessage,
-  type GatewayState as GatewayStateMessage,
-  type Link as LinkMessage,
+  DesiredState as DesiredStateMessage,
+  Fence as FenceMessage,
+  Follow as FollowMessage,
+  GatewayState as GatewayStateMessage,
+  Link as LinkMessage,
 } from "../../gen/baton/v1/node.ts";
 import type { ShardPosition as ShardPositionMessage } from "../../gen/baton/v1/tracker.ts";
 import type { Fence } from "../../node/fence.ts";
@@ -32,7 +32,6 @@ import {
   type Decoded,
   decode,
   FieldFault,
-  hexToBytes,
   linkAddressToBytes,
   readAddress,
   readDuration,
@@ -81,14 +80,9 @@ export function desiredStateFromProto(message: DesiredStateMessage): Decoded<Des
   });
 }
 
-/** The encoded state, of which the fence contains a digest. */
-export function agentStateBytes(state: AgentState): Uint8Array {
-  return AgentStateMessage.encode(agentStateToProto(state)).finish();
-}
-
 export function fenceToProto(fence: Fence): FenceMessage {
   const { term, leader, generation, digest, lease } = fence;
-  const bytesOf = (hex: string) => Buffer.from(hexToBytes(hex));
+  const bytesOf = (hex: string) => Buffer.from(hex, "hex");
   return { term, leader, generation, digest: bytesOf(digest), lease: bytesOf(lease ?? "") };
 }
 
@@ -159,7 +153,7 @@ export function readLinkId(field: string, id: number): number {
   return readInteger(field, id, 1, linkIdMax);
 }
 
-function agentAddressToProto(address: AgentAddress): AgentAddressMessage {
+export function agentAddressToProto(address: AgentAddress): AgentAddressMessage {
   return {
     address: address.address,
     privateAddress: address.private,

@@ -3,13 +3,13 @@
  * states. An invalid message ends the stream, and the node reconnects.
  */
 import { Metadata, type ServerDuplexStream } from "@grpc/grpc-js";
-import { type NodeDirective, type NodeReport, NodeServiceService } from "../../gen/baton/v1/node.ts";
+import { type NodeReport, NodeServiceService } from "../../gen/baton/v1/node.ts";
 import type { NodeHello, NodeStatus } from "../../node/status.ts";
 import { type DetailedError, toServiceError } from "../codec/errors.ts";
 import type { DesiredState } from "../codec/node-codec.ts";
 import { helloFromProto, statusFromProto } from "../codec/report-codec.ts";
 import type { Service } from "./server.ts";
-import { StateSender } from "./state-sender.ts";
+import { directiveBytes, StateSender } from "./state-sender.ts";
 
 /** How a node should watch its connection; see Pace in node.proto. */
 export interface NodePace {
@@ -42,10 +42,16 @@ export type Greeting =
 export type Greet = (hello: NodeHello, stream: NodeStream) => Greeting;
 
 export function nodeService(greet: Greet): Service {
-  return [NodeServiceService, { connect: (call: Call) => serve(call, greet) }];
+  const responseSerialize = ({ buffer, byteOffset, length }: Uint8Array): Buffer =>
+    Buffer.from(buffer, byteOffset, length);
+  return [
+    { connect: { ...NodeServiceService.connect, responseSerialize } },
+    { connect: (call: Call) => serve(call, greet) },
+  ];
 }
 
-type Call = ServerDuplexStream<NodeReport, NodeDirective>;
+/** Its responses are encoded NodeDirectives. */
+type Call = ServerDuplexStream<NodeReport, Uint8Array>;
 
 function serve(call: Call, greet: Greet): void {
   let listener: NodeListener | undefined;
@@ -66,7 +72,7 @@ function serve(call: Call, greet: Greet): void {
       if (!ended) states?.send(desired);
     },
     pace(value) {
-      if (!ended && !call.writableNeedDrain) call.write({ directive: { $case: "pace", value } });
+      if (!ended && !call.writableNeedDrain) call.write(directiveBytes({ $case: "pace", value }));
     },
     end(error) {
       if (ended) return;

@@ -5,7 +5,9 @@
  * costs what the stream buffers, and one state. Gateways get the differences from what they were sent last, and what
  * changes within {@link paceMs} together.
  */
-import type { NodeDirective } from "../../gen/baton/v1/node.ts";
+
+import { NodeDirective } from "../../gen/baton/v1/node.ts";
+import { agentDirectiveBytes } from "../codec/agent-state-bytes.ts";
 import { type DesiredGateway, gatewayChangeParts } from "../codec/gateway-change-codec.ts";
 import { type DesiredState, desiredStateToProto } from "../codec/node-codec.ts";
 
@@ -16,7 +18,8 @@ const flipPaceMs = 2;
 
 export interface StateStream {
   readonly writableNeedDrain: boolean;
-  write(directive: NodeDirective): boolean;
+  /** Takes an encoded NodeDirective. */
+  write(directive: Uint8Array): boolean;
   on(event: "drain", listener: () => void): unknown;
 }
 
@@ -27,7 +30,7 @@ export class StateSender implements Disposable {
   /** The last state that a gateway was sent whole, or by changes. */
   #sent: DesiredGateway | undefined;
   /** Parts of a change that are still to be sent. */
-  #parts: Iterator<NodeDirective> | undefined;
+  #parts: Iterator<Uint8Array> | undefined;
   #timer: NodeJS.Timeout | undefined;
   #sentAtMs = Number.NEGATIVE_INFINITY;
 
@@ -83,7 +86,7 @@ export class StateSender implements Disposable {
   }
 
   /** One part in each turn of the event loop. */
-  #writePart(parts: Iterator<NodeDirective>): void {
+  #writePart(parts: Iterator<Uint8Array>): void {
     const part = parts.next();
     this.#parts = part.done === true ? undefined : parts;
     if (part.done !== true) this.#stream.write(part.value);
@@ -91,10 +94,15 @@ export class StateSender implements Disposable {
   }
 }
 
-function whole(desired: DesiredState): NodeDirective {
-  return { directive: { $case: "state", value: desiredStateToProto(desired) } };
+export function directiveBytes(directive: NodeDirective["directive"]): Uint8Array {
+  return NodeDirective.encode({ directive }).finish();
 }
 
-function* changes(base: DesiredGateway | undefined, next: DesiredGateway): Generator<NodeDirective> {
-  for (const value of gatewayChangeParts(base, next)) yield { directive: { $case: "gatewayChange", value } };
+function whole(desired: DesiredState): Uint8Array {
+  if (desired.kind === "agent") return agentDirectiveBytes(desired.fence, desired.state);
+  return directiveBytes({ $case: "state", value: desiredStateToProto(desired) });
+}
+
+function* changes(base: DesiredGateway | undefined, next: DesiredGateway): Generator<Uint8Array> {
+  for (const value of gatewayChangeParts(base, next)) yield directiveBytes({ $case: "gatewayChange", value });
 }

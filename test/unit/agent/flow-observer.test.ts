@@ -12,9 +12,9 @@ import type { ConntrackRecord, ConntrackTcpState } from "../../../src/flow/obser
 import { shardOf } from "../../../src/flow/shard.ts";
 import type { TcpSocket } from "../../../src/kernel/sock-diag-codec.ts";
 import type { Follow } from "../../../src/node/state.ts";
+import { agentStateBytes } from "../../../src/rpc/codec/agent-state-bytes.ts";
 import { desiredStateCodec } from "../../../src/rpc/codec/desired-state.ts";
 import { digestOfState } from "../../../src/rpc/codec/fields.ts";
-import { agentStateBytes } from "../../../src/rpc/codec/node-codec.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { agentState, ip, plain } from "../dataplane/agent-states.ts";
 

@@ -4,7 +4,7 @@ import { GatewayProjection } from "../../../src/coordinator/gateway-projection.t
 import { placeMs, placesMax } from "../../../src/coordinator/remap-admission.ts";
 import { proofsMax } from "../../../src/dataplane/gateway-check.ts";
 import type { Chain } from "../../../src/remap/chain.ts";
-import { FakeCluster, ip, publicA } from "../../support/fake-cluster.ts";
+import { FakeCluster, ip, publicA, servingCluster } from "../../support/fake-cluster.ts";
 
 /** Each instance has one address, and asks to move it to `target`, or to its neighbour. */
 async function requested(instances: number, target?: string) {
@@ -73,4 +73,16 @@ test("proofs beyond a gateway's limit wait until others have ended", async () =>
   chains.delete("198.18.0.0");
   projection.touch(ip("198.18.0.0"));
   expect([projection.state().proofs.length, hasLast()]).toEqual([proofsMax, true]);
+});
+
+test("a remap is published once for each phase, and again if a wait lasts", async () => {
+  const cluster = await servingCluster();
+  await cluster.created(publicA, "vm-b");
+  await cluster.settle();
+  expect(cluster.published.map(({ phase }) => phase)).toEqual(["preparing", "arming", "switching", "draining"]);
+  cluster.slowTracker = true;
+  const { id } = await cluster.created(publicA, "vm-c");
+  await cluster.tick(200);
+  expect(cluster.remap(id).waitingFor).not.toEqual([]);
+  expect(cluster.published.findLast((remap) => remap.id === id)).toEqual(cluster.remap(id));
 });

@@ -1,12 +1,16 @@
 import { describe, expect, it } from "vitest";
 import { parsePrefix } from "../../../src/flow/address.ts";
-import { AgentState as AgentMessage, DesiredState as DesiredMessage } from "../../../src/gen/baton/v1/node.ts";
+import {
+  AgentState as AgentMessage,
+  DesiredState as DesiredMessage,
+  NodeDirective,
+} from "../../../src/gen/baton/v1/node.ts";
 import type { Fence } from "../../../src/node/fence.ts";
 import type { AgentState, GatewayState } from "../../../src/node/state.ts";
+import { agentDirectiveBytes, agentStateBytes } from "../../../src/rpc/codec/agent-state-bytes.ts";
 import { digestOfState } from "../../../src/rpc/codec/fields.ts";
 import { digestOfGateway } from "../../../src/rpc/codec/gateway-digest.ts";
 import {
-  agentStateBytes,
   agentStateToProto,
   desiredStateFromProto,
   desiredStateToProto,
@@ -106,6 +110,15 @@ describe("a node's state on the wire", () => {
     ] as const) {
       const bytes = DesiredMessage.encode(desiredStateToProto(desired)).finish();
       expect(desiredStateFromProto(DesiredMessage.decode(bytes))).toEqual({ ok: true, value: desired });
+    }
+  });
+
+  it("has the bytes of the generated encoder, also if those of an address were kept", () => {
+    const other = { ...agent, addresses: agent.addresses.slice(1), offline: "r1", discards: [ip("10.77.0.13")] };
+    for (const state of [agent, other]) {
+      const value = desiredStateToProto({ kind: "agent", fence, state });
+      const generated = NodeDirective.encode({ directive: { $case: "state", value } }).finish();
+      expect(agentDirectiveBytes(fence, state)).toEqual(generated);
     }
   });
 
