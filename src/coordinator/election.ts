@@ -19,8 +19,6 @@ export interface Term {
   readonly term: bigint;
   /** Identifies this lease among all leases ever held: 24 hexadecimal digits. */
   readonly lease: string;
-  /** Store revision at which the lease was created. Everything stored before it must be read before the leader acts. */
-  readonly revision: number;
   /** Aborts as soon as the lease may be lost. */
   readonly signal: AbortSignal;
   /** Whether the lease is still valid by this process's clock. Call it before sending or storing anything. */
@@ -76,7 +74,7 @@ export class Election {
     return newest === undefined || newest.lease.released || this.#expired() ? undefined : newest.lease.endpoint;
   }
 
-  /** Waits until the newest lease is released or has expired, then claims the next term. Throws the abort reason. */
+  /** Waits until the newest lease is released or has expired, then claims the next term. Throws as {@link Mirror.reached}. */
   async win(signal: AbortSignal): Promise<Term> {
     const { bucket, mirror, random } = this.#options;
     await mirror.reached(0, signal);
@@ -90,7 +88,8 @@ export class Election {
           const lease = this.#options.newLease();
           const beganMs = sharedNowMs();
           const created = await bucket.create(leaseKey(term), this.#encode(lease, 0, false), signal);
-          if (created.kind === "created") return this.#hold(term, lease, created.revision, beganMs, signal);
+          if (created.kind === "created") return this.#hold(term, lease, beganMs, signal);
+          await mirror.reachedTerm(term, signal);
         }
       }
       await sleep(pollMs, signal);
@@ -107,7 +106,7 @@ export class Election {
     return now - this.#seen.sinceMs >= this.#options.leaseMs;
   }
 
-  #hold(term: bigint, lease: string, revision: number, beganMs: number, outer: AbortSignal): Term {
+  #hold(term: bigint, lease: string, beganMs: number, outer: AbortSignal): Term {
     const { renewal, leaseMs, process } = this.#options;
     const end = new AbortController();
     // Not `AbortSignal.any`: its signal asks all its sources whenever it is read, and a leader reads it before every action.
@@ -118,7 +117,7 @@ export class Election {
     const held = (): boolean => !signal.aborted && renewal.ageMs() < leaseMs * stopShare;
     const resign = (reason: string): void => end.abort(new Error(reason));
     void this.#watchOver(term, held, signal, resign);
-    return { term, lease, revision, signal, held, resign };
+    return { term, lease, signal, held, resign };
   }
 
   /** Ends the term when the lease is too old or another coordinator has a newer one. */

@@ -62,14 +62,14 @@ export interface Leader {
 }
 
 /**
- * Reads everything that was stored before the term began, and sets up the leader. Throws the abort reason, or
- * StoredValueError.
+ * Reads everything that was stored before the term began, and sets up the leader. Throws the abort reason,
+ * StoredValueError, or an error if the watch stalls.
  */
 export async function takeOver(term: Term, options: LeaderOptions): Promise<Leader> {
   const { mirror, bucket, clock, events, log } = options;
   const writer = `${options.process} ${term.term}`;
   const { signal } = term;
-  await mirror.reached(term.revision, signal);
+  await mirror.reachedTerm(term.term, signal);
   mirror.onChange(({ key, value }, by) => {
     // An earlier leader's write reached the store after this leader had read it. Its client was told that the result is
     // unknown and may have sent the request again. If this leader ignored the record, the next leader would start it.

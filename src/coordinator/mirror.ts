@@ -12,6 +12,11 @@ export type MirrorListener = (change: KvChange, writer: string | undefined) => v
 
 /** Number of newest epoch records that are kept: a new leader needs the newest that can be read. */
 const epochsKept = 64;
+/**
+ * A watch has stalled if it brings nothing for two of these intervals while a change is due. After a pause of this process,
+ * one interval may pass before the connection is read.
+ */
+const stallLookMs = 2_500;
 
 export class Mirror {
   readonly stored = new StoredCluster();
@@ -20,6 +25,7 @@ export class Mirror {
   #progress = Promise.withResolvers<void>();
   #waiting = false;
   #revision = 0;
+  #changes = 0;
   /** The keys that were read, removed ones included; undefined after {@link stopCountingKeys}. */
   #keysRead: Set<string> | undefined = new Set();
   #complete = false;
@@ -32,6 +38,7 @@ export class Mirror {
   apply(change: KvChange): void {
     const { key, value, revision } = change;
     this.#revision = Math.max(this.#revision, revision);
+    this.#changes++;
     this.#keysRead?.add(key);
     const isEpoch = epochOfKey(key) !== undefined;
     if (isEpoch && value !== undefined) this.#keepEpoch(key, value);
@@ -67,12 +74,36 @@ export class Mirror {
     this.#wake();
   }
 
-  /** Waits until all changes up to this revision are applied. Throws the abort reason. */
+  /** Waits until all changes up to this revision are applied. Throws the abort reason, or an error if the watch stalls. */
   async reached(revision: number, signal: AbortSignal): Promise<void> {
+    await this.#until(() => this.#revision >= revision, signal);
+  }
+
+  /**
+   * Waits until the lease of this term or a later one is applied, and with it everything that was stored before. Revisions
+   * would not show that, because copies of a replicated store may count them differently. Throws as {@link reached}.
+   */
+  async reachedTerm(term: bigint, signal: AbortSignal): Promise<void> {
+    await this.#until(() => (this.stored.newestLease?.term ?? 0n) >= term, signal);
+  }
+
+  async #until(isReached: () => boolean, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
-    while (!this.#complete || this.#revision < revision) {
-      this.#waiting = true;
-      await abortable(this.#progress.promise, signal);
+    const stalled = new AbortController();
+    let [changes, looksInVain] = [this.#changes, 0];
+    const looking = setInterval(() => {
+      looksInVain = this.#changes === changes ? looksInVain + 1 : 0;
+      changes = this.#changes;
+      if (looksInVain === 2)
+        stalled.abort(new Error(`NATS has sent no change of the store for ${2 * stallLookMs} ms, though one is due`));
+    }, stallLookMs);
+    try {
+      while (!this.#complete || !isReached()) {
+        this.#waiting = true;
+        await abortable(this.#progress.promise, signal, stalled.signal);
+      }
+    } finally {
+      clearInterval(looking);
     }
   }
 

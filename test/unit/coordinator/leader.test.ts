@@ -31,7 +31,6 @@ describe("a leader", () => {
     const term = {
       term: 3n,
       lease: process,
-      revision: 1,
       signal: end.signal,
       held: () => true,
       resign: (reason: string) => {
