@@ -8,10 +8,13 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { type JetStreamManager, type KV, KvWatchInclude, type NatsConnection, NatsError } from "nats";
 import { sleep } from "../runtime/retry.ts";
+import { pulledMessages } from "./kv-pull.ts";
 import { apiCode, apiCodes, translated } from "./nats-fault.ts";
 import { safeRemoval } from "./nats-version.ts";
 
 const bucketName = "baton";
+/** Only the marker of a removed key has this header. */
+const removalHeader = "KV-Operation";
 
 /** Maximum time for which changes are processed before other work gets its turn. */
 const sliceMs = 10;
@@ -132,16 +135,38 @@ export class KvBucket {
   }
 
   /**
-   * Passes the newest value of each matching key to `onChange`, calls `onComplete`, then passes every change in the
-   * order of revisions. Resolves when the signal aborts or the watch breaks. After a break the store may have lost its
-   * newest changes, so the caller must read it again.
+   * Passes the newest value of each key to `onChange`, calls `onComplete`, then passes every change in the order of
+   * revisions. Resolves when the signal aborts or the watch breaks. After a break the store may have lost its newest
+   * changes, so the caller must read it again. Only coordinators may watch without `keys`, a subject filter.
    */
   async watch(
     onChange: (change: KvChange) => void,
     onComplete: () => void,
     signal: AbortSignal,
-    keys = ">",
+    keys?: string,
   ): Promise<void> {
+    const changes = keys === undefined ? this.#all(onComplete, signal) : this.#matching(keys, onComplete, signal);
+    let endMs = performance.now() + sliceMs;
+    for await (const change of changes) {
+      if (change.value === undefined) this.#noteMarker(change.key);
+      onChange(change);
+      if (performance.now() < endMs) continue;
+      await nextTurn();
+      endMs = performance.now() + sliceMs;
+    }
+  }
+
+  async *#all(onComplete: () => void, signal: AbortSignal): AsyncGenerator<KvChange> {
+    const jetstream = this.#connection.jetstream({ timeout: requestTimeoutMs });
+    const source = { stream: this.#stream, subjects: this.#subjectOf(">") };
+    const prefixLength = this.#subjectOf("").length;
+    for await (const { subject, data, seq, headers } of pulledMessages(jetstream, source, onComplete, signal)) {
+      const key = subject.slice(prefixLength);
+      yield headers?.has(removalHeader) ? { key, revision: seq } : { key, value: data, revision: seq };
+    }
+  }
+
+  async *#matching(keys: string, onComplete: () => void, signal: AbortSignal): AsyncGenerator<KvChange> {
     // The client calls back at the right place among the changes, or, if all have come by then, before the first.
     let [begun, complete] = [false, false];
     const initializedFn = (): void => {
@@ -157,14 +182,9 @@ export class KvBucket {
     signal.addEventListener("abort", stop, { once: true });
     if (signal.aborted) stop();
     try {
-      let endMs = performance.now() + sliceMs;
       for await (const { key, value, revision, operation } of changes) {
-        if (operation !== "PUT") this.#noteMarker(key);
-        onChange(operation === "PUT" ? { key, value, revision } : { key, revision });
+        yield operation === "PUT" ? { key, value, revision } : { key, revision };
         if (left > 0 && --left === 0) onComplete();
-        if (performance.now() < endMs) continue;
-        await nextTurn();
-        endMs = performance.now() + sliceMs;
       }
     } catch (error) {
       if (!(error instanceof NatsError)) throw error;

@@ -2,7 +2,7 @@
  * Nodes that have said hello and have no answer yet.
  *
  * While no coordinator leads, their streams stay open, so that thousands of nodes neither ask again and again during an
- * election nor learn late of its result. They are answered in slices, in the order of their arrival.
+ * election nor learn late of its result. All are accepted or sent away in slices, in the order of their arrival.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { NodeHello, NodeStatus } from "../node/status.ts";
@@ -50,8 +50,7 @@ export class WaitingNodes {
   }
 
   greet(hello: NodeHello, stream: NodeStream): Greeting {
-    const { error, final } = this.#options.refusal();
-    if (final || this.#waiting.size >= waitingMax) return { kind: "refused", error };
+    if (this.#waiting.size >= waitingMax) return { kind: "refused", error: this.#options.refusal().error };
     const node: Waiting = { hello, stream, sinceMs: performance.now(), status: undefined, leader: undefined };
     this.#waiting.add(node);
     this.#arrived.resolve();

@@ -1,6 +1,7 @@
 /** The cluster's key-value bucket on a real NATS server: a key is written by one writer, once (SPEC F4). */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvBucket } from "../../src/bus/kv.ts";
+import { pulledAtOnce, pulledMessages } from "../../src/bus/kv-pull.ts";
 import { connectBus } from "../../src/bus/nats.ts";
 import { sharedNowMs } from "../../src/coordinator/lease-protocol.ts";
 import { LeaseRenewal } from "../../src/coordinator/lease-renewal.ts";
@@ -171,4 +172,66 @@ test("a watcher that lags behind misses no key while others are removed", async 
   expect(keys.filter((key) => !seen.has(key)).length).toBe(0);
   await bucket.removeMarkers(0);
   expect(await bucket.extent()).toMatchObject({ keys: keys.length });
+});
+
+/** A store with many keys, of which every fourth was removed together with its marker. */
+async function filledStore(stack: AsyncDisposableStack, stop: AbortSignal) {
+  const nats = stack.use(await startNatsServer());
+  const connection = await stack.use(connectBus({ servers: nats.servers, name: "watcher" })).connection(stop);
+  const bucket = await KvBucket.open(connection, 1);
+  const manager = await connection.jetstreamManager();
+  const all = Array.from({ length: 4 * pulledAtOnce }, (_, index) => `remap.r${index}.1`);
+  for (const key of all) await bucket.create(key, Buffer.alloc(10_000), stop);
+  for (let at = 1; at < all.length; at += 4) await manager.streams.deleteMessage("KV_baton", at + 1, false);
+  const consumer = async () => (await manager.consumers.list("KV_baton").next())[0];
+  return { connection, bucket, manager, consumer, keys: all.filter((_, index) => index % 4 !== 1) };
+}
+
+test("a watch completes in a store with removed keys, and continues if the server loses its consumer", async () => {
+  const stop = AbortSignal.timeout(20_000);
+  await using stack = new AsyncDisposableStack();
+  const { bucket, manager, consumer, keys } = await filledStore(stack, stop);
+  const seen: string[] = [];
+  const end = new AbortController();
+  const watching = bucket.watch(
+    ({ key }) => void seen.push(key),
+    () => void seen.push("complete"),
+    end.signal,
+  );
+  const until = (last: string) => waitFor(() => seen.includes(last), { signal: stop, timeoutMs: 15_000, what: last });
+  await until("complete");
+  await manager.consumers.delete("KV_baton", (await consumer())?.name ?? "");
+  await bucket.create("later", bytes(""), stop);
+  await until("later");
+  end.abort();
+  await watching;
+  expect(seen).toEqual([...keys, "complete", "later"]);
+});
+
+test("a reader of the store that pauses is sent only a few changes ahead", async () => {
+  const stop = AbortSignal.timeout(20_000);
+  await using stack = new AsyncDisposableStack();
+  const { connection, consumer } = await filledStore(stack, stop);
+  const source = { stream: "KV_baton", subjects: "$KV.baton.>" };
+  const messages = pulledMessages(connection.jetstream(), source, () => undefined, stop);
+  await messages.next();
+  const isServed = async () => {
+    const info = await consumer();
+    return info?.num_waiting === 0 && info.delivered.consumer_seq;
+  };
+  expect(await waitFor(isServed, { signal: stop, timeoutMs: 10_000, what: "the first answer" })).toBe(pulledAtOnce);
+  await messages.return();
+});
+
+test("a watch ends if the store is deleted and created again", async () => {
+  const stop = AbortSignal.timeout(20_000);
+  await using stack = new AsyncDisposableStack();
+  const { connection, bucket, manager } = await filledStore(stack, stop);
+  const complete = Promise.withResolvers<void>();
+  const watching = bucket.watch(() => undefined, complete.resolve, stop);
+  await complete.promise;
+  await manager.streams.delete("KV_baton");
+  await KvBucket.open(connection, 1);
+  await watching;
+  expect(stop.aborted).toBe(false);
 });

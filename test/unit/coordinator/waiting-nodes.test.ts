@@ -57,7 +57,8 @@ test("nodes are sent away when another coordinator wins", async () => {
   greet("a");
   election.winner = "other";
   await vi.waitFor(() => expect(calls).toEqual(["end a: other"]));
-  expect(() => greet("b")).toThrow("other");
+  greet("b");
+  await vi.waitFor(() => expect(calls).toEqual(["end a: other", "end b: other"]));
 });
 
 test("a leader lets other work run between nodes that arrive at once", async () => {
