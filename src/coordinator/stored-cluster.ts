@@ -35,6 +35,8 @@ const auditsKept = 100;
 
 /** Maximum number of ended remaps that are discarded in one turn of the event loop. */
 const prunedAtOnce = 1_000;
+/** Records between two looks for ended remaps to discard. Each look passes all old ones that are still needed. */
+const recordsPerPrune = 100;
 
 /** Everything that a new leader needs. */
 export interface Recovered {
@@ -71,6 +73,7 @@ export class StoredCluster {
   #acceptedTerm = 0n;
   #newestTerm: bigint | undefined;
   #lastEntry = 0;
+  #records = 0;
   #complete = false;
 
   /** The lease with the highest term. Throws {@link StoredValueError}. */
@@ -94,6 +97,7 @@ export class StoredCluster {
 
   /** Takes at most `max` of the keys that can be removed from the store. */
   takeObsolete(max: number): readonly string[] {
+    if (this.#complete && this.#obsolete.size < max) this.#remaps.prune(prunedAtOnce);
     const taken: string[] = [];
     for (const key of this.#obsolete) {
       if (taken.length === max) break;
@@ -148,7 +152,7 @@ export class StoredCluster {
     if (kind === "remap" && Number(step) >= 1) {
       // A copy: the value is a part of everything that was received with it.
       this.#remaps.put({ key, id: name, step: Number(step), ...outlineOfRemap(value), data: Uint8Array.from(data) });
-      if (this.#complete) this.#remaps.prune(prunedAtOnce);
+      if (this.#complete && ++this.#records % recordsPerPrune === 0) this.#remaps.prune(prunedAtOnce);
     }
     return writer;
   }
