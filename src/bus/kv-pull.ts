@@ -21,7 +21,7 @@ export interface Source {
 }
 
 /** Maximum number of messages that are requested and not yet taken. */
-export const pulledAtOnce = 512;
+export const pulledAtOnce = 256;
 /** A consumer that sends nothing for twice this time is replaced. */
 const heartbeatMs = 5_000;
 /** The server removes a consumer that nobody has asked for this long. */

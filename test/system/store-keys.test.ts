@@ -180,7 +180,7 @@ async function filledStore(stack: AsyncDisposableStack, stop: AbortSignal) {
   const connection = await stack.use(connectBus({ servers: nats.servers, name: "watcher" })).connection(stop);
   const bucket = await KvBucket.open(connection, 1);
   const manager = await connection.jetstreamManager();
-  const all = Array.from({ length: 2 * pulledAtOnce }, (_, index) => `remap.r${index}.1`);
+  const all = Array.from({ length: 4 * pulledAtOnce }, (_, index) => `remap.r${index}.1`);
   for (const key of all) await bucket.create(key, Buffer.alloc(10_000), stop);
   for (let at = 1; at < all.length; at += 4) await manager.streams.deleteMessage("KV_baton", at + 1, false);
   const consumer = async () => (await manager.consumers.list("KV_baton").next())[0];
