@@ -13,6 +13,7 @@ import {
   nanos,
 } from "nats";
 import { sleep } from "../runtime/retry.ts";
+import { BusError } from "./bus.ts";
 
 export interface Source {
   readonly stream: string;
@@ -22,7 +23,7 @@ export interface Source {
 
 /** Maximum number of messages that are requested and not yet taken. */
 export const pulledAtOnce = 256;
-/** A consumer that sends nothing for twice this time is replaced. */
+/** A consumer that sends nothing for twice this time is replaced, unless the connection was lost meanwhile. */
 const heartbeatMs = 5_000;
 /** The server removes a consumer that nobody has asked for this long. */
 const inactiveMs = 10_000;
@@ -30,8 +31,8 @@ const resumePauseMs = 100;
 
 /**
  * The stream's messages in order. Calls `onComplete` once, when those that were stored at the beginning have been taken. If
- * the consumer is lost, a new one continues. Ends if that is not possible, or when the signal aborts. Throws NatsError if it
- * can't begin.
+ * the consumer is lost, a new one continues. Ends when the signal aborts. Throws NatsError if no consumer can be created,
+ * and BusError if the stream was replaced.
  */
 export async function* pulledMessages(
   jetstream: JetStreamClient,
@@ -47,14 +48,8 @@ export async function* pulledMessages(
     if (!isComplete) onComplete();
     isComplete = true;
   };
-  const resume = async (): Promise<Consuming | undefined> => {
-    await sleep(resumePauseMs, signal);
-    const isSameStream = (await streams.info(source.stream)).created === created;
-    return isSameStream ? await consume(jetstream, source, next, signal) : undefined;
-  };
-  let consumer: Consuming | undefined = await consume(jetstream, source, next, signal);
-  for (; consumer !== undefined; consumer = await resume().catch(() => undefined)) {
-    using _consumer = consumer;
+  while (!signal.aborted) {
+    using consumer = await consume(jetstream, source, next, signal);
     if (consumer.isAtEnd) complete();
     let taken = 0;
     try {
@@ -69,6 +64,9 @@ export async function* pulledMessages(
     } catch (error) {
       if (!(error instanceof NatsError)) throw error;
     }
+    await sleep(resumePauseMs, signal).catch(() => undefined);
+    if (!signal.aborted && (await streams.info(source.stream)).created !== created)
+      throw new BusError(`the stream ${source.stream} was deleted and created again`);
   }
 }
 

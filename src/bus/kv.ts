@@ -40,6 +40,8 @@ export interface KvChange {
   readonly revision: number;
 }
 
+type OnChange = (change: KvChange) => void;
+
 export class KvBucket {
   readonly #kv: KV;
   readonly #connection: NatsConnection;
@@ -135,17 +137,23 @@ export class KvBucket {
   }
 
   /**
-   * Passes the newest value of each key to `onChange`, calls `onComplete`, then passes every change in the order of
-   * revisions. Resolves when the signal aborts or the watch breaks. After a break the store may have lost its newest
-   * changes, so the caller must read it again. Only coordinators may watch without `keys`, a subject filter.
+   * Passes the newest value of each matching key to `onChange`, calls `onComplete`, then passes every change in the
+   * order of revisions. Resolves when the signal aborts or the watch breaks. After a break the store may have lost its
+   * newest changes, so the caller must read it again. For a few keys: the server sends them all at once.
    */
-  async watch(
-    onChange: (change: KvChange) => void,
-    onComplete: () => void,
-    signal: AbortSignal,
-    keys?: string,
-  ): Promise<void> {
-    const changes = keys === undefined ? this.#all(onComplete, signal) : this.#matching(keys, onComplete, signal);
+  async watch(onChange: OnChange, onComplete: () => void, signal: AbortSignal, keys = ">"): Promise<void> {
+    await this.#pass(this.#pushed(keys, onComplete, signal), onChange);
+  }
+
+  /**
+   * As {@link watch}, for all keys of a large bucket, and only for coordinators. Rejects if the watch breaks. Abort it when
+   * the connection is lost. It notices a lost change only by the next one, such as the renewal of a lease.
+   */
+  async watchAll(onChange: OnChange, onComplete: () => void, signal: AbortSignal): Promise<void> {
+    await this.#pass(this.#pulled(onComplete, signal), onChange);
+  }
+
+  async #pass(changes: AsyncIterable<KvChange>, onChange: OnChange): Promise<void> {
     let endMs = performance.now() + sliceMs;
     for await (const change of changes) {
       if (change.value === undefined) this.#noteMarker(change.key);
@@ -156,7 +164,7 @@ export class KvBucket {
     }
   }
 
-  async *#all(onComplete: () => void, signal: AbortSignal): AsyncGenerator<KvChange> {
+  async *#pulled(onComplete: () => void, signal: AbortSignal): AsyncGenerator<KvChange> {
     const jetstream = this.#connection.jetstream({ timeout: requestTimeoutMs });
     const source = { stream: this.#stream, subjects: this.#subjectOf(">") };
     const prefixLength = this.#subjectOf("").length;
@@ -166,7 +174,7 @@ export class KvBucket {
     }
   }
 
-  async *#matching(keys: string, onComplete: () => void, signal: AbortSignal): AsyncGenerator<KvChange> {
+  async *#pushed(keys: string, onComplete: () => void, signal: AbortSignal): AsyncGenerator<KvChange> {
     // The client calls back at the right place among the changes, or, if all have come by then, before the first.
     let [begun, complete] = [false, false];
     const initializedFn = (): void => {

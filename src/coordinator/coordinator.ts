@@ -120,12 +120,14 @@ export class Coordinator {
     const election = new Election({ ...this.#options, bucket, mirror, highestNodeTerm: () => this.#highestNodeTerm });
     this.#election = election;
     const watching = bucket
-      .watch(
+      .watchAll(
         (change) => mirror.apply(change),
         () => mirror.noteComplete(),
         signal,
       )
       .finally(() => end.abort(new Error("the watch of the store ended")));
+    // Its error is thrown below, when the term has ended.
+    watching.catch(() => undefined);
     try {
       await this.#checkCopy(bucket, mirror, signal);
       mirror.stopCountingKeys();

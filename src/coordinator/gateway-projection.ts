@@ -26,7 +26,7 @@ import { digestOfGateway } from "../rpc/codec/gateway-digest.ts";
 const loadedAtOnce = 500;
 
 /** A gateway accepts more, so that there is always room for the proofs of new remaps. */
-const repeatedProofsMax = 128;
+export const repeatedProofsMax = 128;
 
 const noPart: GatewayTables = { mappings: [], accepts: [], proofs: [] };
 
@@ -41,6 +41,8 @@ export class GatewayProjection {
   #proofs = 0;
   /** Addresses whose proofs wait for room, oldest first. */
   readonly #deferred = new Set<IpAddress>();
+  /** Addresses whose repeated proofs wait for room, oldest first. */
+  readonly #unrepeated = new Set<IpAddress>();
   #state: GatewayState;
 
   constructor(config: ProjectionConfig, chain: (address: IpAddress) => Chain | undefined) {
@@ -62,7 +64,13 @@ export class GatewayProjection {
     for (const address of [...this.#deferred])
       if (this.#proofs < proofsMax && !this.#touched.has(address)) changes.push(changeOf(address));
     this.#touched.clear();
-    return this.#change(merged(changes));
+    this.#change(merged(changes));
+    for (const address of this.#unrepeated) {
+      if (this.#repeated >= repeatedProofsMax) break;
+      this.#change(changeOf(address));
+      if (this.#unrepeated.has(address)) break;
+    }
+    return this.#state;
   }
 
   /** Projects what was touched, in short steps. For the many addresses of a takeover. */
@@ -96,6 +104,7 @@ export class GatewayProjection {
     this.#repeated -= repeatedIn(before);
     this.#proofs -= before.proofs.length;
     this.#deferred.delete(address);
+    this.#unrepeated.delete(address);
     const chain = this.#chain(address);
     if (chain === undefined) {
       this.#parts.delete(address);
@@ -104,6 +113,7 @@ export class GatewayProjection {
     const all = gatewayPart(chain);
     const { proofs } = all;
     const hasRoom = this.#repeated + repeatedIn(all) <= repeatedProofsMax;
+    if (!hasRoom) this.#unrepeated.add(address);
     const wanted = hasRoom ? proofs : proofs.filter(({ repeat }) => repeat !== true);
     const fits = this.#proofs + wanted.length <= proofsMax;
     if (!fits) this.#deferred.add(address);

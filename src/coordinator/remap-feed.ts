@@ -4,7 +4,7 @@
  * Watchers never delay a remap. A slow caller gets the newest state and misses those in between. The streams get every
  * change of phase, but within a phase only the newest state.
  *
- * Everything that was stored is published at least once. The first message of a step, and an action that was stored
+ * Every phase and every action is published at least once. The first message of a step, and an action that was stored
  * with a record, have the same id whichever leader publishes them.
  */
 import type { Remap } from "../remap/remap.ts";

@@ -93,7 +93,7 @@ async function write(bucket: KvBucket, signal: AbortSignal): Promise<readonly st
   const confirmed: string[] = [];
   // The bucket learns of markers by a watch.
   const ignore = (): void => undefined;
-  const watching = bucket.watch(ignore, ignore, signal).catch(ignore);
+  const watching = bucket.watchAll(ignore, ignore, signal).catch(ignore);
   for (let n = 0; !signal.aborted; n++) {
     const value = Buffer.from(String(n).padEnd(1_000));
     try {
@@ -114,7 +114,7 @@ async function keysOf(bucket: KvBucket, signal: AbortSignal): Promise<ReadonlySe
   const keys = new Set<string>();
   const complete = new AbortController();
   const stop = AbortSignal.any([signal, complete.signal, AbortSignal.timeout(recoveryMs)]);
-  await bucket.watch(
+  await bucket.watchAll(
     ({ key, value }) => void (value && keys.add(key)),
     () => complete.abort(),
     stop,

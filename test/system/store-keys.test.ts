@@ -62,7 +62,7 @@ describe("the keys of the store", () => {
     const seen = new Map<string, string>();
     const stop = new AbortController();
     const complete = Promise.withResolvers<void>();
-    const watching = second?.watch(
+    const watching = second?.watchAll(
       ({ key, value }) => void (value === undefined ? seen.delete(key) : seen.set(key, Buffer.from(value).toString())),
       () => complete.resolve(),
       AbortSignal.any([stop.signal, signal]),
@@ -159,7 +159,7 @@ test("a watcher that lags behind misses no key while others are removed", async 
   const seen = new Set<string>();
   const end = new AbortController();
   let removing: Promise<unknown> | undefined;
-  await bucket.watch(
+  await bucket.watchAll(
     ({ key, value }) => {
       removing ??= Promise.all([bucket.removeMarkers(0), bucket.remove(["old"], stop)]);
       seen.add(key);
@@ -193,7 +193,7 @@ test("a watch completes in a store with removed keys, and continues if the serve
   const { bucket, manager, consumer, keys } = await filledStore(stack, stop);
   const seen: string[] = [];
   const end = new AbortController();
-  const watching = bucket.watch(
+  const watching = bucket.watchAll(
     ({ key }) => void seen.push(key),
     () => void seen.push("complete"),
     end.signal,
@@ -228,10 +228,9 @@ test("a watch ends if the store is deleted and created again", async () => {
   await using stack = new AsyncDisposableStack();
   const { connection, bucket, manager } = await filledStore(stack, stop);
   const complete = Promise.withResolvers<void>();
-  const watching = bucket.watch(() => undefined, complete.resolve, stop);
+  const watching = bucket.watchAll(() => undefined, complete.resolve, stop).catch(String);
   await complete.promise;
   await manager.streams.delete("KV_baton");
   await KvBucket.open(connection, 1);
-  await watching;
-  expect(stop.aborted).toBe(false);
+  expect(await watching).toMatch(/created again|stream not found/);
 });

@@ -16,7 +16,7 @@ const noFields = AgentStateMessage.create();
 const addressBytes = new WeakMap<AgentAddress, Uint8Array>();
 const stateBytes = new WeakMap<AgentState, Uint8Array>();
 /** One for all, because a new writer allocates its buffer several times. */
-const writer = new BinaryWriter();
+const sharedWriter = new BinaryWriter();
 
 /** The same bytes as from the generated encoder. */
 export function agentStateBytes(state: AgentState): Uint8Array {
@@ -24,7 +24,7 @@ export function agentStateBytes(state: AgentState): Uint8Array {
   if (known !== undefined) return known;
   const addresses = state.addresses.map(bytesOfAddress);
   const { fabric, probeSource, ...rest } = agentStateToProto({ ...state, addresses: [] });
-  AgentStateMessage.encode({ ...noFields, fabric, probeSource }, writer);
+  const writer = AgentStateMessage.encode({ ...noFields, fabric, probeSource }, emptyWriter());
   for (const address of addresses) writer.raw(address);
   const bytes = AgentStateMessage.encode({ ...noFields, ...rest }, writer).finish();
   stateBytes.set(state, bytes);
@@ -34,7 +34,7 @@ export function agentStateBytes(state: AgentState): Uint8Array {
 /** The NodeDirective with this state. */
 export function agentDirectiveBytes(fence: Fence, state: AgentState): Uint8Array {
   const [fenceMessage, agent] = [fenceToProto(fence), agentStateBytes(state)];
-  writer.tag(field.state, WireType.LengthDelimited).fork();
+  const writer = emptyWriter().tag(field.state, WireType.LengthDelimited).fork();
   FenceMessage.encode(fenceMessage, writer.tag(field.fence, WireType.LengthDelimited).fork()).join();
   return writer.tag(field.agent, WireType.LengthDelimited).bytes(agent).join().finish();
 }
@@ -42,7 +42,16 @@ export function agentDirectiveBytes(fence: Fence, state: AgentState): Uint8Array
 function bytesOfAddress(address: AgentAddress): Uint8Array {
   const known = addressBytes.get(address);
   if (known !== undefined) return known;
-  const bytes = AgentStateMessage.encode({ ...noFields, addresses: [agentAddressToProto(address)] }, writer).finish();
+  const bytes = AgentStateMessage.encode(
+    { ...noFields, addresses: [agentAddressToProto(address)] },
+    emptyWriter(),
+  ).finish();
   addressBytes.set(address, bytes);
   return bytes;
+}
+
+/** Discards what an encoder that threw has left. */
+function emptyWriter(): BinaryWriter {
+  sharedWriter.finish();
+  return sharedWriter;
 }

@@ -62,7 +62,7 @@ test.each([
     jetstreamManager: async () => ({ streams: { purge } }),
   };
   const bucket = await KvBucket.open(connection as unknown as NatsConnection, 3);
-  await bucket.watch(vi.fn(), vi.fn(), signal, "remap.>");
+  await bucket.watch(vi.fn(), vi.fn(), signal);
   await bucket.removeMarkers(0);
   expect(purge).toHaveBeenCalledTimes(purges);
 });

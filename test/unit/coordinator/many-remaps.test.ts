@@ -1,6 +1,6 @@
 /** Many remaps that are requested together. */
 import { expect, test } from "vitest";
-import { GatewayProjection } from "../../../src/coordinator/gateway-projection.ts";
+import { GatewayProjection, repeatedProofsMax } from "../../../src/coordinator/gateway-projection.ts";
 import { placeMs, placesMax } from "../../../src/coordinator/remap-admission.ts";
 import { proofsMax } from "../../../src/dataplane/gateway-check.ts";
 import type { Chain } from "../../../src/remap/chain.ts";
@@ -85,4 +85,28 @@ test("a remap is published once for each phase, and again if a wait lasts", asyn
   await cluster.tick(200);
   expect(cluster.remap(id).waitingFor).not.toEqual([]);
   expect(cluster.published.findLast((remap) => remap.id === id)).toEqual(cluster.remap(id));
+});
+
+test("a drain beyond the limit of repeated proofs gets them when another one has ended", async () => {
+  const serving = await servingCluster();
+  await serving.created(publicA, "vm-b");
+  await serving.settle();
+  const model = serving.cluster.chain(publicA) ?? expect.fail("no chain");
+  const { record, live } = model.flipped[0] ?? expect.fail("no remap is draining");
+  const chains = new Map<string, Chain>();
+  const projection = new GatewayProjection(serving.cluster.config, (address) => chains.get(address));
+  for (let index = 0; index <= repeatedProofsMax + 1; index++) {
+    const [id, address] = [`r${index}`, ip(`198.18.0.${index}`)];
+    const owners = record.owners.map((owner) => ({ ...owner, remap: id }));
+    chains.set(address, {
+      base: { ...model.base, address },
+      flipped: [{ record: { ...record, id, address, owners }, live }],
+    });
+    projection.touch(address);
+  }
+  const hasNext = (): boolean => projection.state().proofs.some(({ id }) => id.includes(`r${repeatedProofsMax}`));
+  expect([projection.state().proofs.length, hasNext()]).toEqual([repeatedProofsMax, false]);
+  chains.delete("198.18.0.0");
+  projection.touch(ip("198.18.0.0"));
+  expect([projection.state().proofs.length, hasNext()]).toEqual([repeatedProofsMax, true]);
 });

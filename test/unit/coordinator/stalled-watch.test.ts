@@ -23,7 +23,7 @@ function stallingStore(completes: boolean, rival: boolean): Partial<KvBucket> {
       watcher?.({ key, value, revision });
       return { kind: "created", revision };
     },
-    async watch(onChange, onComplete, signal) {
+    async watchAll(onChange, onComplete, signal) {
       const stalls = watches++ === 0;
       for (const change of stored) onChange(change);
       if (completes || !stalls) onComplete();

@@ -45,10 +45,10 @@ test.each([
     end.abort();
     return { kind: "taken" as const };
   });
-  const bucket: Pick<KvBucket, "watch" | "extent" | "create"> = {
+  const bucket: Pick<KvBucket, "watchAll" | "extent" | "create"> = {
     create,
     extent: async () => ({ keys: 2, revision: 2 }),
-    async watch(onChange, onComplete, signal) {
+    async watchAll(onChange, onComplete, signal) {
       for (const key of copies.shift() ?? []) onChange({ key, revision: key === "a" ? 1 : 2 });
       onComplete();
       await sleep(60_000, signal).catch(() => undefined);
