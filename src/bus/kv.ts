@@ -29,7 +29,7 @@ const markersAtOnce = 16;
 const markersMax = 200_000;
 
 export type Created =
-  | { readonly kind: "created"; readonly revision: number }
+  | { readonly kind: "created" }
   /** Another process has created the key. */
   | { readonly kind: "taken" };
 
@@ -86,7 +86,8 @@ export class KvBucket {
     for (let unsure = false; ; unsure = true) {
       signal.throwIfAborted();
       try {
-        return { kind: "created", revision: await this.#kv.put(key, value, { previousSeq: 0 }) };
+        await this.#kv.put(key, value, { previousSeq: 0 });
+        return { kind: "created" };
       } catch (error) {
         if (!(error instanceof NatsError)) throw error;
         if (apiCode(error) === apiCodes.wrongLastSequence) {
@@ -261,6 +262,6 @@ export class KvBucket {
   async #stored(key: string, value: Uint8Array): Promise<Created | "other" | "unknown"> {
     const found = await this.read(key);
     if (found === undefined) return "unknown";
-    return Buffer.compare(found.value, value) === 0 ? { kind: "created", revision: found.revision } : "other";
+    return Buffer.compare(found.value, value) === 0 ? { kind: "created" } : "other";
   }
 }

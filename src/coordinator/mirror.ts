@@ -16,7 +16,7 @@ const epochsKept = 64;
  * A watch has stalled if it brings nothing for two of these intervals while a change is due. After a pause of this process,
  * one interval may pass before the connection is read.
  */
-const stallLookMs = 2_500;
+const stallIntervalMs = 2_500;
 
 export class Mirror {
   readonly stored = new StoredCluster();
@@ -90,20 +90,22 @@ export class Mirror {
   async #until(isReached: () => boolean, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     const stalled = new AbortController();
-    let [changes, looksInVain] = [this.#changes, 0];
-    const looking = setInterval(() => {
-      looksInVain = this.#changes === changes ? looksInVain + 1 : 0;
+    let [changes, silentIntervals] = [this.#changes, 0];
+    const timer = setInterval(() => {
+      silentIntervals = this.#changes === changes ? silentIntervals + 1 : 0;
       changes = this.#changes;
-      if (looksInVain === 2)
-        stalled.abort(new Error(`NATS has sent no change of the store for ${2 * stallLookMs} ms, though one is due`));
-    }, stallLookMs);
+      if (silentIntervals === 2)
+        stalled.abort(
+          new Error(`NATS has sent no change of the store for ${2 * stallIntervalMs} ms, though one is due`),
+        );
+    }, stallIntervalMs);
     try {
       while (!this.#complete || !isReached()) {
         this.#waiting = true;
         await abortable(this.#progress.promise, signal, stalled.signal);
       }
     } finally {
-      clearInterval(looking);
+      clearInterval(timer);
     }
   }
 

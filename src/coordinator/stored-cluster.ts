@@ -35,7 +35,7 @@ const auditsKept = 100;
 
 /** Maximum number of ended remaps that are discarded in one turn of the event loop. */
 const prunedAtOnce = 1_000;
-/** Records between two looks for ended remaps to discard. Each look passes all old ones that are still needed. */
+/** Old remaps are discarded once for this many records, because each time all those that must stay are checked again. */
 const recordsPerPrune = 100;
 
 /** Everything that a new leader needs. */

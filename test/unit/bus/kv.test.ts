@@ -39,7 +39,7 @@ test("a writer whose answer was lost recognises its own key, although replicas d
     laggingBucket((own) => own),
     3,
   );
-  expect(await bucket.create("lease.1", Buffer.from("mine"), signal)).toEqual({ kind: "created", revision: 7 });
+  expect(await bucket.create("lease.1", Buffer.from("mine"), signal)).toEqual({ kind: "created" });
 });
 
 test("a writer whose answer was lost learns that another one has created the key (F4)", async () => {

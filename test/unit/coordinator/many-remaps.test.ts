@@ -3,7 +3,10 @@ import { expect, test } from "vitest";
 import { GatewayProjection, repeatedProofsMax } from "../../../src/coordinator/gateway-projection.ts";
 import { placeMs, placesMax } from "../../../src/coordinator/remap-admission.ts";
 import { proofsMax } from "../../../src/dataplane/gateway-check.ts";
+import type { IpAddress } from "../../../src/flow/address.ts";
 import type { Chain } from "../../../src/remap/chain.ts";
+import type { ProjectionConfig } from "../../../src/remap/projection.ts";
+import type { RemapState } from "../../../src/remap/record.ts";
 import { FakeCluster, ip, publicA, servingCluster } from "../../support/fake-cluster.ts";
 
 /** Each instance has one address, and asks to move it to `target`, or to its neighbour. */
@@ -54,25 +57,50 @@ test("the next leader begins the remaps that were waiting", async () => {
   expect(remaps.map(({ id }) => cluster.remap(id).phase)).toEqual(Array(2 * placesMax).fill("completed"));
 });
 
-test("proofs beyond a gateway's limit wait until others have ended", async () => {
-  const { cluster } = (await requested(2)).cluster;
-  const model = cluster.chain(publicA);
-  if (model?.pending === undefined) throw new Error("no remap is preparing");
-  const { record, live } = model.pending;
+/** Projects two more copies of a remap than `max`, and removes the first: the oldest that waited then gets its proof. */
+function expectProofAfterWaiting(
+  config: ProjectionConfig,
+  max: number,
+  copyOf: (id: string, address: IpAddress) => Chain,
+) {
   const chains = new Map<string, Chain>();
-  const projection = new GatewayProjection(cluster.config, (address) => chains.get(address));
-  for (let index = 0; index <= proofsMax; index++) {
-    const [id, address] = [`r${index}`, ip(`198.18.${index >> 8}.${index & 255}`)];
-    const owners = record.owners.map((owner) => ({ ...owner, remap: id }));
-    const pending = { record: { ...record, id, address, owners }, live: { ...live, linksUp: true } };
-    chains.set(address, { ...model, base: { ...model.base, address }, pending });
+  const projection = new GatewayProjection(config, (address) => chains.get(address));
+  for (let index = 0; index <= max + 1; index++) {
+    const address = ip(`198.18.${index >> 8}.${index & 255}`);
+    chains.set(address, copyOf(`r${index}`, address));
     projection.touch(address);
   }
-  const hasLast = (): boolean => projection.state().proofs.some(({ id }) => id.includes(`r${proofsMax}`));
-  expect([projection.state().proofs.length, hasLast()]).toEqual([proofsMax, false]);
+  const hasNext = (): boolean => projection.state().proofs.some(({ id }) => id.includes(`r${max}`));
+  expect([projection.state().proofs.length, hasNext()]).toEqual([max, false]);
   chains.delete("198.18.0.0");
   projection.touch(ip("198.18.0.0"));
-  expect([projection.state().proofs.length, hasLast()]).toEqual([proofsMax, true]);
+  expect([projection.state().proofs.length, hasNext()]).toEqual([max, true]);
+}
+
+function renamed({ record, live }: RemapState, id: string, address: IpAddress): RemapState {
+  const owners = record.owners.map((owner) => ({ ...owner, remap: id }));
+  return { record: { ...record, id, address, owners }, live: { ...live, linksUp: true } };
+}
+
+test("proofs beyond a gateway's limit wait until others have ended", async () => {
+  const { cluster } = (await requested(2)).cluster;
+  const { base, pending = expect.fail("no remap is preparing") } = cluster.chain(publicA) ?? expect.fail("no chain");
+  expectProofAfterWaiting(cluster.config, proofsMax, (id, address) => ({
+    base: { ...base, address },
+    flipped: [],
+    pending: renamed(pending, id, address),
+  }));
+});
+
+test("a drain beyond the limit of repeated proofs gets them when another one has ended", async () => {
+  const serving = await servingCluster();
+  await serving.created(publicA, "vm-b");
+  await serving.settle();
+  const { base, flipped } = serving.cluster.chain(publicA) ?? expect.fail("no chain");
+  expectProofAfterWaiting(serving.cluster.config, repeatedProofsMax, (id, address) => ({
+    base: { ...base, address },
+    flipped: flipped.map((state) => renamed(state, id, address)),
+  }));
 });
 
 test("a remap is published once for each phase, and again if a wait lasts", async () => {
@@ -85,28 +113,4 @@ test("a remap is published once for each phase, and again if a wait lasts", asyn
   await cluster.tick(200);
   expect(cluster.remap(id).waitingFor).not.toEqual([]);
   expect(cluster.published.findLast((remap) => remap.id === id)).toEqual(cluster.remap(id));
-});
-
-test("a drain beyond the limit of repeated proofs gets them when another one has ended", async () => {
-  const serving = await servingCluster();
-  await serving.created(publicA, "vm-b");
-  await serving.settle();
-  const model = serving.cluster.chain(publicA) ?? expect.fail("no chain");
-  const { record, live } = model.flipped[0] ?? expect.fail("no remap is draining");
-  const chains = new Map<string, Chain>();
-  const projection = new GatewayProjection(serving.cluster.config, (address) => chains.get(address));
-  for (let index = 0; index <= repeatedProofsMax + 1; index++) {
-    const [id, address] = [`r${index}`, ip(`198.18.0.${index}`)];
-    const owners = record.owners.map((owner) => ({ ...owner, remap: id }));
-    chains.set(address, {
-      base: { ...model.base, address },
-      flipped: [{ record: { ...record, id, address, owners }, live }],
-    });
-    projection.touch(address);
-  }
-  const hasNext = (): boolean => projection.state().proofs.some(({ id }) => id.includes(`r${repeatedProofsMax}`));
-  expect([projection.state().proofs.length, hasNext()]).toEqual([repeatedProofsMax, false]);
-  chains.delete("198.18.0.0");
-  projection.touch(ip("198.18.0.0"));
-  expect([projection.state().proofs.length, hasNext()]).toEqual([repeatedProofsMax, true]);
 });

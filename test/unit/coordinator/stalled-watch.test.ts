@@ -21,7 +21,7 @@ function stallingStore(completes: boolean, rival: boolean): Partial<KvBucket> {
       const revision = stored.length + 1;
       stored.push({ key, value, revision });
       watcher?.({ key, value, revision });
-      return { kind: "created", revision };
+      return { kind: "created" };
     },
     async watchAll(onChange, onComplete, signal) {
       const stalls = watches++ === 0;
