@@ -2,22 +2,22 @@
 import type { AgentState } from "../../../src/node/state.ts";
 import { host, states } from "./agent-states.ts";
 
-function inIpv6<T>(value: T): T {
+export function withIpv6Addresses<T>(value: T): T {
   const text = (found: string) =>
     found
       .replace(/^10\.77\.0\.(\d+)$/, (_, last) => (last === "0" ? "fd77::" : `fd77::${last}`))
       .replace("203.0.113.10", "2001:db8::10");
   if (typeof value === "string") return text(value) as T;
-  if (Array.isArray(value)) return value.map(inIpv6) as T;
+  if (Array.isArray(value)) return value.map(withIpv6Addresses) as T;
   if (value === null || typeof value !== "object") return value;
-  const entries = Object.entries(value).map(([key, inner]) => [key, inIpv6(inner)] as const);
+  const entries = Object.entries(value).map(([key, inner]) => [key, withIpv6Addresses(inner)] as const);
   const result = Object.fromEntries(entries);
   return ("length" in result && result["address"] === "fd77::" ? { ...result, length: 64 } : result) as T;
 }
 
-export const ipv6States: Readonly<Record<keyof typeof states, AgentState>> = inIpv6(states);
+export const ipv6States: Readonly<Record<keyof typeof states, AgentState>> = withIpv6Addresses(states);
 
-export const ipv6Host = { ...host, deviceOf: new Map([...host.deviceOf].map(inIpv6)) };
+export const ipv6Host = { ...host, deviceOf: new Map([...host.deviceOf].map(withIpv6Addresses)) };
 
 /** One host with an address of each family in the same phase. */
 export function bothFamilies(name: keyof typeof states): AgentState {
