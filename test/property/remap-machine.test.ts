@@ -5,10 +5,11 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { IpAddress } from "../../src/flow/address.ts";
+import type { Port } from "../../src/flow/port.ts";
 import type { ReturnPath } from "../../src/node/state.ts";
 import { FakeCluster, publicA, publicB, sourceLostMs } from "../support/fake-cluster.ts";
-import type { FakeNode } from "../support/fake-node.ts";
-import { brokenInvariants } from "../support/packet-invariants.ts";
+import { type FakeNode, flowPort } from "../support/fake-node.ts";
+import { brokenInvariants, entryOf, translationOf } from "../support/packet-invariants.ts";
 
 type Op =
   | {
@@ -24,6 +25,7 @@ type Op =
       readonly follow: boolean;
       readonly returnPath: ReturnPath;
       readonly steered: boolean;
+      readonly ports: readonly Port[] | undefined;
     }
   | { readonly kind: "abort" | "cut"; readonly remap: number }
   | { readonly kind: "open" | "close"; readonly address: number; readonly node: number };
@@ -54,6 +56,7 @@ const opArbitrary: fc.Arbitrary<Op> = fc.oneof(
       follow: fc.constant(true),
       returnPath: fc.constantFrom("channel", "direct"),
       steered: fc.boolean(),
+      ports: fc.constantFrom(undefined, undefined, undefined, [flowPort], ["udp/53"] as const),
     }),
   },
   { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom("abort", "cut"), remap }) },
@@ -162,7 +165,11 @@ class Simulation {
       case "create": {
         const target = cluster.agents[op.target % cluster.agents.length] as FakeNode;
         const route = op.steered ? ({ steer: "source" } as const) : { returnPath: op.returnPath };
-        void cluster.create(addressAt(op.address), target.name, { follow: op.follow, ...route });
+        void cluster.create(addressAt(op.address), target.name, {
+          follow: op.follow,
+          ...route,
+          ...(op.ports && { ports: op.ports }),
+        });
         break;
       }
       case "abort":
@@ -189,11 +196,9 @@ class Simulation {
   /** True if a gateway sends new connections for the address to this agent, or to a relay that passes them to it. */
   #arrivesAt(agent: FakeNode, to: IpAddress): boolean {
     return this.cluster.gateways.some(({ gatewayState }) => {
-      const mapping = gatewayState?.mappings.find((entry) => entry.address === to);
-      const entry = this.cluster.agents.find(
-        (each) => mapping && each.hello().privateAddresses.includes(mapping.private),
-      );
-      const egress = entry?.agentState?.addresses.find((own) => own.address === to)?.egress;
+      const own = gatewayState && translationOf(gatewayState, to);
+      const entry = this.cluster.agents.find((each) => own && each.hello().privateAddresses.includes(own));
+      const egress = entryOf(entry, to)?.egress;
       if (egress?.kind !== "relay") return entry === agent;
       return entry?.agentState?.links.find(({ id }) => id === egress.link)?.peer === agent.name;
     });
@@ -233,16 +238,19 @@ describe("a cluster in which messages are delayed, repeated and lost", () => {
           expect(agent.agentState?.links).toEqual([]);
           expect(agent.refused).toEqual([]);
           for (const entry of agent.agentState?.addresses ?? []) {
+            const holder = simulation.cluster.cluster.inventory.addresses.get(entry.address)?.instance;
             expect(entry).toMatchObject({
               egress: { kind: "normal" },
               follows: [],
-              holdOpens: false,
+              holdOpens: agent.name !== holder,
               watchDrain: false,
             });
           }
         }
-        for (const gateway of simulation.cluster.gateways)
-          expect(gateway.gatewayState).toMatchObject({ accepts: [], proofs: [] });
+        for (const { gatewayState } of simulation.cluster.gateways) {
+          expect(gatewayState?.proofs).toEqual([]);
+          expect(gatewayState?.accepts.filter(({ ports }) => ports === undefined)).toEqual([]);
+        }
       }),
       { numRuns: Number(process.env["BATON_PROPERTY_RUNS"] ?? 150) },
     );

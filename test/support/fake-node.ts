@@ -1,8 +1,15 @@
 /** An agent or a gateway without a kernel. It checks fences, keeps its state, and reports like a real node. */
 import type { NodeSession } from "../../src/coordinator/fenced-node.ts";
 import { type IpAddress, ipAddressFromBytes } from "../../src/flow/address.ts";
+import { isSelected, type Port } from "../../src/flow/port.ts";
 import { type Fence, judgeFence } from "../../src/node/fence.ts";
-import { type AgentState, type GatewayState, hasSwitched, type ShardPosition } from "../../src/node/state.ts";
+import {
+  type AgentAddress,
+  type AgentState,
+  type GatewayState,
+  hasSwitched,
+  type ShardPosition,
+} from "../../src/node/state.ts";
 import {
   emptyStatus,
   type HookReport,
@@ -15,6 +22,11 @@ import {
   nodeFeatures,
 } from "../../src/node/status.ts";
 import type { DesiredState } from "../../src/rpc/codec/node-codec.ts";
+
+/** All flows of these nodes have this port. */
+export const flowPort: Port = "tcp/443";
+
+export const movesFlows = ({ moving }: AgentAddress): boolean => isSelected(moving, "tcp", 443);
 
 export class FakeNode {
   readonly name: string;
@@ -192,7 +204,7 @@ export class FakeNode {
         .map((entry) => ({
           address: entry.address,
           generation: entry.generation,
-          open: this.flowsOf(entry.address),
+          open: movesFlows(entry) ? this.flowsOf(entry.address) : 0,
           opened: this.opened,
           ...(entry.cut && !this.resetsConnections && { unresettable: this.flowsOf(entry.address) }),
           cut: this.#cut.get(`${entry.address} ${entry.generation}`) ?? 0,
@@ -234,7 +246,7 @@ export class FakeNode {
       const key = `${entry.address} ${entry.generation}`;
       if (hasSwitched(entry.egress) && entry.watchDrain && !this.#atSwitch.has(key))
         this.#atSwitch.set(key, this.flowsOf(entry.address));
-      if (!entry.cut || !this.resetsConnections) continue;
+      if (!entry.cut || !this.resetsConnections || !movesFlows(entry)) continue;
       this.#cut.set(key, (this.#cut.get(key) ?? 0) + this.flowsOf(entry.address));
       this.flows.set(entry.address, 0);
     }

@@ -4,7 +4,7 @@
  */
 import type { IpAddress } from "../../src/flow/address.ts";
 import type { AgentAddress, GatewayState } from "../../src/node/state.ts";
-import type { FakeNode } from "./fake-node.ts";
+import { type FakeNode, flowPort, movesFlows } from "./fake-node.ts";
 
 export function brokenInvariants(agents: readonly FakeNode[], gateways: readonly FakeNode[]): string[] {
   const states = gateways.flatMap(({ name, gatewayState }) => (gatewayState ? [{ name, state: gatewayState }] : []));
@@ -21,6 +21,12 @@ export function brokenInvariants(agents: readonly FakeNode[], gateways: readonly
     }
   }
   return broken;
+}
+
+/** The private address to which a gateway sends the packets of the flows. */
+export function translationOf({ mappings, accepts }: GatewayState, address: IpAddress): IpAddress | undefined {
+  const ofPort = accepts.find((entry) => entry.address === address && entry.ports?.includes(flowPort));
+  return (ofPort ?? mappings.find((entry) => entry.address === address))?.private;
 }
 
 function translates(state: GatewayState, address: IpAddress, own: IpAddress): boolean {
@@ -61,9 +67,9 @@ function strayOpens(
 
 /** Packets of a flow must reach its owner through every gateway (O2). */
 function wayIn(gateway: string, state: GatewayState, address: IpAddress, owner: FakeNode, agents: readonly FakeNode[]) {
-  const mapping = state.mappings.find((entry) => entry.address === address);
-  if (mapping === undefined) return [`${gateway} has no mapping for ${address}, but ${owner.name} has flows of it`];
-  const holder = agents.find((agent) => agent.hello().privateAddresses.includes(mapping.private));
+  const own = translationOf(state, address);
+  if (own === undefined) return [`${gateway} has no mapping for ${address}, but ${owner.name} has flows of it`];
+  const holder = agents.find((agent) => agent.hello().privateAddresses.includes(own));
   if (holder === owner) return [];
   const way = `${gateway} sends ${address} to ${holder?.name}, which`;
   const follow = entryOf(holder, address)?.follows.find((candidate) => candidate.owner === owner.name);
@@ -102,6 +108,8 @@ function wayOut(
   return broken;
 }
 
-function entryOf(agent: FakeNode | undefined, address: IpAddress): AgentAddress | undefined {
-  return agent?.agentState?.addresses.find((entry) => entry.address === address);
+/** The agent's orders for the address, as far as they apply to the flows. */
+export function entryOf(agent: FakeNode | undefined, address: IpAddress): AgentAddress | undefined {
+  const entry = agent?.agentState?.addresses.find((each) => each.address === address);
+  return entry === undefined || movesFlows(entry) ? entry : { ...entry, egress: { kind: "normal" }, follows: [] };
 }
