@@ -69,6 +69,34 @@ const unmeasured = [
   "store-keys",
 ].map((name) => `test/system/${name}.test.ts`);
 
+/** Unit tests that take seconds, because they simulate hours, start processes or wait for real timers. */
+const slowUnits = [
+  "property/gossip-datagrams",
+  "property/placement",
+  "simulation/**/*",
+  "unit/agent/tracker-keeper",
+  "unit/bus/flow-publisher",
+  "unit/check/breaking",
+  "unit/cli/baton",
+  "unit/cli/doctor",
+  "unit/cli/evacuate-command",
+  "unit/cli/unknown-outcomes",
+  "unit/cluster/events",
+  "unit/cluster/membership",
+  "unit/cluster/seeds",
+  "unit/coordinator/placing",
+  "unit/coordinator/stalled-watch",
+  "unit/rpc/failover",
+  "unit/rpc/tracker-directory",
+  "unit/rpc/tracker-service",
+  "unit/tracker/candidates",
+  "unit/tracker/placer",
+  "unit/tracker/replica",
+  "unit/tracker/store-keeper",
+  "unit/tracker/tracker",
+  "unit/traffic/client-server",
+].map((name) => `test/${name}.test.ts`);
+
 /** Catches tests that hang, not slow ones: many tests start processes, which takes long on a loaded machine. */
 const longTimeouts = { testTimeout: 60_000, hookTimeout: 60_000 };
 
@@ -78,13 +106,15 @@ const shared = { fileParallelism: false, ...longTimeouts };
 /** These tests share the Docker engine that test/containers/engine/run starts. */
 const inContainers = { fileParallelism: false, testTimeout: 300_000, hookTimeout: 300_000 };
 
-export default defineConfig({
+export default defineConfig(({ mode }) => ({
   test: {
     projects: [
       {
         test: {
           name: "unit",
           include: ["test/unit/**/*.test.ts", "test/property/**/*.test.ts", "test/simulation/**/*.test.ts"],
+          // `npm run test:fast` has this mode.
+          exclude: mode === "fast" ? slowUnits : [],
           setupFiles: ["test/support/property-seed.ts"],
           // By default, vitest leaves one processor idle, which is half of a machine with two.
           maxWorkers: "100%",
@@ -123,4 +153,4 @@ export default defineConfig({
       },
     ],
   },
-});
+}));
