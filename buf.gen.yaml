@@ -16,3 +16,4 @@ plugins:
       - removeEnumPrefix=true
       - unrecognizedEnum=false
       - exportCommonSymbols=false
+      - outputJsonMethods=false

@@ -61,7 +61,7 @@ export type Egress =
   /** Connections opened from now on are recorded as old ones. */
   | { readonly kind: "armed"; readonly link: LinkId }
   | { readonly kind: "channel"; readonly link: LinkId }
-  /** Replies use the host's own routes. Connections that the host itself opens from now on are dropped. */
+  /** Replies use the host's own routes. Connections that the host itself opens from now on go through the channel. */
   | { readonly kind: "direct"; readonly link: LinkId }
   /** The gateways still send the address here. This host replies by its own routes, and passes new flows into the link. */
   | { readonly kind: "relay"; readonly link: LinkId }

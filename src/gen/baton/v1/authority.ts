@@ -253,44 +253,6 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     }
   },
 
-  fromJSON(object: any): JoinRequest {
-    return {
-      token: isSet(object.token) ? globalThis.String(object.token) : "",
-      secret: isSet(object.secret) ? globalThis.String(object.secret) : "",
-      publicKey: isSet(object.publicKey)
-        ? globalThis.String(object.publicKey)
-        : isSet(object.public_key)
-        ? globalThis.String(object.public_key)
-        : "",
-      natsKey: isSet(object.natsKey)
-        ? globalThis.String(object.natsKey)
-        : isSet(object.nats_key)
-        ? globalThis.String(object.nats_key)
-        : "",
-      nowMs: isSet(object.nowMs) ? BigInt(object.nowMs) : isSet(object.now_ms) ? BigInt(object.now_ms) : 0n,
-    };
-  },
-
-  toJSON(message: JoinRequest): unknown {
-    const obj: any = {};
-    if (message.token !== "") {
-      obj.token = message.token;
-    }
-    if (message.secret !== "") {
-      obj.secret = message.secret;
-    }
-    if (message.publicKey !== "") {
-      obj.publicKey = message.publicKey;
-    }
-    if (message.natsKey !== "") {
-      obj.natsKey = message.natsKey;
-    }
-    if (message.nowMs !== 0n) {
-      obj.nowMs = message.nowMs.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<JoinRequest>, I>>(base?: I): JoinRequest {
     return JoinRequest.fromPartial(base ?? ({} as any));
   },
@@ -424,48 +386,6 @@ export const JoinResponse: MessageFns<JoinResponse> = {
     }
   },
 
-  fromJSON(object: any): JoinResponse {
-    return {
-      role: isSet(object.role) ? globalThis.String(object.role) : "",
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      certificate: isSet(object.certificate) ? globalThis.String(object.certificate) : "",
-      authority: isSet(object.authority) ? globalThis.String(object.authority) : "",
-      authorityKey: isSet(object.authorityKey)
-        ? globalThis.String(object.authorityKey)
-        : isSet(object.authority_key)
-        ? globalThis.String(object.authority_key)
-        : "",
-      trust: isSet(object.trust) ? Trust.fromJSON(object.trust) : undefined,
-      settings: isSet(object.settings) ? ClusterSettings.fromJSON(object.settings) : undefined,
-    };
-  },
-
-  toJSON(message: JoinResponse): unknown {
-    const obj: any = {};
-    if (message.role !== "") {
-      obj.role = message.role;
-    }
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.certificate !== "") {
-      obj.certificate = message.certificate;
-    }
-    if (message.authority !== "") {
-      obj.authority = message.authority;
-    }
-    if (message.authorityKey !== "") {
-      obj.authorityKey = message.authorityKey;
-    }
-    if (message.trust !== undefined) {
-      obj.trust = Trust.toJSON(message.trust);
-    }
-    if (message.settings !== undefined) {
-      obj.settings = ClusterSettings.toJSON(message.settings);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<JoinResponse>, I>>(base?: I): JoinResponse {
     return JoinResponse.fromPartial(base ?? ({} as any));
   },
@@ -595,50 +515,6 @@ export const ClusterSettings: MessageFns<ClusterSettings> = {
     }
   },
 
-  fromJSON(object: any): ClusterSettings {
-    return {
-      coordinators: globalThis.Array.isArray(object?.coordinators)
-        ? object.coordinators.map((e: any) => globalThis.String(e))
-        : [],
-      trackers: globalThis.Array.isArray(object?.trackers) ? object.trackers.map((e: any) => globalThis.String(e)) : [],
-      nats: globalThis.Array.isArray(object?.nats) ? object.nats.map((e: any) => globalThis.String(e)) : [],
-      seeds: globalThis.Array.isArray(object?.seeds) ? object.seeds.map((e: any) => globalThis.String(e)) : [],
-      fabric: globalThis.Array.isArray(object?.fabric) ? object.fabric.map((e: any) => globalThis.String(e)) : [],
-      publicPrefixes: globalThis.Array.isArray(object?.publicPrefixes)
-        ? object.publicPrefixes.map((e: any) => globalThis.String(e))
-        : globalThis.Array.isArray(object?.public_prefixes)
-        ? object.public_prefixes.map((e: any) => globalThis.String(e))
-        : [],
-      shards: isSet(object.shards) ? globalThis.Number(object.shards) : 0,
-    };
-  },
-
-  toJSON(message: ClusterSettings): unknown {
-    const obj: any = {};
-    if (message.coordinators?.length) {
-      obj.coordinators = message.coordinators;
-    }
-    if (message.trackers?.length) {
-      obj.trackers = message.trackers;
-    }
-    if (message.nats?.length) {
-      obj.nats = message.nats;
-    }
-    if (message.seeds?.length) {
-      obj.seeds = message.seeds;
-    }
-    if (message.fabric?.length) {
-      obj.fabric = message.fabric;
-    }
-    if (message.publicPrefixes?.length) {
-      obj.publicPrefixes = message.publicPrefixes;
-    }
-    if (message.shards !== 0) {
-      obj.shards = Math.round(message.shards);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ClusterSettings>, I>>(base?: I): ClusterSettings {
     return ClusterSettings.fromPartial(base ?? ({} as any));
   },
@@ -700,24 +576,6 @@ export const RenewRequest: MessageFns<RenewRequest> = {
     }
   },
 
-  fromJSON(object: any): RenewRequest {
-    return {
-      publicKey: isSet(object.publicKey)
-        ? globalThis.String(object.publicKey)
-        : isSet(object.public_key)
-        ? globalThis.String(object.public_key)
-        : "",
-    };
-  },
-
-  toJSON(message: RenewRequest): unknown {
-    const obj: any = {};
-    if (message.publicKey !== "") {
-      obj.publicKey = message.publicKey;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RenewRequest>, I>>(base?: I): RenewRequest {
     return RenewRequest.fromPartial(base ?? ({} as any));
   },
@@ -773,18 +631,6 @@ export const RenewResponse: MessageFns<RenewResponse> = {
     }
   },
 
-  fromJSON(object: any): RenewResponse {
-    return { certificate: isSet(object.certificate) ? globalThis.String(object.certificate) : "" };
-  },
-
-  toJSON(message: RenewResponse): unknown {
-    const obj: any = {};
-    if (message.certificate !== "") {
-      obj.certificate = message.certificate;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RenewResponse>, I>>(base?: I): RenewResponse {
     return RenewResponse.fromPartial(base ?? ({} as any));
   },
@@ -827,15 +673,6 @@ export const GetTrustRequest: MessageFns<GetTrustRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): GetTrustRequest {
-    return {};
-  },
-
-  toJSON(_: GetTrustRequest): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<GetTrustRequest>, I>>(base?: I): GetTrustRequest {
@@ -923,44 +760,6 @@ export const Trust: MessageFns<Trust> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Trust {
-    return {
-      plainAccepted: isSet(object.plainAccepted)
-        ? globalThis.Boolean(object.plainAccepted)
-        : isSet(object.plain_accepted)
-        ? globalThis.Boolean(object.plain_accepted)
-        : false,
-      revoked: globalThis.Array.isArray(object?.revoked) ? object.revoked.map((e: any) => globalThis.String(e)) : [],
-      gossipMode: isSet(object.gossipMode)
-        ? globalThis.String(object.gossipMode)
-        : isSet(object.gossip_mode)
-        ? globalThis.String(object.gossip_mode)
-        : "",
-      gossipKeys: globalThis.Array.isArray(object?.gossipKeys)
-        ? object.gossipKeys.map((e: any) => globalThis.String(e))
-        : globalThis.Array.isArray(object?.gossip_keys)
-        ? object.gossip_keys.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: Trust): unknown {
-    const obj: any = {};
-    if (message.plainAccepted !== false) {
-      obj.plainAccepted = message.plainAccepted;
-    }
-    if (message.revoked?.length) {
-      obj.revoked = message.revoked;
-    }
-    if (message.gossipMode !== "") {
-      obj.gossipMode = message.gossipMode;
-    }
-    if (message.gossipKeys?.length) {
-      obj.gossipKeys = message.gossipKeys;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Trust>, I>>(base?: I): Trust {
@@ -1057,40 +856,6 @@ export const CreateTokenRequest: MessageFns<CreateTokenRequest> = {
     }
   },
 
-  fromJSON(object: any): CreateTokenRequest {
-    return {
-      role: isSet(object.role) ? globalThis.String(object.role) : "",
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      lifetimeMs: isSet(object.lifetimeMs)
-        ? BigInt(object.lifetimeMs)
-        : isSet(object.lifetime_ms)
-        ? BigInt(object.lifetime_ms)
-        : 0n,
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: CreateTokenRequest): unknown {
-    const obj: any = {};
-    if (message.role !== "") {
-      obj.role = message.role;
-    }
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.lifetimeMs !== 0n) {
-      obj.lifetimeMs = message.lifetimeMs.toString();
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<CreateTokenRequest>, I>>(base?: I): CreateTokenRequest {
     return CreateTokenRequest.fromPartial(base ?? ({} as any));
   },
@@ -1174,32 +939,6 @@ export const CreateTokenResponse: MessageFns<CreateTokenResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): CreateTokenResponse {
-    return {
-      token: isSet(object.token) ? globalThis.String(object.token) : "",
-      expiresAtMs: isSet(object.expiresAtMs)
-        ? BigInt(object.expiresAtMs)
-        : isSet(object.expires_at_ms)
-        ? BigInt(object.expires_at_ms)
-        : 0n,
-      endpoint: isSet(object.endpoint) ? globalThis.String(object.endpoint) : "",
-    };
-  },
-
-  toJSON(message: CreateTokenResponse): unknown {
-    const obj: any = {};
-    if (message.token !== "") {
-      obj.token = message.token;
-    }
-    if (message.expiresAtMs !== 0n) {
-      obj.expiresAtMs = message.expiresAtMs.toString();
-    }
-    if (message.endpoint !== "") {
-      obj.endpoint = message.endpoint;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<CreateTokenResponse>, I>>(base?: I): CreateTokenResponse {
@@ -1305,48 +1044,6 @@ export const AddUserRequest: MessageFns<AddUserRequest> = {
     }
   },
 
-  fromJSON(object: any): AddUserRequest {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      role: isSet(object.role) ? globalThis.String(object.role) : "",
-      publicKey: isSet(object.publicKey)
-        ? globalThis.String(object.publicKey)
-        : isSet(object.public_key)
-        ? globalThis.String(object.public_key)
-        : "",
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-      natsKey: isSet(object.natsKey)
-        ? globalThis.String(object.natsKey)
-        : isSet(object.nats_key)
-        ? globalThis.String(object.nats_key)
-        : "",
-    };
-  },
-
-  toJSON(message: AddUserRequest): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.role !== "") {
-      obj.role = message.role;
-    }
-    if (message.publicKey !== "") {
-      obj.publicKey = message.publicKey;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    if (message.natsKey !== "") {
-      obj.natsKey = message.natsKey;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<AddUserRequest>, I>>(base?: I): AddUserRequest {
     return AddUserRequest.fromPartial(base ?? ({} as any));
   },
@@ -1428,30 +1125,6 @@ export const AddUserResponse: MessageFns<AddUserResponse> = {
     }
   },
 
-  fromJSON(object: any): AddUserResponse {
-    return {
-      certificate: isSet(object.certificate) ? globalThis.String(object.certificate) : "",
-      authority: isSet(object.authority) ? globalThis.String(object.authority) : "",
-      coordinators: globalThis.Array.isArray(object?.coordinators)
-        ? object.coordinators.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: AddUserResponse): unknown {
-    const obj: any = {};
-    if (message.certificate !== "") {
-      obj.certificate = message.certificate;
-    }
-    if (message.authority !== "") {
-      obj.authority = message.authority;
-    }
-    if (message.coordinators?.length) {
-      obj.coordinators = message.coordinators;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<AddUserResponse>, I>>(base?: I): AddUserResponse {
     return AddUserResponse.fromPartial(base ?? ({} as any));
   },
@@ -1496,15 +1169,6 @@ export const ListCredentialsRequest: MessageFns<ListCredentialsRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): ListCredentialsRequest {
-    return {};
-  },
-
-  toJSON(_: ListCredentialsRequest): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListCredentialsRequest>, I>>(base?: I): ListCredentialsRequest {
@@ -1592,46 +1256,6 @@ export const ListCredentialsResponse: MessageFns<ListCredentialsResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ListCredentialsResponse {
-    return {
-      credentials: globalThis.Array.isArray(object?.credentials)
-        ? object.credentials.map((e: any) => Credential.fromJSON(e))
-        : [],
-      plainAccepted: isSet(object.plainAccepted)
-        ? globalThis.Boolean(object.plainAccepted)
-        : isSet(object.plain_accepted)
-        ? globalThis.Boolean(object.plain_accepted)
-        : false,
-      natsOpen: isSet(object.natsOpen)
-        ? globalThis.Boolean(object.natsOpen)
-        : isSet(object.nats_open)
-        ? globalThis.Boolean(object.nats_open)
-        : false,
-      natsAccountShared: isSet(object.natsAccountShared)
-        ? globalThis.Boolean(object.natsAccountShared)
-        : isSet(object.nats_account_shared)
-        ? globalThis.Boolean(object.nats_account_shared)
-        : false,
-    };
-  },
-
-  toJSON(message: ListCredentialsResponse): unknown {
-    const obj: any = {};
-    if (message.credentials?.length) {
-      obj.credentials = message.credentials.map((e) => Credential.toJSON(e));
-    }
-    if (message.plainAccepted !== false) {
-      obj.plainAccepted = message.plainAccepted;
-    }
-    if (message.natsOpen !== false) {
-      obj.natsOpen = message.natsOpen;
-    }
-    if (message.natsAccountShared !== false) {
-      obj.natsAccountShared = message.natsAccountShared;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListCredentialsResponse>, I>>(base?: I): ListCredentialsResponse {
@@ -1739,40 +1363,6 @@ export const Credential: MessageFns<Credential> = {
     }
   },
 
-  fromJSON(object: any): Credential {
-    return {
-      role: isSet(object.role) ? globalThis.String(object.role) : "",
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      serial: isSet(object.serial) ? globalThis.String(object.serial) : "",
-      expiresAtMs: isSet(object.expiresAtMs)
-        ? BigInt(object.expiresAtMs)
-        : isSet(object.expires_at_ms)
-        ? BigInt(object.expires_at_ms)
-        : 0n,
-      revoked: isSet(object.revoked) ? globalThis.Boolean(object.revoked) : false,
-    };
-  },
-
-  toJSON(message: Credential): unknown {
-    const obj: any = {};
-    if (message.role !== "") {
-      obj.role = message.role;
-    }
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.serial !== "") {
-      obj.serial = message.serial;
-    }
-    if (message.expiresAtMs !== 0n) {
-      obj.expiresAtMs = message.expiresAtMs.toString();
-    }
-    if (message.revoked !== false) {
-      obj.revoked = message.revoked;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Credential>, I>>(base?: I): Credential {
     return Credential.fromPartial(base ?? ({} as any));
   },
@@ -1856,32 +1446,6 @@ export const RevokeRequest: MessageFns<RevokeRequest> = {
     }
   },
 
-  fromJSON(object: any): RevokeRequest {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      user: isSet(object.user) ? globalThis.Boolean(object.user) : false,
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: RevokeRequest): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.user !== false) {
-      obj.user = message.user;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RevokeRequest>, I>>(base?: I): RevokeRequest {
     return RevokeRequest.fromPartial(base ?? ({} as any));
   },
@@ -1939,18 +1503,6 @@ export const RevokeResponse: MessageFns<RevokeResponse> = {
     }
   },
 
-  fromJSON(object: any): RevokeResponse {
-    return { certificates: isSet(object.certificates) ? globalThis.Number(object.certificates) : 0 };
-  },
-
-  toJSON(message: RevokeResponse): unknown {
-    const obj: any = {};
-    if (message.certificates !== 0) {
-      obj.certificates = Math.round(message.certificates);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RevokeResponse>, I>>(base?: I): RevokeResponse {
     return RevokeResponse.fromPartial(base ?? ({} as any));
   },
@@ -2004,24 +1556,6 @@ export const RotateGossipKeyRequest: MessageFns<RotateGossipKeyRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): RotateGossipKeyRequest {
-    return {
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: RotateGossipKeyRequest): unknown {
-    const obj: any = {};
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<RotateGossipKeyRequest>, I>>(base?: I): RotateGossipKeyRequest {
@@ -2082,24 +1616,6 @@ export const RotateGossipKeyResponse: MessageFns<RotateGossipKeyResponse> = {
     }
   },
 
-  fromJSON(object: any): RotateGossipKeyResponse {
-    return {
-      completeAtMs: isSet(object.completeAtMs)
-        ? BigInt(object.completeAtMs)
-        : isSet(object.complete_at_ms)
-        ? BigInt(object.complete_at_ms)
-        : 0n,
-    };
-  },
-
-  toJSON(message: RotateGossipKeyResponse): unknown {
-    const obj: any = {};
-    if (message.completeAtMs !== 0n) {
-      obj.completeAtMs = message.completeAtMs.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RotateGossipKeyResponse>, I>>(base?: I): RotateGossipKeyResponse {
     return RotateGossipKeyResponse.fromPartial(base ?? ({} as any));
   },
@@ -2157,24 +1673,6 @@ export const RequireCertificatesRequest: MessageFns<RequireCertificatesRequest> 
     }
   },
 
-  fromJSON(object: any): RequireCertificatesRequest {
-    return {
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: RequireCertificatesRequest): unknown {
-    const obj: any = {};
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RequireCertificatesRequest>, I>>(base?: I): RequireCertificatesRequest {
     return RequireCertificatesRequest.fromPartial(base ?? ({} as any));
   },
@@ -2217,15 +1715,6 @@ export const RequireCertificatesResponse: MessageFns<RequireCertificatesResponse
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): RequireCertificatesResponse {
-    return {};
-  },
-
-  toJSON(_: RequireCertificatesResponse): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<RequireCertificatesResponse>, I>>(base?: I): RequireCertificatesResponse {
@@ -2528,15 +2017,9 @@ type Exact<P, I> = P extends Builtin ? P
     & { [K in keyof P as Extract<K, keyof I>]: Exact<P[K], I[K & keyof I]> }
     & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

@@ -94,45 +94,6 @@ export namespace MemberState {
   export type LEFT = typeof MemberState.LEFT;
 }
 
-export function memberStateFromJSON(object: any): MemberState {
-  switch (object) {
-    case 0:
-    case "MEMBER_STATE_UNSPECIFIED":
-      return MemberState.UNSPECIFIED;
-    case 1:
-    case "MEMBER_STATE_ALIVE":
-      return MemberState.ALIVE;
-    case 2:
-    case "MEMBER_STATE_SUSPECT":
-      return MemberState.SUSPECT;
-    case 3:
-    case "MEMBER_STATE_DEAD":
-      return MemberState.DEAD;
-    case 4:
-    case "MEMBER_STATE_LEFT":
-      return MemberState.LEFT;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum MemberState");
-  }
-}
-
-export function memberStateToJSON(object: MemberState): string {
-  switch (object) {
-    case MemberState.UNSPECIFIED:
-      return "MEMBER_STATE_UNSPECIFIED";
-    case MemberState.ALIVE:
-      return "MEMBER_STATE_ALIVE";
-    case MemberState.SUSPECT:
-      return "MEMBER_STATE_SUSPECT";
-    case MemberState.DEAD:
-      return "MEMBER_STATE_DEAD";
-    case MemberState.LEFT:
-      return "MEMBER_STATE_LEFT";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum MemberState");
-  }
-}
-
 /**
  * Trackers, coordinators and agents that may host a tracker are listed as the leading coordinator knows them from
  * gossip. Other agents and gateways are listed by their streams to it.
@@ -333,40 +294,6 @@ export const Member: MessageFns<Member> = {
     }
   },
 
-  fromJSON(object: any): Member {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      roles: globalThis.Array.isArray(object?.roles) ? object.roles.map((e: any) => globalThis.String(e)) : [],
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      state: isSet(object.state) ? memberStateFromJSON(object.state) : 0,
-      load: isSet(object.load) ? globalThis.Number(object.load) : 0,
-      hosting: isSet(object.hosting) ? globalThis.String(object.hosting) : "",
-    };
-  },
-
-  toJSON(message: Member): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.roles?.length) {
-      obj.roles = message.roles;
-    }
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.state !== 0) {
-      obj.state = memberStateToJSON(message.state);
-    }
-    if (message.load !== 0) {
-      obj.load = floatToJson(message.load);
-    }
-    if (message.hosting !== "") {
-      obj.hosting = message.hosting;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Member>, I>>(base?: I): Member {
     return Member.fromPartial(base ?? ({} as any));
   },
@@ -414,15 +341,6 @@ export const ListMembersRequest: MessageFns<ListMembersRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): ListMembersRequest {
-    return {};
-  },
-
-  toJSON(_: ListMembersRequest): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListMembersRequest>, I>>(base?: I): ListMembersRequest {
@@ -477,20 +395,6 @@ export const ListMembersResponse: MessageFns<ListMembersResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ListMembersResponse {
-    return {
-      members: globalThis.Array.isArray(object?.members) ? object.members.map((e: any) => Member.fromJSON(e)) : [],
-    };
-  },
-
-  toJSON(message: ListMembersResponse): unknown {
-    const obj: any = {};
-    if (message.members?.length) {
-      obj.members = message.members.map((e) => Member.toJSON(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListMembersResponse>, I>>(base?: I): ListMembersResponse {
@@ -655,52 +559,6 @@ export const Shard: MessageFns<Shard> = {
     }
   },
 
-  fromJSON(object: any): Shard {
-    return {
-      shard: isSet(object.shard) ? globalThis.Number(object.shard) : 0,
-      primary: isSet(object.primary) ? globalThis.String(object.primary) : "",
-      standby: isSet(object.standby) ? globalThis.String(object.standby) : "",
-      epoch: isSet(object.epoch) ? BigInt(object.epoch) : 0n,
-      lag: isSet(object.lag) ? BigInt(object.lag) : 0n,
-      flows: isSet(object.flows) ? BigInt(object.flows) : 0n,
-      complete: isSet(object.complete) ? globalThis.Boolean(object.complete) : false,
-      state: isSet(object.state) ? globalThis.String(object.state) : "",
-      pinned: isSet(object.pinned) ? globalThis.Boolean(object.pinned) : false,
-    };
-  },
-
-  toJSON(message: Shard): unknown {
-    const obj: any = {};
-    if (message.shard !== 0) {
-      obj.shard = Math.round(message.shard);
-    }
-    if (message.primary !== "") {
-      obj.primary = message.primary;
-    }
-    if (message.standby !== "") {
-      obj.standby = message.standby;
-    }
-    if (message.epoch !== 0n) {
-      obj.epoch = message.epoch.toString();
-    }
-    if (message.lag !== 0n) {
-      obj.lag = message.lag.toString();
-    }
-    if (message.flows !== 0n) {
-      obj.flows = message.flows.toString();
-    }
-    if (message.complete !== false) {
-      obj.complete = message.complete;
-    }
-    if (message.state !== "") {
-      obj.state = message.state;
-    }
-    if (message.pinned !== false) {
-      obj.pinned = message.pinned;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Shard>, I>>(base?: I): Shard {
     return Shard.fromPartial(base ?? ({} as any));
   },
@@ -751,15 +609,6 @@ export const ListShardsRequest: MessageFns<ListShardsRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): ListShardsRequest {
-    return {};
-  },
-
-  toJSON(_: ListShardsRequest): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListShardsRequest>, I>>(base?: I): ListShardsRequest {
@@ -825,26 +674,6 @@ export const ListShardsResponse: MessageFns<ListShardsResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ListShardsResponse {
-    return {
-      shards: globalThis.Array.isArray(object?.shards) ? object.shards.map((e: any) => Shard.fromJSON(e)) : [],
-      addresses: globalThis.Array.isArray(object?.addresses)
-        ? object.addresses.map((e: any) => AddressShards.fromJSON(e))
-        : [],
-    };
-  },
-
-  toJSON(message: ListShardsResponse): unknown {
-    const obj: any = {};
-    if (message.shards?.length) {
-      obj.shards = message.shards.map((e) => Shard.toJSON(e));
-    }
-    if (message.addresses?.length) {
-      obj.addresses = message.addresses.map((e) => AddressShards.toJSON(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListShardsResponse>, I>>(base?: I): ListShardsResponse {
@@ -939,28 +768,6 @@ export const AddressShards: MessageFns<AddressShards> = {
     }
   },
 
-  fromJSON(object: any): AddressShards {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      layout: isSet(object.layout) ? BucketLayout.fromJSON(object.layout) : undefined,
-      shards: globalThis.Array.isArray(object?.shards) ? object.shards.map((e: any) => globalThis.Number(e)) : [],
-    };
-  },
-
-  toJSON(message: AddressShards): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.layout !== undefined) {
-      obj.layout = BucketLayout.toJSON(message.layout);
-    }
-    if (message.shards?.length) {
-      obj.shards = message.shards.map((e) => Math.round(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<AddressShards>, I>>(base?: I): AddressShards {
     return AddressShards.fromPartial(base ?? ({} as any));
   },
@@ -1053,36 +860,6 @@ export const MoveShardRequest: MessageFns<MoveShardRequest> = {
     }
   },
 
-  fromJSON(object: any): MoveShardRequest {
-    return {
-      shard: isSet(object.shard) ? globalThis.Number(object.shard) : 0,
-      to: isSet(object.to) ? globalThis.String(object.to) : "",
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-      unpin: isSet(object.unpin) ? globalThis.Boolean(object.unpin) : false,
-    };
-  },
-
-  toJSON(message: MoveShardRequest): unknown {
-    const obj: any = {};
-    if (message.shard !== 0) {
-      obj.shard = Math.round(message.shard);
-    }
-    if (message.to !== "") {
-      obj.to = message.to;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    if (message.unpin !== false) {
-      obj.unpin = message.unpin;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<MoveShardRequest>, I>>(base?: I): MoveShardRequest {
     return MoveShardRequest.fromPartial(base ?? ({} as any));
   },
@@ -1142,18 +919,6 @@ export const MoveShardResponse: MessageFns<MoveShardResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): MoveShardResponse {
-    return { epoch: isSet(object.epoch) ? BigInt(object.epoch) : 0n };
-  },
-
-  toJSON(message: MoveShardResponse): unknown {
-    const obj: any = {};
-    if (message.epoch !== 0n) {
-      obj.epoch = message.epoch.toString();
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<MoveShardResponse>, I>>(base?: I): MoveShardResponse {
@@ -1233,32 +998,6 @@ export const SetBucketsRequest: MessageFns<SetBucketsRequest> = {
     }
   },
 
-  fromJSON(object: any): SetBucketsRequest {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      buckets: isSet(object.buckets) ? globalThis.Number(object.buckets) : 0,
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: SetBucketsRequest): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.buckets !== 0) {
-      obj.buckets = Math.round(message.buckets);
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<SetBucketsRequest>, I>>(base?: I): SetBucketsRequest {
     return SetBucketsRequest.fromPartial(base ?? ({} as any));
   },
@@ -1328,24 +1067,6 @@ export const SetBucketsResponse: MessageFns<SetBucketsResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): SetBucketsResponse {
-    return {
-      epoch: isSet(object.epoch) ? BigInt(object.epoch) : 0n,
-      layout: isSet(object.layout) ? BucketLayout.fromJSON(object.layout) : undefined,
-    };
-  },
-
-  toJSON(message: SetBucketsResponse): unknown {
-    const obj: any = {};
-    if (message.epoch !== 0n) {
-      obj.epoch = message.epoch.toString();
-    }
-    if (message.layout !== undefined) {
-      obj.layout = BucketLayout.toJSON(message.layout);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<SetBucketsResponse>, I>>(base?: I): SetBucketsResponse {
@@ -1480,10 +1201,6 @@ export const ClusterServiceClient = makeGenericClientConstructor(
   serviceName: string;
 };
 
-function floatToJson(value: number | null | undefined): number | string | null | undefined {
-  return typeof value === "number" && !globalThis.Number.isFinite(value) ? globalThis.String(value) : value;
-}
-
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
 type DeepPartial<T> = T extends bigint ? string | number | bigint
@@ -1500,15 +1217,9 @@ type Exact<P, I> = P extends Builtin ? P
     & { [K in keyof P as Extract<K, keyof I>]: Exact<P[K], I[K & keyof I]> }
     & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

@@ -26,35 +26,6 @@ export namespace Protocol {
   export type UDP = typeof Protocol.UDP;
 }
 
-export function protocolFromJSON(object: any): Protocol {
-  switch (object) {
-    case 0:
-    case "PROTOCOL_UNSPECIFIED":
-      return Protocol.UNSPECIFIED;
-    case 6:
-    case "PROTOCOL_TCP":
-      return Protocol.TCP;
-    case 17:
-    case "PROTOCOL_UDP":
-      return Protocol.UDP;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum Protocol");
-  }
-}
-
-export function protocolToJSON(object: Protocol): string {
-  switch (object) {
-    case Protocol.UNSPECIFIED:
-      return "PROTOCOL_UNSPECIFIED";
-    case Protocol.TCP:
-      return "PROTOCOL_TCP";
-    case Protocol.UDP:
-      return "PROTOCOL_UDP";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum Protocol");
-  }
-}
-
 /** State of a flow. */
 export const FlowState = {
   UNSPECIFIED: 0,
@@ -75,45 +46,6 @@ export namespace FlowState {
   export type OPEN = typeof FlowState.OPEN;
   export type CLOSING = typeof FlowState.CLOSING;
   export type CLOSED = typeof FlowState.CLOSED;
-}
-
-export function flowStateFromJSON(object: any): FlowState {
-  switch (object) {
-    case 0:
-    case "FLOW_STATE_UNSPECIFIED":
-      return FlowState.UNSPECIFIED;
-    case 1:
-    case "FLOW_STATE_HALF_OPEN":
-      return FlowState.HALF_OPEN;
-    case 2:
-    case "FLOW_STATE_OPEN":
-      return FlowState.OPEN;
-    case 3:
-    case "FLOW_STATE_CLOSING":
-      return FlowState.CLOSING;
-    case 4:
-    case "FLOW_STATE_CLOSED":
-      return FlowState.CLOSED;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum FlowState");
-  }
-}
-
-export function flowStateToJSON(object: FlowState): string {
-  switch (object) {
-    case FlowState.UNSPECIFIED:
-      return "FLOW_STATE_UNSPECIFIED";
-    case FlowState.HALF_OPEN:
-      return "FLOW_STATE_HALF_OPEN";
-    case FlowState.OPEN:
-      return "FLOW_STATE_OPEN";
-    case FlowState.CLOSING:
-      return "FLOW_STATE_CLOSING";
-    case FlowState.CLOSED:
-      return "FLOW_STATE_CLOSED";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum FlowState");
-  }
 }
 
 /** Identifies a flow by its public address and its peer. */
@@ -422,40 +354,6 @@ export const FlowKey: MessageFns<FlowKey> = {
     }
   },
 
-  fromJSON(object: any): FlowKey {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      protocol: isSet(object.protocol) ? protocolFromJSON(object.protocol) : 0,
-      peer: isSet(object.peer) ? globalThis.String(object.peer) : "",
-      peerPort: isSet(object.peerPort)
-        ? globalThis.Number(object.peerPort)
-        : isSet(object.peer_port)
-        ? globalThis.Number(object.peer_port)
-        : 0,
-      port: isSet(object.port) ? globalThis.Number(object.port) : 0,
-    };
-  },
-
-  toJSON(message: FlowKey): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.protocol !== 0) {
-      obj.protocol = protocolToJSON(message.protocol);
-    }
-    if (message.peer !== "") {
-      obj.peer = message.peer;
-    }
-    if (message.peerPort !== 0) {
-      obj.peerPort = Math.round(message.peerPort);
-    }
-    if (message.port !== 0) {
-      obj.port = Math.round(message.port);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<FlowKey>, I>>(base?: I): FlowKey {
     return FlowKey.fromPartial(base ?? ({} as any));
   },
@@ -574,44 +472,6 @@ export const Flow: MessageFns<Flow> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Flow {
-    return {
-      key: isSet(object.key) ? FlowKey.fromJSON(object.key) : undefined,
-      owner: isSet(object.owner) ? globalThis.String(object.owner) : "",
-      via: isSet(object.via) ? globalThis.String(object.via) : "",
-      state: isSet(object.state) ? flowStateFromJSON(object.state) : 0,
-      openedAtMs: isSet(object.openedAtMs)
-        ? BigInt(object.openedAtMs)
-        : isSet(object.opened_at_ms)
-        ? BigInt(object.opened_at_ms)
-        : 0n,
-      generation: isSet(object.generation) ? BigInt(object.generation) : 0n,
-    };
-  },
-
-  toJSON(message: Flow): unknown {
-    const obj: any = {};
-    if (message.key !== undefined) {
-      obj.key = FlowKey.toJSON(message.key);
-    }
-    if (message.owner !== "") {
-      obj.owner = message.owner;
-    }
-    if (message.via !== "") {
-      obj.via = message.via;
-    }
-    if (message.state !== 0) {
-      obj.state = flowStateToJSON(message.state);
-    }
-    if (message.openedAtMs !== 0n) {
-      obj.openedAtMs = message.openedAtMs.toString();
-    }
-    if (message.generation !== 0n) {
-      obj.generation = message.generation.toString();
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Flow>, I>>(base?: I): Flow {
@@ -862,98 +722,6 @@ export const FlowEventBatch: MessageFns<FlowEventBatch> = {
     }
   },
 
-  fromJSON(object: any): FlowEventBatch {
-    return {
-      instance: isSet(object.instance) ? globalThis.String(object.instance) : "",
-      boot: isSet(object.boot) ? Buffer.from(bytesFromBase64(object.boot)) : Buffer.alloc(0),
-      shard: isSet(object.shard) ? globalThis.Number(object.shard) : 0,
-      sequence: isSet(object.sequence) ? BigInt(object.sequence) : 0n,
-      baseMs: isSet(object.baseMs) ? BigInt(object.baseMs) : isSet(object.base_ms) ? BigInt(object.base_ms) : 0n,
-      addresses: globalThis.Array.isArray(object?.addresses)
-        ? object.addresses.map((e: any) => globalThis.String(e))
-        : [],
-      body: isSet(object.changes)
-        ? { $case: "changes", value: FlowChanges.fromJSON(object.changes) }
-        : isSet(object.snapshotBegin)
-        ? { $case: "snapshotBegin", value: SnapshotBegin.fromJSON(object.snapshotBegin) }
-        : isSet(object.snapshot_begin)
-        ? { $case: "snapshotBegin", value: SnapshotBegin.fromJSON(object.snapshot_begin) }
-        : isSet(object.snapshotPage)
-        ? { $case: "snapshotPage", value: SnapshotPage.fromJSON(object.snapshotPage) }
-        : isSet(object.snapshot_page)
-        ? { $case: "snapshotPage", value: SnapshotPage.fromJSON(object.snapshot_page) }
-        : isSet(object.snapshotEnd)
-        ? { $case: "snapshotEnd", value: SnapshotEnd.fromJSON(object.snapshotEnd) }
-        : isSet(object.snapshot_end)
-        ? { $case: "snapshotEnd", value: SnapshotEnd.fromJSON(object.snapshot_end) }
-        : isSet(object.barrier)
-        ? { $case: "barrier", value: BarrierMark.fromJSON(object.barrier) }
-        : isSet(object.tick)
-        ? { $case: "tick", value: Tick.fromJSON(object.tick) }
-        : isSet(object.digest)
-        ? { $case: "digest", value: Digest.fromJSON(object.digest) }
-        : isSet(object.addressOwned)
-        ? { $case: "addressOwned", value: AddressOwned.fromJSON(object.addressOwned) }
-        : isSet(object.address_owned)
-        ? { $case: "addressOwned", value: AddressOwned.fromJSON(object.address_owned) }
-        : isSet(object.instanceGone)
-        ? { $case: "instanceGone", value: InstanceGone.fromJSON(object.instanceGone) }
-        : isSet(object.instance_gone)
-        ? { $case: "instanceGone", value: InstanceGone.fromJSON(object.instance_gone) }
-        : isSet(object.forwarding)
-        ? { $case: "forwarding", value: Forwarding.fromJSON(object.forwarding) }
-        : isSet(object.places)
-        ? { $case: "places", value: PlacesTold.fromJSON(object.places) }
-        : undefined,
-    };
-  },
-
-  toJSON(message: FlowEventBatch): unknown {
-    const obj: any = {};
-    if (message.instance !== "") {
-      obj.instance = message.instance;
-    }
-    if (message.boot.length !== 0) {
-      obj.boot = base64FromBytes(message.boot);
-    }
-    if (message.shard !== 0) {
-      obj.shard = Math.round(message.shard);
-    }
-    if (message.sequence !== 0n) {
-      obj.sequence = message.sequence.toString();
-    }
-    if (message.baseMs !== 0n) {
-      obj.baseMs = message.baseMs.toString();
-    }
-    if (message.addresses?.length) {
-      obj.addresses = message.addresses;
-    }
-    if (message.body?.$case === "changes") {
-      obj.changes = FlowChanges.toJSON(message.body.value);
-    } else if (message.body?.$case === "snapshotBegin") {
-      obj.snapshotBegin = SnapshotBegin.toJSON(message.body.value);
-    } else if (message.body?.$case === "snapshotPage") {
-      obj.snapshotPage = SnapshotPage.toJSON(message.body.value);
-    } else if (message.body?.$case === "snapshotEnd") {
-      obj.snapshotEnd = SnapshotEnd.toJSON(message.body.value);
-    } else if (message.body?.$case === "barrier") {
-      obj.barrier = BarrierMark.toJSON(message.body.value);
-    } else if (message.body?.$case === "tick") {
-      obj.tick = Tick.toJSON(message.body.value);
-    } else if (message.body?.$case === "digest") {
-      obj.digest = Digest.toJSON(message.body.value);
-    } else if (message.body?.$case === "addressOwned") {
-      obj.addressOwned = AddressOwned.toJSON(message.body.value);
-    } else if (message.body?.$case === "instanceGone") {
-      obj.instanceGone = InstanceGone.toJSON(message.body.value);
-    } else if (message.body?.$case === "forwarding") {
-      obj.forwarding = Forwarding.toJSON(message.body.value);
-    } else if (message.body?.$case === "places") {
-      obj.places = PlacesTold.toJSON(message.body.value);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<FlowEventBatch>, I>>(base?: I): FlowEventBatch {
     return FlowEventBatch.fromPartial(base ?? ({} as any));
   },
@@ -1105,26 +873,6 @@ export const FlowChanges: MessageFns<FlowChanges> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): FlowChanges {
-    return {
-      flows: isSet(object.flows) ? FlowColumns.fromJSON(object.flows) : undefined,
-      coalesced: globalThis.Array.isArray(object?.coalesced)
-        ? object.coalesced.map((e: any) => globalThis.Number(e))
-        : [],
-    };
-  },
-
-  toJSON(message: FlowChanges): unknown {
-    const obj: any = {};
-    if (message.flows !== undefined) {
-      obj.flows = FlowColumns.toJSON(message.flows);
-    }
-    if (message.coalesced?.length) {
-      obj.coalesced = message.coalesced.map((e) => Math.round(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<FlowChanges>, I>>(base?: I): FlowChanges {
@@ -1301,54 +1049,6 @@ export const FlowColumns: MessageFns<FlowColumns> = {
     }
   },
 
-  fromJSON(object: any): FlowColumns {
-    return {
-      addressIndex: globalThis.Array.isArray(object?.addressIndex)
-        ? object.addressIndex.map((e: any) => globalThis.Number(e))
-        : globalThis.Array.isArray(object?.address_index)
-        ? object.address_index.map((e: any) => globalThis.Number(e))
-        : [],
-      protocol: isSet(object.protocol) ? Buffer.from(bytesFromBase64(object.protocol)) : Buffer.alloc(0),
-      peer: isSet(object.peer) ? Buffer.from(bytesFromBase64(object.peer)) : Buffer.alloc(0),
-      ports: isSet(object.ports) ? Buffer.from(bytesFromBase64(object.ports)) : Buffer.alloc(0),
-      state: isSet(object.state) ? Buffer.from(bytesFromBase64(object.state)) : Buffer.alloc(0),
-      openedBeforeMs: globalThis.Array.isArray(object?.openedBeforeMs)
-        ? object.openedBeforeMs.map((e: any) => globalThis.Number(e))
-        : globalThis.Array.isArray(object?.opened_before_ms)
-        ? object.opened_before_ms.map((e: any) => globalThis.Number(e))
-        : [],
-      generation: globalThis.Array.isArray(object?.generation)
-        ? object.generation.map((e: any) => globalThis.Number(e))
-        : [],
-    };
-  },
-
-  toJSON(message: FlowColumns): unknown {
-    const obj: any = {};
-    if (message.addressIndex?.length) {
-      obj.addressIndex = message.addressIndex.map((e) => Math.round(e));
-    }
-    if (message.protocol.length !== 0) {
-      obj.protocol = base64FromBytes(message.protocol);
-    }
-    if (message.peer.length !== 0) {
-      obj.peer = base64FromBytes(message.peer);
-    }
-    if (message.ports.length !== 0) {
-      obj.ports = base64FromBytes(message.ports);
-    }
-    if (message.state.length !== 0) {
-      obj.state = base64FromBytes(message.state);
-    }
-    if (message.openedBeforeMs?.length) {
-      obj.openedBeforeMs = message.openedBeforeMs.map((e) => Math.round(e));
-    }
-    if (message.generation?.length) {
-      obj.generation = message.generation.map((e) => Math.round(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<FlowColumns>, I>>(base?: I): FlowColumns {
     return FlowColumns.fromPartial(base ?? ({} as any));
   },
@@ -1424,24 +1124,6 @@ export const SnapshotBegin: MessageFns<SnapshotBegin> = {
     }
   },
 
-  fromJSON(object: any): SnapshotBegin {
-    return {
-      snapshot: isSet(object.snapshot) ? BigInt(object.snapshot) : 0n,
-      places: globalThis.Array.isArray(object?.places) ? object.places.map((e: any) => AddressPlace.fromJSON(e)) : [],
-    };
-  },
-
-  toJSON(message: SnapshotBegin): unknown {
-    const obj: any = {};
-    if (message.snapshot !== 0n) {
-      obj.snapshot = message.snapshot.toString();
-    }
-    if (message.places?.length) {
-      obj.places = message.places.map((e) => AddressPlace.toJSON(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<SnapshotBegin>, I>>(base?: I): SnapshotBegin {
     return SnapshotBegin.fromPartial(base ?? ({} as any));
   },
@@ -1507,24 +1189,6 @@ export const PlacesTold: MessageFns<PlacesTold> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): PlacesTold {
-    return {
-      places: globalThis.Array.isArray(object?.places) ? object.places.map((e: any) => AddressPlace.fromJSON(e)) : [],
-      released: isSet(object.released) ? globalThis.Boolean(object.released) : false,
-    };
-  },
-
-  toJSON(message: PlacesTold): unknown {
-    const obj: any = {};
-    if (message.places?.length) {
-      obj.places = message.places.map((e) => AddressPlace.toJSON(e));
-    }
-    if (message.released !== false) {
-      obj.released = message.released;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<PlacesTold>, I>>(base?: I): PlacesTold {
@@ -1616,32 +1280,6 @@ export const AddressPlace: MessageFns<AddressPlace> = {
     }
   },
 
-  fromJSON(object: any): AddressPlace {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      buckets: isSet(object.buckets) ? globalThis.Number(object.buckets) : 0,
-      generation: isSet(object.generation) ? globalThis.Number(object.generation) : 0,
-      bucket: isSet(object.bucket) ? globalThis.Number(object.bucket) : undefined,
-    };
-  },
-
-  toJSON(message: AddressPlace): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.buckets !== 0) {
-      obj.buckets = Math.round(message.buckets);
-    }
-    if (message.generation !== 0) {
-      obj.generation = Math.round(message.generation);
-    }
-    if (message.bucket !== undefined) {
-      obj.bucket = Math.round(message.bucket);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<AddressPlace>, I>>(base?: I): AddressPlace {
     return AddressPlace.fromPartial(base ?? ({} as any));
   },
@@ -1722,28 +1360,6 @@ export const BucketLayout: MessageFns<BucketLayout> = {
     }
   },
 
-  fromJSON(object: any): BucketLayout {
-    return {
-      buckets: isSet(object.buckets) ? globalThis.Number(object.buckets) : 0,
-      generation: isSet(object.generation) ? globalThis.Number(object.generation) : 0,
-      before: isSet(object.before) ? globalThis.Number(object.before) : 0,
-    };
-  },
-
-  toJSON(message: BucketLayout): unknown {
-    const obj: any = {};
-    if (message.buckets !== 0) {
-      obj.buckets = Math.round(message.buckets);
-    }
-    if (message.generation !== 0) {
-      obj.generation = Math.round(message.generation);
-    }
-    if (message.before !== 0) {
-      obj.before = Math.round(message.before);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<BucketLayout>, I>>(base?: I): BucketLayout {
     return BucketLayout.fromPartial(base ?? ({} as any));
   },
@@ -1810,24 +1426,6 @@ export const AddressLayout: MessageFns<AddressLayout> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): AddressLayout {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      layout: isSet(object.layout) ? BucketLayout.fromJSON(object.layout) : undefined,
-    };
-  },
-
-  toJSON(message: AddressLayout): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.layout !== undefined) {
-      obj.layout = BucketLayout.toJSON(message.layout);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<AddressLayout>, I>>(base?: I): AddressLayout {
@@ -1902,24 +1500,6 @@ export const SnapshotPage: MessageFns<SnapshotPage> = {
     }
   },
 
-  fromJSON(object: any): SnapshotPage {
-    return {
-      snapshot: isSet(object.snapshot) ? BigInt(object.snapshot) : 0n,
-      flows: isSet(object.flows) ? FlowColumns.fromJSON(object.flows) : undefined,
-    };
-  },
-
-  toJSON(message: SnapshotPage): unknown {
-    const obj: any = {};
-    if (message.snapshot !== 0n) {
-      obj.snapshot = message.snapshot.toString();
-    }
-    if (message.flows !== undefined) {
-      obj.flows = FlowColumns.toJSON(message.flows);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<SnapshotPage>, I>>(base?: I): SnapshotPage {
     return SnapshotPage.fromPartial(base ?? ({} as any));
   },
@@ -1992,24 +1572,6 @@ export const SnapshotEnd: MessageFns<SnapshotEnd> = {
     }
   },
 
-  fromJSON(object: any): SnapshotEnd {
-    return {
-      snapshot: isSet(object.snapshot) ? BigInt(object.snapshot) : 0n,
-      flows: isSet(object.flows) ? globalThis.Number(object.flows) : 0,
-    };
-  },
-
-  toJSON(message: SnapshotEnd): unknown {
-    const obj: any = {};
-    if (message.snapshot !== 0n) {
-      obj.snapshot = message.snapshot.toString();
-    }
-    if (message.flows !== 0) {
-      obj.flows = Math.round(message.flows);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<SnapshotEnd>, I>>(base?: I): SnapshotEnd {
     return SnapshotEnd.fromPartial(base ?? ({} as any));
   },
@@ -2066,18 +1628,6 @@ export const BarrierMark: MessageFns<BarrierMark> = {
     }
   },
 
-  fromJSON(object: any): BarrierMark {
-    return { id: isSet(object.id) ? globalThis.String(object.id) : "" };
-  },
-
-  toJSON(message: BarrierMark): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<BarrierMark>, I>>(base?: I): BarrierMark {
     return BarrierMark.fromPartial(base ?? ({} as any));
   },
@@ -2120,15 +1670,6 @@ export const Tick: MessageFns<Tick> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): Tick {
-    return {};
-  },
-
-  toJSON(_: Tick): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Tick>, I>>(base?: I): Tick {
@@ -2199,24 +1740,6 @@ export const Digest: MessageFns<Digest> = {
     }
   },
 
-  fromJSON(object: any): Digest {
-    return {
-      flows: isSet(object.flows) ? globalThis.Number(object.flows) : 0,
-      keyXor: isSet(object.keyXor) ? BigInt(object.keyXor) : isSet(object.key_xor) ? BigInt(object.key_xor) : 0n,
-    };
-  },
-
-  toJSON(message: Digest): unknown {
-    const obj: any = {};
-    if (message.flows !== 0) {
-      obj.flows = Math.round(message.flows);
-    }
-    if (message.keyXor !== 0n) {
-      obj.keyXor = message.keyXor.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Digest>, I>>(base?: I): Digest {
     return Digest.fromPartial(base ?? ({} as any));
   },
@@ -2271,20 +1794,6 @@ export const Forwarding: MessageFns<Forwarding> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Forwarding {
-    return {
-      forwards: globalThis.Array.isArray(object?.forwards) ? object.forwards.map((e: any) => Forward.fromJSON(e)) : [],
-    };
-  },
-
-  toJSON(message: Forwarding): unknown {
-    const obj: any = {};
-    if (message.forwards?.length) {
-      obj.forwards = message.forwards.map((e) => Forward.toJSON(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Forwarding>, I>>(base?: I): Forwarding {
@@ -2351,28 +1860,6 @@ export const Forward: MessageFns<Forward> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Forward {
-    return {
-      addressIndex: isSet(object.addressIndex)
-        ? globalThis.Number(object.addressIndex)
-        : isSet(object.address_index)
-        ? globalThis.Number(object.address_index)
-        : 0,
-      owner: isSet(object.owner) ? globalThis.String(object.owner) : "",
-    };
-  },
-
-  toJSON(message: Forward): unknown {
-    const obj: any = {};
-    if (message.addressIndex !== 0) {
-      obj.addressIndex = Math.round(message.addressIndex);
-    }
-    if (message.owner !== "") {
-      obj.owner = message.owner;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Forward>, I>>(base?: I): Forward {
@@ -2456,28 +1943,6 @@ export const AddressOwned: MessageFns<AddressOwned> = {
     }
   },
 
-  fromJSON(object: any): AddressOwned {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      instance: isSet(object.instance) ? globalThis.String(object.instance) : "",
-      generation: isSet(object.generation) ? BigInt(object.generation) : 0n,
-    };
-  },
-
-  toJSON(message: AddressOwned): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.instance !== "") {
-      obj.instance = message.instance;
-    }
-    if (message.generation !== 0n) {
-      obj.generation = message.generation.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<AddressOwned>, I>>(base?: I): AddressOwned {
     return AddressOwned.fromPartial(base ?? ({} as any));
   },
@@ -2537,18 +2002,6 @@ export const InstanceGone: MessageFns<InstanceGone> = {
     }
   },
 
-  fromJSON(object: any): InstanceGone {
-    return { instance: isSet(object.instance) ? globalThis.String(object.instance) : "" };
-  },
-
-  toJSON(message: InstanceGone): unknown {
-    const obj: any = {};
-    if (message.instance !== "") {
-      obj.instance = message.instance;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<InstanceGone>, I>>(base?: I): InstanceGone {
     return InstanceGone.fromPartial(base ?? ({} as any));
   },
@@ -2558,14 +2011,6 @@ export const InstanceGone: MessageFns<InstanceGone> = {
     return message;
   },
 };
-
-function bytesFromBase64(b64: string): Uint8Array {
-  return Uint8Array.from(globalThis.Buffer.from(b64, "base64"));
-}
-
-function base64FromBytes(arr: Uint8Array): string {
-  return globalThis.Buffer.from(arr).toString("base64");
-}
 
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
@@ -2583,15 +2028,9 @@ type Exact<P, I> = P extends Builtin ? P
     & { [K in keyof P as Extract<K, keyof I>]: Exact<P[K], I[K & keyof I]> }
     & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

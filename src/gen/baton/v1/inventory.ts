@@ -263,48 +263,6 @@ export const Address: MessageFns<Address> = {
     }
   },
 
-  fromJSON(object: any): Address {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      instance: isSet(object.instance) ? globalThis.String(object.instance) : "",
-      privateAddress: isSet(object.privateAddress)
-        ? globalThis.String(object.privateAddress)
-        : isSet(object.private_address)
-        ? globalThis.String(object.private_address)
-        : "",
-      generation: isSet(object.generation) ? BigInt(object.generation) : 0n,
-      remap: isSet(object.remap) ? globalThis.String(object.remap) : "",
-      relay: isSet(object.relay) ? globalThis.String(object.relay) : "",
-      ports: globalThis.Array.isArray(object?.ports) ? object.ports.map((e: any) => PortMapping.fromJSON(e)) : [],
-    };
-  },
-
-  toJSON(message: Address): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.instance !== "") {
-      obj.instance = message.instance;
-    }
-    if (message.privateAddress !== "") {
-      obj.privateAddress = message.privateAddress;
-    }
-    if (message.generation !== 0n) {
-      obj.generation = message.generation.toString();
-    }
-    if (message.remap !== "") {
-      obj.remap = message.remap;
-    }
-    if (message.relay !== "") {
-      obj.relay = message.relay;
-    }
-    if (message.ports?.length) {
-      obj.ports = message.ports.map((e) => PortMapping.toJSON(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Address>, I>>(base?: I): Address {
     return Address.fromPartial(base ?? ({} as any));
   },
@@ -390,32 +348,6 @@ export const PortMapping: MessageFns<PortMapping> = {
     }
   },
 
-  fromJSON(object: any): PortMapping {
-    return {
-      port: isSet(object.port) ? globalThis.String(object.port) : "",
-      instance: isSet(object.instance) ? globalThis.String(object.instance) : "",
-      privateAddress: isSet(object.privateAddress)
-        ? globalThis.String(object.privateAddress)
-        : isSet(object.private_address)
-        ? globalThis.String(object.private_address)
-        : "",
-    };
-  },
-
-  toJSON(message: PortMapping): unknown {
-    const obj: any = {};
-    if (message.port !== "") {
-      obj.port = message.port;
-    }
-    if (message.instance !== "") {
-      obj.instance = message.instance;
-    }
-    if (message.privateAddress !== "") {
-      obj.privateAddress = message.privateAddress;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<PortMapping>, I>>(base?: I): PortMapping {
     return PortMapping.fromPartial(base ?? ({} as any));
   },
@@ -495,36 +427,6 @@ export const ListAddressesRequest: MessageFns<ListAddressesRequest> = {
     }
   },
 
-  fromJSON(object: any): ListAddressesRequest {
-    return {
-      pageSize: isSet(object.pageSize)
-        ? globalThis.Number(object.pageSize)
-        : isSet(object.page_size)
-        ? globalThis.Number(object.page_size)
-        : 0,
-      pageToken: isSet(object.pageToken)
-        ? globalThis.String(object.pageToken)
-        : isSet(object.page_token)
-        ? globalThis.String(object.page_token)
-        : "",
-      instance: isSet(object.instance) ? globalThis.String(object.instance) : "",
-    };
-  },
-
-  toJSON(message: ListAddressesRequest): unknown {
-    const obj: any = {};
-    if (message.pageSize !== 0) {
-      obj.pageSize = Math.round(message.pageSize);
-    }
-    if (message.pageToken !== "") {
-      obj.pageToken = message.pageToken;
-    }
-    if (message.instance !== "") {
-      obj.instance = message.instance;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ListAddressesRequest>, I>>(base?: I): ListAddressesRequest {
     return ListAddressesRequest.fromPartial(base ?? ({} as any));
   },
@@ -591,30 +493,6 @@ export const ListAddressesResponse: MessageFns<ListAddressesResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ListAddressesResponse {
-    return {
-      addresses: globalThis.Array.isArray(object?.addresses)
-        ? object.addresses.map((e: any) => Address.fromJSON(e))
-        : [],
-      nextPageToken: isSet(object.nextPageToken)
-        ? globalThis.String(object.nextPageToken)
-        : isSet(object.next_page_token)
-        ? globalThis.String(object.next_page_token)
-        : "",
-    };
-  },
-
-  toJSON(message: ListAddressesResponse): unknown {
-    const obj: any = {};
-    if (message.addresses?.length) {
-      obj.addresses = message.addresses.map((e) => Address.toJSON(e));
-    }
-    if (message.nextPageToken !== "") {
-      obj.nextPageToken = message.nextPageToken;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListAddressesResponse>, I>>(base?: I): ListAddressesResponse {
@@ -706,40 +584,6 @@ export const AddAddressRequest: MessageFns<AddAddressRequest> = {
     }
   },
 
-  fromJSON(object: any): AddAddressRequest {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      instance: isSet(object.instance) ? globalThis.String(object.instance) : "",
-      privateAddress: isSet(object.privateAddress)
-        ? globalThis.String(object.privateAddress)
-        : isSet(object.private_address)
-        ? globalThis.String(object.private_address)
-        : "",
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: AddAddressRequest): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.instance !== "") {
-      obj.instance = message.instance;
-    }
-    if (message.privateAddress !== "") {
-      obj.privateAddress = message.privateAddress;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<AddAddressRequest>, I>>(base?: I): AddAddressRequest {
     return AddAddressRequest.fromPartial(base ?? ({} as any));
   },
@@ -809,28 +653,6 @@ export const RemoveAddressRequest: MessageFns<RemoveAddressRequest> = {
     }
   },
 
-  fromJSON(object: any): RemoveAddressRequest {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: RemoveAddressRequest): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RemoveAddressRequest>, I>>(base?: I): RemoveAddressRequest {
     return RemoveAddressRequest.fromPartial(base ?? ({} as any));
   },
@@ -874,15 +696,6 @@ export const RemoveAddressResponse: MessageFns<RemoveAddressResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): RemoveAddressResponse {
-    return {};
-  },
-
-  toJSON(_: RemoveAddressResponse): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<RemoveAddressResponse>, I>>(base?: I): RemoveAddressResponse {
@@ -1040,72 +853,6 @@ export const Instance: MessageFns<Instance> = {
     }
   },
 
-  fromJSON(object: any): Instance {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      privateAddresses: globalThis.Array.isArray(object?.privateAddresses)
-        ? object.privateAddresses.map((e: any) => globalThis.String(e))
-        : globalThis.Array.isArray(object?.private_addresses)
-        ? object.private_addresses.map((e: any) => globalThis.String(e))
-        : [],
-      addresses: globalThis.Array.isArray(object?.addresses)
-        ? object.addresses.map((e: any) => globalThis.String(e))
-        : [],
-      connected: isSet(object.connected) ? globalThis.Boolean(object.connected) : false,
-      lastSeenMs: isSet(object.lastSeenMs)
-        ? BigInt(object.lastSeenMs)
-        : isSet(object.last_seen_ms)
-        ? BigInt(object.last_seen_ms)
-        : 0n,
-      version: isSet(object.version) ? globalThis.String(object.version) : "",
-      heldBack: isSet(object.heldBack)
-        ? globalThis.String(object.heldBack)
-        : isSet(object.held_back)
-        ? globalThis.String(object.held_back)
-        : "",
-      troubles: globalThis.Array.isArray(object?.troubles)
-        ? object.troubles.map((e: any) => globalThis.String(e))
-        : [],
-      flowsUnknown: isSet(object.flowsUnknown)
-        ? globalThis.Boolean(object.flowsUnknown)
-        : isSet(object.flows_unknown)
-        ? globalThis.Boolean(object.flows_unknown)
-        : false,
-    };
-  },
-
-  toJSON(message: Instance): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.privateAddresses?.length) {
-      obj.privateAddresses = message.privateAddresses;
-    }
-    if (message.addresses?.length) {
-      obj.addresses = message.addresses;
-    }
-    if (message.connected !== false) {
-      obj.connected = message.connected;
-    }
-    if (message.lastSeenMs !== 0n) {
-      obj.lastSeenMs = message.lastSeenMs.toString();
-    }
-    if (message.version !== "") {
-      obj.version = message.version;
-    }
-    if (message.heldBack !== "") {
-      obj.heldBack = message.heldBack;
-    }
-    if (message.troubles?.length) {
-      obj.troubles = message.troubles;
-    }
-    if (message.flowsUnknown !== false) {
-      obj.flowsUnknown = message.flowsUnknown;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Instance>, I>>(base?: I): Instance {
     return Instance.fromPartial(base ?? ({} as any));
   },
@@ -1182,32 +929,6 @@ export const ListInstancesRequest: MessageFns<ListInstancesRequest> = {
     }
   },
 
-  fromJSON(object: any): ListInstancesRequest {
-    return {
-      pageSize: isSet(object.pageSize)
-        ? globalThis.Number(object.pageSize)
-        : isSet(object.page_size)
-        ? globalThis.Number(object.page_size)
-        : 0,
-      pageToken: isSet(object.pageToken)
-        ? globalThis.String(object.pageToken)
-        : isSet(object.page_token)
-        ? globalThis.String(object.page_token)
-        : "",
-    };
-  },
-
-  toJSON(message: ListInstancesRequest): unknown {
-    const obj: any = {};
-    if (message.pageSize !== 0) {
-      obj.pageSize = Math.round(message.pageSize);
-    }
-    if (message.pageToken !== "") {
-      obj.pageToken = message.pageToken;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ListInstancesRequest>, I>>(base?: I): ListInstancesRequest {
     return ListInstancesRequest.fromPartial(base ?? ({} as any));
   },
@@ -1273,30 +994,6 @@ export const ListInstancesResponse: MessageFns<ListInstancesResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ListInstancesResponse {
-    return {
-      instances: globalThis.Array.isArray(object?.instances)
-        ? object.instances.map((e: any) => Instance.fromJSON(e))
-        : [],
-      nextPageToken: isSet(object.nextPageToken)
-        ? globalThis.String(object.nextPageToken)
-        : isSet(object.next_page_token)
-        ? globalThis.String(object.next_page_token)
-        : "",
-    };
-  },
-
-  toJSON(message: ListInstancesResponse): unknown {
-    const obj: any = {};
-    if (message.instances?.length) {
-      obj.instances = message.instances.map((e) => Instance.toJSON(e));
-    }
-    if (message.nextPageToken !== "") {
-      obj.nextPageToken = message.nextPageToken;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListInstancesResponse>, I>>(base?: I): ListInstancesResponse {
@@ -1366,28 +1063,6 @@ export const RemoveInstanceRequest: MessageFns<RemoveInstanceRequest> = {
     }
   },
 
-  fromJSON(object: any): RemoveInstanceRequest {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: RemoveInstanceRequest): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RemoveInstanceRequest>, I>>(base?: I): RemoveInstanceRequest {
     return RemoveInstanceRequest.fromPartial(base ?? ({} as any));
   },
@@ -1431,15 +1106,6 @@ export const RemoveInstanceResponse: MessageFns<RemoveInstanceResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): RemoveInstanceResponse {
-    return {};
-  },
-
-  toJSON(_: RemoveInstanceResponse): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<RemoveInstanceResponse>, I>>(base?: I): RemoveInstanceResponse {
@@ -1565,52 +1231,6 @@ export const Gateway: MessageFns<Gateway> = {
     }
   },
 
-  fromJSON(object: any): Gateway {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      connected: isSet(object.connected) ? globalThis.Boolean(object.connected) : false,
-      lastSeenMs: isSet(object.lastSeenMs)
-        ? BigInt(object.lastSeenMs)
-        : isSet(object.last_seen_ms)
-        ? BigInt(object.last_seen_ms)
-        : 0n,
-      version: isSet(object.version) ? globalThis.String(object.version) : "",
-      current: isSet(object.current) ? globalThis.Boolean(object.current) : false,
-      heldBack: isSet(object.heldBack)
-        ? globalThis.String(object.heldBack)
-        : isSet(object.held_back)
-        ? globalThis.String(object.held_back)
-        : "",
-      troubles: globalThis.Array.isArray(object?.troubles) ? object.troubles.map((e: any) => globalThis.String(e)) : [],
-    };
-  },
-
-  toJSON(message: Gateway): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.connected !== false) {
-      obj.connected = message.connected;
-    }
-    if (message.lastSeenMs !== 0n) {
-      obj.lastSeenMs = message.lastSeenMs.toString();
-    }
-    if (message.version !== "") {
-      obj.version = message.version;
-    }
-    if (message.current !== false) {
-      obj.current = message.current;
-    }
-    if (message.heldBack !== "") {
-      obj.heldBack = message.heldBack;
-    }
-    if (message.troubles?.length) {
-      obj.troubles = message.troubles;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Gateway>, I>>(base?: I): Gateway {
     return Gateway.fromPartial(base ?? ({} as any));
   },
@@ -1661,15 +1281,6 @@ export const ListGatewaysRequest: MessageFns<ListGatewaysRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): ListGatewaysRequest {
-    return {};
-  },
-
-  toJSON(_: ListGatewaysRequest): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListGatewaysRequest>, I>>(base?: I): ListGatewaysRequest {
@@ -1724,20 +1335,6 @@ export const ListGatewaysResponse: MessageFns<ListGatewaysResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ListGatewaysResponse {
-    return {
-      gateways: globalThis.Array.isArray(object?.gateways) ? object.gateways.map((e: any) => Gateway.fromJSON(e)) : [],
-    };
-  },
-
-  toJSON(message: ListGatewaysResponse): unknown {
-    const obj: any = {};
-    if (message.gateways?.length) {
-      obj.gateways = message.gateways.map((e) => Gateway.toJSON(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListGatewaysResponse>, I>>(base?: I): ListGatewaysResponse {
@@ -1806,28 +1403,6 @@ export const RemoveGatewayRequest: MessageFns<RemoveGatewayRequest> = {
     }
   },
 
-  fromJSON(object: any): RemoveGatewayRequest {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: RemoveGatewayRequest): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RemoveGatewayRequest>, I>>(base?: I): RemoveGatewayRequest {
     return RemoveGatewayRequest.fromPartial(base ?? ({} as any));
   },
@@ -1871,15 +1446,6 @@ export const RemoveGatewayResponse: MessageFns<RemoveGatewayResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): RemoveGatewayResponse {
-    return {};
-  },
-
-  toJSON(_: RemoveGatewayResponse): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<RemoveGatewayResponse>, I>>(base?: I): RemoveGatewayResponse {
@@ -1936,24 +1502,6 @@ export const BeginAnewRequest: MessageFns<BeginAnewRequest> = {
     }
   },
 
-  fromJSON(object: any): BeginAnewRequest {
-    return {
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: BeginAnewRequest): unknown {
-    const obj: any = {};
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<BeginAnewRequest>, I>>(base?: I): BeginAnewRequest {
     return BeginAnewRequest.fromPartial(base ?? ({} as any));
   },
@@ -2007,18 +1555,6 @@ export const BeginAnewResponse: MessageFns<BeginAnewResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): BeginAnewResponse {
-    return { nodes: globalThis.Array.isArray(object?.nodes) ? object.nodes.map((e: any) => globalThis.String(e)) : [] };
-  },
-
-  toJSON(message: BeginAnewResponse): unknown {
-    const obj: any = {};
-    if (message.nodes?.length) {
-      obj.nodes = message.nodes;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<BeginAnewResponse>, I>>(base?: I): BeginAnewResponse {
@@ -2300,15 +1836,9 @@ type Exact<P, I> = P extends Builtin ? P
     & { [K in keyof P as Extract<K, keyof I>]: Exact<P[K], I[K & keyof I]> }
     & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

@@ -18,24 +18,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { BucketLayout } from "./flow.ts";
-import {
-  ChannelKind,
-  channelKindFromJSON,
-  channelKindToJSON,
-  ErrorCode,
-  errorCodeFromJSON,
-  errorCodeToJSON,
-  HookOutcome,
-  hookOutcomeFromJSON,
-  hookOutcomeToJSON,
-  ReturnPath,
-  returnPathFromJSON,
-  returnPathToJSON,
-  UdpPolicy,
-  UnknownPolicy,
-  unknownPolicyFromJSON,
-  unknownPolicyToJSON,
-} from "./remap.ts";
+import { ChannelKind, ErrorCode, HookOutcome, ReturnPath, UdpPolicy, UnknownPolicy } from "./remap.ts";
 import { ShardPosition } from "./tracker.ts";
 
 /**
@@ -56,35 +39,6 @@ export namespace NodeKind {
   export type GATEWAY = typeof NodeKind.GATEWAY;
 }
 
-export function nodeKindFromJSON(object: any): NodeKind {
-  switch (object) {
-    case 0:
-    case "NODE_KIND_UNSPECIFIED":
-      return NodeKind.UNSPECIFIED;
-    case 1:
-    case "NODE_KIND_AGENT":
-      return NodeKind.AGENT;
-    case 2:
-    case "NODE_KIND_GATEWAY":
-      return NodeKind.GATEWAY;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum NodeKind");
-  }
-}
-
-export function nodeKindToJSON(object: NodeKind): string {
-  switch (object) {
-    case NodeKind.UNSPECIFIED:
-      return "NODE_KIND_UNSPECIFIED";
-    case NodeKind.AGENT:
-      return "NODE_KIND_AGENT";
-    case NodeKind.GATEWAY:
-      return "NODE_KIND_GATEWAY";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum NodeKind");
-  }
-}
-
 /** Route of the traffic from a private address to external peers. */
 export const Egress = {
   UNSPECIFIED: 0,
@@ -95,9 +49,9 @@ export const Egress = {
   /** CHANNEL - Into the channel, except connections that this instance has opened itself since the switch. */
   CHANNEL: 3,
   /**
-   * DIRECT - By the host's own routes. Connections that this instance opens from now on are dropped, because their replies
-   * would go to the holder. Replies to handshakes go into the channel, because the holder decides which of the two
-   * instances answers a handshake.
+   * DIRECT - By the host's own routes. Connections that this instance opens from now on go through the channel, because their
+   * replies arrive at the holder. Replies to handshakes go into the channel, because the holder decides which of the
+   * two instances answers a handshake.
    */
   DIRECT: 4,
   /**
@@ -119,55 +73,6 @@ export namespace Egress {
   export type DIRECT = typeof Egress.DIRECT;
   export type RELAY = typeof Egress.RELAY;
   export type RELAYED = typeof Egress.RELAYED;
-}
-
-export function egressFromJSON(object: any): Egress {
-  switch (object) {
-    case 0:
-    case "EGRESS_UNSPECIFIED":
-      return Egress.UNSPECIFIED;
-    case 1:
-    case "EGRESS_NORMAL":
-      return Egress.NORMAL;
-    case 2:
-    case "EGRESS_ARMED":
-      return Egress.ARMED;
-    case 3:
-    case "EGRESS_CHANNEL":
-      return Egress.CHANNEL;
-    case 4:
-    case "EGRESS_DIRECT":
-      return Egress.DIRECT;
-    case 5:
-    case "EGRESS_RELAY":
-      return Egress.RELAY;
-    case 6:
-    case "EGRESS_RELAYED":
-      return Egress.RELAYED;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum Egress");
-  }
-}
-
-export function egressToJSON(object: Egress): string {
-  switch (object) {
-    case Egress.UNSPECIFIED:
-      return "EGRESS_UNSPECIFIED";
-    case Egress.NORMAL:
-      return "EGRESS_NORMAL";
-    case Egress.ARMED:
-      return "EGRESS_ARMED";
-    case Egress.CHANNEL:
-      return "EGRESS_CHANNEL";
-    case Egress.DIRECT:
-      return "EGRESS_DIRECT";
-    case Egress.RELAY:
-      return "EGRESS_RELAY";
-    case Egress.RELAYED:
-      return "EGRESS_RELAYED";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum Egress");
-  }
 }
 
 export interface NodeReport {
@@ -660,26 +565,6 @@ export const NodeReport: MessageFns<NodeReport> = {
     }
   },
 
-  fromJSON(object: any): NodeReport {
-    return {
-      report: isSet(object.hello)
-        ? { $case: "hello", value: NodeHello.fromJSON(object.hello) }
-        : isSet(object.status)
-        ? { $case: "status", value: NodeStatus.fromJSON(object.status) }
-        : undefined,
-    };
-  },
-
-  toJSON(message: NodeReport): unknown {
-    const obj: any = {};
-    if (message.report?.$case === "hello") {
-      obj.hello = NodeHello.toJSON(message.report.value);
-    } else if (message.report?.$case === "status") {
-      obj.status = NodeStatus.toJSON(message.report.value);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<NodeReport>, I>>(base?: I): NodeReport {
     return NodeReport.fromPartial(base ?? ({} as any));
   },
@@ -772,32 +657,6 @@ export const NodeDirective: MessageFns<NodeDirective> = {
     }
   },
 
-  fromJSON(object: any): NodeDirective {
-    return {
-      directive: isSet(object.state)
-        ? { $case: "state", value: DesiredState.fromJSON(object.state) }
-        : isSet(object.gatewayChange)
-        ? { $case: "gatewayChange", value: GatewayChange.fromJSON(object.gatewayChange) }
-        : isSet(object.gateway_change)
-        ? { $case: "gatewayChange", value: GatewayChange.fromJSON(object.gateway_change) }
-        : isSet(object.pace)
-        ? { $case: "pace", value: Pace.fromJSON(object.pace) }
-        : undefined,
-    };
-  },
-
-  toJSON(message: NodeDirective): unknown {
-    const obj: any = {};
-    if (message.directive?.$case === "state") {
-      obj.state = DesiredState.toJSON(message.directive.value);
-    } else if (message.directive?.$case === "gatewayChange") {
-      obj.gatewayChange = GatewayChange.toJSON(message.directive.value);
-    } else if (message.directive?.$case === "pace") {
-      obj.pace = Pace.toJSON(message.directive.value);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<NodeDirective>, I>>(base?: I): NodeDirective {
     return NodeDirective.fromPartial(base ?? ({} as any));
   },
@@ -881,32 +740,6 @@ export const Pace: MessageFns<Pace> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Pace {
-    return {
-      heardWithinMs: isSet(object.heardWithinMs)
-        ? globalThis.Number(object.heardWithinMs)
-        : isSet(object.heard_within_ms)
-        ? globalThis.Number(object.heard_within_ms)
-        : 0,
-      reconnectWithinMs: isSet(object.reconnectWithinMs)
-        ? globalThis.Number(object.reconnectWithinMs)
-        : isSet(object.reconnect_within_ms)
-        ? globalThis.Number(object.reconnect_within_ms)
-        : 0,
-    };
-  },
-
-  toJSON(message: Pace): unknown {
-    const obj: any = {};
-    if (message.heardWithinMs !== 0) {
-      obj.heardWithinMs = Math.round(message.heardWithinMs);
-    }
-    if (message.reconnectWithinMs !== 0) {
-      obj.reconnectWithinMs = Math.round(message.reconnectWithinMs);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Pace>, I>>(base?: I): Pace {
@@ -1013,36 +846,6 @@ export const Fence: MessageFns<Fence> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Fence {
-    return {
-      term: isSet(object.term) ? BigInt(object.term) : 0n,
-      leader: isSet(object.leader) ? globalThis.String(object.leader) : "",
-      generation: isSet(object.generation) ? BigInt(object.generation) : 0n,
-      digest: isSet(object.digest) ? Buffer.from(bytesFromBase64(object.digest)) : Buffer.alloc(0),
-      lease: isSet(object.lease) ? Buffer.from(bytesFromBase64(object.lease)) : Buffer.alloc(0),
-    };
-  },
-
-  toJSON(message: Fence): unknown {
-    const obj: any = {};
-    if (message.term !== 0n) {
-      obj.term = message.term.toString();
-    }
-    if (message.leader !== "") {
-      obj.leader = message.leader;
-    }
-    if (message.generation !== 0n) {
-      obj.generation = message.generation.toString();
-    }
-    if (message.digest.length !== 0) {
-      obj.digest = base64FromBytes(message.digest);
-    }
-    if (message.lease.length !== 0) {
-      obj.lease = base64FromBytes(message.lease);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Fence>, I>>(base?: I): Fence {
@@ -1314,120 +1117,6 @@ export const NodeHello: MessageFns<NodeHello> = {
     }
   },
 
-  fromJSON(object: any): NodeHello {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      kind: isSet(object.kind) ? nodeKindFromJSON(object.kind) : 0,
-      boot: isSet(object.boot) ? Buffer.from(bytesFromBase64(object.boot)) : Buffer.alloc(0),
-      version: isSet(object.version) ? globalThis.String(object.version) : "",
-      held: isSet(object.held) ? Fence.fromJSON(object.held) : undefined,
-      devices: globalThis.Array.isArray(object?.devices) ? object.devices.map((e: any) => Device.fromJSON(e)) : [],
-      privateAddresses: globalThis.Array.isArray(object?.privateAddresses)
-        ? object.privateAddresses.map((e: any) => globalThis.String(e))
-        : globalThis.Array.isArray(object?.private_addresses)
-        ? object.private_addresses.map((e: any) => globalThis.String(e))
-        : [],
-      channels: globalThis.Array.isArray(object?.channels)
-        ? object.channels.map((e: any) => channelKindFromJSON(e))
-        : [],
-      publicMtu: isSet(object.publicMtu)
-        ? globalThis.Number(object.publicMtu)
-        : isSet(object.public_mtu)
-        ? globalThis.Number(object.public_mtu)
-        : 0,
-      offlineHook: isSet(object.offlineHook)
-        ? globalThis.Boolean(object.offlineHook)
-        : isSet(object.offline_hook)
-        ? globalThis.Boolean(object.offline_hook)
-        : false,
-      resetsConnections: isSet(object.resetsConnections)
-        ? globalThis.Boolean(object.resetsConnections)
-        : isSet(object.resets_connections)
-        ? globalThis.Boolean(object.resets_connections)
-        : false,
-      kernel: isSet(object.kernel) ? Buffer.from(bytesFromBase64(object.kernel)) : Buffer.alloc(0),
-      takesChanges: isSet(object.takesChanges)
-        ? globalThis.Boolean(object.takesChanges)
-        : isSet(object.takes_changes)
-        ? globalThis.Boolean(object.takes_changes)
-        : false,
-      wireguardKey: isSet(object.wireguardKey)
-        ? Buffer.from(bytesFromBase64(object.wireguardKey))
-        : isSet(object.wireguard_key)
-        ? Buffer.from(bytesFromBase64(object.wireguard_key))
-        : Buffer.alloc(0),
-      tunnelAddress: isSet(object.tunnelAddress)
-        ? globalThis.String(object.tunnelAddress)
-        : isSet(object.tunnel_address)
-        ? globalThis.String(object.tunnel_address)
-        : "",
-      sshKey: isSet(object.sshKey)
-        ? Buffer.from(bytesFromBase64(object.sshKey))
-        : isSet(object.ssh_key)
-        ? Buffer.from(bytesFromBase64(object.ssh_key))
-        : Buffer.alloc(0),
-      features: globalThis.Array.isArray(object?.features)
-        ? object.features.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: NodeHello): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.kind !== 0) {
-      obj.kind = nodeKindToJSON(message.kind);
-    }
-    if (message.boot.length !== 0) {
-      obj.boot = base64FromBytes(message.boot);
-    }
-    if (message.version !== "") {
-      obj.version = message.version;
-    }
-    if (message.held !== undefined) {
-      obj.held = Fence.toJSON(message.held);
-    }
-    if (message.devices?.length) {
-      obj.devices = message.devices.map((e) => Device.toJSON(e));
-    }
-    if (message.privateAddresses?.length) {
-      obj.privateAddresses = message.privateAddresses;
-    }
-    if (message.channels?.length) {
-      obj.channels = message.channels.map((e) => channelKindToJSON(e));
-    }
-    if (message.publicMtu !== 0) {
-      obj.publicMtu = Math.round(message.publicMtu);
-    }
-    if (message.offlineHook !== false) {
-      obj.offlineHook = message.offlineHook;
-    }
-    if (message.resetsConnections !== false) {
-      obj.resetsConnections = message.resetsConnections;
-    }
-    if (message.kernel.length !== 0) {
-      obj.kernel = base64FromBytes(message.kernel);
-    }
-    if (message.takesChanges !== false) {
-      obj.takesChanges = message.takesChanges;
-    }
-    if (message.wireguardKey.length !== 0) {
-      obj.wireguardKey = base64FromBytes(message.wireguardKey);
-    }
-    if (message.tunnelAddress !== "") {
-      obj.tunnelAddress = message.tunnelAddress;
-    }
-    if (message.sshKey.length !== 0) {
-      obj.sshKey = base64FromBytes(message.sshKey);
-    }
-    if (message.features?.length) {
-      obj.features = message.features;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<NodeHello>, I>>(base?: I): NodeHello {
     return NodeHello.fromPartial(base ?? ({} as any));
   },
@@ -1532,38 +1221,6 @@ export const Device: MessageFns<Device> = {
     }
   },
 
-  fromJSON(object: any): Device {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      linkAddress: isSet(object.linkAddress)
-        ? Buffer.from(bytesFromBase64(object.linkAddress))
-        : isSet(object.link_address)
-        ? Buffer.from(bytesFromBase64(object.link_address))
-        : Buffer.alloc(0),
-      mtu: isSet(object.mtu) ? globalThis.Number(object.mtu) : 0,
-      addresses: globalThis.Array.isArray(object?.addresses)
-        ? object.addresses.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: Device): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.linkAddress.length !== 0) {
-      obj.linkAddress = base64FromBytes(message.linkAddress);
-    }
-    if (message.mtu !== 0) {
-      obj.mtu = Math.round(message.mtu);
-    }
-    if (message.addresses?.length) {
-      obj.addresses = message.addresses;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Device>, I>>(base?: I): Device {
     return Device.fromPartial(base ?? ({} as any));
   },
@@ -1644,30 +1301,6 @@ export const DesiredState: MessageFns<DesiredState> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): DesiredState {
-    return {
-      fence: isSet(object.fence) ? Fence.fromJSON(object.fence) : undefined,
-      state: isSet(object.agent)
-        ? { $case: "agent", value: AgentState.fromJSON(object.agent) }
-        : isSet(object.gateway)
-        ? { $case: "gateway", value: GatewayState.fromJSON(object.gateway) }
-        : undefined,
-    };
-  },
-
-  toJSON(message: DesiredState): unknown {
-    const obj: any = {};
-    if (message.fence !== undefined) {
-      obj.fence = Fence.toJSON(message.fence);
-    }
-    if (message.state?.$case === "agent") {
-      obj.agent = AgentState.toJSON(message.state.value);
-    } else if (message.state?.$case === "gateway") {
-      obj.gateway = GatewayState.toJSON(message.state.value);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<DesiredState>, I>>(base?: I): DesiredState {
@@ -1814,54 +1447,6 @@ export const AgentState: MessageFns<AgentState> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): AgentState {
-    return {
-      fabric: globalThis.Array.isArray(object?.fabric) ? object.fabric.map((e: any) => globalThis.String(e)) : [],
-      probeSource: isSet(object.probeSource)
-        ? globalThis.String(object.probeSource)
-        : isSet(object.probe_source)
-        ? globalThis.String(object.probe_source)
-        : "",
-      addresses: globalThis.Array.isArray(object?.addresses)
-        ? object.addresses.map((e: any) => AgentAddress.fromJSON(e))
-        : [],
-      links: globalThis.Array.isArray(object?.links) ? object.links.map((e: any) => Link.fromJSON(e)) : [],
-      marks: globalThis.Array.isArray(object?.marks) ? object.marks.map((e: any) => MarkRequest.fromJSON(e)) : [],
-      offline: isSet(object.offline) ? globalThis.String(object.offline) : "",
-      discards: globalThis.Array.isArray(object?.discards) ? object.discards.map((e: any) => globalThis.String(e)) : [],
-      vacate: isSet(object.vacate) ? globalThis.Boolean(object.vacate) : false,
-    };
-  },
-
-  toJSON(message: AgentState): unknown {
-    const obj: any = {};
-    if (message.fabric?.length) {
-      obj.fabric = message.fabric;
-    }
-    if (message.probeSource !== "") {
-      obj.probeSource = message.probeSource;
-    }
-    if (message.addresses?.length) {
-      obj.addresses = message.addresses.map((e) => AgentAddress.toJSON(e));
-    }
-    if (message.links?.length) {
-      obj.links = message.links.map((e) => Link.toJSON(e));
-    }
-    if (message.marks?.length) {
-      obj.marks = message.marks.map((e) => MarkRequest.toJSON(e));
-    }
-    if (message.offline !== "") {
-      obj.offline = message.offline;
-    }
-    if (message.discards?.length) {
-      obj.discards = message.discards;
-    }
-    if (message.vacate !== false) {
-      obj.vacate = message.vacate;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<AgentState>, I>>(base?: I): AgentState {
@@ -2051,78 +1636,6 @@ export const AgentAddress: MessageFns<AgentAddress> = {
     }
   },
 
-  fromJSON(object: any): AgentAddress {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      privateAddress: isSet(object.privateAddress)
-        ? globalThis.String(object.privateAddress)
-        : isSet(object.private_address)
-        ? globalThis.String(object.private_address)
-        : "",
-      generation: isSet(object.generation) ? BigInt(object.generation) : 0n,
-      egress: isSet(object.egress) ? egressFromJSON(object.egress) : 0,
-      egressLink: isSet(object.egressLink)
-        ? globalThis.Number(object.egressLink)
-        : isSet(object.egress_link)
-        ? globalThis.Number(object.egress_link)
-        : 0,
-      holdOpens: isSet(object.holdOpens)
-        ? globalThis.Boolean(object.holdOpens)
-        : isSet(object.hold_opens)
-        ? globalThis.Boolean(object.hold_opens)
-        : false,
-      follows: globalThis.Array.isArray(object?.follows)
-        ? object.follows.map((e: any) => Follow.fromJSON(e))
-        : [],
-      watchDrain: isSet(object.watchDrain)
-        ? globalThis.Boolean(object.watchDrain)
-        : isSet(object.watch_drain)
-        ? globalThis.Boolean(object.watch_drain)
-        : false,
-      cut: isSet(object.cut) ? globalThis.Boolean(object.cut) : false,
-      layout: isSet(object.layout) ? BucketLayout.fromJSON(object.layout) : undefined,
-      moving: isSet(object.moving) ? PortSelection.fromJSON(object.moving) : undefined,
-    };
-  },
-
-  toJSON(message: AgentAddress): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.privateAddress !== "") {
-      obj.privateAddress = message.privateAddress;
-    }
-    if (message.generation !== 0n) {
-      obj.generation = message.generation.toString();
-    }
-    if (message.egress !== 0) {
-      obj.egress = egressToJSON(message.egress);
-    }
-    if (message.egressLink !== 0) {
-      obj.egressLink = Math.round(message.egressLink);
-    }
-    if (message.holdOpens !== false) {
-      obj.holdOpens = message.holdOpens;
-    }
-    if (message.follows?.length) {
-      obj.follows = message.follows.map((e) => Follow.toJSON(e));
-    }
-    if (message.watchDrain !== false) {
-      obj.watchDrain = message.watchDrain;
-    }
-    if (message.cut !== false) {
-      obj.cut = message.cut;
-    }
-    if (message.layout !== undefined) {
-      obj.layout = BucketLayout.toJSON(message.layout);
-    }
-    if (message.moving !== undefined) {
-      obj.moving = PortSelection.toJSON(message.moving);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<AgentAddress>, I>>(base?: I): AgentAddress {
     return AgentAddress.fromPartial(base ?? ({} as any));
   },
@@ -2203,24 +1716,6 @@ export const PortSelection: MessageFns<PortSelection> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): PortSelection {
-    return {
-      ports: globalThis.Array.isArray(object?.ports) ? object.ports.map((e: any) => globalThis.String(e)) : [],
-      except: isSet(object.except) ? globalThis.Boolean(object.except) : false,
-    };
-  },
-
-  toJSON(message: PortSelection): unknown {
-    const obj: any = {};
-    if (message.ports?.length) {
-      obj.ports = message.ports;
-    }
-    if (message.except !== false) {
-      obj.except = message.except;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<PortSelection>, I>>(base?: I): PortSelection {
@@ -2378,72 +1873,6 @@ export const Follow: MessageFns<Follow> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Follow {
-    return {
-      owner: isSet(object.owner) ? globalThis.String(object.owner) : "",
-      ownerPrivate: isSet(object.ownerPrivate)
-        ? globalThis.String(object.ownerPrivate)
-        : isSet(object.owner_private)
-        ? globalThis.String(object.owner_private)
-        : "",
-      link: isSet(object.link) ? globalThis.Number(object.link) : 0,
-      unknown: isSet(object.unknown) ? unknownPolicyFromJSON(object.unknown) : 0,
-      settled: isSet(object.settled) ? globalThis.Boolean(object.settled) : false,
-      loadId: isSet(object.loadId)
-        ? globalThis.String(object.loadId)
-        : isSet(object.load_id)
-        ? globalThis.String(object.load_id)
-        : "",
-      loadAtLeast: globalThis.Array.isArray(object?.loadAtLeast)
-        ? object.loadAtLeast.map((e: any) => ShardPosition.fromJSON(e))
-        : globalThis.Array.isArray(object?.load_at_least)
-        ? object.load_at_least.map((e: any) => ShardPosition.fromJSON(e))
-        : [],
-      heldBefore: isSet(object.heldBefore)
-        ? globalThis.Boolean(object.heldBefore)
-        : isSet(object.held_before)
-        ? globalThis.Boolean(object.held_before)
-        : false,
-      clientAffinityMs: isSet(object.clientAffinityMs)
-        ? BigInt(object.clientAffinityMs)
-        : isSet(object.client_affinity_ms)
-        ? BigInt(object.client_affinity_ms)
-        : undefined,
-    };
-  },
-
-  toJSON(message: Follow): unknown {
-    const obj: any = {};
-    if (message.owner !== "") {
-      obj.owner = message.owner;
-    }
-    if (message.ownerPrivate !== "") {
-      obj.ownerPrivate = message.ownerPrivate;
-    }
-    if (message.link !== 0) {
-      obj.link = Math.round(message.link);
-    }
-    if (message.unknown !== 0) {
-      obj.unknown = unknownPolicyToJSON(message.unknown);
-    }
-    if (message.settled !== false) {
-      obj.settled = message.settled;
-    }
-    if (message.loadId !== "") {
-      obj.loadId = message.loadId;
-    }
-    if (message.loadAtLeast?.length) {
-      obj.loadAtLeast = message.loadAtLeast.map((e) => ShardPosition.toJSON(e));
-    }
-    if (message.heldBefore !== false) {
-      obj.heldBefore = message.heldBefore;
-    }
-    if (message.clientAffinityMs !== undefined) {
-      obj.clientAffinityMs = message.clientAffinityMs.toString();
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Follow>, I>>(base?: I): Follow {
@@ -2645,92 +2074,6 @@ export const Link: MessageFns<Link> = {
     }
   },
 
-  fromJSON(object: any): Link {
-    return {
-      id: isSet(object.id) ? globalThis.Number(object.id) : 0,
-      kind: isSet(object.kind) ? channelKindFromJSON(object.kind) : 0,
-      peer: isSet(object.peer) ? globalThis.String(object.peer) : "",
-      localPrivate: isSet(object.localPrivate)
-        ? globalThis.String(object.localPrivate)
-        : isSet(object.local_private)
-        ? globalThis.String(object.local_private)
-        : "",
-      peerPrivate: isSet(object.peerPrivate)
-        ? globalThis.String(object.peerPrivate)
-        : isSet(object.peer_private)
-        ? globalThis.String(object.peer_private)
-        : "",
-      peerLinkAddress: isSet(object.peerLinkAddress)
-        ? Buffer.from(bytesFromBase64(object.peerLinkAddress))
-        : isSet(object.peer_link_address)
-        ? Buffer.from(bytesFromBase64(object.peer_link_address))
-        : Buffer.alloc(0),
-      mtu: isSet(object.mtu) ? globalThis.Number(object.mtu) : 0,
-      ownerEnd: isSet(object.ownerEnd)
-        ? globalThis.Boolean(object.ownerEnd)
-        : isSet(object.owner_end)
-        ? globalThis.Boolean(object.owner_end)
-        : false,
-      returnPath: isSet(object.returnPath)
-        ? returnPathFromJSON(object.returnPath)
-        : isSet(object.return_path)
-        ? returnPathFromJSON(object.return_path)
-        : 0,
-      peerKey: isSet(object.peerKey)
-        ? Buffer.from(bytesFromBase64(object.peerKey))
-        : isSet(object.peer_key)
-        ? Buffer.from(bytesFromBase64(object.peer_key))
-        : Buffer.alloc(0),
-      peerEndpoint: isSet(object.peerEndpoint)
-        ? globalThis.String(object.peerEndpoint)
-        : isSet(object.peer_endpoint)
-        ? globalThis.String(object.peer_endpoint)
-        : "",
-      udp: isSet(object.udp) ? UdpPolicy.fromJSON(object.udp) : undefined,
-    };
-  },
-
-  toJSON(message: Link): unknown {
-    const obj: any = {};
-    if (message.id !== 0) {
-      obj.id = Math.round(message.id);
-    }
-    if (message.kind !== 0) {
-      obj.kind = channelKindToJSON(message.kind);
-    }
-    if (message.peer !== "") {
-      obj.peer = message.peer;
-    }
-    if (message.localPrivate !== "") {
-      obj.localPrivate = message.localPrivate;
-    }
-    if (message.peerPrivate !== "") {
-      obj.peerPrivate = message.peerPrivate;
-    }
-    if (message.peerLinkAddress.length !== 0) {
-      obj.peerLinkAddress = base64FromBytes(message.peerLinkAddress);
-    }
-    if (message.mtu !== 0) {
-      obj.mtu = Math.round(message.mtu);
-    }
-    if (message.ownerEnd !== false) {
-      obj.ownerEnd = message.ownerEnd;
-    }
-    if (message.returnPath !== 0) {
-      obj.returnPath = returnPathToJSON(message.returnPath);
-    }
-    if (message.peerKey.length !== 0) {
-      obj.peerKey = base64FromBytes(message.peerKey);
-    }
-    if (message.peerEndpoint !== "") {
-      obj.peerEndpoint = message.peerEndpoint;
-    }
-    if (message.udp !== undefined) {
-      obj.udp = UdpPolicy.toJSON(message.udp);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Link>, I>>(base?: I): Link {
     return Link.fromPartial(base ?? ({} as any));
   },
@@ -2817,28 +2160,6 @@ export const MarkRequest: MessageFns<MarkRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): MarkRequest {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      snapshot: isSet(object.snapshot) ? globalThis.Boolean(object.snapshot) : false,
-    };
-  },
-
-  toJSON(message: MarkRequest): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.snapshot !== false) {
-      obj.snapshot = message.snapshot;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<MarkRequest>, I>>(base?: I): MarkRequest {
@@ -2951,48 +2272,6 @@ export const GatewayState: MessageFns<GatewayState> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): GatewayState {
-    return {
-      fabric: globalThis.Array.isArray(object?.fabric) ? object.fabric.map((e: any) => globalThis.String(e)) : [],
-      publicPrefixes: globalThis.Array.isArray(object?.publicPrefixes)
-        ? object.publicPrefixes.map((e: any) => globalThis.String(e))
-        : globalThis.Array.isArray(object?.public_prefixes)
-        ? object.public_prefixes.map((e: any) => globalThis.String(e))
-        : [],
-      probeSource: isSet(object.probeSource)
-        ? globalThis.String(object.probeSource)
-        : isSet(object.probe_source)
-        ? globalThis.String(object.probe_source)
-        : "",
-      mappings: globalThis.Array.isArray(object?.mappings) ? object.mappings.map((e: any) => Mapping.fromJSON(e)) : [],
-      accepts: globalThis.Array.isArray(object?.accepts) ? object.accepts.map((e: any) => Accept.fromJSON(e)) : [],
-      proofs: globalThis.Array.isArray(object?.proofs) ? object.proofs.map((e: any) => ProofRequest.fromJSON(e)) : [],
-    };
-  },
-
-  toJSON(message: GatewayState): unknown {
-    const obj: any = {};
-    if (message.fabric?.length) {
-      obj.fabric = message.fabric;
-    }
-    if (message.publicPrefixes?.length) {
-      obj.publicPrefixes = message.publicPrefixes;
-    }
-    if (message.probeSource !== "") {
-      obj.probeSource = message.probeSource;
-    }
-    if (message.mappings?.length) {
-      obj.mappings = message.mappings.map((e) => Mapping.toJSON(e));
-    }
-    if (message.accepts?.length) {
-      obj.accepts = message.accepts.map((e) => Accept.toJSON(e));
-    }
-    if (message.proofs?.length) {
-      obj.proofs = message.proofs.map((e) => ProofRequest.toJSON(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<GatewayState>, I>>(base?: I): GatewayState {
@@ -3132,56 +2411,6 @@ export const GatewayChange: MessageFns<GatewayChange> = {
     }
   },
 
-  fromJSON(object: any): GatewayChange {
-    return {
-      fence: isSet(object.fence) ? Fence.fromJSON(object.fence) : undefined,
-      base: isSet(object.base) ? BigInt(object.base) : 0n,
-      more: isSet(object.more) ? globalThis.Boolean(object.more) : false,
-      set: isSet(object.set) ? GatewayState.fromJSON(object.set) : undefined,
-      removedMappings: globalThis.Array.isArray(object?.removedMappings)
-        ? object.removedMappings.map((e: any) => globalThis.String(e))
-        : globalThis.Array.isArray(object?.removed_mappings)
-        ? object.removed_mappings.map((e: any) => globalThis.String(e))
-        : [],
-      removedAccepts: globalThis.Array.isArray(object?.removedAccepts)
-        ? object.removedAccepts.map((e: any) => Accept.fromJSON(e))
-        : globalThis.Array.isArray(object?.removed_accepts)
-        ? object.removed_accepts.map((e: any) => Accept.fromJSON(e))
-        : [],
-      removedProofs: globalThis.Array.isArray(object?.removedProofs)
-        ? object.removedProofs.map((e: any) => globalThis.String(e))
-        : globalThis.Array.isArray(object?.removed_proofs)
-        ? object.removed_proofs.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: GatewayChange): unknown {
-    const obj: any = {};
-    if (message.fence !== undefined) {
-      obj.fence = Fence.toJSON(message.fence);
-    }
-    if (message.base !== 0n) {
-      obj.base = message.base.toString();
-    }
-    if (message.more !== false) {
-      obj.more = message.more;
-    }
-    if (message.set !== undefined) {
-      obj.set = GatewayState.toJSON(message.set);
-    }
-    if (message.removedMappings?.length) {
-      obj.removedMappings = message.removedMappings;
-    }
-    if (message.removedAccepts?.length) {
-      obj.removedAccepts = message.removedAccepts.map((e) => Accept.toJSON(e));
-    }
-    if (message.removedProofs?.length) {
-      obj.removedProofs = message.removedProofs;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<GatewayChange>, I>>(base?: I): GatewayChange {
     return GatewayChange.fromPartial(base ?? ({} as any));
   },
@@ -3266,32 +2495,6 @@ export const Mapping: MessageFns<Mapping> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Mapping {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      privateAddress: isSet(object.privateAddress)
-        ? globalThis.String(object.privateAddress)
-        : isSet(object.private_address)
-        ? globalThis.String(object.private_address)
-        : "",
-      generation: isSet(object.generation) ? BigInt(object.generation) : 0n,
-    };
-  },
-
-  toJSON(message: Mapping): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.privateAddress !== "") {
-      obj.privateAddress = message.privateAddress;
-    }
-    if (message.generation !== 0n) {
-      obj.generation = message.generation.toString();
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Mapping>, I>>(base?: I): Mapping {
@@ -3384,36 +2587,6 @@ export const Accept: MessageFns<Accept> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Accept {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      privateAddress: isSet(object.privateAddress)
-        ? globalThis.String(object.privateAddress)
-        : isSet(object.private_address)
-        ? globalThis.String(object.private_address)
-        : "",
-      retiring: isSet(object.retiring) ? globalThis.Boolean(object.retiring) : false,
-      ports: globalThis.Array.isArray(object?.ports) ? object.ports.map((e: any) => globalThis.String(e)) : [],
-    };
-  },
-
-  toJSON(message: Accept): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.privateAddress !== "") {
-      obj.privateAddress = message.privateAddress;
-    }
-    if (message.retiring !== false) {
-      obj.retiring = message.retiring;
-    }
-    if (message.ports?.length) {
-      obj.ports = message.ports;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Accept>, I>>(base?: I): Accept {
@@ -3527,48 +2700,6 @@ export const ProofRequest: MessageFns<ProofRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ProofRequest {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      link: isSet(object.link) ? globalThis.Number(object.link) : 0,
-      targetPrivate: isSet(object.targetPrivate)
-        ? globalThis.String(object.targetPrivate)
-        : isSet(object.target_private)
-        ? globalThis.String(object.target_private)
-        : "",
-      mtu: isSet(object.mtu) ? globalThis.Number(object.mtu) : 0,
-      answerPrivate: isSet(object.answerPrivate)
-        ? globalThis.String(object.answerPrivate)
-        : isSet(object.answer_private)
-        ? globalThis.String(object.answer_private)
-        : "",
-      repeat: isSet(object.repeat) ? globalThis.Boolean(object.repeat) : false,
-    };
-  },
-
-  toJSON(message: ProofRequest): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.link !== 0) {
-      obj.link = Math.round(message.link);
-    }
-    if (message.targetPrivate !== "") {
-      obj.targetPrivate = message.targetPrivate;
-    }
-    if (message.mtu !== 0) {
-      obj.mtu = Math.round(message.mtu);
-    }
-    if (message.answerPrivate !== "") {
-      obj.answerPrivate = message.answerPrivate;
-    }
-    if (message.repeat !== false) {
-      obj.repeat = message.repeat;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ProofRequest>, I>>(base?: I): ProofRequest {
@@ -3777,76 +2908,6 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
   },
 
-  fromJSON(object: any): NodeStatus {
-    return {
-      applied: isSet(object.applied) ? Fence.fromJSON(object.applied) : undefined,
-      faults: globalThis.Array.isArray(object?.faults) ? object.faults.map((e: any) => NodeFault.fromJSON(e)) : [],
-      marks: globalThis.Array.isArray(object?.marks) ? object.marks.map((e: any) => MarkReport.fromJSON(e)) : [],
-      loads: globalThis.Array.isArray(object?.loads) ? object.loads.map((e: any) => LoadReport.fromJSON(e)) : [],
-      proofs: globalThis.Array.isArray(object?.proofs) ? object.proofs.map((e: any) => ProofReport.fromJSON(e)) : [],
-      drains: globalThis.Array.isArray(object?.drains) ? object.drains.map((e: any) => DrainReport.fromJSON(e)) : [],
-      links: globalThis.Array.isArray(object?.links) ? object.links.map((e: any) => LinkReport.fromJSON(e)) : [],
-      retired: globalThis.Array.isArray(object?.retired) ? object.retired.map((e: any) => globalThis.String(e)) : [],
-      hooks: globalThis.Array.isArray(object?.hooks) ? object.hooks.map((e: any) => HookReport.fromJSON(e)) : [],
-      hosting: isSet(object.hosting) ? HostingReport.fromJSON(object.hosting) : undefined,
-      troubles: globalThis.Array.isArray(object?.troubles) ? object.troubles.map((e: any) => globalThis.String(e)) : [],
-      flowsUnpublished: isSet(object.flowsUnpublished)
-        ? globalThis.Boolean(object.flowsUnpublished)
-        : isSet(object.flows_unpublished)
-        ? globalThis.Boolean(object.flows_unpublished)
-        : false,
-      defaultHops: globalThis.Array.isArray(object?.defaultHops)
-        ? object.defaultHops.map((e: any) => globalThis.String(e))
-        : globalThis.Array.isArray(object?.default_hops)
-        ? object.default_hops.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: NodeStatus): unknown {
-    const obj: any = {};
-    if (message.applied !== undefined) {
-      obj.applied = Fence.toJSON(message.applied);
-    }
-    if (message.faults?.length) {
-      obj.faults = message.faults.map((e) => NodeFault.toJSON(e));
-    }
-    if (message.marks?.length) {
-      obj.marks = message.marks.map((e) => MarkReport.toJSON(e));
-    }
-    if (message.loads?.length) {
-      obj.loads = message.loads.map((e) => LoadReport.toJSON(e));
-    }
-    if (message.proofs?.length) {
-      obj.proofs = message.proofs.map((e) => ProofReport.toJSON(e));
-    }
-    if (message.drains?.length) {
-      obj.drains = message.drains.map((e) => DrainReport.toJSON(e));
-    }
-    if (message.links?.length) {
-      obj.links = message.links.map((e) => LinkReport.toJSON(e));
-    }
-    if (message.retired?.length) {
-      obj.retired = message.retired;
-    }
-    if (message.hooks?.length) {
-      obj.hooks = message.hooks.map((e) => HookReport.toJSON(e));
-    }
-    if (message.hosting !== undefined) {
-      obj.hosting = HostingReport.toJSON(message.hosting);
-    }
-    if (message.troubles?.length) {
-      obj.troubles = message.troubles;
-    }
-    if (message.flowsUnpublished !== false) {
-      obj.flowsUnpublished = message.flowsUnpublished;
-    }
-    if (message.defaultHops?.length) {
-      obj.defaultHops = message.defaultHops;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<NodeStatus>, I>>(base?: I): NodeStatus {
     return NodeStatus.fromPartial(base ?? ({} as any));
   },
@@ -3965,32 +3026,6 @@ export const HostingReport: MessageFns<HostingReport> = {
     }
   },
 
-  fromJSON(object: any): HostingReport {
-    return {
-      readiness: isSet(object.readiness) ? globalThis.String(object.readiness) : "",
-      shards: globalThis.Array.isArray(object?.shards) ? object.shards.map((e: any) => globalThis.Number(e)) : [],
-      vacated: isSet(object.vacated) ? globalThis.Boolean(object.vacated) : false,
-      takers: isSet(object.takers) ? globalThis.Number(object.takers) : 0,
-    };
-  },
-
-  toJSON(message: HostingReport): unknown {
-    const obj: any = {};
-    if (message.readiness !== "") {
-      obj.readiness = message.readiness;
-    }
-    if (message.shards?.length) {
-      obj.shards = message.shards.map((e) => Math.round(e));
-    }
-    if (message.vacated !== false) {
-      obj.vacated = message.vacated;
-    }
-    if (message.takers !== 0) {
-      obj.takers = Math.round(message.takers);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<HostingReport>, I>>(base?: I): HostingReport {
     return HostingReport.fromPartial(base ?? ({} as any));
   },
@@ -4069,28 +3104,6 @@ export const HookReport: MessageFns<HookReport> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): HookReport {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      outcome: isSet(object.outcome) ? hookOutcomeFromJSON(object.outcome) : 0,
-      message: isSet(object.message) ? globalThis.String(object.message) : "",
-    };
-  },
-
-  toJSON(message: HookReport): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.outcome !== 0) {
-      obj.outcome = hookOutcomeToJSON(message.outcome);
-    }
-    if (message.message !== "") {
-      obj.message = message.message;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<HookReport>, I>>(base?: I): HookReport {
@@ -4183,32 +3196,6 @@ export const NodeFault: MessageFns<NodeFault> = {
     }
   },
 
-  fromJSON(object: any): NodeFault {
-    return {
-      code: isSet(object.code) ? errorCodeFromJSON(object.code) : 0,
-      message: isSet(object.message) ? globalThis.String(object.message) : "",
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      fence: isSet(object.fence) ? Fence.fromJSON(object.fence) : undefined,
-    };
-  },
-
-  toJSON(message: NodeFault): unknown {
-    const obj: any = {};
-    if (message.code !== 0) {
-      obj.code = errorCodeToJSON(message.code);
-    }
-    if (message.message !== "") {
-      obj.message = message.message;
-    }
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.fence !== undefined) {
-      obj.fence = Fence.toJSON(message.fence);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<NodeFault>, I>>(base?: I): NodeFault {
     return NodeFault.fromPartial(base ?? ({} as any));
   },
@@ -4292,30 +3279,6 @@ export const MarkReport: MessageFns<MarkReport> = {
     }
   },
 
-  fromJSON(object: any): MarkReport {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      positions: globalThis.Array.isArray(object?.positions)
-        ? object.positions.map((e: any) => ShardPosition.fromJSON(e))
-        : [],
-      flows: isSet(object.flows) ? BigInt(object.flows) : 0n,
-    };
-  },
-
-  toJSON(message: MarkReport): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.positions?.length) {
-      obj.positions = message.positions.map((e) => ShardPosition.toJSON(e));
-    }
-    if (message.flows !== 0n) {
-      obj.flows = message.flows.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<MarkReport>, I>>(base?: I): MarkReport {
     return MarkReport.fromPartial(base ?? ({} as any));
   },
@@ -4385,24 +3348,6 @@ export const LoadReport: MessageFns<LoadReport> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): LoadReport {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      entries: isSet(object.entries) ? BigInt(object.entries) : 0n,
-    };
-  },
-
-  toJSON(message: LoadReport): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.entries !== 0n) {
-      obj.entries = message.entries.toString();
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<LoadReport>, I>>(base?: I): LoadReport {
@@ -4481,28 +3426,6 @@ export const ProofReport: MessageFns<ProofReport> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ProofReport {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      sender: isSet(object.sender) ? globalThis.String(object.sender) : "",
-      mtu: isSet(object.mtu) ? globalThis.Number(object.mtu) : 0,
-    };
-  },
-
-  toJSON(message: ProofReport): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.sender !== "") {
-      obj.sender = message.sender;
-    }
-    if (message.mtu !== 0) {
-      obj.mtu = Math.round(message.mtu);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ProofReport>, I>>(base?: I): ProofReport {
@@ -4679,60 +3602,6 @@ export const DrainReport: MessageFns<DrainReport> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): DrainReport {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      generation: isSet(object.generation) ? BigInt(object.generation) : 0n,
-      open: isSet(object.open) ? BigInt(object.open) : 0n,
-      atSwitch: isSet(object.atSwitch)
-        ? BigInt(object.atSwitch)
-        : isSet(object.at_switch)
-        ? BigInt(object.at_switch)
-        : undefined,
-      opened: isSet(object.opened) ? BigInt(object.opened) : 0n,
-      cut: isSet(object.cut) ? BigInt(object.cut) : 0n,
-      superseded: isSet(object.superseded) ? BigInt(object.superseded) : 0n,
-      unresettable: isSet(object.unresettable) ? BigInt(object.unresettable) : 0n,
-      longestSilenceMs: isSet(object.longestSilenceMs)
-        ? globalThis.Number(object.longestSilenceMs)
-        : isSet(object.longest_silence_ms)
-        ? globalThis.Number(object.longest_silence_ms)
-        : undefined,
-    };
-  },
-
-  toJSON(message: DrainReport): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.generation !== 0n) {
-      obj.generation = message.generation.toString();
-    }
-    if (message.open !== 0n) {
-      obj.open = message.open.toString();
-    }
-    if (message.atSwitch !== undefined) {
-      obj.atSwitch = message.atSwitch.toString();
-    }
-    if (message.opened !== 0n) {
-      obj.opened = message.opened.toString();
-    }
-    if (message.cut !== 0n) {
-      obj.cut = message.cut.toString();
-    }
-    if (message.superseded !== 0n) {
-      obj.superseded = message.superseded.toString();
-    }
-    if (message.unresettable !== 0n) {
-      obj.unresettable = message.unresettable.toString();
-    }
-    if (message.longestSilenceMs !== undefined) {
-      obj.longestSilenceMs = floatToJson(message.longestSilenceMs);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<DrainReport>, I>>(base?: I): DrainReport {
@@ -4967,100 +3836,6 @@ export const LinkReport: MessageFns<LinkReport> = {
     }
   },
 
-  fromJSON(object: any): LinkReport {
-    return {
-      id: isSet(object.id) ? globalThis.Number(object.id) : 0,
-      followedPackets: isSet(object.followedPackets)
-        ? BigInt(object.followedPackets)
-        : isSet(object.followed_packets)
-        ? BigInt(object.followed_packets)
-        : 0n,
-      followedBytes: isSet(object.followedBytes)
-        ? BigInt(object.followedBytes)
-        : isSet(object.followed_bytes)
-        ? BigInt(object.followed_bytes)
-        : 0n,
-      returnedPackets: isSet(object.returnedPackets)
-        ? BigInt(object.returnedPackets)
-        : isSet(object.returned_packets)
-        ? BigInt(object.returned_packets)
-        : 0n,
-      returnedBytes: isSet(object.returnedBytes)
-        ? BigInt(object.returnedBytes)
-        : isSet(object.returned_bytes)
-        ? BigInt(object.returned_bytes)
-        : 0n,
-      unknownPackets: isSet(object.unknownPackets)
-        ? BigInt(object.unknownPackets)
-        : isSet(object.unknown_packets)
-        ? BigInt(object.unknown_packets)
-        : 0n,
-      refusedPackets: isSet(object.refusedPackets)
-        ? BigInt(object.refusedPackets)
-        : isSet(object.refused_packets)
-        ? BigInt(object.refused_packets)
-        : 0n,
-      superseded: isSet(object.superseded) ? BigInt(object.superseded) : 0n,
-      probesSent: isSet(object.probesSent)
-        ? BigInt(object.probesSent)
-        : isSet(object.probes_sent)
-        ? BigInt(object.probes_sent)
-        : 0n,
-      probesAnswered: isSet(object.probesAnswered)
-        ? BigInt(object.probesAnswered)
-        : isSet(object.probes_answered)
-        ? BigInt(object.probes_answered)
-        : 0n,
-      fastPathObstacle: isSet(object.fastPathObstacle)
-        ? globalThis.String(object.fastPathObstacle)
-        : isSet(object.fast_path_obstacle)
-        ? globalThis.String(object.fast_path_obstacle)
-        : undefined,
-      interruption: isSet(object.interruption) ? globalThis.String(object.interruption) : undefined,
-    };
-  },
-
-  toJSON(message: LinkReport): unknown {
-    const obj: any = {};
-    if (message.id !== 0) {
-      obj.id = Math.round(message.id);
-    }
-    if (message.followedPackets !== 0n) {
-      obj.followedPackets = message.followedPackets.toString();
-    }
-    if (message.followedBytes !== 0n) {
-      obj.followedBytes = message.followedBytes.toString();
-    }
-    if (message.returnedPackets !== 0n) {
-      obj.returnedPackets = message.returnedPackets.toString();
-    }
-    if (message.returnedBytes !== 0n) {
-      obj.returnedBytes = message.returnedBytes.toString();
-    }
-    if (message.unknownPackets !== 0n) {
-      obj.unknownPackets = message.unknownPackets.toString();
-    }
-    if (message.refusedPackets !== 0n) {
-      obj.refusedPackets = message.refusedPackets.toString();
-    }
-    if (message.superseded !== 0n) {
-      obj.superseded = message.superseded.toString();
-    }
-    if (message.probesSent !== 0n) {
-      obj.probesSent = message.probesSent.toString();
-    }
-    if (message.probesAnswered !== 0n) {
-      obj.probesAnswered = message.probesAnswered.toString();
-    }
-    if (message.fastPathObstacle !== undefined) {
-      obj.fastPathObstacle = message.fastPathObstacle;
-    }
-    if (message.interruption !== undefined) {
-      obj.interruption = message.interruption;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<LinkReport>, I>>(base?: I): LinkReport {
     return LinkReport.fromPartial(base ?? ({} as any));
   },
@@ -5150,18 +3925,6 @@ export const NodeServiceClient = makeGenericClientConstructor(
   serviceName: string;
 };
 
-function bytesFromBase64(b64: string): Uint8Array {
-  return Uint8Array.from(globalThis.Buffer.from(b64, "base64"));
-}
-
-function base64FromBytes(arr: Uint8Array): string {
-  return globalThis.Buffer.from(arr).toString("base64");
-}
-
-function floatToJson(value: number | null | undefined): number | string | null | undefined {
-  return typeof value === "number" && !globalThis.Number.isFinite(value) ? globalThis.String(value) : value;
-}
-
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
 type DeepPartial<T> = T extends bigint ? string | number | bigint
@@ -5178,15 +3941,9 @@ type Exact<P, I> = P extends Builtin ? P
     & { [K in keyof P as Extract<K, keyof I>]: Exact<P[K], I[K & keyof I]> }
     & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

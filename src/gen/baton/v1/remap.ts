@@ -64,65 +64,6 @@ export namespace RemapPhase {
   export type ABORTED = typeof RemapPhase.ABORTED;
 }
 
-export function remapPhaseFromJSON(object: any): RemapPhase {
-  switch (object) {
-    case 0:
-    case "REMAP_PHASE_UNSPECIFIED":
-      return RemapPhase.UNSPECIFIED;
-    case 1:
-    case "REMAP_PHASE_PREPARING":
-      return RemapPhase.PREPARING;
-    case 2:
-    case "REMAP_PHASE_ARMING":
-      return RemapPhase.ARMING;
-    case 3:
-    case "REMAP_PHASE_SWITCHING":
-      return RemapPhase.SWITCHING;
-    case 4:
-    case "REMAP_PHASE_DRAINING":
-      return RemapPhase.DRAINING;
-    case 5:
-    case "REMAP_PHASE_FINALIZING":
-      return RemapPhase.FINALIZING;
-    case 6:
-    case "REMAP_PHASE_COMPLETED":
-      return RemapPhase.COMPLETED;
-    case 7:
-    case "REMAP_PHASE_ABORTING":
-      return RemapPhase.ABORTING;
-    case 8:
-    case "REMAP_PHASE_ABORTED":
-      return RemapPhase.ABORTED;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum RemapPhase");
-  }
-}
-
-export function remapPhaseToJSON(object: RemapPhase): string {
-  switch (object) {
-    case RemapPhase.UNSPECIFIED:
-      return "REMAP_PHASE_UNSPECIFIED";
-    case RemapPhase.PREPARING:
-      return "REMAP_PHASE_PREPARING";
-    case RemapPhase.ARMING:
-      return "REMAP_PHASE_ARMING";
-    case RemapPhase.SWITCHING:
-      return "REMAP_PHASE_SWITCHING";
-    case RemapPhase.DRAINING:
-      return "REMAP_PHASE_DRAINING";
-    case RemapPhase.FINALIZING:
-      return "REMAP_PHASE_FINALIZING";
-    case RemapPhase.COMPLETED:
-      return "REMAP_PHASE_COMPLETED";
-    case RemapPhase.ABORTING:
-      return "REMAP_PHASE_ABORTING";
-    case RemapPhase.ABORTED:
-      return "REMAP_PHASE_ABORTED";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum RemapPhase");
-  }
-}
-
 export const RemapOutcome = {
   UNSPECIFIED: 0,
   COMPLETED: 1,
@@ -144,50 +85,6 @@ export namespace RemapOutcome {
   export type ABORTED = typeof RemapOutcome.ABORTED;
 }
 
-export function remapOutcomeFromJSON(object: any): RemapOutcome {
-  switch (object) {
-    case 0:
-    case "REMAP_OUTCOME_UNSPECIFIED":
-      return RemapOutcome.UNSPECIFIED;
-    case 1:
-    case "REMAP_OUTCOME_COMPLETED":
-      return RemapOutcome.COMPLETED;
-    case 2:
-    case "REMAP_OUTCOME_CUT":
-      return RemapOutcome.CUT;
-    case 3:
-    case "REMAP_OUTCOME_SOURCE_LOST":
-      return RemapOutcome.SOURCE_LOST;
-    case 4:
-    case "REMAP_OUTCOME_TARGET_LOST":
-      return RemapOutcome.TARGET_LOST;
-    case 5:
-    case "REMAP_OUTCOME_ABORTED":
-      return RemapOutcome.ABORTED;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum RemapOutcome");
-  }
-}
-
-export function remapOutcomeToJSON(object: RemapOutcome): string {
-  switch (object) {
-    case RemapOutcome.UNSPECIFIED:
-      return "REMAP_OUTCOME_UNSPECIFIED";
-    case RemapOutcome.COMPLETED:
-      return "REMAP_OUTCOME_COMPLETED";
-    case RemapOutcome.CUT:
-      return "REMAP_OUTCOME_CUT";
-    case RemapOutcome.SOURCE_LOST:
-      return "REMAP_OUTCOME_SOURCE_LOST";
-    case RemapOutcome.TARGET_LOST:
-      return "REMAP_OUTCOME_TARGET_LOST";
-    case RemapOutcome.ABORTED:
-      return "REMAP_OUTCOME_ABORTED";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum RemapOutcome");
-  }
-}
-
 export const OnDeadline = {
   UNSPECIFIED: 0,
   /** CUT - Reset the remaining connections, on both sides. */
@@ -207,40 +104,6 @@ export namespace OnDeadline {
   export type KEEP = typeof OnDeadline.KEEP;
 }
 
-export function onDeadlineFromJSON(object: any): OnDeadline {
-  switch (object) {
-    case 0:
-    case "ON_DEADLINE_UNSPECIFIED":
-      return OnDeadline.UNSPECIFIED;
-    case 1:
-    case "ON_DEADLINE_CUT":
-      return OnDeadline.CUT;
-    case 2:
-    case "ON_DEADLINE_WAIT":
-      return OnDeadline.WAIT;
-    case 3:
-    case "ON_DEADLINE_KEEP":
-      return OnDeadline.KEEP;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum OnDeadline");
-  }
-}
-
-export function onDeadlineToJSON(object: OnDeadline): string {
-  switch (object) {
-    case OnDeadline.UNSPECIFIED:
-      return "ON_DEADLINE_UNSPECIFIED";
-    case OnDeadline.CUT:
-      return "ON_DEADLINE_CUT";
-    case OnDeadline.WAIT:
-      return "ON_DEADLINE_WAIT";
-    case OnDeadline.KEEP:
-      return "ON_DEADLINE_KEEP";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum OnDeadline");
-  }
-}
-
 /** What the target does with a TCP packet of an unknown connection. */
 export const UnknownPolicy = { UNSPECIFIED: 0, FOLLOW: 1, DROP: 2, RESET: 3 } as const;
 
@@ -251,40 +114,6 @@ export namespace UnknownPolicy {
   export type FOLLOW = typeof UnknownPolicy.FOLLOW;
   export type DROP = typeof UnknownPolicy.DROP;
   export type RESET = typeof UnknownPolicy.RESET;
-}
-
-export function unknownPolicyFromJSON(object: any): UnknownPolicy {
-  switch (object) {
-    case 0:
-    case "UNKNOWN_POLICY_UNSPECIFIED":
-      return UnknownPolicy.UNSPECIFIED;
-    case 1:
-    case "UNKNOWN_POLICY_FOLLOW":
-      return UnknownPolicy.FOLLOW;
-    case 2:
-    case "UNKNOWN_POLICY_DROP":
-      return UnknownPolicy.DROP;
-    case 3:
-    case "UNKNOWN_POLICY_RESET":
-      return UnknownPolicy.RESET;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum UnknownPolicy");
-  }
-}
-
-export function unknownPolicyToJSON(object: UnknownPolicy): string {
-  switch (object) {
-    case UnknownPolicy.UNSPECIFIED:
-      return "UNKNOWN_POLICY_UNSPECIFIED";
-    case UnknownPolicy.FOLLOW:
-      return "UNKNOWN_POLICY_FOLLOW";
-    case UnknownPolicy.DROP:
-      return "UNKNOWN_POLICY_DROP";
-    case UnknownPolicy.RESET:
-      return "UNKNOWN_POLICY_RESET";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum UnknownPolicy");
-  }
 }
 
 export const ReturnPath = {
@@ -305,35 +134,6 @@ export namespace ReturnPath {
   export type UNSPECIFIED = typeof ReturnPath.UNSPECIFIED;
   export type CHANNEL = typeof ReturnPath.CHANNEL;
   export type DIRECT = typeof ReturnPath.DIRECT;
-}
-
-export function returnPathFromJSON(object: any): ReturnPath {
-  switch (object) {
-    case 0:
-    case "RETURN_PATH_UNSPECIFIED":
-      return ReturnPath.UNSPECIFIED;
-    case 1:
-    case "RETURN_PATH_CHANNEL":
-      return ReturnPath.CHANNEL;
-    case 2:
-    case "RETURN_PATH_DIRECT":
-      return ReturnPath.DIRECT;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum ReturnPath");
-  }
-}
-
-export function returnPathToJSON(object: ReturnPath): string {
-  switch (object) {
-    case ReturnPath.UNSPECIFIED:
-      return "RETURN_PATH_UNSPECIFIED";
-    case ReturnPath.CHANNEL:
-      return "RETURN_PATH_CHANNEL";
-    case ReturnPath.DIRECT:
-      return "RETURN_PATH_DIRECT";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum ReturnPath");
-  }
 }
 
 export const ChannelKind = {
@@ -361,60 +161,6 @@ export namespace ChannelKind {
   export type GRE = typeof ChannelKind.GRE;
   export type WIREGUARD = typeof ChannelKind.WIREGUARD;
   export type SSH = typeof ChannelKind.SSH;
-}
-
-export function channelKindFromJSON(object: any): ChannelKind {
-  switch (object) {
-    case 0:
-    case "CHANNEL_KIND_UNSPECIFIED":
-      return ChannelKind.UNSPECIFIED;
-    case 1:
-    case "CHANNEL_KIND_AUTO":
-      return ChannelKind.AUTO;
-    case 2:
-    case "CHANNEL_KIND_DIRECT":
-      return ChannelKind.DIRECT;
-    case 3:
-    case "CHANNEL_KIND_VXLAN":
-      return ChannelKind.VXLAN;
-    case 4:
-    case "CHANNEL_KIND_IPIP":
-      return ChannelKind.IPIP;
-    case 5:
-    case "CHANNEL_KIND_GRE":
-      return ChannelKind.GRE;
-    case 6:
-    case "CHANNEL_KIND_WIREGUARD":
-      return ChannelKind.WIREGUARD;
-    case 7:
-    case "CHANNEL_KIND_SSH":
-      return ChannelKind.SSH;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum ChannelKind");
-  }
-}
-
-export function channelKindToJSON(object: ChannelKind): string {
-  switch (object) {
-    case ChannelKind.UNSPECIFIED:
-      return "CHANNEL_KIND_UNSPECIFIED";
-    case ChannelKind.AUTO:
-      return "CHANNEL_KIND_AUTO";
-    case ChannelKind.DIRECT:
-      return "CHANNEL_KIND_DIRECT";
-    case ChannelKind.VXLAN:
-      return "CHANNEL_KIND_VXLAN";
-    case ChannelKind.IPIP:
-      return "CHANNEL_KIND_IPIP";
-    case ChannelKind.GRE:
-      return "CHANNEL_KIND_GRE";
-    case ChannelKind.WIREGUARD:
-      return "CHANNEL_KIND_WIREGUARD";
-    case ChannelKind.SSH:
-      return "CHANNEL_KIND_SSH";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum ChannelKind");
-  }
 }
 
 /** Reason of a refusal or failure. Names are never renamed and never change their meaning. */
@@ -540,200 +286,6 @@ export namespace ErrorCode {
   export type ACCESS_DENIED = typeof ErrorCode.ACCESS_DENIED;
 }
 
-export function errorCodeFromJSON(object: any): ErrorCode {
-  switch (object) {
-    case 0:
-    case "ERROR_CODE_UNSPECIFIED":
-      return ErrorCode.UNSPECIFIED;
-    case 1:
-    case "ERROR_CODE_INVALID_ARGUMENT":
-      return ErrorCode.INVALID_ARGUMENT;
-    case 2:
-    case "ERROR_CODE_UNKNOWN_ADDRESS":
-      return ErrorCode.UNKNOWN_ADDRESS;
-    case 3:
-    case "ERROR_CODE_UNKNOWN_INSTANCE":
-      return ErrorCode.UNKNOWN_INSTANCE;
-    case 4:
-    case "ERROR_CODE_UNKNOWN_GATEWAY":
-      return ErrorCode.UNKNOWN_GATEWAY;
-    case 5:
-    case "ERROR_CODE_UNKNOWN_REMAP":
-      return ErrorCode.UNKNOWN_REMAP;
-    case 6:
-    case "ERROR_CODE_ADDRESS_EXISTS":
-      return ErrorCode.ADDRESS_EXISTS;
-    case 7:
-    case "ERROR_CODE_ADDRESS_BUSY":
-      return ErrorCode.ADDRESS_BUSY;
-    case 8:
-    case "ERROR_CODE_PRIVATE_IN_USE":
-      return ErrorCode.PRIVATE_IN_USE;
-    case 9:
-    case "ERROR_CODE_UNKNOWN_PRIVATE":
-      return ErrorCode.UNKNOWN_PRIVATE;
-    case 10:
-    case "ERROR_CODE_NO_FREE_PRIVATE":
-      return ErrorCode.NO_FREE_PRIVATE;
-    case 11:
-    case "ERROR_CODE_SOURCE_IS_TARGET":
-      return ErrorCode.SOURCE_IS_TARGET;
-    case 12:
-    case "ERROR_CODE_INSTANCE_DOWN":
-      return ErrorCode.INSTANCE_DOWN;
-    case 13:
-    case "ERROR_CODE_GATEWAY_DOWN":
-      return ErrorCode.GATEWAY_DOWN;
-    case 14:
-    case "ERROR_CODE_REMAP_IN_PROGRESS":
-      return ErrorCode.REMAP_IN_PROGRESS;
-    case 15:
-    case "ERROR_CODE_MTU_TOO_SMALL":
-      return ErrorCode.MTU_TOO_SMALL;
-    case 16:
-    case "ERROR_CODE_CHANNEL_UNPROVEN":
-      return ErrorCode.CHANNEL_UNPROVEN;
-    case 17:
-    case "ERROR_CODE_CHANNEL_UNAVAILABLE":
-      return ErrorCode.CHANNEL_UNAVAILABLE;
-    case 18:
-    case "ERROR_CODE_NODE_TIMEOUT":
-      return ErrorCode.NODE_TIMEOUT;
-    case 19:
-    case "ERROR_CODE_NODE_FAILED":
-      return ErrorCode.NODE_FAILED;
-    case 33:
-    case "ERROR_CODE_NODE_HELD_BACK":
-      return ErrorCode.NODE_HELD_BACK;
-    case 20:
-    case "ERROR_CODE_TRACKER_BEHIND":
-      return ErrorCode.TRACKER_BEHIND;
-    case 21:
-    case "ERROR_CODE_WRONG_PHASE":
-      return ErrorCode.WRONG_PHASE;
-    case 22:
-    case "ERROR_CODE_NOT_LEADER":
-      return ErrorCode.NOT_LEADER;
-    case 23:
-    case "ERROR_CODE_STORE_UNAVAILABLE":
-      return ErrorCode.STORE_UNAVAILABLE;
-    case 24:
-    case "ERROR_CODE_UNSUPPORTED":
-      return ErrorCode.UNSUPPORTED;
-    case 25:
-    case "ERROR_CODE_ABORTED_BY_OPERATOR":
-      return ErrorCode.ABORTED_BY_OPERATOR;
-    case 26:
-    case "ERROR_CODE_INTERNAL":
-      return ErrorCode.INTERNAL;
-    case 27:
-    case "ERROR_CODE_LIMIT_EXCEEDED":
-      return ErrorCode.LIMIT_EXCEEDED;
-    case 28:
-    case "ERROR_CODE_NO_OFFLINE_HOOK":
-      return ErrorCode.NO_OFFLINE_HOOK;
-    case 29:
-    case "ERROR_CODE_SHARD_MOVED":
-      return ErrorCode.SHARD_MOVED;
-    case 30:
-    case "ERROR_CODE_UNKNOWN_MEMBER":
-      return ErrorCode.UNKNOWN_MEMBER;
-    case 31:
-    case "ERROR_CODE_NOTHING_TO_MOVE":
-      return ErrorCode.NOTHING_TO_MOVE;
-    case 32:
-    case "ERROR_CODE_SHARD_BEHIND":
-      return ErrorCode.SHARD_BEHIND;
-    case 34:
-    case "ERROR_CODE_LAYOUT_CHANGED":
-      return ErrorCode.LAYOUT_CHANGED;
-    case 35:
-    case "ERROR_CODE_ACCESS_DENIED":
-      return ErrorCode.ACCESS_DENIED;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum ErrorCode");
-  }
-}
-
-export function errorCodeToJSON(object: ErrorCode): string {
-  switch (object) {
-    case ErrorCode.UNSPECIFIED:
-      return "ERROR_CODE_UNSPECIFIED";
-    case ErrorCode.INVALID_ARGUMENT:
-      return "ERROR_CODE_INVALID_ARGUMENT";
-    case ErrorCode.UNKNOWN_ADDRESS:
-      return "ERROR_CODE_UNKNOWN_ADDRESS";
-    case ErrorCode.UNKNOWN_INSTANCE:
-      return "ERROR_CODE_UNKNOWN_INSTANCE";
-    case ErrorCode.UNKNOWN_GATEWAY:
-      return "ERROR_CODE_UNKNOWN_GATEWAY";
-    case ErrorCode.UNKNOWN_REMAP:
-      return "ERROR_CODE_UNKNOWN_REMAP";
-    case ErrorCode.ADDRESS_EXISTS:
-      return "ERROR_CODE_ADDRESS_EXISTS";
-    case ErrorCode.ADDRESS_BUSY:
-      return "ERROR_CODE_ADDRESS_BUSY";
-    case ErrorCode.PRIVATE_IN_USE:
-      return "ERROR_CODE_PRIVATE_IN_USE";
-    case ErrorCode.UNKNOWN_PRIVATE:
-      return "ERROR_CODE_UNKNOWN_PRIVATE";
-    case ErrorCode.NO_FREE_PRIVATE:
-      return "ERROR_CODE_NO_FREE_PRIVATE";
-    case ErrorCode.SOURCE_IS_TARGET:
-      return "ERROR_CODE_SOURCE_IS_TARGET";
-    case ErrorCode.INSTANCE_DOWN:
-      return "ERROR_CODE_INSTANCE_DOWN";
-    case ErrorCode.GATEWAY_DOWN:
-      return "ERROR_CODE_GATEWAY_DOWN";
-    case ErrorCode.REMAP_IN_PROGRESS:
-      return "ERROR_CODE_REMAP_IN_PROGRESS";
-    case ErrorCode.MTU_TOO_SMALL:
-      return "ERROR_CODE_MTU_TOO_SMALL";
-    case ErrorCode.CHANNEL_UNPROVEN:
-      return "ERROR_CODE_CHANNEL_UNPROVEN";
-    case ErrorCode.CHANNEL_UNAVAILABLE:
-      return "ERROR_CODE_CHANNEL_UNAVAILABLE";
-    case ErrorCode.NODE_TIMEOUT:
-      return "ERROR_CODE_NODE_TIMEOUT";
-    case ErrorCode.NODE_FAILED:
-      return "ERROR_CODE_NODE_FAILED";
-    case ErrorCode.NODE_HELD_BACK:
-      return "ERROR_CODE_NODE_HELD_BACK";
-    case ErrorCode.TRACKER_BEHIND:
-      return "ERROR_CODE_TRACKER_BEHIND";
-    case ErrorCode.WRONG_PHASE:
-      return "ERROR_CODE_WRONG_PHASE";
-    case ErrorCode.NOT_LEADER:
-      return "ERROR_CODE_NOT_LEADER";
-    case ErrorCode.STORE_UNAVAILABLE:
-      return "ERROR_CODE_STORE_UNAVAILABLE";
-    case ErrorCode.UNSUPPORTED:
-      return "ERROR_CODE_UNSUPPORTED";
-    case ErrorCode.ABORTED_BY_OPERATOR:
-      return "ERROR_CODE_ABORTED_BY_OPERATOR";
-    case ErrorCode.INTERNAL:
-      return "ERROR_CODE_INTERNAL";
-    case ErrorCode.LIMIT_EXCEEDED:
-      return "ERROR_CODE_LIMIT_EXCEEDED";
-    case ErrorCode.NO_OFFLINE_HOOK:
-      return "ERROR_CODE_NO_OFFLINE_HOOK";
-    case ErrorCode.SHARD_MOVED:
-      return "ERROR_CODE_SHARD_MOVED";
-    case ErrorCode.UNKNOWN_MEMBER:
-      return "ERROR_CODE_UNKNOWN_MEMBER";
-    case ErrorCode.NOTHING_TO_MOVE:
-      return "ERROR_CODE_NOTHING_TO_MOVE";
-    case ErrorCode.SHARD_BEHIND:
-      return "ERROR_CODE_SHARD_BEHIND";
-    case ErrorCode.LAYOUT_CHANGED:
-      return "ERROR_CODE_LAYOUT_CHANGED";
-    case ErrorCode.ACCESS_DENIED:
-      return "ERROR_CODE_ACCESS_DENIED";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum ErrorCode");
-  }
-}
-
 /** Who sends new connections to the target. */
 export const Steering = {
   /** UNSPECIFIED - As STEERING_GATEWAY. */
@@ -749,35 +301,6 @@ export namespace Steering {
   export type UNSPECIFIED = typeof Steering.UNSPECIFIED;
   export type GATEWAY = typeof Steering.GATEWAY;
   export type SOURCE = typeof Steering.SOURCE;
-}
-
-export function steeringFromJSON(object: any): Steering {
-  switch (object) {
-    case 0:
-    case "STEERING_UNSPECIFIED":
-      return Steering.UNSPECIFIED;
-    case 1:
-    case "STEERING_GATEWAY":
-      return Steering.GATEWAY;
-    case 2:
-    case "STEERING_SOURCE":
-      return Steering.SOURCE;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum Steering");
-  }
-}
-
-export function steeringToJSON(object: Steering): string {
-  switch (object) {
-    case Steering.UNSPECIFIED:
-      return "STEERING_UNSPECIFIED";
-    case Steering.GATEWAY:
-      return "STEERING_GATEWAY";
-    case Steering.SOURCE:
-      return "STEERING_SOURCE";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum Steering");
-  }
 }
 
 export const HookOutcome = {
@@ -802,50 +325,6 @@ export namespace HookOutcome {
   export type TIMED_OUT = typeof HookOutcome.TIMED_OUT;
   export type UNHEARD = typeof HookOutcome.UNHEARD;
   export type NOT_RUN = typeof HookOutcome.NOT_RUN;
-}
-
-export function hookOutcomeFromJSON(object: any): HookOutcome {
-  switch (object) {
-    case 0:
-    case "HOOK_OUTCOME_UNSPECIFIED":
-      return HookOutcome.UNSPECIFIED;
-    case 1:
-    case "HOOK_OUTCOME_DONE":
-      return HookOutcome.DONE;
-    case 2:
-    case "HOOK_OUTCOME_FAILED":
-      return HookOutcome.FAILED;
-    case 3:
-    case "HOOK_OUTCOME_TIMED_OUT":
-      return HookOutcome.TIMED_OUT;
-    case 4:
-    case "HOOK_OUTCOME_UNHEARD":
-      return HookOutcome.UNHEARD;
-    case 5:
-    case "HOOK_OUTCOME_NOT_RUN":
-      return HookOutcome.NOT_RUN;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum HookOutcome");
-  }
-}
-
-export function hookOutcomeToJSON(object: HookOutcome): string {
-  switch (object) {
-    case HookOutcome.UNSPECIFIED:
-      return "HOOK_OUTCOME_UNSPECIFIED";
-    case HookOutcome.DONE:
-      return "HOOK_OUTCOME_DONE";
-    case HookOutcome.FAILED:
-      return "HOOK_OUTCOME_FAILED";
-    case HookOutcome.TIMED_OUT:
-      return "HOOK_OUTCOME_TIMED_OUT";
-    case HookOutcome.UNHEARD:
-      return "HOOK_OUTCOME_UNHEARD";
-    case HookOutcome.NOT_RUN:
-      return "HOOK_OUTCOME_NOT_RUN";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum HookOutcome");
-  }
 }
 
 /** What happens to the source's UDP flows. A flow exists once the source has answered. */
@@ -1201,32 +680,6 @@ export const UdpPolicy: MessageFns<UdpPolicy> = {
     }
   },
 
-  fromJSON(object: any): UdpPolicy {
-    return {
-      idleMs: isSet(object.idleMs) ? BigInt(object.idleMs) : isSet(object.idle_ms) ? BigInt(object.idle_ms) : 0n,
-      move: isSet(object.move) ? globalThis.Boolean(object.move) : false,
-      exceptPorts: globalThis.Array.isArray(object?.exceptPorts)
-        ? object.exceptPorts.map((e: any) => globalThis.Number(e))
-        : globalThis.Array.isArray(object?.except_ports)
-        ? object.except_ports.map((e: any) => globalThis.Number(e))
-        : [],
-    };
-  },
-
-  toJSON(message: UdpPolicy): unknown {
-    const obj: any = {};
-    if (message.idleMs !== 0n) {
-      obj.idleMs = message.idleMs.toString();
-    }
-    if (message.move !== false) {
-      obj.move = message.move;
-    }
-    if (message.exceptPorts?.length) {
-      obj.exceptPorts = message.exceptPorts.map((e) => Math.round(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<UdpPolicy>, I>>(base?: I): UdpPolicy {
     return UdpPolicy.fromPartial(base ?? ({} as any));
   },
@@ -1427,90 +880,6 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
     }
   },
 
-  fromJSON(object: any): RemapPolicy {
-    return {
-      deadlineMs: isSet(object.deadlineMs)
-        ? BigInt(object.deadlineMs)
-        : isSet(object.deadline_ms)
-        ? BigInt(object.deadline_ms)
-        : undefined,
-      onDeadline: isSet(object.onDeadline)
-        ? onDeadlineFromJSON(object.onDeadline)
-        : isSet(object.on_deadline)
-        ? onDeadlineFromJSON(object.on_deadline)
-        : 0,
-      lingerMs: isSet(object.lingerMs)
-        ? BigInt(object.lingerMs)
-        : isSet(object.linger_ms)
-        ? BigInt(object.linger_ms)
-        : 0n,
-      unknown: isSet(object.unknown) ? unknownPolicyFromJSON(object.unknown) : 0,
-      returnPath: isSet(object.returnPath)
-        ? returnPathFromJSON(object.returnPath)
-        : isSet(object.return_path)
-        ? returnPathFromJSON(object.return_path)
-        : 0,
-      channel: isSet(object.channel) ? channelKindFromJSON(object.channel) : 0,
-      follow: isSet(object.follow) ? globalThis.Boolean(object.follow) : false,
-      offlineSource: isSet(object.offlineSource)
-        ? globalThis.Boolean(object.offlineSource)
-        : isSet(object.offline_source)
-        ? globalThis.Boolean(object.offline_source)
-        : false,
-      udp: isSet(object.udp) ? UdpPolicy.fromJSON(object.udp) : undefined,
-      clientAffinityMs: isSet(object.clientAffinityMs)
-        ? BigInt(object.clientAffinityMs)
-        : isSet(object.client_affinity_ms)
-        ? BigInt(object.client_affinity_ms)
-        : undefined,
-      steer: isSet(object.steer) ? steeringFromJSON(object.steer) : 0,
-      ports: globalThis.Array.isArray(object?.ports)
-        ? object.ports.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: RemapPolicy): unknown {
-    const obj: any = {};
-    if (message.deadlineMs !== undefined) {
-      obj.deadlineMs = message.deadlineMs.toString();
-    }
-    if (message.onDeadline !== 0) {
-      obj.onDeadline = onDeadlineToJSON(message.onDeadline);
-    }
-    if (message.lingerMs !== 0n) {
-      obj.lingerMs = message.lingerMs.toString();
-    }
-    if (message.unknown !== 0) {
-      obj.unknown = unknownPolicyToJSON(message.unknown);
-    }
-    if (message.returnPath !== 0) {
-      obj.returnPath = returnPathToJSON(message.returnPath);
-    }
-    if (message.channel !== 0) {
-      obj.channel = channelKindToJSON(message.channel);
-    }
-    if (message.follow !== false) {
-      obj.follow = message.follow;
-    }
-    if (message.offlineSource !== false) {
-      obj.offlineSource = message.offlineSource;
-    }
-    if (message.udp !== undefined) {
-      obj.udp = UdpPolicy.toJSON(message.udp);
-    }
-    if (message.clientAffinityMs !== undefined) {
-      obj.clientAffinityMs = message.clientAffinityMs.toString();
-    }
-    if (message.steer !== 0) {
-      obj.steer = steeringToJSON(message.steer);
-    }
-    if (message.ports?.length) {
-      obj.ports = message.ports;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RemapPolicy>, I>>(base?: I): RemapPolicy {
     return RemapPolicy.fromPartial(base ?? ({} as any));
   },
@@ -1623,44 +992,6 @@ export const CreateRemapRequest: MessageFns<CreateRemapRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): CreateRemapRequest {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      target: isSet(object.target) ? globalThis.String(object.target) : "",
-      policy: isSet(object.policy) ? RemapPolicyRequest.fromJSON(object.policy) : undefined,
-      idempotencyKey: isSet(object.idempotencyKey)
-        ? globalThis.String(object.idempotencyKey)
-        : isSet(object.idempotency_key)
-        ? globalThis.String(object.idempotency_key)
-        : "",
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: CreateRemapRequest): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.target !== "") {
-      obj.target = message.target;
-    }
-    if (message.policy !== undefined) {
-      obj.policy = RemapPolicyRequest.toJSON(message.policy);
-    }
-    if (message.idempotencyKey !== "") {
-      obj.idempotencyKey = message.idempotencyKey;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<CreateRemapRequest>, I>>(base?: I): CreateRemapRequest {
@@ -1865,90 +1196,6 @@ export const RemapPolicyRequest: MessageFns<RemapPolicyRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): RemapPolicyRequest {
-    return {
-      deadlineMs: isSet(object.deadlineMs)
-        ? BigInt(object.deadlineMs)
-        : isSet(object.deadline_ms)
-        ? BigInt(object.deadline_ms)
-        : undefined,
-      onDeadline: isSet(object.onDeadline)
-        ? onDeadlineFromJSON(object.onDeadline)
-        : isSet(object.on_deadline)
-        ? onDeadlineFromJSON(object.on_deadline)
-        : 0,
-      lingerMs: isSet(object.lingerMs)
-        ? BigInt(object.lingerMs)
-        : isSet(object.linger_ms)
-        ? BigInt(object.linger_ms)
-        : undefined,
-      unknown: isSet(object.unknown) ? unknownPolicyFromJSON(object.unknown) : 0,
-      returnPath: isSet(object.returnPath)
-        ? returnPathFromJSON(object.returnPath)
-        : isSet(object.return_path)
-        ? returnPathFromJSON(object.return_path)
-        : 0,
-      channel: isSet(object.channel) ? channelKindFromJSON(object.channel) : 0,
-      follow: isSet(object.follow) ? globalThis.Boolean(object.follow) : undefined,
-      offlineSource: isSet(object.offlineSource)
-        ? globalThis.Boolean(object.offlineSource)
-        : isSet(object.offline_source)
-        ? globalThis.Boolean(object.offline_source)
-        : false,
-      udp: isSet(object.udp) ? UdpPolicy.fromJSON(object.udp) : undefined,
-      clientAffinityMs: isSet(object.clientAffinityMs)
-        ? BigInt(object.clientAffinityMs)
-        : isSet(object.client_affinity_ms)
-        ? BigInt(object.client_affinity_ms)
-        : undefined,
-      steer: isSet(object.steer) ? steeringFromJSON(object.steer) : 0,
-      ports: globalThis.Array.isArray(object?.ports)
-        ? object.ports.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: RemapPolicyRequest): unknown {
-    const obj: any = {};
-    if (message.deadlineMs !== undefined) {
-      obj.deadlineMs = message.deadlineMs.toString();
-    }
-    if (message.onDeadline !== 0) {
-      obj.onDeadline = onDeadlineToJSON(message.onDeadline);
-    }
-    if (message.lingerMs !== undefined) {
-      obj.lingerMs = message.lingerMs.toString();
-    }
-    if (message.unknown !== 0) {
-      obj.unknown = unknownPolicyToJSON(message.unknown);
-    }
-    if (message.returnPath !== 0) {
-      obj.returnPath = returnPathToJSON(message.returnPath);
-    }
-    if (message.channel !== 0) {
-      obj.channel = channelKindToJSON(message.channel);
-    }
-    if (message.follow !== undefined) {
-      obj.follow = message.follow;
-    }
-    if (message.offlineSource !== false) {
-      obj.offlineSource = message.offlineSource;
-    }
-    if (message.udp !== undefined) {
-      obj.udp = UdpPolicy.toJSON(message.udp);
-    }
-    if (message.clientAffinityMs !== undefined) {
-      obj.clientAffinityMs = message.clientAffinityMs.toString();
-    }
-    if (message.steer !== 0) {
-      obj.steer = steeringToJSON(message.steer);
-    }
-    if (message.ports?.length) {
-      obj.ports = message.ports;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<RemapPolicyRequest>, I>>(base?: I): RemapPolicyRequest {
@@ -2268,128 +1515,6 @@ export const Remap: MessageFns<Remap> = {
     }
   },
 
-  fromJSON(object: any): Remap {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      source: isSet(object.source) ? globalThis.String(object.source) : "",
-      sourcePrivate: isSet(object.sourcePrivate)
-        ? globalThis.String(object.sourcePrivate)
-        : isSet(object.source_private)
-        ? globalThis.String(object.source_private)
-        : "",
-      target: isSet(object.target) ? globalThis.String(object.target) : "",
-      targetPrivate: isSet(object.targetPrivate)
-        ? globalThis.String(object.targetPrivate)
-        : isSet(object.target_private)
-        ? globalThis.String(object.target_private)
-        : "",
-      generation: isSet(object.generation) ? BigInt(object.generation) : 0n,
-      phase: isSet(object.phase) ? remapPhaseFromJSON(object.phase) : 0,
-      outcome: isSet(object.outcome) ? remapOutcomeFromJSON(object.outcome) : 0,
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-      phaseAt: globalThis.Array.isArray(object?.phaseAt)
-        ? object.phaseAt.map((e: any) => PhaseTime.fromJSON(e))
-        : globalThis.Array.isArray(object?.phase_at)
-        ? object.phase_at.map((e: any) => PhaseTime.fromJSON(e))
-        : [],
-      policy: isSet(object.policy) ? RemapPolicy.fromJSON(object.policy) : undefined,
-      channel: isSet(object.channel) ? RemapChannel.fromJSON(object.channel) : undefined,
-      flows: isSet(object.flows) ? RemapFlows.fromJSON(object.flows) : undefined,
-      followed: isSet(object.followed) ? FollowedTraffic.fromJSON(object.followed) : undefined,
-      switchMs: isSet(object.switchMs)
-        ? globalThis.Number(object.switchMs)
-        : isSet(object.switch_ms)
-        ? globalThis.Number(object.switch_ms)
-        : undefined,
-      longestSilenceMs: isSet(object.longestSilenceMs)
-        ? globalThis.Number(object.longestSilenceMs)
-        : isSet(object.longest_silence_ms)
-        ? globalThis.Number(object.longest_silence_ms)
-        : undefined,
-      waitingFor: globalThis.Array.isArray(object?.waitingFor)
-        ? object.waitingFor.map((e: any) => WaitingFor.fromJSON(e))
-        : globalThis.Array.isArray(object?.waiting_for)
-        ? object.waiting_for.map((e: any) => WaitingFor.fromJSON(e))
-        : [],
-      error: isSet(object.error) ? RemapError.fromJSON(object.error) : undefined,
-      offline: isSet(object.offline) ? OfflineReport.fromJSON(object.offline) : undefined,
-      remarks: globalThis.Array.isArray(object?.remarks) ? object.remarks.map((e: any) => globalThis.String(e)) : [],
-    };
-  },
-
-  toJSON(message: Remap): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.source !== "") {
-      obj.source = message.source;
-    }
-    if (message.sourcePrivate !== "") {
-      obj.sourcePrivate = message.sourcePrivate;
-    }
-    if (message.target !== "") {
-      obj.target = message.target;
-    }
-    if (message.targetPrivate !== "") {
-      obj.targetPrivate = message.targetPrivate;
-    }
-    if (message.generation !== 0n) {
-      obj.generation = message.generation.toString();
-    }
-    if (message.phase !== 0) {
-      obj.phase = remapPhaseToJSON(message.phase);
-    }
-    if (message.outcome !== 0) {
-      obj.outcome = remapOutcomeToJSON(message.outcome);
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    if (message.phaseAt?.length) {
-      obj.phaseAt = message.phaseAt.map((e) => PhaseTime.toJSON(e));
-    }
-    if (message.policy !== undefined) {
-      obj.policy = RemapPolicy.toJSON(message.policy);
-    }
-    if (message.channel !== undefined) {
-      obj.channel = RemapChannel.toJSON(message.channel);
-    }
-    if (message.flows !== undefined) {
-      obj.flows = RemapFlows.toJSON(message.flows);
-    }
-    if (message.followed !== undefined) {
-      obj.followed = FollowedTraffic.toJSON(message.followed);
-    }
-    if (message.switchMs !== undefined) {
-      obj.switchMs = floatToJson(message.switchMs);
-    }
-    if (message.longestSilenceMs !== undefined) {
-      obj.longestSilenceMs = floatToJson(message.longestSilenceMs);
-    }
-    if (message.waitingFor?.length) {
-      obj.waitingFor = message.waitingFor.map((e) => WaitingFor.toJSON(e));
-    }
-    if (message.error !== undefined) {
-      obj.error = RemapError.toJSON(message.error);
-    }
-    if (message.offline !== undefined) {
-      obj.offline = OfflineReport.toJSON(message.offline);
-    }
-    if (message.remarks?.length) {
-      obj.remarks = message.remarks;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Remap>, I>>(base?: I): Remap {
     return Remap.fromPartial(base ?? ({} as any));
   },
@@ -2490,24 +1615,6 @@ export const OfflineReport: MessageFns<OfflineReport> = {
     }
   },
 
-  fromJSON(object: any): OfflineReport {
-    return {
-      outcome: isSet(object.outcome) ? hookOutcomeFromJSON(object.outcome) : 0,
-      message: isSet(object.message) ? globalThis.String(object.message) : "",
-    };
-  },
-
-  toJSON(message: OfflineReport): unknown {
-    const obj: any = {};
-    if (message.outcome !== 0) {
-      obj.outcome = hookOutcomeToJSON(message.outcome);
-    }
-    if (message.message !== "") {
-      obj.message = message.message;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<OfflineReport>, I>>(base?: I): OfflineReport {
     return OfflineReport.fromPartial(base ?? ({} as any));
   },
@@ -2576,24 +1683,6 @@ export const PhaseTime: MessageFns<PhaseTime> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): PhaseTime {
-    return {
-      phase: isSet(object.phase) ? remapPhaseFromJSON(object.phase) : 0,
-      atMs: isSet(object.atMs) ? BigInt(object.atMs) : isSet(object.at_ms) ? BigInt(object.at_ms) : 0n,
-    };
-  },
-
-  toJSON(message: PhaseTime): unknown {
-    const obj: any = {};
-    if (message.phase !== 0) {
-      obj.phase = remapPhaseToJSON(message.phase);
-    }
-    if (message.atMs !== 0n) {
-      obj.atMs = message.atMs.toString();
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<PhaseTime>, I>>(base?: I): PhaseTime {
@@ -2694,44 +1783,6 @@ export const RemapChannel: MessageFns<RemapChannel> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): RemapChannel {
-    return {
-      kind: isSet(object.kind) ? channelKindFromJSON(object.kind) : 0,
-      mtu: isSet(object.mtu) ? globalThis.Number(object.mtu) : 0,
-      provenMtu: isSet(object.provenMtu)
-        ? globalThis.Number(object.provenMtu)
-        : isSet(object.proven_mtu)
-        ? globalThis.Number(object.proven_mtu)
-        : 0,
-      reason: isSet(object.reason) ? globalThis.String(object.reason) : "",
-      fastPathObstacle: isSet(object.fastPathObstacle)
-        ? globalThis.String(object.fastPathObstacle)
-        : isSet(object.fast_path_obstacle)
-        ? globalThis.String(object.fast_path_obstacle)
-        : undefined,
-    };
-  },
-
-  toJSON(message: RemapChannel): unknown {
-    const obj: any = {};
-    if (message.kind !== 0) {
-      obj.kind = channelKindToJSON(message.kind);
-    }
-    if (message.mtu !== 0) {
-      obj.mtu = Math.round(message.mtu);
-    }
-    if (message.provenMtu !== 0) {
-      obj.provenMtu = Math.round(message.provenMtu);
-    }
-    if (message.reason !== "") {
-      obj.reason = message.reason;
-    }
-    if (message.fastPathObstacle !== undefined) {
-      obj.fastPathObstacle = message.fastPathObstacle;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<RemapChannel>, I>>(base?: I): RemapChannel {
@@ -2880,52 +1931,6 @@ export const RemapFlows: MessageFns<RemapFlows> = {
     }
   },
 
-  fromJSON(object: any): RemapFlows {
-    return {
-      atSwitch: isSet(object.atSwitch)
-        ? BigInt(object.atSwitch)
-        : isSet(object.at_switch)
-        ? BigInt(object.at_switch)
-        : 0n,
-      remaining: isSet(object.remaining) ? BigInt(object.remaining) : 0n,
-      closed: isSet(object.closed) ? BigInt(object.closed) : 0n,
-      superseded: isSet(object.superseded) ? BigInt(object.superseded) : 0n,
-      cut: isSet(object.cut) ? BigInt(object.cut) : 0n,
-      lost: isSet(object.lost) ? BigInt(object.lost) : 0n,
-      newAtTarget: isSet(object.newAtTarget)
-        ? BigInt(object.newAtTarget)
-        : isSet(object.new_at_target)
-        ? BigInt(object.new_at_target)
-        : 0n,
-    };
-  },
-
-  toJSON(message: RemapFlows): unknown {
-    const obj: any = {};
-    if (message.atSwitch !== 0n) {
-      obj.atSwitch = message.atSwitch.toString();
-    }
-    if (message.remaining !== 0n) {
-      obj.remaining = message.remaining.toString();
-    }
-    if (message.closed !== 0n) {
-      obj.closed = message.closed.toString();
-    }
-    if (message.superseded !== 0n) {
-      obj.superseded = message.superseded.toString();
-    }
-    if (message.cut !== 0n) {
-      obj.cut = message.cut.toString();
-    }
-    if (message.lost !== 0n) {
-      obj.lost = message.lost.toString();
-    }
-    if (message.newAtTarget !== 0n) {
-      obj.newAtTarget = message.newAtTarget.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RemapFlows>, I>>(base?: I): RemapFlows {
     return RemapFlows.fromPartial(base ?? ({} as any));
   },
@@ -3006,24 +2011,6 @@ export const FollowedTraffic: MessageFns<FollowedTraffic> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): FollowedTraffic {
-    return {
-      packets: isSet(object.packets) ? BigInt(object.packets) : 0n,
-      bytes: isSet(object.bytes) ? BigInt(object.bytes) : 0n,
-    };
-  },
-
-  toJSON(message: FollowedTraffic): unknown {
-    const obj: any = {};
-    if (message.packets !== 0n) {
-      obj.packets = message.packets.toString();
-    }
-    if (message.bytes !== 0n) {
-      obj.bytes = message.bytes.toString();
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<FollowedTraffic>, I>>(base?: I): FollowedTraffic {
@@ -3107,28 +2094,6 @@ export const WaitingFor: MessageFns<WaitingFor> = {
     }
   },
 
-  fromJSON(object: any): WaitingFor {
-    return {
-      node: isSet(object.node) ? globalThis.String(object.node) : "",
-      sinceMs: isSet(object.sinceMs) ? BigInt(object.sinceMs) : isSet(object.since_ms) ? BigInt(object.since_ms) : 0n,
-      what: isSet(object.what) ? globalThis.String(object.what) : "",
-    };
-  },
-
-  toJSON(message: WaitingFor): unknown {
-    const obj: any = {};
-    if (message.node !== "") {
-      obj.node = message.node;
-    }
-    if (message.sinceMs !== 0n) {
-      obj.sinceMs = message.sinceMs.toString();
-    }
-    if (message.what !== "") {
-      obj.what = message.what;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<WaitingFor>, I>>(base?: I): WaitingFor {
     return WaitingFor.fromPartial(base ?? ({} as any));
   },
@@ -3197,24 +2162,6 @@ export const RemapError: MessageFns<RemapError> = {
     }
   },
 
-  fromJSON(object: any): RemapError {
-    return {
-      code: isSet(object.code) ? errorCodeFromJSON(object.code) : 0,
-      message: isSet(object.message) ? globalThis.String(object.message) : "",
-    };
-  },
-
-  toJSON(message: RemapError): unknown {
-    const obj: any = {};
-    if (message.code !== 0) {
-      obj.code = errorCodeToJSON(message.code);
-    }
-    if (message.message !== "") {
-      obj.message = message.message;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RemapError>, I>>(base?: I): RemapError {
     return RemapError.fromPartial(base ?? ({} as any));
   },
@@ -3269,18 +2216,6 @@ export const GetRemapRequest: MessageFns<GetRemapRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): GetRemapRequest {
-    return { id: isSet(object.id) ? globalThis.String(object.id) : "" };
-  },
-
-  toJSON(message: GetRemapRequest): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<GetRemapRequest>, I>>(base?: I): GetRemapRequest {
@@ -3371,44 +2306,6 @@ export const ListRemapsRequest: MessageFns<ListRemapsRequest> = {
     }
   },
 
-  fromJSON(object: any): ListRemapsRequest {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      openOnly: isSet(object.openOnly)
-        ? globalThis.Boolean(object.openOnly)
-        : isSet(object.open_only)
-        ? globalThis.Boolean(object.open_only)
-        : false,
-      pageSize: isSet(object.pageSize)
-        ? globalThis.Number(object.pageSize)
-        : isSet(object.page_size)
-        ? globalThis.Number(object.page_size)
-        : 0,
-      pageToken: isSet(object.pageToken)
-        ? globalThis.String(object.pageToken)
-        : isSet(object.page_token)
-        ? globalThis.String(object.page_token)
-        : "",
-    };
-  },
-
-  toJSON(message: ListRemapsRequest): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.openOnly !== false) {
-      obj.openOnly = message.openOnly;
-    }
-    if (message.pageSize !== 0) {
-      obj.pageSize = Math.round(message.pageSize);
-    }
-    if (message.pageToken !== "") {
-      obj.pageToken = message.pageToken;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ListRemapsRequest>, I>>(base?: I): ListRemapsRequest {
     return ListRemapsRequest.fromPartial(base ?? ({} as any));
   },
@@ -3478,28 +2375,6 @@ export const ListRemapsResponse: MessageFns<ListRemapsResponse> = {
     }
   },
 
-  fromJSON(object: any): ListRemapsResponse {
-    return {
-      remaps: globalThis.Array.isArray(object?.remaps) ? object.remaps.map((e: any) => Remap.fromJSON(e)) : [],
-      nextPageToken: isSet(object.nextPageToken)
-        ? globalThis.String(object.nextPageToken)
-        : isSet(object.next_page_token)
-        ? globalThis.String(object.next_page_token)
-        : "",
-    };
-  },
-
-  toJSON(message: ListRemapsResponse): unknown {
-    const obj: any = {};
-    if (message.remaps?.length) {
-      obj.remaps = message.remaps.map((e) => Remap.toJSON(e));
-    }
-    if (message.nextPageToken !== "") {
-      obj.nextPageToken = message.nextPageToken;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ListRemapsResponse>, I>>(base?: I): ListRemapsResponse {
     return ListRemapsResponse.fromPartial(base ?? ({} as any));
   },
@@ -3554,18 +2429,6 @@ export const WatchRemapRequest: MessageFns<WatchRemapRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): WatchRemapRequest {
-    return { id: isSet(object.id) ? globalThis.String(object.id) : "" };
-  },
-
-  toJSON(message: WatchRemapRequest): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<WatchRemapRequest>, I>>(base?: I): WatchRemapRequest {
@@ -3632,28 +2495,6 @@ export const AbortRemapRequest: MessageFns<AbortRemapRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): AbortRemapRequest {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: AbortRemapRequest): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<AbortRemapRequest>, I>>(base?: I): AbortRemapRequest {
@@ -3723,28 +2564,6 @@ export const CutRemapRequest: MessageFns<CutRemapRequest> = {
     }
   },
 
-  fromJSON(object: any): CutRemapRequest {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: CutRemapRequest): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<CutRemapRequest>, I>>(base?: I): CutRemapRequest {
     return CutRemapRequest.fromPartial(base ?? ({} as any));
   },
@@ -3810,28 +2629,6 @@ export const ReleaseRemapRequest: MessageFns<ReleaseRemapRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ReleaseRemapRequest {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: ReleaseRemapRequest): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ReleaseRemapRequest>, I>>(base?: I): ReleaseRemapRequest {
@@ -3915,36 +2712,6 @@ export const SetDeadlineRequest: MessageFns<SetDeadlineRequest> = {
     }
   },
 
-  fromJSON(object: any): SetDeadlineRequest {
-    return {
-      id: isSet(object.id) ? globalThis.String(object.id) : "",
-      deadlineMs: isSet(object.deadlineMs)
-        ? BigInt(object.deadlineMs)
-        : isSet(object.deadline_ms)
-        ? BigInt(object.deadline_ms)
-        : undefined,
-      requestedBy: isSet(object.requestedBy)
-        ? globalThis.String(object.requestedBy)
-        : isSet(object.requested_by)
-        ? globalThis.String(object.requested_by)
-        : "",
-    };
-  },
-
-  toJSON(message: SetDeadlineRequest): unknown {
-    const obj: any = {};
-    if (message.id !== "") {
-      obj.id = message.id;
-    }
-    if (message.deadlineMs !== undefined) {
-      obj.deadlineMs = message.deadlineMs.toString();
-    }
-    if (message.requestedBy !== "") {
-      obj.requestedBy = message.requestedBy;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<SetDeadlineRequest>, I>>(base?: I): SetDeadlineRequest {
     return SetDeadlineRequest.fromPartial(base ?? ({} as any));
   },
@@ -4024,28 +2791,6 @@ export const PreviewRemapRequest: MessageFns<PreviewRemapRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): PreviewRemapRequest {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      target: isSet(object.target) ? globalThis.String(object.target) : "",
-      policy: isSet(object.policy) ? RemapPolicyRequest.fromJSON(object.policy) : undefined,
-    };
-  },
-
-  toJSON(message: PreviewRemapRequest): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.target !== "") {
-      obj.target = message.target;
-    }
-    if (message.policy !== undefined) {
-      obj.policy = RemapPolicyRequest.toJSON(message.policy);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<PreviewRemapRequest>, I>>(base?: I): PreviewRemapRequest {
@@ -4250,80 +2995,6 @@ export const RemapPreview: MessageFns<RemapPreview> = {
     }
   },
 
-  fromJSON(object: any): RemapPreview {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      source: isSet(object.source) ? globalThis.String(object.source) : "",
-      target: isSet(object.target) ? globalThis.String(object.target) : "",
-      targetPrivate: isSet(object.targetPrivate)
-        ? globalThis.String(object.targetPrivate)
-        : isSet(object.target_private)
-        ? globalThis.String(object.target_private)
-        : "",
-      policy: isSet(object.policy) ? RemapPolicy.fromJSON(object.policy) : undefined,
-      channel: isSet(object.channel) ? RemapChannel.fromJSON(object.channel) : undefined,
-      flows: isSet(object.flows) ? BigInt(object.flows) : 0n,
-      medianAgeMs: isSet(object.medianAgeMs)
-        ? BigInt(object.medianAgeMs)
-        : isSet(object.median_age_ms)
-        ? BigInt(object.median_age_ms)
-        : undefined,
-      oldestAgeMs: isSet(object.oldestAgeMs)
-        ? BigInt(object.oldestAgeMs)
-        : isSet(object.oldest_age_ms)
-        ? BigInt(object.oldest_age_ms)
-        : undefined,
-      refusals: globalThis.Array.isArray(object?.refusals)
-        ? object.refusals.map((e: any) => RemapError.fromJSON(e))
-        : [],
-      mtu: isSet(object.mtu) ? MtuVerdict.fromJSON(object.mtu) : undefined,
-      remarks: globalThis.Array.isArray(object?.remarks)
-        ? object.remarks.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: RemapPreview): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.source !== "") {
-      obj.source = message.source;
-    }
-    if (message.target !== "") {
-      obj.target = message.target;
-    }
-    if (message.targetPrivate !== "") {
-      obj.targetPrivate = message.targetPrivate;
-    }
-    if (message.policy !== undefined) {
-      obj.policy = RemapPolicy.toJSON(message.policy);
-    }
-    if (message.channel !== undefined) {
-      obj.channel = RemapChannel.toJSON(message.channel);
-    }
-    if (message.flows !== 0n) {
-      obj.flows = message.flows.toString();
-    }
-    if (message.medianAgeMs !== undefined) {
-      obj.medianAgeMs = message.medianAgeMs.toString();
-    }
-    if (message.oldestAgeMs !== undefined) {
-      obj.oldestAgeMs = message.oldestAgeMs.toString();
-    }
-    if (message.refusals?.length) {
-      obj.refusals = message.refusals.map((e) => RemapError.toJSON(e));
-    }
-    if (message.mtu !== undefined) {
-      obj.mtu = MtuVerdict.toJSON(message.mtu);
-    }
-    if (message.remarks?.length) {
-      obj.remarks = message.remarks;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RemapPreview>, I>>(base?: I): RemapPreview {
     return RemapPreview.fromPartial(base ?? ({} as any));
   },
@@ -4418,28 +3089,6 @@ export const MtuVerdict: MessageFns<MtuVerdict> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): MtuVerdict {
-    return {
-      needed: isSet(object.needed) ? globalThis.Number(object.needed) : 0,
-      carried: isSet(object.carried) ? globalThis.Number(object.carried) : 0,
-      fits: isSet(object.fits) ? globalThis.Boolean(object.fits) : false,
-    };
-  },
-
-  toJSON(message: MtuVerdict): unknown {
-    const obj: any = {};
-    if (message.needed !== 0) {
-      obj.needed = Math.round(message.needed);
-    }
-    if (message.carried !== 0) {
-      obj.carried = Math.round(message.carried);
-    }
-    if (message.fits !== false) {
-      obj.fits = message.fits;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<MtuVerdict>, I>>(base?: I): MtuVerdict {
@@ -4726,10 +3375,6 @@ export const RemapServiceClient = makeGenericClientConstructor(
   serviceName: string;
 };
 
-function floatToJson(value: number | null | undefined): number | string | null | undefined {
-  return typeof value === "number" && !globalThis.Number.isFinite(value) ? globalThis.String(value) : value;
-}
-
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
 type DeepPartial<T> = T extends bigint ? string | number | bigint
@@ -4746,15 +3391,9 @@ type Exact<P, I> = P extends Builtin ? P
     & { [K in keyof P as Extract<K, keyof I>]: Exact<P[K], I[K & keyof I]> }
     & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

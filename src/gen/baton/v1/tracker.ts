@@ -52,50 +52,6 @@ export namespace ReplicaPhase {
   export type GONE = typeof ReplicaPhase.GONE;
 }
 
-export function replicaPhaseFromJSON(object: any): ReplicaPhase {
-  switch (object) {
-    case 0:
-    case "REPLICA_PHASE_UNSPECIFIED":
-      return ReplicaPhase.UNSPECIFIED;
-    case 1:
-    case "REPLICA_PHASE_JOINING":
-      return ReplicaPhase.JOINING;
-    case 2:
-    case "REPLICA_PHASE_TAILING":
-      return ReplicaPhase.TAILING;
-    case 3:
-    case "REPLICA_PHASE_SERVING":
-      return ReplicaPhase.SERVING;
-    case 4:
-    case "REPLICA_PHASE_LEAVING":
-      return ReplicaPhase.LEAVING;
-    case 5:
-    case "REPLICA_PHASE_GONE":
-      return ReplicaPhase.GONE;
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum ReplicaPhase");
-  }
-}
-
-export function replicaPhaseToJSON(object: ReplicaPhase): string {
-  switch (object) {
-    case ReplicaPhase.UNSPECIFIED:
-      return "REPLICA_PHASE_UNSPECIFIED";
-    case ReplicaPhase.JOINING:
-      return "REPLICA_PHASE_JOINING";
-    case ReplicaPhase.TAILING:
-      return "REPLICA_PHASE_TAILING";
-    case ReplicaPhase.SERVING:
-      return "REPLICA_PHASE_SERVING";
-    case ReplicaPhase.LEAVING:
-      return "REPLICA_PHASE_LEAVING";
-    case ReplicaPhase.GONE:
-      return "REPLICA_PHASE_GONE";
-    default:
-      throw new globalThis.Error("Unrecognized enum value " + object + " for enum ReplicaPhase");
-  }
-}
-
 /** A position in the event stream of one shard. */
 export interface ShardPosition {
   shard: number;
@@ -470,28 +426,6 @@ export const ShardPosition: MessageFns<ShardPosition> = {
     }
   },
 
-  fromJSON(object: any): ShardPosition {
-    return {
-      shard: isSet(object.shard) ? globalThis.Number(object.shard) : 0,
-      sequence: isSet(object.sequence) ? BigInt(object.sequence) : 0n,
-      history: isSet(object.history) ? BigInt(object.history) : undefined,
-    };
-  },
-
-  toJSON(message: ShardPosition): unknown {
-    const obj: any = {};
-    if (message.shard !== 0) {
-      obj.shard = Math.round(message.shard);
-    }
-    if (message.sequence !== 0n) {
-      obj.sequence = message.sequence.toString();
-    }
-    if (message.history !== undefined) {
-      obj.history = message.history.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ShardPosition>, I>>(base?: I): ShardPosition {
     return ShardPosition.fromPartial(base ?? ({} as any));
   },
@@ -582,38 +516,6 @@ export const LookupFlowsRequest: MessageFns<LookupFlowsRequest> = {
     }
   },
 
-  fromJSON(object: any): LookupFlowsRequest {
-    return {
-      keys: globalThis.Array.isArray(object?.keys) ? object.keys.map((e: any) => FlowKey.fromJSON(e)) : [],
-      atLeast: globalThis.Array.isArray(object?.atLeast)
-        ? object.atLeast.map((e: any) => ShardPosition.fromJSON(e))
-        : globalThis.Array.isArray(object?.at_least)
-        ? object.at_least.map((e: any) => ShardPosition.fromJSON(e))
-        : [],
-      columns: isSet(object.columns) ? FlowKeyColumns.fromJSON(object.columns) : undefined,
-      layouts: globalThis.Array.isArray(object?.layouts)
-        ? object.layouts.map((e: any) => AddressLayout.fromJSON(e))
-        : [],
-    };
-  },
-
-  toJSON(message: LookupFlowsRequest): unknown {
-    const obj: any = {};
-    if (message.keys?.length) {
-      obj.keys = message.keys.map((e) => FlowKey.toJSON(e));
-    }
-    if (message.atLeast?.length) {
-      obj.atLeast = message.atLeast.map((e) => ShardPosition.toJSON(e));
-    }
-    if (message.columns !== undefined) {
-      obj.columns = FlowKeyColumns.toJSON(message.columns);
-    }
-    if (message.layouts?.length) {
-      obj.layouts = message.layouts.map((e) => AddressLayout.toJSON(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<LookupFlowsRequest>, I>>(base?: I): LookupFlowsRequest {
     return LookupFlowsRequest.fromPartial(base ?? ({} as any));
   },
@@ -683,24 +585,6 @@ export const LookupFlowsResponse: MessageFns<LookupFlowsResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): LookupFlowsResponse {
-    return {
-      answers: globalThis.Array.isArray(object?.answers) ? object.answers.map((e: any) => FlowAnswer.fromJSON(e)) : [],
-      columns: isSet(object.columns) ? FlowAnswerColumns.fromJSON(object.columns) : undefined,
-    };
-  },
-
-  toJSON(message: LookupFlowsResponse): unknown {
-    const obj: any = {};
-    if (message.answers?.length) {
-      obj.answers = message.answers.map((e) => FlowAnswer.toJSON(e));
-    }
-    if (message.columns !== undefined) {
-      obj.columns = FlowAnswerColumns.toJSON(message.columns);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<LookupFlowsResponse>, I>>(base?: I): LookupFlowsResponse {
@@ -817,42 +701,6 @@ export const FlowKeyColumns: MessageFns<FlowKeyColumns> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): FlowKeyColumns {
-    return {
-      addresses: globalThis.Array.isArray(object?.addresses)
-        ? object.addresses.map((e: any) => globalThis.String(e))
-        : [],
-      addressIndex: globalThis.Array.isArray(object?.addressIndex)
-        ? object.addressIndex.map((e: any) => globalThis.Number(e))
-        : globalThis.Array.isArray(object?.address_index)
-        ? object.address_index.map((e: any) => globalThis.Number(e))
-        : [],
-      protocol: isSet(object.protocol) ? Buffer.from(bytesFromBase64(object.protocol)) : Buffer.alloc(0),
-      peer: isSet(object.peer) ? Buffer.from(bytesFromBase64(object.peer)) : Buffer.alloc(0),
-      ports: isSet(object.ports) ? Buffer.from(bytesFromBase64(object.ports)) : Buffer.alloc(0),
-    };
-  },
-
-  toJSON(message: FlowKeyColumns): unknown {
-    const obj: any = {};
-    if (message.addresses?.length) {
-      obj.addresses = message.addresses;
-    }
-    if (message.addressIndex?.length) {
-      obj.addressIndex = message.addressIndex.map((e) => Math.round(e));
-    }
-    if (message.protocol.length !== 0) {
-      obj.protocol = base64FromBytes(message.protocol);
-    }
-    if (message.peer.length !== 0) {
-      obj.peer = base64FromBytes(message.peer);
-    }
-    if (message.ports.length !== 0) {
-      obj.ports = base64FromBytes(message.ports);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<FlowKeyColumns>, I>>(base?: I): FlowKeyColumns {
@@ -1004,48 +852,6 @@ export const FlowAnswerColumns: MessageFns<FlowAnswerColumns> = {
     }
   },
 
-  fromJSON(object: any): FlowAnswerColumns {
-    return {
-      kind: isSet(object.kind) ? Buffer.from(bytesFromBase64(object.kind)) : Buffer.alloc(0),
-      texts: globalThis.Array.isArray(object?.texts) ? object.texts.map((e: any) => globalThis.String(e)) : [],
-      textIndex: globalThis.Array.isArray(object?.textIndex)
-        ? object.textIndex.map((e: any) => globalThis.Number(e))
-        : globalThis.Array.isArray(object?.text_index)
-        ? object.text_index.map((e: any) => globalThis.Number(e))
-        : [],
-      viaIndex: globalThis.Array.isArray(object?.viaIndex)
-        ? object.viaIndex.map((e: any) => globalThis.Number(e))
-        : globalThis.Array.isArray(object?.via_index)
-        ? object.via_index.map((e: any) => globalThis.Number(e))
-        : [],
-      state: isSet(object.state) ? Buffer.from(bytesFromBase64(object.state)) : Buffer.alloc(0),
-      numbers: isSet(object.numbers) ? Buffer.from(bytesFromBase64(object.numbers)) : Buffer.alloc(0),
-    };
-  },
-
-  toJSON(message: FlowAnswerColumns): unknown {
-    const obj: any = {};
-    if (message.kind.length !== 0) {
-      obj.kind = base64FromBytes(message.kind);
-    }
-    if (message.texts?.length) {
-      obj.texts = message.texts;
-    }
-    if (message.textIndex?.length) {
-      obj.textIndex = message.textIndex.map((e) => Math.round(e));
-    }
-    if (message.viaIndex?.length) {
-      obj.viaIndex = message.viaIndex.map((e) => Math.round(e));
-    }
-    if (message.state.length !== 0) {
-      obj.state = base64FromBytes(message.state);
-    }
-    if (message.numbers.length !== 0) {
-      obj.numbers = base64FromBytes(message.numbers);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<FlowAnswerColumns>, I>>(base?: I): FlowAnswerColumns {
     return FlowAnswerColumns.fromPartial(base ?? ({} as any));
   },
@@ -1139,34 +945,6 @@ export const FlowAnswer: MessageFns<FlowAnswer> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): FlowAnswer {
-    return {
-      answer: isSet(object.owned)
-        ? { $case: "owned", value: Flow.fromJSON(object.owned) }
-        : isSet(object.closed)
-        ? { $case: "closed", value: FlowClosed.fromJSON(object.closed) }
-        : isSet(object.absent)
-        ? { $case: "absent", value: FlowAbsent.fromJSON(object.absent) }
-        : isSet(object.unknown)
-        ? { $case: "unknown", value: FlowUnknown.fromJSON(object.unknown) }
-        : undefined,
-    };
-  },
-
-  toJSON(message: FlowAnswer): unknown {
-    const obj: any = {};
-    if (message.answer?.$case === "owned") {
-      obj.owned = Flow.toJSON(message.answer.value);
-    } else if (message.answer?.$case === "closed") {
-      obj.closed = FlowClosed.toJSON(message.answer.value);
-    } else if (message.answer?.$case === "absent") {
-      obj.absent = FlowAbsent.toJSON(message.answer.value);
-    } else if (message.answer?.$case === "unknown") {
-      obj.unknown = FlowUnknown.toJSON(message.answer.value);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<FlowAnswer>, I>>(base?: I): FlowAnswer {
@@ -1263,28 +1041,6 @@ export const FlowClosed: MessageFns<FlowClosed> = {
     }
   },
 
-  fromJSON(object: any): FlowClosed {
-    return {
-      owner: isSet(object.owner) ? globalThis.String(object.owner) : "",
-      appliedSequence: isSet(object.appliedSequence)
-        ? BigInt(object.appliedSequence)
-        : isSet(object.applied_sequence)
-        ? BigInt(object.applied_sequence)
-        : 0n,
-    };
-  },
-
-  toJSON(message: FlowClosed): unknown {
-    const obj: any = {};
-    if (message.owner !== "") {
-      obj.owner = message.owner;
-    }
-    if (message.appliedSequence !== 0n) {
-      obj.appliedSequence = message.appliedSequence.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<FlowClosed>, I>>(base?: I): FlowClosed {
     return FlowClosed.fromPartial(base ?? ({} as any));
   },
@@ -1346,24 +1102,6 @@ export const FlowAbsent: MessageFns<FlowAbsent> = {
     }
   },
 
-  fromJSON(object: any): FlowAbsent {
-    return {
-      appliedSequence: isSet(object.appliedSequence)
-        ? BigInt(object.appliedSequence)
-        : isSet(object.applied_sequence)
-        ? BigInt(object.applied_sequence)
-        : 0n,
-    };
-  },
-
-  toJSON(message: FlowAbsent): unknown {
-    const obj: any = {};
-    if (message.appliedSequence !== 0n) {
-      obj.appliedSequence = message.appliedSequence.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<FlowAbsent>, I>>(base?: I): FlowAbsent {
     return FlowAbsent.fromPartial(base ?? ({} as any));
   },
@@ -1419,18 +1157,6 @@ export const FlowUnknown: MessageFns<FlowUnknown> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): FlowUnknown {
-    return { reason: isSet(object.reason) ? globalThis.String(object.reason) : "" };
-  },
-
-  toJSON(message: FlowUnknown): unknown {
-    const obj: any = {};
-    if (message.reason !== "") {
-      obj.reason = message.reason;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<FlowUnknown>, I>>(base?: I): FlowUnknown {
@@ -1543,44 +1269,6 @@ export const ListFlowsRequest: MessageFns<ListFlowsRequest> = {
     }
   },
 
-  fromJSON(object: any): ListFlowsRequest {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      owner: isSet(object.owner) ? globalThis.String(object.owner) : "",
-      peer: isSet(object.peer) ? globalThis.String(object.peer) : "",
-      limit: isSet(object.limit) ? globalThis.Number(object.limit) : 0,
-      atLeast: globalThis.Array.isArray(object?.atLeast)
-        ? object.atLeast.map((e: any) => ShardPosition.fromJSON(e))
-        : globalThis.Array.isArray(object?.at_least)
-        ? object.at_least.map((e: any) => ShardPosition.fromJSON(e))
-        : [],
-      of: isSet(object.of) ? AddressShard.fromJSON(object.of) : undefined,
-    };
-  },
-
-  toJSON(message: ListFlowsRequest): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.owner !== "") {
-      obj.owner = message.owner;
-    }
-    if (message.peer !== "") {
-      obj.peer = message.peer;
-    }
-    if (message.limit !== 0) {
-      obj.limit = Math.round(message.limit);
-    }
-    if (message.atLeast?.length) {
-      obj.atLeast = message.atLeast.map((e) => ShardPosition.toJSON(e));
-    }
-    if (message.of !== undefined) {
-      obj.of = AddressShard.toJSON(message.of);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ListFlowsRequest>, I>>(base?: I): ListFlowsRequest {
     return ListFlowsRequest.fromPartial(base ?? ({} as any));
   },
@@ -1650,26 +1338,6 @@ export const FlowPage: MessageFns<FlowPage> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): FlowPage {
-    return {
-      flows: globalThis.Array.isArray(object?.flows) ? object.flows.map((e: any) => Flow.fromJSON(e)) : [],
-      positions: globalThis.Array.isArray(object?.positions)
-        ? object.positions.map((e: any) => ShardPosition.fromJSON(e))
-        : [],
-    };
-  },
-
-  toJSON(message: FlowPage): unknown {
-    const obj: any = {};
-    if (message.flows?.length) {
-      obj.flows = message.flows.map((e) => Flow.toJSON(e));
-    }
-    if (message.positions?.length) {
-      obj.positions = message.positions.map((e) => ShardPosition.toJSON(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<FlowPage>, I>>(base?: I): FlowPage {
@@ -1783,48 +1451,6 @@ export const WatchFlowsRequest: MessageFns<WatchFlowsRequest> = {
     }
   },
 
-  fromJSON(object: any): WatchFlowsRequest {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      owner: isSet(object.owner) ? globalThis.String(object.owner) : "",
-      after: globalThis.Array.isArray(object?.after) ? object.after.map((e: any) => ShardPosition.fromJSON(e)) : [],
-      atLeast: globalThis.Array.isArray(object?.atLeast)
-        ? object.atLeast.map((e: any) => ShardPosition.fromJSON(e))
-        : globalThis.Array.isArray(object?.at_least)
-        ? object.at_least.map((e: any) => ShardPosition.fromJSON(e))
-        : [],
-      of: isSet(object.of) ? AddressShard.fromJSON(object.of) : undefined,
-      acceptPacked: isSet(object.acceptPacked)
-        ? globalThis.Boolean(object.acceptPacked)
-        : isSet(object.accept_packed)
-        ? globalThis.Boolean(object.accept_packed)
-        : undefined,
-    };
-  },
-
-  toJSON(message: WatchFlowsRequest): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.owner !== "") {
-      obj.owner = message.owner;
-    }
-    if (message.after?.length) {
-      obj.after = message.after.map((e) => ShardPosition.toJSON(e));
-    }
-    if (message.atLeast?.length) {
-      obj.atLeast = message.atLeast.map((e) => ShardPosition.toJSON(e));
-    }
-    if (message.of !== undefined) {
-      obj.of = AddressShard.toJSON(message.of);
-    }
-    if (message.acceptPacked !== undefined) {
-      obj.acceptPacked = message.acceptPacked;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<WatchFlowsRequest>, I>>(base?: I): WatchFlowsRequest {
     return WatchFlowsRequest.fromPartial(base ?? ({} as any));
   },
@@ -1918,38 +1544,6 @@ export const FlowWatchPage: MessageFns<FlowWatchPage> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): FlowWatchPage {
-    return {
-      content: isSet(object.snapshot)
-        ? { $case: "snapshot", value: FlowPage.fromJSON(object.snapshot) }
-        : isSet(object.changes)
-        ? { $case: "changes", value: FlowPage.fromJSON(object.changes) }
-        : undefined,
-      snapshotComplete: isSet(object.snapshotComplete)
-        ? globalThis.Boolean(object.snapshotComplete)
-        : isSet(object.snapshot_complete)
-        ? globalThis.Boolean(object.snapshot_complete)
-        : false,
-      packed: isSet(object.packed) ? PackedFlows.fromJSON(object.packed) : undefined,
-    };
-  },
-
-  toJSON(message: FlowWatchPage): unknown {
-    const obj: any = {};
-    if (message.content?.$case === "snapshot") {
-      obj.snapshot = FlowPage.toJSON(message.content.value);
-    } else if (message.content?.$case === "changes") {
-      obj.changes = FlowPage.toJSON(message.content.value);
-    }
-    if (message.snapshotComplete !== false) {
-      obj.snapshotComplete = message.snapshotComplete;
-    }
-    if (message.packed !== undefined) {
-      obj.packed = PackedFlows.toJSON(message.packed);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<FlowWatchPage>, I>>(base?: I): FlowWatchPage {
@@ -2047,28 +1641,6 @@ export const PackedFlows: MessageFns<PackedFlows> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): PackedFlows {
-    return {
-      flows: isSet(object.flows) ? FlowColumns.fromJSON(object.flows) : undefined,
-      baseMs: isSet(object.baseMs) ? BigInt(object.baseMs) : isSet(object.base_ms) ? BigInt(object.base_ms) : 0n,
-      via: isSet(object.via) ? globalThis.String(object.via) : "",
-    };
-  },
-
-  toJSON(message: PackedFlows): unknown {
-    const obj: any = {};
-    if (message.flows !== undefined) {
-      obj.flows = FlowColumns.toJSON(message.flows);
-    }
-    if (message.baseMs !== 0n) {
-      obj.baseMs = message.baseMs.toString();
-    }
-    if (message.via !== "") {
-      obj.via = message.via;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<PackedFlows>, I>>(base?: I): PackedFlows {
@@ -2188,40 +1760,6 @@ export const CountFlowsRequest: MessageFns<CountFlowsRequest> = {
     }
   },
 
-  fromJSON(object: any): CountFlowsRequest {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      atLeast: globalThis.Array.isArray(object?.atLeast)
-        ? object.atLeast.map((e: any) => ShardPosition.fromJSON(e))
-        : globalThis.Array.isArray(object?.at_least)
-        ? object.at_least.map((e: any) => ShardPosition.fromJSON(e))
-        : [],
-      shards: globalThis.Array.isArray(object?.shards) ? object.shards.map((e: any) => globalThis.Number(e)) : [],
-      of: isSet(object.of) ? AddressShard.fromJSON(object.of) : undefined,
-      buckets: isSet(object.buckets) ? globalThis.Number(object.buckets) : 0,
-    };
-  },
-
-  toJSON(message: CountFlowsRequest): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.atLeast?.length) {
-      obj.atLeast = message.atLeast.map((e) => ShardPosition.toJSON(e));
-    }
-    if (message.shards?.length) {
-      obj.shards = message.shards.map((e) => Math.round(e));
-    }
-    if (message.of !== undefined) {
-      obj.of = AddressShard.toJSON(message.of);
-    }
-    if (message.buckets !== 0) {
-      obj.buckets = Math.round(message.buckets);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<CountFlowsRequest>, I>>(base?: I): CountFlowsRequest {
     return CountFlowsRequest.fromPartial(base ?? ({} as any));
   },
@@ -2290,24 +1828,6 @@ export const AddressShard: MessageFns<AddressShard> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): AddressShard {
-    return {
-      shard: isSet(object.shard) ? globalThis.Number(object.shard) : 0,
-      layout: isSet(object.layout) ? BucketLayout.fromJSON(object.layout) : undefined,
-    };
-  },
-
-  toJSON(message: AddressShard): unknown {
-    const obj: any = {};
-    if (message.shard !== 0) {
-      obj.shard = Math.round(message.shard);
-    }
-    if (message.layout !== undefined) {
-      obj.layout = BucketLayout.toJSON(message.layout);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<AddressShard>, I>>(base?: I): AddressShard {
@@ -2388,30 +1908,6 @@ export const CountFlowsResponse: MessageFns<CountFlowsResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): CountFlowsResponse {
-    return {
-      counts: globalThis.Array.isArray(object?.counts) ? object.counts.map((e: any) => FlowCount.fromJSON(e)) : [],
-      positions: globalThis.Array.isArray(object?.positions)
-        ? object.positions.map((e: any) => ShardPosition.fromJSON(e))
-        : [],
-      complete: isSet(object.complete) ? globalThis.Boolean(object.complete) : false,
-    };
-  },
-
-  toJSON(message: CountFlowsResponse): unknown {
-    const obj: any = {};
-    if (message.counts?.length) {
-      obj.counts = message.counts.map((e) => FlowCount.toJSON(e));
-    }
-    if (message.positions?.length) {
-      obj.positions = message.positions.map((e) => ShardPosition.toJSON(e));
-    }
-    if (message.complete !== false) {
-      obj.complete = message.complete;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<CountFlowsResponse>, I>>(base?: I): CountFlowsResponse {
@@ -2510,36 +2006,6 @@ export const FlowCount: MessageFns<FlowCount> = {
     }
   },
 
-  fromJSON(object: any): FlowCount {
-    return {
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      owner: isSet(object.owner) ? globalThis.String(object.owner) : "",
-      flows: isSet(object.flows) ? BigInt(object.flows) : 0n,
-      halfOpen: isSet(object.halfOpen)
-        ? BigInt(object.halfOpen)
-        : isSet(object.half_open)
-        ? BigInt(object.half_open)
-        : 0n,
-    };
-  },
-
-  toJSON(message: FlowCount): unknown {
-    const obj: any = {};
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.owner !== "") {
-      obj.owner = message.owner;
-    }
-    if (message.flows !== 0n) {
-      obj.flows = message.flows.toString();
-    }
-    if (message.halfOpen !== 0n) {
-      obj.halfOpen = message.halfOpen.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<FlowCount>, I>>(base?: I): FlowCount {
     return FlowCount.fromPartial(base ?? ({} as any));
   },
@@ -2598,22 +2064,6 @@ export const BarrierRequest: MessageFns<BarrierRequest> = {
     }
   },
 
-  fromJSON(object: any): BarrierRequest {
-    return {
-      positions: globalThis.Array.isArray(object?.positions)
-        ? object.positions.map((e: any) => ShardPosition.fromJSON(e))
-        : [],
-    };
-  },
-
-  toJSON(message: BarrierRequest): unknown {
-    const obj: any = {};
-    if (message.positions?.length) {
-      obj.positions = message.positions.map((e) => ShardPosition.toJSON(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<BarrierRequest>, I>>(base?: I): BarrierRequest {
     return BarrierRequest.fromPartial(base ?? ({} as any));
   },
@@ -2669,22 +2119,6 @@ export const BarrierResponse: MessageFns<BarrierResponse> = {
     }
   },
 
-  fromJSON(object: any): BarrierResponse {
-    return {
-      applied: globalThis.Array.isArray(object?.applied)
-        ? object.applied.map((e: any) => ShardPosition.fromJSON(e))
-        : [],
-    };
-  },
-
-  toJSON(message: BarrierResponse): unknown {
-    const obj: any = {};
-    if (message.applied?.length) {
-      obj.applied = message.applied.map((e) => ShardPosition.toJSON(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<BarrierResponse>, I>>(base?: I): BarrierResponse {
     return BarrierResponse.fromPartial(base ?? ({} as any));
   },
@@ -2727,15 +2161,6 @@ export const GetAssignmentRequest: MessageFns<GetAssignmentRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(_: any): GetAssignmentRequest {
-    return {};
-  },
-
-  toJSON(_: GetAssignmentRequest): unknown {
-    const obj: any = {};
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<GetAssignmentRequest>, I>>(base?: I): GetAssignmentRequest {
@@ -2826,36 +2251,6 @@ export const Assignment: MessageFns<Assignment> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Assignment {
-    return {
-      epoch: isSet(object.epoch) ? BigInt(object.epoch) : 0n,
-      shards: isSet(object.shards) ? globalThis.Number(object.shards) : 0,
-      assignments: globalThis.Array.isArray(object?.assignments)
-        ? object.assignments.map((e: any) => ShardAssignment.fromJSON(e))
-        : [],
-      layouts: globalThis.Array.isArray(object?.layouts)
-        ? object.layouts.map((e: any) => AddressLayout.fromJSON(e))
-        : [],
-    };
-  },
-
-  toJSON(message: Assignment): unknown {
-    const obj: any = {};
-    if (message.epoch !== 0n) {
-      obj.epoch = message.epoch.toString();
-    }
-    if (message.shards !== 0) {
-      obj.shards = Math.round(message.shards);
-    }
-    if (message.assignments?.length) {
-      obj.assignments = message.assignments.map((e) => ShardAssignment.toJSON(e));
-    }
-    if (message.layouts?.length) {
-      obj.layouts = message.layouts.map((e) => AddressLayout.toJSON(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Assignment>, I>>(base?: I): Assignment {
@@ -2949,32 +2344,6 @@ export const ShardAssignment: MessageFns<ShardAssignment> = {
     }
   },
 
-  fromJSON(object: any): ShardAssignment {
-    return {
-      shard: isSet(object.shard) ? globalThis.Number(object.shard) : 0,
-      primary: isSet(object.primary) ? TrackerEndpoint.fromJSON(object.primary) : undefined,
-      standby: isSet(object.standby) ? TrackerEndpoint.fromJSON(object.standby) : undefined,
-      pinned: isSet(object.pinned) ? globalThis.Boolean(object.pinned) : false,
-    };
-  },
-
-  toJSON(message: ShardAssignment): unknown {
-    const obj: any = {};
-    if (message.shard !== 0) {
-      obj.shard = Math.round(message.shard);
-    }
-    if (message.primary !== undefined) {
-      obj.primary = TrackerEndpoint.toJSON(message.primary);
-    }
-    if (message.standby !== undefined) {
-      obj.standby = TrackerEndpoint.toJSON(message.standby);
-    }
-    if (message.pinned !== false) {
-      obj.pinned = message.pinned;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ShardAssignment>, I>>(base?: I): ShardAssignment {
     return ShardAssignment.fromPartial(base ?? ({} as any));
   },
@@ -3048,24 +2417,6 @@ export const TrackerEndpoint: MessageFns<TrackerEndpoint> = {
     }
   },
 
-  fromJSON(object: any): TrackerEndpoint {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      endpoint: isSet(object.endpoint) ? globalThis.String(object.endpoint) : "",
-    };
-  },
-
-  toJSON(message: TrackerEndpoint): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.endpoint !== "") {
-      obj.endpoint = message.endpoint;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<TrackerEndpoint>, I>>(base?: I): TrackerEndpoint {
     return TrackerEndpoint.fromPartial(base ?? ({} as any));
   },
@@ -3134,20 +2485,6 @@ export const ListReplicasRequest: MessageFns<ListReplicasRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ListReplicasRequest {
-    return {
-      shards: globalThis.Array.isArray(object?.shards) ? object.shards.map((e: any) => globalThis.Number(e)) : [],
-    };
-  },
-
-  toJSON(message: ListReplicasRequest): unknown {
-    const obj: any = {};
-    if (message.shards?.length) {
-      obj.shards = message.shards.map((e) => Math.round(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListReplicasRequest>, I>>(base?: I): ListReplicasRequest {
@@ -3228,28 +2565,6 @@ export const ListReplicasResponse: MessageFns<ListReplicasResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ListReplicasResponse {
-    return {
-      tracker: isSet(object.tracker) ? TrackerEndpoint.fromJSON(object.tracker) : undefined,
-      epoch: isSet(object.epoch) ? BigInt(object.epoch) : 0n,
-      replicas: globalThis.Array.isArray(object?.replicas) ? object.replicas.map((e: any) => Replica.fromJSON(e)) : [],
-    };
-  },
-
-  toJSON(message: ListReplicasResponse): unknown {
-    const obj: any = {};
-    if (message.tracker !== undefined) {
-      obj.tracker = TrackerEndpoint.toJSON(message.tracker);
-    }
-    if (message.epoch !== 0n) {
-      obj.epoch = message.epoch.toString();
-    }
-    if (message.replicas?.length) {
-      obj.replicas = message.replicas.map((e) => Replica.toJSON(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ListReplicasResponse>, I>>(base?: I): ListReplicasResponse {
@@ -3375,44 +2690,6 @@ export const Replica: MessageFns<Replica> = {
     }
   },
 
-  fromJSON(object: any): Replica {
-    return {
-      shard: isSet(object.shard) ? globalThis.Number(object.shard) : 0,
-      phase: isSet(object.phase) ? replicaPhaseFromJSON(object.phase) : 0,
-      appliedSequence: isSet(object.appliedSequence)
-        ? BigInt(object.appliedSequence)
-        : isSet(object.applied_sequence)
-        ? BigInt(object.applied_sequence)
-        : 0n,
-      lag: isSet(object.lag) ? BigInt(object.lag) : undefined,
-      flows: isSet(object.flows) ? BigInt(object.flows) : 0n,
-      complete: isSet(object.complete) ? globalThis.Boolean(object.complete) : false,
-    };
-  },
-
-  toJSON(message: Replica): unknown {
-    const obj: any = {};
-    if (message.shard !== 0) {
-      obj.shard = Math.round(message.shard);
-    }
-    if (message.phase !== 0) {
-      obj.phase = replicaPhaseToJSON(message.phase);
-    }
-    if (message.appliedSequence !== 0n) {
-      obj.appliedSequence = message.appliedSequence.toString();
-    }
-    if (message.lag !== undefined) {
-      obj.lag = message.lag.toString();
-    }
-    if (message.flows !== 0n) {
-      obj.flows = message.flows.toString();
-    }
-    if (message.complete !== false) {
-      obj.complete = message.complete;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Replica>, I>>(base?: I): Replica {
     return Replica.fromPartial(base ?? ({} as any));
   },
@@ -3473,18 +2750,6 @@ export const TransferShardRequest: MessageFns<TransferShardRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): TransferShardRequest {
-    return { shard: isSet(object.shard) ? globalThis.Number(object.shard) : 0 };
-  },
-
-  toJSON(message: TransferShardRequest): unknown {
-    const obj: any = {};
-    if (message.shard !== 0) {
-      obj.shard = Math.round(message.shard);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<TransferShardRequest>, I>>(base?: I): TransferShardRequest {
@@ -3553,24 +2818,6 @@ export const ShardRows: MessageFns<ShardRows> = {
     }
   },
 
-  fromJSON(object: any): ShardRows {
-    return {
-      rows: globalThis.Array.isArray(object?.rows) ? object.rows.map((e: any) => ShardRow.fromJSON(e)) : [],
-      complete: isSet(object.complete) ? globalThis.Boolean(object.complete) : false,
-    };
-  },
-
-  toJSON(message: ShardRows): unknown {
-    const obj: any = {};
-    if (message.rows?.length) {
-      obj.rows = message.rows.map((e) => ShardRow.toJSON(e));
-    }
-    if (message.complete !== false) {
-      obj.complete = message.complete;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ShardRows>, I>>(base?: I): ShardRows {
     return ShardRows.fromPartial(base ?? ({} as any));
   },
@@ -3636,24 +2883,6 @@ export const ShardRow: MessageFns<ShardRow> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ShardRow {
-    return {
-      key: isSet(object.key) ? Buffer.from(bytesFromBase64(object.key)) : Buffer.alloc(0),
-      value: isSet(object.value) ? Buffer.from(bytesFromBase64(object.value)) : Buffer.alloc(0),
-    };
-  },
-
-  toJSON(message: ShardRow): unknown {
-    const obj: any = {};
-    if (message.key.length !== 0) {
-      obj.key = base64FromBytes(message.key);
-    }
-    if (message.value.length !== 0) {
-      obj.value = base64FromBytes(message.value);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ShardRow>, I>>(base?: I): ShardRow {
@@ -3931,14 +3160,6 @@ export const TrackerServiceClient = makeGenericClientConstructor(
   serviceName: string;
 };
 
-function bytesFromBase64(b64: string): Uint8Array {
-  return Uint8Array.from(globalThis.Buffer.from(b64, "base64"));
-}
-
-function base64FromBytes(arr: Uint8Array): string {
-  return globalThis.Buffer.from(arr).toString("base64");
-}
-
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
 type DeepPartial<T> = T extends bigint ? string | number | bigint
@@ -3955,15 +3176,9 @@ type Exact<P, I> = P extends Builtin ? P
     & { [K in keyof P as Extract<K, keyof I>]: Exact<P[K], I[K & keyof I]> }
     & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }
