@@ -1,9 +1,9 @@
 import { Gauge, type Registry } from "prom-client";
-import { conntrackUsage } from "../../src/kernel/conntrack.ts";
-import type { Agent } from "./agent.ts";
-import { registerCount } from "./counts.ts";
-import type { FlowObserver } from "./flows/flow-observer.ts";
-import type { UnknownPackets } from "./follow/unknown-packets.ts";
+import type { Agent } from "../../src/agent/agent.ts";
+import { registerCount } from "../../src/agent/counts.ts";
+import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
+import type { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
+import { conntrackUsage } from "../../src/kernel/conntrack/conntrack.ts";
 
 export interface AgentMetricsParts {
   readonly agent: Agent;

@@ -1,7 +1,7 @@
 /** The configuration of each service of a cluster in containers. */
 import { relative } from "node:path";
+import type { NodeRole } from "../../src/authority/role.ts";
 import { formatPrefix } from "../../src/flow/address.ts";
-import type { NodeRole } from "../../src/node/role.ts";
 import {
   type ClusterPlan,
   machinesOf,

@@ -16,12 +16,12 @@ import {
   ClusterAuthority,
 } from "../../src/coordinator/authority/cluster-authority.ts";
 import { NatsUsersFile } from "../../src/coordinator/authority/nats-users-file.ts";
+import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
 import { formatPrefix } from "../../src/flow/address.ts";
 import type { ClusterSettings } from "../../src/rpc/server/authority-server.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { ServiceError } from "../../src/runtime/service-error.ts";
-import type { CoordinatorConfig } from "./config.ts";
 
 export type Audit = (action: string, entry: Readonly<Record<string, string>>) => void;
 

@@ -2,9 +2,9 @@
 import { KvBucket } from "../../src/bus/kv.ts";
 import type { NatsBus } from "../../src/bus/nats.ts";
 import { keepsCopiesEqual, replicationVersionMin } from "../../src/bus/nats-version.ts";
+import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { retry } from "../../src/runtime/retry.ts";
-import type { CoordinatorConfig } from "./config.ts";
 
 const retryInitialMs = 100;
 const retryMaxMs = 2_000;

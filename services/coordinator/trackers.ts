@@ -1,6 +1,6 @@
 /** Connects the coordinator's core and its calls to the trackers. */
 import type { FlowAges } from "../../src/coordinator/coordinator.ts";
-import type { TrackerPort } from "../../src/coordinator/ports.ts";
+import type { TrackerPort } from "../../src/coordinator/dependencies.ts";
 import type { IpAddress } from "../../src/flow/address.ts";
 import { isSelected, type PortSelection } from "../../src/flow/port.ts";
 import type { TrackerClient } from "../../src/rpc/client/tracker-client.ts";

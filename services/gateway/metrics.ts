@@ -1,6 +1,6 @@
 /** The gateway's metrics: the kernel's packet counters, and the status of the control plane. */
 import { Counter, Gauge, Registry } from "prom-client";
-import { type GatewayCounter, gatewayCounters } from "../../src/dataplane/gateway-ruleset.ts";
+import { type GatewayCounter, gatewayCounters } from "../../src/dataplane/gateway/gateway-ruleset.ts";
 import type { NodeStatus } from "../../src/node/status.ts";
 
 export interface MetricSources {

@@ -2,8 +2,8 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { writeSecretFile } from "../../src/authority/identity.ts";
+import type { Role } from "../../src/authority/role.ts";
 import { Enrolment } from "../../src/coordinator/authority/enrolment.ts";
-import type { Role } from "../../src/node/role.ts";
 import { coordinatorEndpoints, natsAccessOf } from "./config-files.ts";
 import type { OpenLab } from "./directory.ts";
 import { fabricAddress, hostsOf, type ServiceKind } from "./plan.ts";

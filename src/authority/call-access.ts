@@ -2,7 +2,7 @@
  * Who may make which gRPC call: the one table that servers, the documentation and the tests use. A call that is not in it
  * is refused.
  */
-import { nodeRoles, type Role, type Subject, userRoles } from "../node/role.ts";
+import { nodeRoles, type Role, type Subject, userRoles } from "./role.ts";
 
 /** `guest`: a client that uses TLS without a certificate, as before it joins. */
 export type CallerRole = Role | "guest";

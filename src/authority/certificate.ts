@@ -14,8 +14,8 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
-import type { Subject } from "../node/role.ts";
 import { createKeyPair } from "./key-pair.ts";
+import type { Subject } from "./role.ts";
 import { subjectUri } from "./subject.ts";
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };

@@ -6,8 +6,8 @@
  * NATS refuses revoked senders; what they published before stays valid, so that all copies of a shard agree.
  */
 import { createPrivateKey, type KeyObject, sign, verify, X509Certificate } from "node:crypto";
-import type { Subject } from "../node/role.ts";
 import type { Identity } from "./identity.ts";
+import type { Subject } from "./role.ts";
 import { readSubject } from "./subject.ts";
 
 const signersMax = 20_000;

@@ -7,8 +7,8 @@ import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, readFileSync, ren
 import { dirname } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
 import { z } from "zod";
-import { nodeRoles, type Subject, userRoles } from "../node/role.ts";
 import { ServiceError } from "../runtime/service-error.ts";
+import { nodeRoles, type Subject, userRoles } from "./role.ts";
 
 const trustSchema = z.strictObject({
   /** Connections without a certificate are accepted too, as while a running cluster becomes secure. */

@@ -1,6 +1,6 @@
 /** How a certificate names its owner: the URI baton://CLUSTER/ROLE/NAME among its alternative names. */
 import { X509Certificate } from "node:crypto";
-import { roleOf, type Subject } from "../node/role.ts";
+import { roleOf, type Subject } from "./role.ts";
 
 const form = /^URI:baton:\/\/([a-z0-9-]+)\/([a-z]+)\/([A-Za-z0-9][A-Za-z0-9._-]{0,62})$/;
 

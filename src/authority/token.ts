@@ -4,7 +4,7 @@
  * sends the secret.
  */
 import { createHash, randomBytes, timingSafeEqual, X509Certificate } from "node:crypto";
-import { roleOf, type Subject } from "../node/role.ts";
+import { roleOf, type Subject } from "./role.ts";
 
 export interface Token extends Subject {
   readonly id: string;

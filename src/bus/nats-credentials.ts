@@ -1,7 +1,7 @@
 /** How the client for NATS proves who it is, and when it uses TLS. */
 import { type ConnectionOptions, nkeyAuthenticator } from "nats";
 import type { Identity } from "../authority/identity.ts";
-import { inboxOf } from "../node/nats-access.ts";
+import { inboxOf } from "../authority/nats-permissions.ts";
 
 /**
  * The client keeps trying after a refusal, because a server learns of a new node only a moment later. `onGreeting` is

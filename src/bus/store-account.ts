@@ -1,6 +1,6 @@
 /** Asks nats-server which account a coordinator's connection is in. */
 import { z } from "zod";
-import { storeAccount } from "../node/nats-accounts.ts";
+import { storeAccount } from "../authority/nats-accounts.ts";
 import type { NatsBus } from "./nats.ts";
 
 const timeoutMs = 1_000;

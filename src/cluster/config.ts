@@ -7,8 +7,8 @@
 import { isIP } from "node:net";
 import { z } from "zod";
 import { parseMemberAddress } from "../gossip/address.ts";
-import { encryptionModes, labelBytesMax } from "../gossip/edge/envelope.ts";
-import { isKey, keyBytes, keysMax } from "../gossip/edge/keyring.ts";
+import { encryptionModes, labelBytesMax } from "../gossip/io/envelope.ts";
+import { isKey, keyBytes, keysMax } from "../gossip/io/keyring.ts";
 import { listenField } from "../rpc/config-fields.ts";
 import { endpointForms, parseEndpoint } from "../rpc/endpoint.ts";
 import { loadSources } from "./load.ts";

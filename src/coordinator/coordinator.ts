@@ -29,12 +29,12 @@ import type {
 import { Refusal, type Reply } from "../rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";
-import { type AwaitedNodes, arrivalsOf, nodesOfList, nodesOfOrder, nodesOfRemap, oneNode } from "./arrivals.ts";
-import { Election, type ElectionOptions } from "./election.ts";
+import { Election, type ElectionOptions } from "./election/election.ts";
+import type { RemapFeed } from "./events/remap-feed.ts";
 import { type Leader, type LeaderOptions, lead, takeOver } from "./leader.ts";
-import { Mirror } from "./mirror.ts";
-import type { RemapFeed } from "./remap-feed.ts";
-import { WaitingNodes } from "./waiting-nodes.ts";
+import { type AwaitedNodes, arrivalsOf, nodesOfList, nodesOfOrder, nodesOfRemap, oneNode } from "./nodes/arrivals.ts";
+import { WaitingNodes } from "./nodes/waiting-nodes.ts";
+import { Mirror } from "./store/mirror.ts";
 
 export interface CoordinatorOptions
   extends Omit<LeaderOptions, "mirror" | "bucket" | "events" | "onNodeTerm">,

@@ -7,6 +7,7 @@
 import type { GossipCounters } from "./counters.ts";
 import { noCounts } from "./counters.ts";
 import type { Effect } from "./effect.ts";
+import { Relay } from "./indirect-probes.ts";
 import { LoadLane } from "./load-lane.ts";
 import type { GossipMachine, MachineOptions } from "./machine.ts";
 import type { Member, MemberAddress, MemberName, MemberProfile } from "./member.ts";
@@ -14,7 +15,6 @@ import type { PacketMessage, StreamMessage } from "./message.ts";
 import { Packets } from "./packets.ts";
 import { Prober } from "./prober.ts";
 import { PushPull } from "./push-pull.ts";
-import { Relay } from "./relay.ts";
 import { Roster, self } from "./roster.ts";
 import { Sequence } from "./sequence.ts";
 

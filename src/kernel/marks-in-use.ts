@@ -1,11 +1,11 @@
 /** Finds the bits of packet marks that other software on this host uses: in routing rules, nftables rules and sockets. */
-import { formatMark, freeMask, markBitsOfRule } from "../dataplane/mark.ts";
-import { tableName } from "../dataplane/names.ts";
-import type { NetlinkSocket } from "./netlink.ts";
-import type { Nftables } from "./nftables.ts";
-import { batonProtocol } from "./rtnetlink.ts";
-import { listRules } from "./rule.ts";
-import { listTcpSockets } from "./sock-diag.ts";
+import { formatMark, freeMask, markBitsOfRule } from "../dataplane/nft/mark.ts";
+import { tableName } from "../dataplane/nft/names.ts";
+import type { NetlinkSocket } from "./netlink/netlink.ts";
+import type { Nftables } from "./nftables/nftables.ts";
+import { batonProtocol } from "./routing/rtnetlink.ts";
+import { listRules } from "./routing/rule.ts";
+import { listTcpSockets } from "./sockets/sock-diag.ts";
 
 export interface MarkUse {
   readonly bits: number;

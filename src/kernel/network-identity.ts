@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { addressFamily, KernelSocket, optionLevel, socketOption, socketType } from "./libc.ts";
-import { netlinkFamily } from "./netlink.ts";
+import { netlinkFamily } from "./netlink/netlink.ts";
 
 const cookieBytes = 8;
 

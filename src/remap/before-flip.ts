@@ -5,7 +5,7 @@
 
 import { areSamePorts } from "../flow/port.ts";
 import type { BatonError } from "../node/error.ts";
-import { activeOwners, drainingOwners, holderOf } from "./chain.ts";
+import { activeOwners, drainingOwners, holderOf } from "./address-remaps.ts";
 import { withNextChannels } from "./channel-fallback.ts";
 import {
   acceptRemovalWaits,

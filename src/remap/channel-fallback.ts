@@ -2,7 +2,7 @@
  * `--channel auto` after a failed proof. Devices and modules don't show what the network between two hosts passes: a switch
  * may check source addresses, filter a protocol, or have a smaller MTU. So the remap tries the next kind that fits.
  */
-import { activeOwners, structuresOf } from "./chain.ts";
+import { activeOwners, structuresOf } from "./address-remaps.ts";
 import { chooseChannel, kindsAfter } from "./channel.ts";
 import { provenSize, type View } from "./checklist.ts";
 import { entryOf } from "./entry.ts";

@@ -9,7 +9,15 @@
 import type { IpAddress } from "../flow/address.ts";
 import { mappingIn } from "../node/gateway-change.ts";
 import { type AgentState, type GatewayState, hasSwitched, type ShardPosition } from "../node/state.ts";
-import { activeOwners, type Chain, drainingOwners, type Later, relayOf, stayingAt, structuresOf } from "./chain.ts";
+import {
+  activeOwners,
+  type Chain,
+  drainingOwners,
+  type Later,
+  relayOf,
+  stayingAt,
+  structuresOf,
+} from "./address-remaps.ts";
 import { entryOf, keepsEntry, onlyEndsRelay, relayLinkOf } from "./entry.ts";
 import { isFlipped, isSourceLost } from "./phase.ts";
 import {

@@ -9,7 +9,7 @@
  */
 
 import type { DrainReport } from "../node/status.ts";
-import { stayingAt } from "./chain.ts";
+import { stayingAt } from "./address-remaps.ts";
 import { trackerNode, translationWaits } from "./checklist.ts";
 import { drainReportOf, followingLink, linkReportOf, measure, ownerReportOf, withClosed } from "./figures.ts";
 import { deadlineRefusal } from "./policy.ts";

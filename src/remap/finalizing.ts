@@ -6,7 +6,7 @@
  */
 
 import type { HostingReport, OfflineReport } from "../node/status.ts";
-import { placementOf, predecessors } from "./chain.ts";
+import { placementOf, predecessors } from "./address-remaps.ts";
 import { removalWaits, sourceRemovalWaits, trackerNode } from "./checklist.ts";
 import type { RemapState, Wait } from "./record.ts";
 import { noteTrouble } from "./switching.ts";

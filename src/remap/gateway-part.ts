@@ -1,7 +1,7 @@
 /** Computes what one address contributes to the desired state of the gateways. It is pure, as projection.ts is. */
 import { acceptKey, compareText, type GatewayTables, proofKey } from "../node/gateway-change.ts";
 import type { Mapping, ProofRequest } from "../node/state.ts";
-import { activeOwners, type Chain, holderOf, mappedPrivate, structuresOf } from "./chain.ts";
+import { activeOwners, type Chain, holderOf, mappedPrivate, structuresOf } from "./address-remaps.ts";
 import { entryOf } from "./entry.ts";
 import { proofId, type RemapState } from "./record.ts";
 import { acceptsOf, returnPathOf } from "./return-path.ts";

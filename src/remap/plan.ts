@@ -28,7 +28,7 @@ import {
   predecessors,
   relayOf,
   structuresOf,
-} from "./chain.ts";
+} from "./address-remaps.ts";
 import { type ChannelChoice, type ChosenChannel, chooseChannel, freeLinks } from "./channel.ts";
 import { entryOf, keepsEntry, type Route } from "./entry.ts";
 import { hasEnded } from "./phase.ts";

@@ -17,7 +17,7 @@ import {
   movingAt,
   stayingAt,
   structuresOf,
-} from "./chain.ts";
+} from "./address-remaps.ts";
 import { entryOf, keepsEntry, onlyEndsRelay, relayLinkOf } from "./entry.ts";
 import { hasReached, isSourceLost, stillHolds } from "./phase.ts";
 import {

@@ -7,7 +7,7 @@
  */
 import type { IpAddress } from "../flow/address.ts";
 import type { Accept, ReturnPath } from "../node/state.ts";
-import { type Chain, hasReturnedTo, mappedPrivate, placementOf, structuresOf } from "./chain.ts";
+import { type Chain, hasReturnedTo, mappedPrivate, placementOf, structuresOf } from "./address-remaps.ts";
 import { entryOf, onlyEndsRelay } from "./entry.ts";
 import { stillHolds } from "./phase.ts";
 import type { OwnerLink, RemapRecord, RemapState } from "./record.ts";

@@ -3,7 +3,7 @@ import { areSamePorts, portsPerAddressMax } from "../flow/port.ts";
 import { placeOfPort } from "../inventory/port-mappings.ts";
 import type { BatonError } from "../node/error.ts";
 import type { NodeFeature } from "../node/status.ts";
-import { type Chain, holderOf, placementOf, relayOf, stayingAt } from "./chain.ts";
+import { type Chain, holderOf, placementOf, relayOf, stayingAt } from "./address-remaps.ts";
 import { hasEnded, stillHolds } from "./phase.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
 import { answersDirectly } from "./return-path.ts";

@@ -8,7 +8,7 @@
  * already has its orders. Until all gateways have answered, it sends nothing to the source, the target and the other owners
  * (see {@link isHeldBack}).
  */
-import { type Chain, placementOf, structuresOf } from "./chain.ts";
+import { type Chain, placementOf, structuresOf } from "./address-remaps.ts";
 import {
   barrierWaits,
   flipWaits,

@@ -1,7 +1,12 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { checkGatewayState } from "../../src/dataplane/gateway-check.ts";
-import { type GatewayTable, gatewayTable, renderChange, renderTable } from "../../src/dataplane/gateway-ruleset.ts";
+import { checkGatewayState } from "../../src/dataplane/gateway/gateway-check.ts";
+import {
+  type GatewayTable,
+  gatewayTable,
+  renderChange,
+  renderTable,
+} from "../../src/dataplane/gateway/gateway-ruleset.ts";
 import type { IpAddress } from "../../src/flow/address.ts";
 import type { GatewayState } from "../../src/node/state.ts";
 import { before, devices, ip, prefix } from "../unit/dataplane/gateway-states.ts";

@@ -6,9 +6,9 @@
  * last. Otherwise, the script prints the seed and ends with exit code 1.
  */
 import { lanConfig } from "../../src/gossip/config.ts";
-import { Envelope } from "../../src/gossip/edge/envelope.ts";
-import { Gossip } from "../../src/gossip/edge/node.ts";
-import { noTraffic, type Transport, type TransportHandlers } from "../../src/gossip/edge/transport.ts";
+import { Envelope } from "../../src/gossip/io/envelope.ts";
+import { Gossip } from "../../src/gossip/io/node.ts";
+import { noTraffic, type Transport, type TransportHandlers } from "../../src/gossip/io/transport.ts";
 import type { PacketMessage } from "../../src/gossip/message.ts";
 import { encodePacket } from "../../src/gossip/wire.ts";
 

@@ -5,11 +5,11 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseIpAddress } from "../../src/flow/address.ts";
-import { concatBytes, encodeMessage } from "../../src/kernel/attributes.ts";
-import { ConntrackRowWriter, conntrackMessage } from "../../src/kernel/conntrack-codec.ts";
-import { setMarkRequest } from "../../src/kernel/conntrack-request.ts";
-import { ConntrackRows } from "../../src/kernel/conntrack-row.ts";
-import { decodeSocket } from "../../src/kernel/sock-diag-codec.ts";
+import { ConntrackRowWriter, conntrackMessage } from "../../src/kernel/conntrack/conntrack-codec.ts";
+import { setMarkRequest } from "../../src/kernel/conntrack/conntrack-request.ts";
+import { ConntrackRows } from "../../src/kernel/conntrack/conntrack-row.ts";
+import { concatBytes, encodeMessage } from "../../src/kernel/netlink/attributes.ts";
+import { decodeSocket } from "../../src/kernel/sockets/sock-diag-codec.ts";
 import { bytesOf, fixture } from "../unit/kernel/conntrack-fixtures.ts";
 
 const whole = Object.values(fixture).map(bytesOf);

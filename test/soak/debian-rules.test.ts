@@ -9,8 +9,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { describe, expect, test } from "vitest";
-import { defaultMarks } from "../../src/dataplane/mark.ts";
-import { trialRulesets } from "../../src/dataplane/trial-rulesets.ts";
+import { trialRulesets } from "../../src/dataplane/diagnosis/trial-rulesets.ts";
+import { defaultMarks } from "../../src/dataplane/nft/mark.ts";
 import { repositoryRoot } from "../check/files.ts";
 
 const run = promisify(execFile);

@@ -3,20 +3,20 @@
  * so that they can be delivered in any order, lost or repeated. Flows are represented by their number at each instance.
  */
 import pino from "pino";
-import { ClusterState } from "../../src/coordinator/cluster-state.ts";
-import { Conductor } from "../../src/coordinator/conductor.ts";
-import type { NodeSession } from "../../src/coordinator/fenced-node.ts";
-import { InventoryRequests } from "../../src/coordinator/inventory-requests.ts";
 import {
   type Answer,
   type Audit,
   type AuditEntry,
   type ConductorPorts,
   StoreFault,
-} from "../../src/coordinator/ports.ts";
-import { RemapRequests } from "../../src/coordinator/remap-requests.ts";
-import { SerialQueue } from "../../src/coordinator/serial-queue.ts";
-import { type KnownTerm, nextTerm, TermHistory } from "../../src/coordinator/term-history.ts";
+} from "../../src/coordinator/dependencies.ts";
+import { type KnownTerm, nextTerm, TermHistory } from "../../src/coordinator/election/term-history.ts";
+import type { NodeSession } from "../../src/coordinator/nodes/fenced-node.ts";
+import { Conductor } from "../../src/coordinator/reconciler.ts";
+import { InventoryRequests } from "../../src/coordinator/requests/inventory-requests.ts";
+import { RemapRequests } from "../../src/coordinator/requests/remap-requests.ts";
+import { SerialQueue } from "../../src/coordinator/requests/serial-queue.ts";
+import { ClusterState } from "../../src/coordinator/state/cluster-state.ts";
 import { type IpAddress, parseIpAddress, parsePrefix } from "../../src/flow/address.ts";
 import {
   applyEntry,

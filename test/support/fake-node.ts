@@ -1,5 +1,5 @@
 /** An agent or a gateway without a kernel. It checks fences, keeps its state, and reports like a real node. */
-import type { NodeSession } from "../../src/coordinator/fenced-node.ts";
+import type { NodeSession } from "../../src/coordinator/nodes/fenced-node.ts";
 import { type IpAddress, ipAddressFromBytes } from "../../src/flow/address.ts";
 import { isSelected, type Port } from "../../src/flow/port.ts";
 import { type Fence, judgeFence } from "../../src/node/fence.ts";

@@ -2,7 +2,7 @@
 import { type Authority, createAuthority, issue } from "../../src/authority/certificate.ts";
 import { Identity, type Trust } from "../../src/authority/identity.ts";
 import { createKeyPair } from "../../src/authority/key-pair.ts";
-import type { Subject } from "../../src/node/role.ts";
+import type { Subject } from "../../src/authority/role.ts";
 
 const hourMs = 3_600_000;
 export const closedTrust: Trust = { plainAccepted: false, revoked: [] };

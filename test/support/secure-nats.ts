@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, type NatsConnection } from "nats";
 import { Identity } from "../../src/authority/identity.ts";
+import type { NatsTls } from "../../src/authority/nats-configuration.ts";
+import type { NatsUser } from "../../src/authority/nats-permissions.ts";
+import { nodeRoles, type Role, userRoles } from "../../src/authority/role.ts";
 import { connectBus, type NatsBus } from "../../src/bus/nats.ts";
 import { credentialsOf } from "../../src/bus/nats-credentials.ts";
 import { Enrolment } from "../../src/coordinator/authority/enrolment.ts";
 import { AccessRecords } from "../../src/coordinator/authority/records.ts";
-import type { NatsUser } from "../../src/node/nats-access.ts";
-import type { NatsTls } from "../../src/node/nats-configuration.ts";
-import { nodeRoles, type Role, userRoles } from "../../src/node/role.ts";
 import { startNatsServer, type TestNatsServer } from "./nats-server.ts";
 
 /** A gateway has no key for NATS. */

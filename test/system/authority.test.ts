@@ -4,15 +4,15 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { Identity } from "../../src/authority/identity.ts";
 import { createKeyPair } from "../../src/authority/key-pair.ts";
 import { createNatsKey } from "../../src/authority/nats-key.ts";
+import { gossipRoles, nodeRoles, type Role, userRoles } from "../../src/authority/role.ts";
 import { parseToken, type Token } from "../../src/authority/token.ts";
 import { KvBucket } from "../../src/bus/kv.ts";
 import { connectBus, type NatsBus } from "../../src/bus/nats.ts";
 import { ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
 import { Enrolment } from "../../src/coordinator/authority/enrolment.ts";
 import { gossipSteps } from "../../src/coordinator/authority/records.ts";
-import { Envelope } from "../../src/gossip/edge/envelope.ts";
-import { Keyring } from "../../src/gossip/edge/keyring.ts";
-import { gossipRoles, nodeRoles, type Role, userRoles } from "../../src/node/role.ts";
+import { Envelope } from "../../src/gossip/io/envelope.ts";
+import { Keyring } from "../../src/gossip/io/keyring.ts";
 import type { Reply } from "../../src/rpc/server/handler.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { startNatsServer, type TestNatsServer } from "../support/nats-server.ts";

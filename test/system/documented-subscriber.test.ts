@@ -1,7 +1,7 @@
 /** The NATS subscriber of docs/clients.md, on a server and a stream like the coordinators'. */
 import { expect, it } from "vitest";
 import { connectBus } from "../../src/bus/nats.ts";
-import { remapStreamName, remapSubject } from "../../src/coordinator/remap-feed.ts";
+import { remapStreamName, remapSubject } from "../../src/coordinator/events/remap-feed.ts";
 import { remapToText } from "../../src/remap/report.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { DocumentedProgram } from "../support/documented-program.ts";

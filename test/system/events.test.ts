@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { connectBus, type NatsBus } from "../../src/bus/nats.ts";
 import { clusterStream } from "../../src/cluster/events.ts";
-import { remapStreamName, remapSubject } from "../../src/coordinator/remap-feed.ts";
+import { remapStreamName, remapSubject } from "../../src/coordinator/events/remap-feed.ts";
 import { BatonEvents } from "../../src/events/events.ts";
 import type { RemapPhase } from "../../src/remap/remap.ts";
 import { remapToText } from "../../src/remap/report.ts";

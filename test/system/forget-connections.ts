@@ -1,6 +1,6 @@
 /** Deletes all connection tracking entries of an address, in the namespace in which it runs. */
 import { parseIpAddress } from "../../src/flow/address.ts";
-import { deleteConntrack, dumpConntrack, openConntrack } from "../../src/kernel/conntrack.ts";
+import { deleteConntrack, dumpConntrack, openConntrack } from "../../src/kernel/conntrack/conntrack.ts";
 
 const localAddress = parseIpAddress(process.argv[2] ?? "");
 if (localAddress === undefined) throw new Error("usage: forget-connections.ts ADDRESS");

@@ -3,8 +3,8 @@
  * membership event.
  */
 import { lanConfig } from "../../src/gossip/config.ts";
-import { Gossip } from "../../src/gossip/edge/node.ts";
-import { openSockets } from "../../src/gossip/edge/sockets.ts";
+import { Gossip } from "../../src/gossip/io/node.ts";
+import { openSockets } from "../../src/gossip/io/sockets.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 
 const [name = "", label = "", ...seeds] = process.argv.slice(2);

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { FoundNeighbour, Neighbour } from "../../src/kernel/neighbour.ts";
+import type { FoundNeighbour, Neighbour } from "../../src/kernel/routing/neighbour.ts";
 import { Namespace } from "./kernel/namespace.ts";
 
 interface Observed {

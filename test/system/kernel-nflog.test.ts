@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { ParsedTcpPacket } from "../../src/dataplane/packet.ts";
-import type { RawSendOutcome } from "../../src/kernel/raw-socket.ts";
+import type { ParsedTcpPacket } from "../../src/dataplane/packets/packet.ts";
+import type { RawSendOutcome } from "../../src/kernel/sockets/raw-socket.ts";
 import { Namespace } from "./kernel/namespace.ts";
 
 interface SeenPacket {

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { NftablesListing, NftablesOutcome } from "../../src/kernel/nftables.ts";
+import type { NftablesListing, NftablesOutcome } from "../../src/kernel/nftables/nftables.ts";
 import { Namespace } from "./kernel/namespace.ts";
 
 interface Observed {

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { NetworkDevice, NetworkLink } from "../../src/kernel/link.ts";
-import type { ListedRoute } from "../../src/kernel/route.ts";
-import { batonProtocol } from "../../src/kernel/rtnetlink.ts";
-import type { ListedRule } from "../../src/kernel/rule.ts";
+import type { NetworkDevice, NetworkLink } from "../../src/kernel/devices/device.ts";
+import type { ListedRoute } from "../../src/kernel/routing/route.ts";
+import { batonProtocol } from "../../src/kernel/routing/rtnetlink.ts";
+import type { ListedRule } from "../../src/kernel/routing/rule.ts";
 import { Namespace } from "./kernel/namespace.ts";
 
 interface Refusal {

@@ -2,9 +2,9 @@
 import { randomUUID } from "node:crypto";
 import { connect, type NatsConnection } from "nats";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { accessOf } from "../../src/authority/nats-permissions.ts";
+import type { Role } from "../../src/authority/role.ts";
 import { flowStreamName, flowSubject, flowSubjects } from "../../src/flow/events.ts";
-import { accessOf } from "../../src/node/nats-access.ts";
-import type { Role } from "../../src/node/role.ts";
 import { encodeFlowEventBatch } from "../../src/rpc/codec/flow-event-codec.ts";
 import { covers, natsRows } from "../check/access.ts";
 import { nameOf, natsRoles, type SecureNats, startSecureNats } from "../support/secure-nats.ts";

@@ -5,13 +5,13 @@ import { join } from "node:path";
 import { AckPolicy, type Msg, nanos } from "nats";
 import { pino } from "pino";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { natsConfiguration } from "../../src/authority/nats-configuration.ts";
+import { inboxOf } from "../../src/authority/nats-permissions.ts";
+import type { Role } from "../../src/authority/role.ts";
 import { type FlowStreamLimits, requestFlowStream, serveFlowStream } from "../../src/bus/flow-stream.ts";
 import { KvBucket } from "../../src/bus/kv.ts";
 import { isInStoreAccount } from "../../src/bus/store-account.ts";
 import { NatsUsersFile } from "../../src/coordinator/authority/nats-users-file.ts";
-import { inboxOf } from "../../src/node/nats-access.ts";
-import { natsConfiguration } from "../../src/node/nats-configuration.ts";
-import type { Role } from "../../src/node/role.ts";
 import { nameOf, natsRoles, type SecureNats, startSecureNats } from "../support/secure-nats.ts";
 
 const { signal } = new AbortController();

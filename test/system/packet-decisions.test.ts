@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { setBoundPorts } from "../../src/dataplane/elements.ts";
+import { setBoundPorts } from "../../src/dataplane/agent/elements.ts";
 import type { Follow, Link } from "../../src/node/state.ts";
 import { ip, states } from "../unit/dataplane/agent-states.ts";
 import { ipv6States } from "../unit/dataplane/ipv6-states.ts";

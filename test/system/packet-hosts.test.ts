@@ -1,6 +1,6 @@
 /** What baton's rules do to the sockets and the other traffic of a host, in real kernels. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { closedTable, gatewayTable, renderTable } from "../../src/dataplane/gateway-ruleset.ts";
+import { closedTable, gatewayTable, renderTable } from "../../src/dataplane/gateway/gateway-ruleset.ts";
 import type { AgentState, Link } from "../../src/node/state.ts";
 import { states } from "../unit/dataplane/agent-states.ts";
 import { before, devices, ip } from "../unit/dataplane/gateway-states.ts";

@@ -5,7 +5,7 @@
 
 import { type TcpPacket, tcpPacketBytes } from "../../services/lab/traffic/packets.ts";
 import { parseIpAddress } from "../../src/flow/address.ts";
-import { RawIpSocket } from "../../src/kernel/raw-socket.ts";
+import { RawIpSocket } from "../../src/kernel/sockets/raw-socket.ts";
 
 const firstSource = 20;
 const sources = 200;

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvBucket } from "../../src/bus/kv.ts";
 import { pulledAtOnce, pulledMessages } from "../../src/bus/kv-pull.ts";
 import { connectBus } from "../../src/bus/nats.ts";
-import { sharedNowMs } from "../../src/coordinator/lease-protocol.ts";
-import { LeaseRenewal } from "../../src/coordinator/lease-renewal.ts";
-import { encodeEntry } from "../../src/coordinator/stored.ts";
+import { sharedNowMs } from "../../src/coordinator/election/lease-protocol.ts";
+import { LeaseRenewal } from "../../src/coordinator/election/lease-renewal.ts";
+import { encodeEntry } from "../../src/coordinator/store/stored.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { startNatsServer } from "../support/nats-server.ts";
 

@@ -11,12 +11,12 @@ const at = (path: string) => new URL(path, import.meta.url).href;
 
 const swaps: readonly Swap[] = [
   {
-    importer: at("../../src/coordinator/cluster-state.ts"),
+    importer: at("../../src/coordinator/state/cluster-state.ts"),
     right: at("../../src/remap/projection.ts"),
     swapped: at("swapped-projection.ts"),
   },
   {
-    importer: at("../../src/coordinator/gateway-projection.ts"),
+    importer: at("../../src/coordinator/state/gateway-projection.ts"),
     right: at("../../src/remap/gateway-part.ts"),
     swapped: at("swapped-projection.ts"),
   },

@@ -4,7 +4,7 @@
  */
 import type { GatewayTables } from "../../src/node/gateway-change.ts";
 import type { AgentState } from "../../src/node/state.ts";
-import type { Chain } from "../../src/remap/chain.ts";
+import type { Chain } from "../../src/remap/address-remaps.ts";
 import { gatewayPart as rightGatewayPart } from "../../src/remap/gateway-part.ts";
 import * as right from "../../src/remap/projection.ts";
 

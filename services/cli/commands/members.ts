@@ -1,8 +1,8 @@
 /** `baton init`, `baton join`, `baton nodes`, `baton users` and `baton gossip`: who belongs to the cluster. */
 import { readFileSync } from "node:fs";
 import { type Command, Option } from "commander";
+import { type NodeRole, nodeRoles, type UserRole, userRoles } from "../../../src/authority/role.ts";
 import { type Prefix, parsePrefix } from "../../../src/flow/address.ts";
-import { type NodeRole, nodeRoles, type UserRole, userRoles } from "../../../src/node/role.ts";
 import type { AuthorityClient, Credential } from "../../../src/rpc/client/authority-client.ts";
 import { bareHost, formatEndpoint, parseEndpoint } from "../../../src/rpc/endpoint.ts";
 import { action, addCommand, addGroup, durationArgument, type Host, withExamples } from "../command.ts";

@@ -7,12 +7,12 @@ import { readFile } from "node:fs/promises";
 import { connect, createServer, type Socket } from "node:net";
 import { promisify } from "node:util";
 import koffi from "koffi";
-import { defaultMarks, formatMark } from "../../../src/dataplane/mark.ts";
-import { trialRulesets } from "../../../src/dataplane/trial-rulesets.ts";
+import { trialRulesets } from "../../../src/dataplane/diagnosis/trial-rulesets.ts";
+import { defaultMarks, formatMark } from "../../../src/dataplane/nft/mark.ts";
 import { findMarkConflict } from "../../../src/kernel/marks-in-use.ts";
-import { Nftables } from "../../../src/kernel/nftables.ts";
-import { openRouteSocket } from "../../../src/kernel/rtnetlink.ts";
-import { openSockDiag } from "../../../src/kernel/sock-diag.ts";
+import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
+import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
+import { openSockDiag } from "../../../src/kernel/sockets/sock-diag.ts";
 import { fromSource } from "../../../src/runtime/installation.ts";
 import type { CheckResult } from "./check.ts";
 

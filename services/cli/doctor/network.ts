@@ -7,21 +7,21 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { z } from "zod";
+import type { AgentConfig } from "../../../src/agent/config.ts";
+import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
+import { firstPreference } from "../../../src/dataplane/agent/routing.ts";
 import {
   type Conflict,
   divertingRules,
   droppingChains,
   type Forwarded,
   precedenceText,
-} from "../../../src/dataplane/host-conflicts.ts";
-import { defaultMarkMask, markLayout } from "../../../src/dataplane/mark.ts";
-import { firstPreference } from "../../../src/dataplane/routing.ts";
+} from "../../../src/dataplane/diagnosis/host-conflicts.ts";
+import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts";
 import { type IpAddress, type Prefix, parseIpAddress, prefixContains } from "../../../src/flow/address.ts";
+import type { GatewayConfig } from "../../../src/gateway/config.ts";
 import { deviceSysctlPath, readSysctl } from "../../../src/kernel/sysctl.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
-import type { AgentConfig } from "../../agent/config.ts";
-import type { CoordinatorConfig } from "../../coordinator/config.ts";
-import type { GatewayConfig } from "../../gateway/config.ts";
 import type { CheckResult } from "./check.ts";
 
 const run = promisify(execFile);
@@ -185,9 +185,9 @@ function isIn(prefixes: readonly Prefix[], address: IpAddress): boolean {
 
 async function readServices(directory: string): Promise<HostChecks> {
   const [agent, gateway, coordinator] = await Promise.all([
-    import("../../agent/config.ts"),
-    import("../../gateway/config.ts"),
-    import("../../coordinator/config.ts"),
+    import("../../../src/agent/config.ts"),
+    import("../../../src/gateway/config.ts"),
+    import("../../../src/coordinator/config.ts"),
   ]);
   const results: CheckResult[] = [];
   const read = <T>(service: string, schema: z.ZodType<T>): T | undefined => {

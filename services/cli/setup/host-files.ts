@@ -13,8 +13,8 @@ import {
 import { dirname, join, resolve } from "node:path";
 import { parseDocument } from "yaml";
 import { type IdentityContent, writeSecretFile } from "../../../src/authority/identity.ts";
-import type { NatsTls } from "../../../src/node/nats-configuration.ts";
-import type { NodeRole } from "../../../src/node/role.ts";
+import type { NatsTls } from "../../../src/authority/nats-configuration.ts";
+import type { NodeRole } from "../../../src/authority/role.ts";
 import { type DraftedService, type DraftOptions, draftConfig } from "../config/draft.ts";
 import type { HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";

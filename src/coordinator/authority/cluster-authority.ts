@@ -9,10 +9,10 @@ import { randomBytes } from "node:crypto";
 import type { Authority } from "../../authority/certificate.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { createKeyPair } from "../../authority/key-pair.ts";
+import type { NatsUser } from "../../authority/nats-permissions.ts";
+import { gossipRoles, isNodeRole, type Role, type Subject } from "../../authority/role.ts";
 import { createToken, formatToken, hashSecret, matchesSecret } from "../../authority/token.ts";
 import type { KvBucket } from "../../bus/kv.ts";
-import type { NatsUser } from "../../node/nats-access.ts";
-import { gossipRoles, isNodeRole, type Role, type Subject } from "../../node/role.ts";
 import type {
   AuthorityApi,
   ClusterSettings,

@@ -6,10 +6,10 @@ import { randomBytes } from "node:crypto";
 import { type Authority, createAuthority, issue } from "../../authority/certificate.ts";
 import type { IdentityContent } from "../../authority/identity.ts";
 import { createKeyPair } from "../../authority/key-pair.ts";
+import { type AnonymousAccess, type NatsTls, natsConfiguration } from "../../authority/nats-configuration.ts";
 import { createNatsKey } from "../../authority/nats-key.ts";
+import { isNodeRole, type Subject } from "../../authority/role.ts";
 import { createToken, formatToken, hashSecret } from "../../authority/token.ts";
-import { type AnonymousAccess, type NatsTls, natsConfiguration } from "../../node/nats-configuration.ts";
-import { isNodeRole, type Subject } from "../../node/role.ts";
 import { type AuthorityKeys, nodeLifetimeMs, userLifetimeMs } from "./cluster-authority.ts";
 import { AccessRecords } from "./records.ts";
 

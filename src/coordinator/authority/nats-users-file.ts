@@ -6,8 +6,8 @@ import { randomUUID } from "node:crypto";
 import { chmodSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Trust } from "../../authority/identity.ts";
-import type { NatsUser } from "../../node/nats-access.ts";
-import { type NatsTls, natsConfiguration } from "../../node/nats-configuration.ts";
+import { type NatsTls, natsConfiguration } from "../../authority/nats-configuration.ts";
+import type { NatsUser } from "../../authority/nats-permissions.ts";
 import type { Logger } from "../../runtime/log.ts";
 
 export interface NatsUsersFileOptions {

@@ -4,8 +4,8 @@
  */
 import { z } from "zod";
 import type { Trust } from "../../authority/identity.ts";
-import type { NatsUser } from "../../node/nats-access.ts";
-import { gossipRoles, nodeRoles, type Role, userRoles } from "../../node/role.ts";
+import type { NatsUser } from "../../authority/nats-permissions.ts";
+import { gossipRoles, nodeRoles, type Role, userRoles } from "../../authority/role.ts";
 
 const when = z.int().min(0);
 const role = z.enum([...nodeRoles, ...userRoles]);

@@ -16,7 +16,7 @@ import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 import type { Leader } from "../leader.ts";
-import { republishedPositions } from "../moved-flows.ts";
+import { republishedPositions } from "./moved-flows.ts";
 
 export interface SettlingOptions {
   /** Name of this coordinator. */

@@ -1,6 +1,7 @@
 /** Administration of the cluster's members, for the command line. Methods throw `CallFailed`, or the abort reason. */
+
+import type { NodeRole, UserRole } from "../../authority/role.ts";
 import { AuthorityServiceClient } from "../../gen/baton/v1/authority.ts";
-import type { NodeRole, UserRole } from "../../node/role.ts";
 import { defaultRequester } from "./baton-client.ts";
 import { Failover } from "./failover.ts";
 

@@ -5,8 +5,8 @@
 import { ServerInterceptingCall, type ServerInterceptingCallInterface, type ServerInterceptor } from "@grpc/grpc-js";
 import { type Caller, provenName, refusalOf } from "../../authority/call-access.ts";
 import type { Identity } from "../../authority/identity.ts";
+import type { Subject } from "../../authority/role.ts";
 import { NodeKind, type NodeReport } from "../../gen/baton/v1/node.ts";
-import type { Subject } from "../../node/role.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { toServiceError } from "../codec/errors.ts";

@@ -1,6 +1,7 @@
 /** AuthorityService: validates requests, calls the coordinator's authority and encodes its answers. */
 
 import type { Trust } from "../../authority/identity.ts";
+import { nodeRoles, type Role, type Subject, userRoles } from "../../authority/role.ts";
 import {
   type AddUserRequest,
   AuthorityServiceService,
@@ -9,7 +10,6 @@ import {
   type RenewRequest,
   type RevokeRequest,
 } from "../../gen/baton/v1/authority.ts";
-import { nodeRoles, type Role, type Subject, userRoles } from "../../node/role.ts";
 import { type Decoded, decode, FieldFault, readCount, readId, readName, readOneOf, readText } from "../codec/fields.ts";
 import { type CallContext, type OnBug, type Reply, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";

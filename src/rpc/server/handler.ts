@@ -11,7 +11,7 @@ import type {
   ServerWritableStream,
   ServiceError,
 } from "@grpc/grpc-js";
-import { roleOf, type Subject } from "../../node/role.ts";
+import { roleOf, type Subject } from "../../authority/role.ts";
 import { causeOf, type DetailedError, fromServiceError, isServiceError, toServiceError } from "../codec/errors.ts";
 
 export interface CallContext {

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { KvBucket } from "../../../src/bus/kv.ts";
 import { connectBus, type NatsBus } from "../../../src/bus/nats.ts";
-import { encodeEntry, inventoryKey } from "../../../src/coordinator/stored.ts";
+import { encodeEntry, inventoryKey } from "../../../src/coordinator/store/stored.ts";
 import { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { killed } from "../../support/killed.ts";

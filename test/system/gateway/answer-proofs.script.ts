@@ -1,11 +1,11 @@
 /** Answers proofs in a host as the owner's agent does. Arguments: the host's address, the link's id. */
 
-import { answerProof } from "../../../services/agent/links/proof-echo.ts";
-import { parseTcpPacket } from "../../../src/dataplane/packet.ts";
+import { answerProof } from "../../../src/agent/channels/proof-echo.ts";
+import { parseTcpPacket } from "../../../src/dataplane/packets/packet.ts";
 import { type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
-import { NflogSubscription } from "../../../src/kernel/nflog.ts";
-import { Nftables } from "../../../src/kernel/nftables.ts";
-import { RawIpSocket } from "../../../src/kernel/raw-socket.ts";
+import { NflogSubscription } from "../../../src/kernel/nftables/nflog.ts";
+import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
+import { RawIpSocket } from "../../../src/kernel/sockets/raw-socket.ts";
 import type { AgentState } from "../../../src/node/state.ts";
 
 const [local = "", link = ""] = process.argv.slice(2);

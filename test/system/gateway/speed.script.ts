@@ -3,10 +3,10 @@
  * whole table and for each flip.
  */
 
-import { KernelTable } from "../../../services/gateway/kernel-table.ts";
-import { gatewayTable } from "../../../src/dataplane/gateway-ruleset.ts";
+import { gatewayTable } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
 import { type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../../../src/flow/address.ts";
-import { Nftables } from "../../../src/kernel/nftables.ts";
+import { KernelTable } from "../../../src/gateway/kernel-table.ts";
+import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
 import type { GatewayState } from "../../../src/node/state.ts";
 
 const mappings = Number(process.argv[2]);

@@ -1,11 +1,11 @@
 /** An actor that runs an agent's kernel code in its namespace. */
 
-import { FlowWriter } from "../../../services/agent/follow/flow-writer.ts";
-import { KernelState } from "../../../services/agent/kernel/kernel-state.ts";
-import { SshTunnels } from "../../../services/agent/links/ssh-tunnels.ts";
-import { defaultMarkMask, markLayout } from "../../../src/dataplane/mark.ts";
+import { SshTunnels } from "../../../src/agent/channels/ssh-tunnels.ts";
+import { FlowWriter } from "../../../src/agent/follow/flow-writer.ts";
+import { KernelState } from "../../../src/agent/kernel/kernel-state.ts";
+import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts";
 import type { FlowKey, FlowState } from "../../../src/flow/flow.ts";
-import { createWireguardKeys } from "../../../src/kernel/wireguard.ts";
+import { createWireguardKeys } from "../../../src/kernel/devices/wireguard.ts";
 import type { AgentState } from "../../../src/node/state.ts";
 import { quietLog } from "../../support/tracker.ts";
 import { ip, plain, states } from "../../unit/dataplane/agent-states.ts";

@@ -17,8 +17,8 @@ import {
   dumpConntrack,
   openConntrack,
   setConntrackMark,
-} from "../../../src/kernel/conntrack.ts";
-import type { ConntrackFilter } from "../../../src/kernel/conntrack-request.ts";
+} from "../../../src/kernel/conntrack/conntrack.ts";
+import type { ConntrackFilter } from "../../../src/kernel/conntrack/conntrack-request.ts";
 import { serveCalls } from "./actor.ts";
 import { socketCalls } from "./sockets.ts";
 

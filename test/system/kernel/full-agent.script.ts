@@ -3,16 +3,16 @@
  * transactions.
  */
 
-import { FollowSets } from "../../../services/agent/follow/follow-sets.ts";
-import { visitEntries } from "../../../services/agent/follow/set-entries.ts";
-import { UnknownPackets, unknownPacketLog } from "../../../services/agent/follow/unknown-packets.ts";
-import { KernelState } from "../../../services/agent/kernel/kernel-state.ts";
 import { flowAges } from "../../../services/coordinator/trackers.ts";
-import { defaultMarkMask, markLayout } from "../../../src/dataplane/mark.ts";
-import { buildTcpPacket, tcpFlags } from "../../../src/dataplane/packet.ts";
-import { NflogSubscription } from "../../../src/kernel/nflog.ts";
-import { RawIpSocket } from "../../../src/kernel/raw-socket.ts";
-import { createWireguardKeys } from "../../../src/kernel/wireguard.ts";
+import { FollowSets } from "../../../src/agent/follow/follow-sets.ts";
+import { visitEntries } from "../../../src/agent/follow/set-entries.ts";
+import { UnknownPackets, unknownPacketLog } from "../../../src/agent/follow/unknown-packets.ts";
+import { KernelState } from "../../../src/agent/kernel/kernel-state.ts";
+import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts";
+import { buildTcpPacket, tcpFlags } from "../../../src/dataplane/packets/packet.ts";
+import { createWireguardKeys } from "../../../src/kernel/devices/wireguard.ts";
+import { NflogSubscription } from "../../../src/kernel/nftables/nflog.ts";
+import { RawIpSocket } from "../../../src/kernel/sockets/raw-socket.ts";
 import { TrackerClient } from "../../../src/rpc/client/tracker-client.ts";
 import { sleep, waitFor } from "../../../src/runtime/retry.ts";
 import { LoopHolds, ownTimeMs } from "../../support/loop-holds.ts";

@@ -1,8 +1,8 @@
 /** The parts of the source's agent that publish its flows, and the sockets of its host, as a server or as a client. */
 
 import { randomBytes } from "node:crypto";
-import { FlowObserver } from "../../../services/agent/flows/flow-observer.ts";
-import { HostListings } from "../../../services/agent/flows/host-listings.ts";
+import { FlowObserver } from "../../../src/agent/flows/flow-observer.ts";
+import { HostListings } from "../../../src/agent/flows/host-listings.ts";
 import { FlowPublisher } from "../../../src/bus/flow-publisher.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import { flowStreamName, flowSubject } from "../../../src/flow/events.ts";

@@ -1,12 +1,12 @@
 /** Sends netlink requests and dumps for a table of many rules, and prints the results. */
 
 import { parseIpAddress } from "../../../src/flow/address.ts";
-import type { NetlinkMessage } from "../../../src/kernel/attributes.ts";
+import { ensureTunnel } from "../../../src/kernel/devices/tunnel.ts";
+import { vxlanType } from "../../../src/kernel/devices/vxlan.ts";
 import { KernelError } from "../../../src/kernel/kernel-error.ts";
-import { type DumpEnd, NetlinkSocket, netlinkFamily } from "../../../src/kernel/netlink.ts";
-import { addRule, listRules } from "../../../src/kernel/rule.ts";
-import { ensureTunnel } from "../../../src/kernel/tunnel.ts";
-import { vxlanType } from "../../../src/kernel/vxlan.ts";
+import type { NetlinkMessage } from "../../../src/kernel/netlink/attributes.ts";
+import { type DumpEnd, NetlinkSocket, netlinkFamily } from "../../../src/kernel/netlink/netlink.ts";
+import { addRule, listRules } from "../../../src/kernel/routing/rule.ts";
 
 const ruleCount = 2_000;
 const getRules = 34;

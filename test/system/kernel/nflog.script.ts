@@ -3,14 +3,14 @@
  * Group 7701 gets the packets with mark 0x10000, group 7702 those with 0x20000, group 7703 a flood.
  */
 import { once } from "node:events";
-import { buildTcpPacket, parseTcpPacket, tcpFlags } from "../../../src/dataplane/packet.ts";
+import { buildTcpPacket, parseTcpPacket, tcpFlags } from "../../../src/dataplane/packets/packet.ts";
 import { type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
-import { findLink } from "../../../src/kernel/link.ts";
-import { NflogSubscription } from "../../../src/kernel/nflog.ts";
-import type { LoggedPacket } from "../../../src/kernel/nflog-source.ts";
-import { Nftables } from "../../../src/kernel/nftables.ts";
-import { RawIpSocket } from "../../../src/kernel/raw-socket.ts";
-import { openRouteSocket } from "../../../src/kernel/rtnetlink.ts";
+import { findLink } from "../../../src/kernel/devices/device.ts";
+import { NflogSubscription } from "../../../src/kernel/nftables/nflog.ts";
+import type { LoggedPacket } from "../../../src/kernel/nftables/nflog-source.ts";
+import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
+import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
+import { RawIpSocket } from "../../../src/kernel/sockets/raw-socket.ts";
 
 const floodPackets = 20_000;
 const deadline = AbortSignal.timeout(15_000);

@@ -9,12 +9,12 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { addressFamilies, parseIpAddress } from "../../../src/flow/address.ts";
-import { deleteLink, listDevices, setLinkUp } from "../../../src/kernel/link.ts";
-import { findNeighbour } from "../../../src/kernel/neighbour.ts";
-import { Nftables } from "../../../src/kernel/nftables.ts";
-import { deleteRoute, listRoutes } from "../../../src/kernel/route.ts";
-import { batonProtocol, openRouteSocket } from "../../../src/kernel/rtnetlink.ts";
-import { deleteRule, listAllRules } from "../../../src/kernel/rule.ts";
+import { deleteLink, listDevices, setLinkUp } from "../../../src/kernel/devices/device.ts";
+import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
+import { findNeighbour } from "../../../src/kernel/routing/neighbour.ts";
+import { deleteRoute, listRoutes } from "../../../src/kernel/routing/route.ts";
+import { batonProtocol, openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
+import { deleteRule, listAllRules } from "../../../src/kernel/routing/rule.ts";
 import { readSysctl, writeSysctl } from "../../../src/kernel/sysctl.ts";
 
 export interface RemovalReport {

@@ -1,7 +1,7 @@
 /** An event source for the receiving worker: the types of rtnetlink's route events, by name. */
-import { decodeMessages } from "../../../src/kernel/attributes.ts";
-import { NetlinkSocket, netlinkFamily } from "../../../src/kernel/netlink.ts";
-import type { EventSource } from "../../../src/kernel/worker-protocol.ts";
+import { decodeMessages } from "../../../src/kernel/netlink/attributes.ts";
+import { NetlinkSocket, netlinkFamily } from "../../../src/kernel/netlink/netlink.ts";
+import type { EventSource } from "../../../src/kernel/netlink/worker-protocol.ts";
 
 const ipv4RouteGroup = 7;
 

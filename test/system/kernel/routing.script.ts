@@ -1,13 +1,19 @@
 /** Creates and removes devices, routes and rules, each twice, and prints what `ip` shows in between. */
 import { execFileSync } from "node:child_process";
 import { type IpAddress, parseIpAddress, parsePrefix } from "../../../src/flow/address.ts";
+import { deleteLink, findLink, listDevices, setLinkUp } from "../../../src/kernel/devices/device.ts";
+import { ensureTunnel } from "../../../src/kernel/devices/tunnel.ts";
+import { type Vxlan, vxlanType } from "../../../src/kernel/devices/vxlan.ts";
 import { KernelError } from "../../../src/kernel/kernel-error.ts";
-import { deleteLink, findLink, listDevices, setLinkUp } from "../../../src/kernel/link.ts";
-import { deleteRoute, listRoutes, type Route, reconcileRoutes, replaceRoute } from "../../../src/kernel/route.ts";
-import { openRouteSocket } from "../../../src/kernel/rtnetlink.ts";
-import { addRule, deleteRule, listRules, type Rule, reconcileRules } from "../../../src/kernel/rule.ts";
-import { ensureTunnel } from "../../../src/kernel/tunnel.ts";
-import { type Vxlan, vxlanType } from "../../../src/kernel/vxlan.ts";
+import {
+  deleteRoute,
+  listRoutes,
+  type Route,
+  reconcileRoutes,
+  replaceRoute,
+} from "../../../src/kernel/routing/route.ts";
+import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
+import { addRule, deleteRule, listRules, type Rule, reconcileRules } from "../../../src/kernel/routing/rule.ts";
 
 function ip(args: string): unknown {
   return JSON.parse(execFileSync("ip", ["-j", "-d", ...args.split(" ")], { encoding: "utf8" }) || "[]");

@@ -1,8 +1,8 @@
 /** Receives route events through the worker and prints them, also after the main thread was blocked for long. */
 import { once } from "node:events";
-import { deleteRoute, replaceRoute } from "../../../src/kernel/route.ts";
-import { openRouteSocket } from "../../../src/kernel/rtnetlink.ts";
-import { EventWorker, type KernelEvent } from "../../../src/kernel/worker-stream.ts";
+import { EventWorker, type KernelEvent } from "../../../src/kernel/netlink/worker-stream.ts";
+import { deleteRoute, replaceRoute } from "../../../src/kernel/routing/route.ts";
+import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
 import type { RouteEventOptions } from "./route-event-source.ts";
 
 const module = new URL("./route-event-source.ts", import.meta.url);

@@ -6,8 +6,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { removeSshTunnels } from "../../../services/agent/links/ssh-tunnels.ts";
-import { gatewayTable, renderTable } from "../../../src/dataplane/gateway-ruleset.ts";
+import { removeSshTunnels } from "../../../src/agent/channels/ssh-tunnels.ts";
+import { gatewayTable, renderTable } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
 import type { AgentState, Link } from "../../../src/node/state.ts";
 import { targetLink } from "../../unit/dataplane/agent-states.ts";
 import { before, devices, ip, prefix } from "../../unit/dataplane/gateway-states.ts";

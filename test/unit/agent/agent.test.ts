@@ -1,9 +1,9 @@
 /** Fences that a restarted agent reports if its kernel holds a state of an earlier run. */
 import pino from "pino";
 import { describe, expect, it } from "vitest";
-import { Agent, type AgentParts } from "../../../services/agent/agent.ts";
-import { FencedNode } from "../../../src/coordinator/fenced-node.ts";
-import { TermHistory } from "../../../src/coordinator/term-history.ts";
+import { Agent, type AgentParts } from "../../../src/agent/agent.ts";
+import { TermHistory } from "../../../src/coordinator/election/term-history.ts";
+import { FencedNode } from "../../../src/coordinator/nodes/fenced-node.ts";
 import { type Fence, judgeFence } from "../../../src/node/fence.ts";
 import type { DesiredState } from "../../../src/rpc/codec/node-codec.ts";
 import { FakeNode } from "../../support/fake-node.ts";

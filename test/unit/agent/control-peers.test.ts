@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { ControlPeers } from "../../../services/agent/kernel/control-peers.ts";
+import { ControlPeers } from "../../../src/agent/kernel/control-peers.ts";
 
 test("the agent's peers are known by address at once, and by name after a look-up", async () => {
   const endpoints = [

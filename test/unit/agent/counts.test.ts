@@ -1,6 +1,6 @@
 import { Registry } from "prom-client";
 import { expect, test } from "vitest";
-import { registerCount } from "../../../services/agent/counts.ts";
+import { registerCount } from "../../../src/agent/counts.ts";
 
 test("a count is a counter with the suffix _total, and still a gauge with the name of version 0.1.0", async () => {
   const registry = new Registry();

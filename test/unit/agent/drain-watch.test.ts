@@ -1,13 +1,13 @@
 /** What a source reports about the connections that it still serves (SPEC R8, R10, R11). */
 import pino from "pino";
 import { beforeEach, describe, expect, test } from "vitest";
-import { DrainWatch } from "../../../services/agent/drain/drain-watch.ts";
-import { SupersededSockets } from "../../../services/agent/drain/superseded-sockets.ts";
-import { isOpen, vantageOf } from "../../../services/agent/flows/open-connections.ts";
+import { DrainWatch } from "../../../src/agent/drain/drain-watch.ts";
+import { SupersededSockets } from "../../../src/agent/drain/superseded-sockets.ts";
+import { isOpen, vantageOf } from "../../../src/agent/flows/open-connections.ts";
 import type { FlowAnswer } from "../../../src/flow/answer.ts";
 import type { FlowKey } from "../../../src/flow/flow.ts";
 import type { TcpSocketState } from "../../../src/flow/observe.ts";
-import type { TcpSocket } from "../../../src/kernel/sock-diag-codec.ts";
+import type { TcpSocket } from "../../../src/kernel/sockets/sock-diag-codec.ts";
 import type { AgentState } from "../../../src/node/state.ts";
 import { agentState, ip, plain, sourceLink, states } from "../dataplane/agent-states.ts";
 

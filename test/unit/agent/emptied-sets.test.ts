@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { EmptiedSets } from "../../../services/agent/follow/emptied-sets.ts";
+import { EmptiedSets } from "../../../src/agent/follow/emptied-sets.ts";
 import type { AgentState } from "../../../src/node/state.ts";
 import { agentState, follow, ip, plain } from "../dataplane/agent-states.ts";
 

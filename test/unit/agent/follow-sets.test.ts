@@ -1,10 +1,10 @@
 import pino from "pino";
 import { afterEach, describe, expect, test } from "vitest";
-import { FollowSets } from "../../../services/agent/follow/follow-sets.ts";
-import type { SetChange } from "../../../src/dataplane/flow-sets.ts";
+import { FollowSets } from "../../../src/agent/follow/follow-sets.ts";
+import type { SetChange } from "../../../src/dataplane/agent/flow-sets.ts";
 import type { FlowAnswer } from "../../../src/flow/answer.ts";
 import type { Flow, FlowKey, FlowState } from "../../../src/flow/flow.ts";
-import { SetFull } from "../../../src/kernel/set-changes.ts";
+import { SetFull } from "../../../src/kernel/nftables/set-changes.ts";
 import type { WatchEvent } from "../../../src/rpc/client/tracker-queries.ts";
 import { BoundedQueue } from "../../../src/runtime/queue.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";

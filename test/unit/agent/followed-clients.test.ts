@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { FollowedClients } from "../../../services/agent/follow/followed-clients.ts";
+import { FollowedClients } from "../../../src/agent/follow/followed-clients.ts";
 import type { FlowState } from "../../../src/flow/flow.ts";
 import { ip } from "../dataplane/agent-states.ts";
 

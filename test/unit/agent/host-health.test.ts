@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { HostHealth } from "../../../services/agent/host-health.ts";
-import { parseDefaultHops } from "../../../src/kernel/default-route.ts";
+import { HostHealth } from "../../../src/agent/host-health.ts";
+import { parseDefaultHops } from "../../../src/kernel/routing/default-route.ts";
 import { ip, prefix } from "../dataplane/gateway-states.ts";
 
 const devices = [

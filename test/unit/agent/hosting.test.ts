@@ -1,9 +1,9 @@
 /** Decisions about a hosted tracker that need no process (SPEC, "Hosting"). */
 import { describe, expect, it } from "vitest";
-import { agentConfigSchema } from "../../../services/agent/config.ts";
-import { hostedPorts, planHosting } from "../../../services/agent/hosting/config.ts";
-import { deathsMax, Restarts, restMs, steadyMs } from "../../../services/agent/hosting/restarts.ts";
-import { isNeeded } from "../../../services/agent/hosting/tracker-keeper.ts";
+import { agentConfigSchema } from "../../../src/agent/config.ts";
+import { hostedPorts, planHosting } from "../../../src/agent/hosting/config.ts";
+import { deathsMax, Restarts, restMs, steadyMs } from "../../../src/agent/hosting/restarts.ts";
+import { isNeeded } from "../../../src/agent/hosting/tracker-keeper.ts";
 import { parseConfig, printConfig } from "../../../src/runtime/config.ts";
 
 const least = `name: vm-a

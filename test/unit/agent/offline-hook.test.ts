@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import pino from "pino";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { OfflineHook } from "../../../services/agent/drain/offline-hook.ts";
+import { OfflineHook } from "../../../src/agent/drain/offline-hook.ts";
 
 describe("the hook that takes a host offline", () => {
   let directory = "";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { answerProof } from "../../../services/agent/links/proof-echo.ts";
-import { buildTcpPacket, parseTcpPacket, tcpFlags } from "../../../src/dataplane/packet.ts";
-import { decodeProof, encodeProof, type Proof, proofPort } from "../../../src/dataplane/proof.ts";
+import { answerProof } from "../../../src/agent/channels/proof-echo.ts";
+import { buildTcpPacket, parseTcpPacket, tcpFlags } from "../../../src/dataplane/packets/packet.ts";
+import { decodeProof, encodeProof, type Proof, proofPort } from "../../../src/dataplane/packets/proof.ts";
 import { ip, states } from "../dataplane/agent-states.ts";
 
 const proof: Proof = {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { supportedTunnels } from "../../../services/agent/kernel/routing-kernel.ts";
+import { supportedTunnels } from "../../../src/agent/kernel/routing-kernel.ts";
+import { linkMessage } from "../../../src/kernel/devices/device.ts";
 import { type ErrnoName, KernelError } from "../../../src/kernel/kernel-error.ts";
-import { linkMessage } from "../../../src/kernel/link.ts";
-import type { NetlinkSocket } from "../../../src/kernel/netlink.ts";
+import type { NetlinkSocket } from "../../../src/kernel/netlink/netlink.ts";
 
 /** A kernel without devices, which refuses to create one. */
 function refusing(errno: ErrnoName): NetlinkSocket {

@@ -3,16 +3,16 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { agentConfigSchema } from "../../../services/agent/config.ts";
-import { planHosting } from "../../../services/agent/hosting/config.ts";
-import { TrackerData } from "../../../services/agent/hosting/tracker-data.ts";
+import { agentConfigSchema } from "../../../src/agent/config.ts";
+import { planHosting } from "../../../src/agent/hosting/config.ts";
+import { TrackerData } from "../../../src/agent/hosting/tracker-data.ts";
 import {
   type Patience,
   type RunningTracker,
   TrackerKeeper,
   type TrackerKeeperOptions,
-} from "../../../services/agent/hosting/tracker-keeper.ts";
-import { TrackerProcess } from "../../../services/agent/hosting/tracker-process.ts";
+} from "../../../src/agent/hosting/tracker-keeper.ts";
+import { TrackerProcess } from "../../../src/agent/hosting/tracker-process.ts";
 import type { HostedReport } from "../../../src/tracker/hosted-protocol.ts";
 import type { TrackerSetup } from "../../../src/tracker/setup.ts";
 import { quietLog } from "../../support/tracker.ts";

@@ -1,7 +1,7 @@
 /** Whose flow events a tracker takes (SPEC A8). */
 import { describe, expect, it } from "vitest";
 import { FlowProof, type ProvenEvent } from "../../../src/authority/flow-proof.ts";
-import type { Role } from "../../../src/node/role.ts";
+import type { Role } from "../../../src/authority/role.ts";
 import { encodeFlowEventBatch, senderOf } from "../../../src/rpc/codec/flow-event-codec.ts";
 import { type IdentityWish, testAuthority, testIdentity } from "../../support/identities.ts";
 

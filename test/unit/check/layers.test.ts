@@ -69,7 +69,7 @@ describe("the check of imports", () => {
   });
 
   it("forbids src to import services, and services to import each other", () => {
-    expect(faults("src/kernel/nft.ts", 'import { a } from "../../services/agent/config.ts";')).toHaveLength(1);
+    expect(faults("src/kernel/nft.ts", 'import { a } from "../../src/agent/config.ts";')).toHaveLength(1);
     expect(faults("services/agent/main.ts", 'import { a } from "../gateway/main.ts";')).toHaveLength(1);
     expect(faults("services/agent/main.ts", 'import { a } from "../../src/kernel/nft.ts";')).toEqual([]);
     expect(faults("services/cli/main.ts", 'import { a } from "../agent/main.ts";')).toEqual([]);

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
 import type { z } from "zod";
-import { agentConfigSchema } from "../../../services/agent/config.ts";
 import { type Draft, type DraftedService, draftConfig } from "../../../services/cli/config/draft.ts";
 import { defaultDeviceOf, type HostFacts } from "../../../services/cli/config/host-facts.ts";
-import { coordinatorConfigSchema } from "../../../services/coordinator/config.ts";
-import { gatewayConfigSchema } from "../../../services/gateway/config.ts";
 import { trackerConfigSchema } from "../../../services/tracker/config.ts";
+import { agentConfigSchema } from "../../../src/agent/config.ts";
+import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
 import { type Prefix, parsePrefix } from "../../../src/flow/address.ts";
+import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
 import { ip } from "../rpc/remap-samples.ts";
 

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
-import type { AgentConfig } from "../../../services/agent/config.ts";
 import { checkNodes } from "../../../services/cli/doctor/cluster.ts";
 import { judgeAgent, judgeCoordinator, judgeGateway, readNetwork } from "../../../services/cli/doctor/network.ts";
-import type { CoordinatorConfig } from "../../../services/coordinator/config.ts";
-import type { GatewayConfig } from "../../../services/gateway/config.ts";
+import type { AgentConfig } from "../../../src/agent/config.ts";
+import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
 import { parsePrefix } from "../../../src/flow/address.ts";
+import type { GatewayConfig } from "../../../src/gateway/config.ts";
 import { InventoryServiceService } from "../../../src/gen/baton/v1/inventory.ts";
 import { type Reply, unaryHandler } from "../../../src/rpc/server/handler.ts";
 import { serveGrpc } from "../../../src/rpc/server/server.ts";

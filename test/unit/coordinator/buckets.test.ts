@@ -1,13 +1,13 @@
 /** Bucket changes at a coordinator: operators' requests, the agents' new states, and the end of a change. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { republishedPositions } from "../../../src/coordinator/moved-flows.ts";
 import { BucketChanges } from "../../../src/coordinator/shards/bucket-changes.ts";
+import { republishedPositions } from "../../../src/coordinator/shards/moved-flows.ts";
 import { haveApplied, settleLayouts } from "../../../src/coordinator/shards/settling.ts";
 import type { Layout } from "../../../src/flow/layout.ts";
 import type { Assignment } from "../../../src/placement/assignment.ts";
 import { setBuckets } from "../../../src/placement/operator-buckets.ts";
 import type { PeerReplica, PeerReport } from "../../../src/placement/peers.ts";
-import { instancesOf } from "../../../src/remap/chain.ts";
+import { instancesOf } from "../../../src/remap/address-remaps.ts";
 import { hasPart } from "../../../src/remap/projection.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { SharedEpochs } from "../../support/epochs.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { coordinatorConfigSchema } from "../../../services/coordinator/config.ts";
+import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
 
 const least = `name: coordinator1

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from "vitest";
-import { type Content, FencedNode } from "../../../src/coordinator/fenced-node.ts";
-import { nextTerm, TermHistory, termsAheadMax } from "../../../src/coordinator/term-history.ts";
+import { nextTerm, TermHistory, termsAheadMax } from "../../../src/coordinator/election/term-history.ts";
+import { type Content, FencedNode } from "../../../src/coordinator/nodes/fenced-node.ts";
 import { type Fence, judgeFence } from "../../../src/node/fence.ts";
 import { emptyStatus } from "../../../src/node/status.ts";
 import type { DesiredState } from "../../../src/rpc/codec/node-codec.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { HostClaims } from "../../../src/coordinator/host-claims.ts";
-import { HostIndex } from "../../../src/coordinator/host-index.ts";
+import { HostClaims } from "../../../src/coordinator/state/host-claims.ts";
+import { HostIndex } from "../../../src/coordinator/state/host-index.ts";
 import { emptyStatus, type NodeHello, type NodeStatus } from "../../../src/node/status.ts";
 import type { World } from "../../../src/remap/world.ts";
 import { ip, prefix } from "../dataplane/gateway-states.ts";

@@ -3,8 +3,8 @@ import pino from "pino";
 import { beforeEach, describe, expect, it } from "vitest";
 import { encodeEpoch, epochKey } from "../../../src/bus/epoch-record.ts";
 import { type LeaderOptions, takeOver } from "../../../src/coordinator/leader.ts";
-import { Mirror } from "../../../src/coordinator/mirror.ts";
-import { encodeEntry, leaseKey, remapKey } from "../../../src/coordinator/stored.ts";
+import { Mirror } from "../../../src/coordinator/store/mirror.ts";
+import { encodeEntry, leaseKey, remapKey } from "../../../src/coordinator/store/stored.ts";
 import type { LayoutMap } from "../../../src/flow/layout.ts";
 import { ip, prefix } from "../../support/fake-cluster.ts";
 

@@ -1,10 +1,10 @@
 /** Many remaps that are requested together. */
 import { expect, test } from "vitest";
-import { GatewayProjection, repeatedProofsMax } from "../../../src/coordinator/gateway-projection.ts";
-import { placeMs, placesMax } from "../../../src/coordinator/remap-admission.ts";
-import { proofsMax } from "../../../src/dataplane/gateway-check.ts";
+import { placeMs, placesMax } from "../../../src/coordinator/remaps/start-queue.ts";
+import { GatewayProjection, repeatedProofsMax } from "../../../src/coordinator/state/gateway-projection.ts";
+import { proofsMax } from "../../../src/dataplane/gateway/gateway-check.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
-import type { Chain } from "../../../src/remap/chain.ts";
+import type { Chain } from "../../../src/remap/address-remaps.ts";
 import type { ProjectionConfig } from "../../../src/remap/projection.ts";
 import type { RemapState } from "../../../src/remap/record.ts";
 import { FakeCluster, ip, publicA, servingCluster } from "../../support/fake-cluster.ts";

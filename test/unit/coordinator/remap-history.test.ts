@@ -1,7 +1,7 @@
 /** Remaps that the leader has forgotten, and that only the stream has. */
 import { beforeEach, expect, test } from "vitest";
-import { ClusterCalls, type ClusterCallsOptions } from "../../../services/coordinator/cluster-calls.ts";
-import { remapStreamName, remapSubject } from "../../../src/coordinator/remap-feed.ts";
+import { remapStreamName, remapSubject } from "../../../src/coordinator/events/remap-feed.ts";
+import { ClusterCalls, type ClusterCallsOptions } from "../../../src/coordinator/requests/cluster-calls.ts";
 import type { Remap } from "../../../src/remap/remap.ts";
 import { remapToText } from "../../../src/remap/report.ts";
 import type { CoordinatorApi } from "../../../src/rpc/server/coordinator-server.ts";

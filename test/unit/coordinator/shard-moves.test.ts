@@ -1,8 +1,8 @@
 /** Operators' moves of shards, and the list of members. */
 import { describe, expect, test } from "vitest";
-import { membersOf } from "../../../services/coordinator/cluster-view.ts";
 import type { ClusterMember } from "../../../src/cluster/membership.ts";
 import type { Leader } from "../../../src/coordinator/leader.ts";
+import { membersOf } from "../../../src/coordinator/requests/cluster-view.ts";
 import { ShardMoves } from "../../../src/coordinator/shards/shard-moves.ts";
 import type { PeerReport } from "../../../src/placement/peers.ts";
 import { SharedEpochs } from "../../support/epochs.ts";

@@ -2,7 +2,7 @@
 import { test } from "vitest";
 import type { KvBucket, KvChange } from "../../../src/bus/kv.ts";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
-import { encodeEntry, leaseKey } from "../../../src/coordinator/stored.ts";
+import { encodeEntry, leaseKey } from "../../../src/coordinator/store/stored.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { sleep, waitFor } from "../../../src/runtime/retry.ts";
 

@@ -1,10 +1,10 @@
 /** Copies of a replicated store that may have drifted apart. */
 import { expect, test, vi } from "vitest";
 import { judgeGreeting } from "../../../services/cli/doctor/cluster.ts";
-import type { CoordinatorConfig } from "../../../services/coordinator/config.ts";
 import { Store } from "../../../services/coordinator/store.ts";
 import { KvBucket } from "../../../src/bus/kv.ts";
 import type { NatsBus } from "../../../src/bus/nats.ts";
+import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
 import type { Logger } from "../../../src/runtime/log.ts";
 import { sleep } from "../../../src/runtime/retry.ts";

@@ -7,9 +7,9 @@ import {
   leaseKey,
   remapKey,
   StoredValueError,
-} from "../../../src/coordinator/stored.ts";
-import { type Recovered, StoredCluster } from "../../../src/coordinator/stored-cluster.ts";
-import { endedRemapsMax } from "../../../src/coordinator/stored-remaps.ts";
+} from "../../../src/coordinator/store/stored.ts";
+import { type Recovered, StoredCluster } from "../../../src/coordinator/store/stored-cluster.ts";
+import { endedRemapsMax } from "../../../src/coordinator/store/stored-remaps.ts";
 import type { ReturnPath } from "../../../src/node/state.ts";
 import type { RemapRecord } from "../../../src/remap/record.ts";
 import { FakeCluster, ip, publicA, publicB } from "../../support/fake-cluster.ts";

@@ -1,6 +1,6 @@
 /** Nodes between their hello and the coordinator's answer. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { WaitingNodes } from "../../../src/coordinator/waiting-nodes.ts";
+import { WaitingNodes } from "../../../src/coordinator/nodes/waiting-nodes.ts";
 import { emptyStatus, type NodeHello } from "../../../src/node/status.ts";
 
 function open(connectMs = 0) {

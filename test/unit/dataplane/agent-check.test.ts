@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { checkAgentState } from "../../../src/dataplane/agent-check.ts";
+import { checkAgentState } from "../../../src/dataplane/agent/agent-check.ts";
 import { agentState, follow, ip, plain, sourceLink, states, targetLink } from "./agent-states.ts";
 
 const abilities = {

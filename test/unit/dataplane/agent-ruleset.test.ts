@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { renderAgentRuleset } from "../../../src/dataplane/agent-ruleset.ts";
-import type { AgentHost } from "../../../src/dataplane/rule-scope.ts";
-import { noObjects } from "../../../src/dataplane/table-update.ts";
+import { renderAgentRuleset } from "../../../src/dataplane/agent/agent-ruleset.ts";
+import type { AgentHost } from "../../../src/dataplane/agent/rule-scope.ts";
+import { noObjects } from "../../../src/dataplane/nft/table-update.ts";
 import type { AgentAddress, Link, UnknownPolicy } from "../../../src/node/state.ts";
 import { agentState, follow, host, ip, plain, sourceLink, states, targetLink } from "./agent-states.ts";
 

@@ -1,5 +1,5 @@
 /** Desired states of agents at each step of a remap, for the tests of the renderers. */
-import { defaultMarkMask, markLayout } from "../../../src/dataplane/mark.ts";
+import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts";
 import { type IpAddress, parseIpAddress, parsePrefix } from "../../../src/flow/address.ts";
 import type { AgentAddress, AgentState, Follow, Link } from "../../../src/node/state.ts";
 

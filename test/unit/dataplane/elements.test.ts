@@ -1,12 +1,12 @@
 import { describe, expect, test } from "vitest";
-import { setBoundPorts } from "../../../src/dataplane/elements.ts";
+import { setBoundPorts } from "../../../src/dataplane/agent/elements.ts";
 import {
   elementKeyBytes,
   flowOfElement,
   followFlows,
   muteSockets,
   writeElementKey,
-} from "../../../src/dataplane/flow-sets.ts";
+} from "../../../src/dataplane/agent/flow-sets.ts";
 import type { FlowKey } from "../../../src/flow/flow.ts";
 import { ip } from "./agent-states.ts";
 

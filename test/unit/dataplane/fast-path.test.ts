@@ -5,9 +5,9 @@ import {
   fastPathTable,
   type NoWayOut,
   type WayOut,
-} from "../../../src/dataplane/fast-path.ts";
-import { RuleScope } from "../../../src/dataplane/rule-scope.ts";
-import { noObjects, renderUpdate } from "../../../src/dataplane/table-update.ts";
+} from "../../../src/dataplane/agent/fast-path.ts";
+import { RuleScope } from "../../../src/dataplane/agent/rule-scope.ts";
+import { noObjects, renderUpdate } from "../../../src/dataplane/nft/table-update.ts";
 import { parsePrefix } from "../../../src/flow/address.ts";
 import type { AgentState } from "../../../src/node/state.ts";
 import { host, ip, states, targetLink } from "./agent-states.ts";

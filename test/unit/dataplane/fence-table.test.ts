@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { checkFence, parseFenceListing, renderFence } from "../../../src/dataplane/fence-table.ts";
+import { checkFence, parseFenceListing, renderFence } from "../../../src/dataplane/nft/fence-table.ts";
 import type { Fence } from "../../../src/node/fence.ts";
 
 const fence: Fence = { term: 7n, leader: "coordinator1", generation: 12n, digest: `${"00ff10".repeat(10)}abcd` };

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { checkGatewayState, checkSurroundings, proofsMax } from "../../../src/dataplane/gateway-check.ts";
-import { retiringMax } from "../../../src/dataplane/gateway-ruleset.ts";
+import { checkGatewayState, checkSurroundings, proofsMax } from "../../../src/dataplane/gateway/gateway-check.ts";
+import { retiringMax } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
 import type { GatewayState, ProofRequest } from "../../../src/node/state.ts";
 import { after, before, ip, prefix, retiring } from "./gateway-states.ts";
 

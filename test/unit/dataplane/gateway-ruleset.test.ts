@@ -1,5 +1,10 @@
 import { describe, expect, test } from "vitest";
-import { closedTable, gatewayTable, renderChange, renderTable } from "../../../src/dataplane/gateway-ruleset.ts";
+import {
+  closedTable,
+  gatewayTable,
+  renderChange,
+  renderTable,
+} from "../../../src/dataplane/gateway/gateway-ruleset.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import type { GatewayState } from "../../../src/node/state.ts";
 import { after, before, devices, ip, prefix, retiring } from "./gateway-states.ts";

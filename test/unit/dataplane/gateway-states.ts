@@ -1,5 +1,5 @@
 /** Desired states of a gateway at each step of a remap. */
-import type { GatewayDevices } from "../../../src/dataplane/gateway-ruleset.ts";
+import type { GatewayDevices } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
 import { type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../../../src/flow/address.ts";
 import type { GatewayState } from "../../../src/node/state.ts";
 

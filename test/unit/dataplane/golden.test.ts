@@ -1,11 +1,11 @@
 /** Golden files of the rules for the options of a remap, and for IPv6. `vitest run --update` writes them. */
 import { describe, expect, test } from "vitest";
-import { renderAgentRuleset } from "../../../src/dataplane/agent-ruleset.ts";
-import { fastPathTable } from "../../../src/dataplane/fast-path.ts";
-import { gatewayTable, renderTable } from "../../../src/dataplane/gateway-ruleset.ts";
-import { agentGuard, gatewayGuard } from "../../../src/dataplane/guard-table.ts";
-import { RuleScope } from "../../../src/dataplane/rule-scope.ts";
-import { noObjects, renderUpdate } from "../../../src/dataplane/table-update.ts";
+import { renderAgentRuleset } from "../../../src/dataplane/agent/agent-ruleset.ts";
+import { fastPathTable } from "../../../src/dataplane/agent/fast-path.ts";
+import { RuleScope } from "../../../src/dataplane/agent/rule-scope.ts";
+import { gatewayTable, renderTable } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
+import { agentGuard, gatewayGuard } from "../../../src/dataplane/nft/guard-table.ts";
+import { noObjects, renderUpdate } from "../../../src/dataplane/nft/table-update.ts";
 import type { Port } from "../../../src/flow/port.ts";
 import { host, ip, states } from "./agent-states.ts";
 import { before, devices, prefix } from "./gateway-states.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { HeldPackets } from "../../../src/dataplane/held-packets.ts";
+import { HeldPackets } from "../../../src/dataplane/diagnosis/held-packets.ts";
 
 test("packets are held back if several have entered since the last one left", () => {
   const held = new HeldPackets();

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { divertingRules, droppingChains, firewallText } from "../../../src/dataplane/host-conflicts.ts";
-import { defaultMarkMask, markLayout } from "../../../src/dataplane/mark.ts";
+import { divertingRules, droppingChains, firewallText } from "../../../src/dataplane/diagnosis/host-conflicts.ts";
+import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts";
 
 const marks = markLayout(defaultMarkMask) ?? { mask: 0, shift: 0 };
 /** As iproute2 6.1 prints them. */

@@ -7,7 +7,7 @@ import {
   markBitsOfRule,
   markLayout,
   packetMark,
-} from "../../../src/dataplane/mark.ts";
+} from "../../../src/dataplane/nft/mark.ts";
 
 const layout = markLayout(defaultMarkMask) ?? { mask: 0, shift: 0 };
 

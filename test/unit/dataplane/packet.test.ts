@@ -5,7 +5,7 @@ import {
   parseTcpPacket,
   type TcpPacket,
   tcpFlags,
-} from "../../../src/dataplane/packet.ts";
+} from "../../../src/dataplane/packets/packet.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
 
 const packet: TcpPacket = {

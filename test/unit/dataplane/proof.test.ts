@@ -8,7 +8,7 @@ import {
   proofIdMax,
   proofSenderMax,
   proofSnapBytes,
-} from "../../../src/dataplane/proof.ts";
+} from "../../../src/dataplane/packets/proof.ts";
 import { ip } from "./gateway-states.ts";
 
 const nonce = Uint8Array.from({ length: 16 }, (_, index) => index * 7);

@@ -5,7 +5,7 @@ import {
   type RetirementWatches,
   retirementMaxMs,
   watchRetiring,
-} from "../../../src/dataplane/retirement.ts";
+} from "../../../src/dataplane/gateway/retirement.ts";
 import { ip } from "./gateway-states.ts";
 
 const address = ip("10.77.0.11");

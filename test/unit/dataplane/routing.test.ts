@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { packetMark } from "../../../src/dataplane/mark.ts";
-import { renderRouting } from "../../../src/dataplane/routing.ts";
+import { renderRouting } from "../../../src/dataplane/agent/routing.ts";
+import { packetMark } from "../../../src/dataplane/nft/mark.ts";
 import { parsePrefix } from "../../../src/flow/address.ts";
 import { host, states } from "./agent-states.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { renderAgentRuleset } from "../../../src/dataplane/agent-ruleset.ts";
-import { probeSourceFor } from "../../../src/dataplane/probe-source.ts";
-import { noObjects } from "../../../src/dataplane/table-update.ts";
+import { renderAgentRuleset } from "../../../src/dataplane/agent/agent-ruleset.ts";
+import { noObjects } from "../../../src/dataplane/nft/table-update.ts";
+import { probeSourceFor } from "../../../src/dataplane/packets/probe-source.ts";
 import { host, ip, states } from "./agent-states.ts";
 import { bothFamilies, bothFamiliesHost, ipv6Host, ipv6States } from "./ipv6-states.ts";
 

@@ -1,10 +1,10 @@
 /** docs/configuration.md lists the settings that the services accept, with their types and defaults. */
 import { describe, expect, it } from "vitest";
 import type { z } from "zod";
-import { agentConfigSchema } from "../../../services/agent/config.ts";
-import { coordinatorConfigSchema } from "../../../services/coordinator/config.ts";
-import { gatewayConfigSchema } from "../../../services/gateway/config.ts";
 import { trackerConfigSchema } from "../../../services/tracker/config.ts";
+import { agentConfigSchema } from "../../../src/agent/config.ts";
+import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
+import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
 import { codeIn, pageAt, rowsBelow } from "./pages.ts";
 import { type Setting, settingsOf } from "./settings.ts";
 

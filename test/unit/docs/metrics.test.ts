@@ -1,17 +1,17 @@
 /** docs/metrics.md lists what the services register, with type and labels. */
 import { Registry } from "prom-client";
 import { describe, expect, it } from "vitest";
-import type { Agent } from "../../../services/agent/agent.ts";
-import { type FlowEvents, flowEventMetrics } from "../../../services/agent/flows/flow-events.ts";
-import type { Hosting } from "../../../services/agent/hosting/hosting.ts";
-import { hostingMetrics } from "../../../services/agent/hosting/metrics.ts";
+import { hostingMetrics } from "../../../services/agent/hosting-metrics.ts";
 import { type AgentMetricsParts, agentMetrics } from "../../../services/agent/metrics.ts";
 import { coordinatorMetrics } from "../../../services/coordinator/metrics.ts";
 import { gatewayMetrics, type MetricSources } from "../../../services/gateway/metrics.ts";
 import { trackerMetrics } from "../../../services/tracker/metrics.ts";
+import type { Agent } from "../../../src/agent/agent.ts";
+import { type FlowEvents, flowEventMetrics } from "../../../src/agent/flows/flow-events.ts";
+import type { Hosting } from "../../../src/agent/hosting/hosting.ts";
 import { gossipField } from "../../../src/cluster/config.ts";
 import { ClusterMembership } from "../../../src/cluster/membership.ts";
-import { gatewayCounters } from "../../../src/dataplane/gateway-ruleset.ts";
+import { gatewayCounters } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
 import { createLog } from "../../../src/runtime/log.ts";
 import { documentedMetrics, type MeasuredService, measuredServices } from "../../support/metrics-page.ts";
 import { codeIn, pageAt, rowsBelow } from "./pages.ts";

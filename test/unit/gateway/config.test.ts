@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { gatewayConfigSchema } from "../../../services/gateway/config.ts";
+import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
 
 const lines = [

@@ -1,6 +1,6 @@
 import { pino } from "pino";
 import { expect, test } from "vitest";
-import { ForwardingCheck } from "../../../services/gateway/forwarding-check.ts";
+import { ForwardingCheck } from "../../../src/gateway/forwarding-check.ts";
 
 const forward = { family: "ip", table: "filter", name: "FORWARD", hook: "forward", policy: "drop" };
 

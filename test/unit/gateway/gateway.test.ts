@@ -1,9 +1,9 @@
 import { pino } from "pino";
 import { beforeEach, describe, expect, test } from "vitest";
-import { Gateway, type GatewayParts, type OrderedGatewayState } from "../../../services/gateway/gateway.ts";
-import type { WriteOutcome } from "../../../services/gateway/kernel-table.ts";
-import type { GatewayTable } from "../../../src/dataplane/gateway-ruleset.ts";
+import type { GatewayTable } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
+import { Gateway, type GatewayParts, type OrderedGatewayState } from "../../../src/gateway/gateway.ts";
+import type { WriteOutcome } from "../../../src/gateway/kernel-table.ts";
 import type { Fence } from "../../../src/node/fence.ts";
 import type { GatewayState, ProofRequest } from "../../../src/node/state.ts";
 import { after, before, devices, ip, prefix, retiring } from "../dataplane/gateway-states.ts";

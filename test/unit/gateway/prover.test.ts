@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from "vitest";
-import { Prover } from "../../../services/gateway/prover.ts";
-import { buildTcpPacket, parseTcpPacket } from "../../../src/dataplane/packet.ts";
-import { decodeProof, encodeProof, type Proof } from "../../../src/dataplane/proof.ts";
+import { buildTcpPacket, parseTcpPacket } from "../../../src/dataplane/packets/packet.ts";
+import { decodeProof, encodeProof, type Proof } from "../../../src/dataplane/packets/proof.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
-import type { RawSendOutcome } from "../../../src/kernel/raw-socket.ts";
+import { Prover } from "../../../src/gateway/prover.ts";
+import type { RawSendOutcome } from "../../../src/kernel/sockets/raw-socket.ts";
 import type { ProofRequest } from "../../../src/node/state.ts";
 import { ip } from "../dataplane/gateway-states.ts";
 

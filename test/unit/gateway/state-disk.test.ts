@@ -2,7 +2,7 @@ import { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { GatewayStateDisk } from "../../../services/gateway/state-disk.ts";
+import { GatewayStateDisk } from "../../../src/gateway/state-disk.ts";
 import type { GatewayState } from "../../../src/node/state.ts";
 import type { DesiredStateOf } from "../../../src/rpc/codec/desired-state.ts";
 import { after, before, retiring } from "../dataplane/gateway-states.ts";

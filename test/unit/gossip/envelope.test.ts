@@ -1,7 +1,7 @@
 import { deflateRawSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
-import { type EncryptionMode, Envelope, envelopeBytesMax } from "../../../src/gossip/edge/envelope.ts";
-import { Keyring } from "../../../src/gossip/edge/keyring.ts";
+import { type EncryptionMode, Envelope, envelopeBytesMax } from "../../../src/gossip/io/envelope.ts";
+import { Keyring } from "../../../src/gossip/io/keyring.ts";
 
 const oldKey = Buffer.alloc(32, 1).toString("base64");
 const newKey = Buffer.alloc(32, 2).toString("base64");

@@ -1,8 +1,8 @@
 import { Registry } from "prom-client";
 import { describe, expect, it } from "vitest";
 import { lanConfig } from "../../../src/gossip/config.ts";
-import { registerGossipMetrics } from "../../../src/gossip/edge/metrics.ts";
-import { Gossip } from "../../../src/gossip/edge/node.ts";
+import { registerGossipMetrics } from "../../../src/gossip/io/metrics.ts";
+import { Gossip } from "../../../src/gossip/io/node.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { MemoryNetwork } from "../../support/memory-network.ts";
 

@@ -11,7 +11,7 @@ import {
   textAttribute,
   u16Attribute,
   u32Attribute,
-} from "../../../src/kernel/attributes.ts";
+} from "../../../src/kernel/netlink/attributes.ts";
 
 describe("netlink messages", () => {
   it("carry length, type, flags, sequence and port in host order", () => {

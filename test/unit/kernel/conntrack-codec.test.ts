@@ -2,20 +2,20 @@ import { describe, expect, it } from "vitest";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import { type ConntrackRecord, isTranslated, type Tuple } from "../../../src/flow/observe.ts";
 import {
+  ConntrackRowWriter,
+  conntrackAttribute,
+  conntrackMessage,
+  tupleAttribute,
+} from "../../../src/kernel/conntrack/conntrack-codec.ts";
+import { rowFilter, setMarkRequest } from "../../../src/kernel/conntrack/conntrack-request.ts";
+import { ConntrackRows } from "../../../src/kernel/conntrack/conntrack-row.ts";
+import {
   attribute,
   concatBytes,
   decodeAttributes,
   nestedAttribute,
   u8Attribute,
-} from "../../../src/kernel/attributes.ts";
-import {
-  ConntrackRowWriter,
-  conntrackAttribute,
-  conntrackMessage,
-  tupleAttribute,
-} from "../../../src/kernel/conntrack-codec.ts";
-import { rowFilter, setMarkRequest } from "../../../src/kernel/conntrack-request.ts";
-import { ConntrackRows } from "../../../src/kernel/conntrack-row.ts";
+} from "../../../src/kernel/netlink/attributes.ts";
 import { bytesOf, fixture, translatedEntry } from "./conntrack-fixtures.ts";
 
 const plainTuple = ({ source, destination, sourcePort, destinationPort }: Tuple) => ({

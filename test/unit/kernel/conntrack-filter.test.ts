@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { conntrackEventFilter } from "../../../src/kernel/conntrack-filter.ts";
+import { conntrackEventFilter } from "../../../src/kernel/conntrack/conntrack-filter.ts";
 
 const bytes = conntrackEventFilter();
 const instructions = Array.from({ length: bytes.length / 8 }, (_, index) => {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { concatBytes, type NetlinkMessage, textAttribute } from "../../../src/kernel/attributes.ts";
-import { linkField, linkHeader, listLinks } from "../../../src/kernel/link.ts";
+import { linkField, linkHeader, listLinks } from "../../../src/kernel/devices/device.ts";
+import { concatBytes, type NetlinkMessage, textAttribute } from "../../../src/kernel/netlink/attributes.ts";
 
 /** As the kernel describes a device; Linux has `tunl0` and `gre0` as soon as the modules ipip and ip_gre are loaded. */
 function described(index: number, name: string, linkAddress: readonly number[]): NetlinkMessage {

@@ -1,6 +1,6 @@
 /** Tests of the end of the thread that lists connections. */
 import { describe, expect, it } from "vitest";
-import { KernelListing } from "../../../src/kernel/listing.ts";
+import { KernelListing } from "../../../src/kernel/conntrack/listing.ts";
 import { ip } from "../../support/fake-cluster.ts";
 
 const visitor = { connections: () => undefined, sockets: () => undefined };

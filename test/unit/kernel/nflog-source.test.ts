@@ -1,6 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { attribute, be32Attribute, concatBytes, encodeMessage, textAttribute } from "../../../src/kernel/attributes.ts";
-import { decodeLoggedPackets } from "../../../src/kernel/nflog-source.ts";
+import {
+  attribute,
+  be32Attribute,
+  concatBytes,
+  encodeMessage,
+  textAttribute,
+} from "../../../src/kernel/netlink/attributes.ts";
+import { decodeLoggedPackets } from "../../../src/kernel/nftables/nflog-source.ts";
 
 const packetType = 0x400;
 const group7701 = Uint8Array.of(2, 0, 0x1e, 0x15);

@@ -1,6 +1,11 @@
 import { describe, expect, it } from "vitest";
 import type { IpAddress } from "../../../src/flow/address.ts";
-import { decodeSocket, destroyRequest, listRequest, localAddressMatcher } from "../../../src/kernel/sock-diag-codec.ts";
+import {
+  decodeSocket,
+  destroyRequest,
+  listRequest,
+  localAddressMatcher,
+} from "../../../src/kernel/sockets/sock-diag-codec.ts";
 import { bytesOf } from "./conntrack-fixtures.ts";
 
 /** Answers of a Linux 6.18 kernel, without their netlink header. */

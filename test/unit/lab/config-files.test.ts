@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import type { z } from "zod";
-import { agentConfigSchema } from "../../../services/agent/config.ts";
-import { coordinatorConfigSchema } from "../../../services/coordinator/config.ts";
-import { gatewayConfigSchema } from "../../../services/gateway/config.ts";
 import { outsideEndpoints, renderConfig } from "../../../services/lab/config-files.ts";
 import { labDirectory } from "../../../services/lab/directory.ts";
 import { defaultOptions } from "../../../services/lab/options.ts";
 import { hostNamed, type LabPlan, planLab, type ServiceKind } from "../../../services/lab/plan.ts";
 import { trackerConfigSchema } from "../../../services/tracker/config.ts";
+import { agentConfigSchema } from "../../../src/agent/config.ts";
+import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
+import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
 
 const schemas: Record<Exclude<ServiceKind, "nats">, z.ZodType> = {
   agent: agentConfigSchema,

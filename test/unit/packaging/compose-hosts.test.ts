@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import type { z } from "zod";
-import { agentConfigSchema } from "../../../services/agent/config.ts";
-import { coordinatorConfigSchema } from "../../../services/coordinator/config.ts";
-import { gatewayConfigSchema } from "../../../services/gateway/config.ts";
 import { trackerConfigSchema } from "../../../services/tracker/config.ts";
+import { agentConfigSchema } from "../../../src/agent/config.ts";
+import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
+import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
 import { repositoryRoot } from "../../check/files.ts";
 
 interface ComposeService {

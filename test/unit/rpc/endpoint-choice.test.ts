@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { paceOf } from "../../../src/coordinator/node-pace.ts";
+import { paceOf } from "../../../src/coordinator/nodes/node-pace.ts";
 import { EndpointChoice } from "../../../src/rpc/client/endpoint-choice.ts";
 
 const endpoints = ["c1:1", "c2:1", "c3:1"];

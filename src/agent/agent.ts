@@ -1,0 +1,365 @@
+/**
+ * The agent: applies desired states, one at a time, and reports this host's status.
+ *
+ * Owns the applied state with its fence, and the order in which the agent's parts receive a new state.
+ */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { checkAgentState } from "../dataplane/agent/agent-check.ts";
+import { beginSettling } from "../dataplane/agent/elements.ts";
+import type { ConntrackUsage } from "../kernel/conntrack/conntrack.ts";
+import type { Removals } from "../kernel/removals.ts";
+import type { BatonError } from "../node/error.ts";
+import { type Fence, type FenceVerdict, judgeFence, withUnknownState } from "../node/fence.ts";
+import type { AgentAddress, AgentState, ChannelKind, LinkId } from "../node/state.ts";
+import type { NodeFault, NodeStatus } from "../node/status.ts";
+import type { DesiredStateOf } from "../rpc/codec/desired-state.ts";
+import type { KeptState } from "../runtime/kept-state.ts";
+import type { Logger } from "../runtime/log.ts";
+import { LinkCounters } from "./channels/link-counters.ts";
+import type { LinkProbes } from "./channels/link-probes.ts";
+import type { SshTunnels } from "./channels/ssh-tunnels.ts";
+import type { DrainWatch } from "./drain/drain-watch.ts";
+import type { OfflineHook } from "./drain/offline-hook.ts";
+import type { Barriers } from "./flows/barriers.ts";
+import type { FlowObserver } from "./flows/flow-observer.ts";
+import { EmptiedSets } from "./follow/emptied-sets.ts";
+import type { FollowSets } from "./follow/follow-sets.ts";
+import { OwnConnections, type OwnConnectionsParts } from "./follow/own-connections.ts";
+import type { UnknownPackets } from "./follow/unknown-packets.ts";
+import type { HostHealth } from "./host-health.ts";
+import type { Hosting } from "./hosting/hosting.ts";
+import type { KernelState } from "./kernel/kernel-state.ts";
+import type { CheckDepth } from "./kernel/routing-state.ts";
+
+export type AgentDesired = DesiredStateOf<"agent">;
+
+export interface AgentParts extends OwnConnectionsParts {
+  readonly kernel: KernelState;
+  readonly observer: FlowObserver;
+  readonly followSets: FollowSets;
+  readonly unknownPackets: UnknownPackets;
+  readonly drainWatch: DrainWatch;
+  readonly barriers: Barriers;
+  readonly offlineHook: OfflineHook;
+  /** Undefined if this agent does not host a tracker. */
+  readonly hosting: Pick<Hosting, "report" | "vacate"> | undefined;
+  readonly linkProbes: LinkProbes;
+  /** Undefined if this host does not support channels of kind `ssh`. */
+  readonly sshTunnels: Pick<SshTunnels, "sync"> | undefined;
+  readonly removals: Pick<Removals, "note">;
+  readonly health: Pick<HostHealth, "report" | "check">;
+  readonly channels: readonly ChannelKind[];
+  /** Saves the applied state to disk. */
+  readonly kept: KeptState<AgentDesired>;
+  /** Usage of the kernel's connection table; undefined if the kernel has none. */
+  trackedConnections(): ConntrackUsage | undefined;
+  report(status: NodeStatus): void;
+  readonly log: Logger;
+}
+
+/**
+ * The agent refuses to start following while the connection table is fuller than this. After the switch all new
+ * connections arrive here and need entries.
+ */
+const trackedShareMax = 0.75;
+/** Ticks between complete comparisons of the kernel with the applied state: two seconds. */
+const repairTicks = 8;
+/** Ticks between checks of the host and its surroundings: two seconds. */
+const healthTicks = 8;
+/** Ticks between attempts to apply the saved state after a reboot, while the host is not ready for it: five seconds. */
+const resumeRetryTicks = 20;
+
+export class Agent {
+  readonly #parts: AgentParts;
+  #held: AgentDesired | undefined;
+  /** The saved state, until it is applied to the kernel. */
+  #pending: AgentDesired | undefined;
+  #ticks = 0;
+  #emptied = new EmptiedSets();
+  #fault: NodeFault | undefined;
+  #unrestored: string | undefined;
+  readonly #links: LinkCounters;
+  readonly #own: OwnConnections;
+
+  constructor(parts: AgentParts) {
+    this.#parts = parts;
+    this.#links = new LinkCounters(parts.kernel, parts.linkProbes, parts.log);
+    this.#own = new OwnConnections(parts);
+  }
+
+  get fence(): Fence | undefined {
+    return this.#held?.fence;
+  }
+
+  /**
+   * The fence from which a coordinator must continue. If the kernel has a newer state than the disk, only the kernel's
+   * fence is known. Without it a new leader would start with a lower generation and be refused forever.
+   */
+  get standing(): Fence | undefined {
+    const left = this.#held === undefined ? this.#parts.kernel.fence : undefined;
+    return left === undefined ? this.fence : withUnknownState(left);
+  }
+
+  /** Whether the rules written last are still in the kernel. */
+  get hasRules(): boolean {
+    return this.#parts.kernel.hasRules();
+  }
+
+  /** How often the agent restored rules that another program had removed. */
+  get rewritten(): number {
+    return this.#parts.kernel.restorations;
+  }
+
+  /** Why the agent can't restore what another program has removed from the kernel; undefined if nothing is missing. */
+  get unrestored(): string | undefined {
+    return this.#unrestored;
+  }
+
+  /** Whether the applied state could not be saved to disk. */
+  get unkept(): boolean {
+    return this.#parts.kept.behind;
+  }
+
+  /** Conditions of this host and its surroundings that an operator should mend. */
+  get troubles(): readonly string[] {
+    return this.#parts.health.report.troubles;
+  }
+
+  /** Why connections that this host should forward are interrupted; empty if they are not. */
+  get interruptions(): readonly string[] {
+    return [...new Set(this.#links.reports().flatMap(({ interruption }) => interruption ?? []))];
+  }
+
+  get state(): AgentState | undefined {
+    return this.#held?.state;
+  }
+
+  /**
+   * Applies the saved state at process start. If the kernel has a newer state than the disk, the kernel keeps it until
+   * a coordinator sends that state again. If the host is not ready yet, for example because a device is still missing,
+   * {@link tick} retries.
+   */
+  resume(stored: AgentDesired): void {
+    const standing = this.#parts.kernel.fence;
+    if (standing === undefined) this.#emptied = new EmptiedSets(stored.state);
+    else if (judgeFence(standing, stored.fence).kind === "refuse") {
+      const { generation } = standing;
+      this.#parts.log.warn(
+        { generation },
+        "the kernel has a newer state than the disk: keeping it until a coordinator sends the next one",
+      );
+      return;
+    }
+    this.#pending = stored;
+    this.#resumePending();
+  }
+
+  /**
+   * Applies a state or refuses it. The agent reports as soon as the kernel has the state, because a switch waits for
+   * that report. The agent's other parts and the disk follow. The copy on disk is only needed after a reboot: the
+   * coordinator stores the order, and the kernel holds its fence.
+   */
+  async take(desired: AgentDesired): Promise<void> {
+    this.restore();
+    const verdict = this.#judge(desired.fence);
+    if (verdict.kind === "refuse") this.#refuse({ code: "INVALID_ARGUMENT", message: verdict.reason }, desired.fence);
+    const applied = verdict.kind !== "refuse" && this.#apply(desired);
+    this.report();
+    if (!applied) return;
+    await nextTurn();
+    this.#distribute(desired.state);
+    this.report();
+    this.#parts.kept.keep(desired);
+  }
+
+  /** Checks everything that changes without a new state: connections, counters, listeners and the rules themselves. */
+  tick(): void {
+    this.#parts.observer.tick();
+    this.#ticks++;
+    this.restore(this.#ticks % repairTicks === 0 || this.#unrestored !== undefined ? "everything" : "sysctls");
+    if (this.#pending !== undefined && this.#ticks % resumeRetryTicks === 0) this.#resumePending();
+    const state = this.state;
+    if (this.#ticks % healthTicks === 0 && this.#parts.health.check(state?.fabric ?? [])) this.report();
+    if (state === undefined) return;
+    try {
+      this.#own.syncBoundPorts(state);
+      const drained = this.#parts.drainWatch.count(state);
+      if (this.#links.count(state) || drained) this.report();
+    } catch (error) {
+      // Another program may have removed the rules since the last check.
+      if (!this.restore("everything")) throw error;
+    }
+  }
+
+  /** Called when the sets of an owner are filled from the tracker. */
+  loaded(): void {
+    const changed = this.#emptied.filled(this.#parts.followSets.loads().map(({ id }) => id));
+    if (changed && this.#held !== undefined) this.#apply(this.#held);
+    this.report();
+  }
+
+  report(): void {
+    const { barriers, followSets, drainWatch, offlineHook, hosting, health } = this.#parts;
+    this.#parts.report({
+      ...health.report,
+      ...(this.fence !== undefined && { applied: this.fence }),
+      faults: this.#fault === undefined ? [] : [this.#fault],
+      barriers: barriers.reports(),
+      loads: followSets.loads(),
+      proofs: [],
+      drains: drainWatch.reports(),
+      links: this.#links.reports(),
+      retired: [],
+      hooks: offlineHook.reports(),
+      ...(hosting !== undefined && { hosting: hosting.report() }),
+    });
+  }
+
+  /**
+   * Restores what other programs have removed from the kernel. Returns whether rules were missing.
+   */
+  restore(depth: CheckDepth = "notified"): boolean {
+    const { kernel, removals, log } = this.#parts;
+    try {
+      const { rules, routing } = kernel.damage(depth);
+      removals.note([...(rules === "complete" ? [] : ["baton's rules"]), ...routing]);
+      if (routing.length > 0) kernel.restoreRouting();
+      if (rules !== "complete") this.#restoreRules(rules === "lost");
+      kernel.followRoutes(depth);
+      if (depth === "everything" || rules !== "complete" || routing.length > 0) this.#unrestored = undefined;
+      return rules !== "complete";
+    } catch (error) {
+      const message = error instanceof Error ? error.message : String(error);
+      if (message !== this.#unrestored) log.error({ error }, "could not restore what baton needs in the kernel");
+      this.#unrestored = message;
+      return false;
+    }
+  }
+
+  /**
+   * Writes the rules again. If the sets were lost, they are refilled from the tracker and from this host's sockets. What
+   * the kernel had learnt from packets, it learns again.
+   */
+  #restoreRules(lost: boolean): void {
+    const { kernel, observer, followSets } = this.#parts;
+    kernel.reread();
+    const held = this.#held;
+    if (lost) {
+      this.#own.forget();
+      this.#emptied = new EmptiedSets(held?.state);
+    }
+    if (held === undefined) kernel.begin();
+    else if (!this.#apply(held)) throw new Error(this.#fault?.message);
+    kernel.restored();
+    if (held !== undefined && lost) {
+      for (const address of held.state.addresses) this.#own.keep(address);
+      this.#own.syncBoundPorts(held.state);
+      followSets.refill(held.state.addresses);
+    }
+    // Without the tracking rules, connection events were lost.
+    observer.onOverflow();
+    this.report();
+  }
+
+  #resumePending(): void {
+    const stored = this.#pending;
+    if (stored === undefined || !this.#apply(stored)) return;
+    this.#distribute(stored.state);
+    this.report();
+  }
+
+  /**
+   * Compares the fence also with a saved state that could not be applied yet. This does not hold for a newer leader: it
+   * can't know that generation, because the node did not report it, and would be refused forever.
+   */
+  #judge(offered: Fence): FenceVerdict {
+    const held = this.fence ?? this.#parts.kernel.fence;
+    const pending = this.#pending?.fence;
+    return judgeFence(held ?? (pending !== undefined && offered.term <= pending.term ? pending : undefined), offered);
+  }
+
+  /** Returns whether the kernel has the state. */
+  #apply(desired: AgentDesired): boolean {
+    const { state, fence } = desired;
+    const fault = this.#refusal(state) ?? this.#write(state, fence);
+    if (fault !== undefined) {
+      this.#refuse(fault, fence);
+      return false;
+    }
+    this.#held = desired;
+    this.#pending = undefined;
+    this.#fault = undefined;
+    this.#parts.log.info(
+      { generation: fence.generation, term: fence.term, links: state.links.length },
+      "state applied",
+    );
+    return true;
+  }
+
+  /** Why the state must not be applied; undefined if it may be. */
+  #refusal(state: AgentState): BatonError | undefined {
+    const { kernel, channels } = this.#parts;
+    const addresses = new Set(kernel.devices().flatMap((device) => device.addresses.map(({ address }) => address)));
+    // After a restart, the rules of the previous run already follow these owners.
+    const isInherited = (address: AgentAddress): boolean =>
+      address.follows.every(({ link }) => kernel.hasInherited(link));
+    // A relay gets no more connections than before.
+    const begins = state.addresses.some(
+      (address) => address.egress.kind !== "relay" && this.#isNewlyFollowing(address) && !isInherited(address),
+    );
+    const tableFault = begins ? checkConnectionTable(this.#parts.trackedConnections()) : undefined;
+    return checkAgentState(state, { addresses, channels }) ?? tableFault;
+  }
+
+  #write(state: AgentState, fence: Fence): BatonError | undefined {
+    const newlyFollowing = state.addresses.filter((address) => this.#isNewlyFollowing(address));
+    try {
+      for (const link of this.#nowSettled(state)) this.#parts.kernel.run(beginSettling(link));
+      this.#parts.kernel.apply(this.#emptied.spare(state), fence);
+      for (const address of newlyFollowing) this.#own.keep(address);
+      return undefined;
+    } catch (error) {
+      this.#parts.log.error({ error, generation: fence.generation }, "could not apply the state");
+      return { code: "NODE_FAILED", message: error instanceof Error ? error.message : String(error) };
+    }
+  }
+
+  #distribute(state: AgentState): void {
+    const { observer, followSets, unknownPackets, barriers, drainWatch, offlineHook, hosting, sshTunnels } =
+      this.#parts;
+    this.#own.syncBoundPorts(state);
+    observer.watch(state);
+    unknownPackets.watch(state);
+    followSets.sync(state.addresses);
+    barriers.sync(state.barriers);
+    drainWatch.count(state);
+    sshTunnels?.sync(state.links);
+    offlineHook.sync(state.offline);
+    hosting?.vacate(state.vacate === true, offlineHook.isDone);
+  }
+
+  /** Links whose switch settles with this state. */
+  #nowSettled(state: AgentState): readonly LinkId[] {
+    const before = this.state?.addresses.flatMap(({ follows }) => follows) ?? [];
+    const now = state.addresses.flatMap(({ follows }) => follows);
+    return now
+      .filter(({ link, settled }) => settled && before.some((known) => known.link === link && !known.settled))
+      .map(({ link }) => link);
+  }
+
+  #isNewlyFollowing(address: AgentAddress): boolean {
+    const before = this.state?.addresses.find((known) => known.address === address.address)?.follows ?? [];
+    return address.follows.some((follow) => !before.some((known) => known.link === follow.link));
+  }
+
+  #refuse(error: BatonError, fence: Fence): void {
+    this.#parts.log.warn({ ...error, generation: fence.generation, term: fence.term }, "refused the state");
+    this.#fault = { ...error, fence };
+  }
+}
+
+function checkConnectionTable(usage: ConntrackUsage | undefined): BatonError | undefined {
+  if (usage === undefined || usage.count <= usage.max * trackedShareMax) return undefined;
+  const message = `the kernel's connection table is too full to take over an address: ${usage.count} of ${usage.max} entries are in use; raise net.netfilter.nf_conntrack_max and try again`;
+  return { code: "LIMIT_EXCEEDED", message };
+}

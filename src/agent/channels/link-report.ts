@@ -1,0 +1,31 @@
+/** Builds a link's report for the coordinator from the kernel's counters. */
+import { counterName } from "../../dataplane/nft/names.ts";
+import type { Link } from "../../node/state.ts";
+import type { LinkReport } from "../../node/status.ts";
+import type { KernelState } from "../kernel/kernel-state.ts";
+
+/** `fastPathObstacle`: see {@link LinkReport}. */
+export function linkReport(
+  link: Link,
+  counters: ReturnType<KernelState["counters"]>,
+  probesSent: bigint,
+  fastPathObstacle?: string,
+): LinkReport {
+  const read = (kind: Parameters<typeof counterName>[0]) =>
+    counters.get(counterName(kind, link.id)) ?? { packets: 0n, bytes: 0n };
+  const followed = read("followed");
+  const returned = read("returned");
+  return {
+    id: link.id,
+    followedPackets: followed.packets,
+    followedBytes: followed.bytes,
+    returnedPackets: returned.packets,
+    returnedBytes: returned.bytes,
+    unknownPackets: read("unknown").packets,
+    refusedPackets: read("refused").packets,
+    superseded: read("superseded").packets,
+    probesSent,
+    probesAnswered: read("answered").packets,
+    ...(fastPathObstacle !== undefined && { fastPathObstacle }),
+  };
+}

@@ -1,0 +1,244 @@
+/**
+ * Counts the connections that a source still serves, and resets them on demand.
+ *
+ * Connections are counted by their sockets, because connection tracking drops half-closed connections that are still
+ * open (SPEC R8). Connections that this host translates itself, such as those of containers, have no socket here, so
+ * their tracking entries count, as do those of UDP. Listings run in slices, and a report shows the result of the last complete one.
+ */
+import type { IpAddress } from "../../flow/address.ts";
+import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
+import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../node/state.ts";
+import type { DrainReport } from "../../node/status.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import type { OpenConnections } from "../flows/open-connections.ts";
+import type { DatagramFlows } from "./datagram-flows.ts";
+import type { SilenceWatch } from "./silence-watch.ts";
+import type { SupersededSockets } from "./superseded-sockets.ts";
+
+export interface DrainWatchParts {
+  readonly connections: OpenConnections;
+  readonly superseded: SupersededSockets;
+  readonly datagrams: Pick<DatagramFlows, "count">;
+  readonly silence: Pick<SilenceWatch, "watch" | "longestMs">;
+  /** Connections opened here since the address has had its current generation. */
+  opened(address: IpAddress): number;
+  /** Drops all further packets that this host sends on these connections. Throws if the kernel refuses. */
+  mute(link: LinkId, sockets: readonly TcpSocket[]): void;
+  /** Resets a connection. False if it no longer existed. */
+  destroy(socket: TcpSocket): boolean;
+  /** Whether this kernel can reset connections. */
+  readonly resets: boolean;
+  /** Called when a listing is complete. */
+  readonly onCounted: () => void;
+  /** Called when a listing shows no connection of the address. */
+  readonly onEmpty: (address: IpAddress) => void;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Largest share of the time that listings may take. */
+const listingShare = 0.05;
+/** Counting translated connections requires reading the whole connection table, so it happens less often. */
+const translatedIntervalMs = 2_000;
+
+interface Drain {
+  readonly generation: bigint;
+  atSwitch?: number;
+  cut: number;
+  superseded: number;
+  /** Result of the last complete listing; absent before the first one. */
+  sockets?: number;
+  translated: number;
+  datagrams: number;
+  socketsDueMs: number;
+  translatedDueMs: number;
+  cutting: boolean;
+  /** Sockets in the last listing that the kernel has reported as reset, by cookie. */
+  reset: ReadonlySet<bigint>;
+  /** Of these, the ones that the listing after the reset still contained. */
+  survivors: number;
+}
+
+export class DrainWatch {
+  readonly #parts: DrainWatchParts;
+  readonly #drains = new Map<IpAddress, Drain>();
+  /** Private addresses whose connections were already reset. */
+  #discarded: readonly IpAddress[] = [];
+  #reports: readonly DrainReport[] = [];
+  #listing: Promise<void> | undefined;
+
+  constructor(parts: DrainWatchParts) {
+    this.#parts = parts;
+  }
+
+  /** Starts the listings that the state asks for and that are due. Returns whether the reports have changed. */
+  count(state: AgentState): boolean {
+    this.#parts.silence.watch(state);
+    const watched = state.addresses.filter(
+      ({ watchDrain, follows, egress }) => watchDrain || follows.length > 0 || egress.kind === "relayed",
+    );
+    for (const address of this.#drains.keys())
+      if (!watched.some((candidate) => candidate.address === address)) this.#drains.delete(address);
+    for (const address of watched) this.#drainOf(address);
+    this.#listing ??= this.#listDue(watched, state);
+    const reports = watched.flatMap((address) => this.#report(address));
+    const same =
+      reports.length === this.#reports.length && reports.every((report, i) => isSame(report, this.#reports[i]));
+    this.#reports = reports;
+    return !same;
+  }
+
+  reports(): readonly DrainReport[] {
+    return this.#reports;
+  }
+
+  #report(address: AgentAddress): DrainReport[] {
+    const drain = this.#drainOf(address);
+    if (address.watchDrain && drain.sockets === undefined) return [];
+    const longestSilenceMs = this.#parts.silence.longestMs(address.address);
+    const unresettable = address.cut
+      ? drain.translated + (this.#parts.resets ? drain.survivors : (drain.sockets ?? 0))
+      : 0;
+    const report = {
+      address: address.address,
+      generation: drain.generation,
+      open: (drain.sockets ?? 0) + drain.translated + drain.datagrams,
+      opened: this.#parts.opened(address.address),
+      cut: drain.cut,
+      superseded: drain.superseded,
+      unresettable,
+      ...(drain.atSwitch !== undefined && { atSwitch: drain.atSwitch }),
+      ...(longestSilenceMs !== undefined && { longestSilenceMs }),
+    };
+    return [report];
+  }
+
+  #drainOf(address: AgentAddress): Drain {
+    const known = this.#drains.get(address.address);
+    if (known?.generation === address.generation) return known;
+    const drain = {
+      generation: address.generation,
+      cut: 0,
+      superseded: 0,
+      translated: 0,
+      datagrams: 0,
+      socketsDueMs: 0,
+      translatedDueMs: 0,
+      cutting: false,
+      reset: new Set<bigint>(),
+      survivors: 0,
+    };
+    this.#drains.set(address.address, drain);
+    return drain;
+  }
+
+  #listDue(watched: readonly AgentAddress[], state: AgentState): Promise<void> | undefined {
+    const nowMs = this.#parts.clock.monotonicMs();
+    const due = watched.filter((address) => address.watchDrain && isDue(this.#drainOf(address), address, nowMs));
+    const discarded = (state.discards ?? []).filter((own) => !this.#discarded.includes(own));
+    this.#discarded = state.discards ?? [];
+    if (due.length === 0 && discarded.length === 0) return undefined;
+    const work = async () => {
+      for (const address of due) await this.#list(address, state);
+      for (const own of discarded) await this.#discard(own, state);
+    };
+    return work()
+      .catch((error: unknown) => this.#parts.log.error({ error }, "could not list connections"))
+      .finally(() => {
+        this.#listing = undefined;
+        this.#parts.onCounted();
+      });
+  }
+
+  async #list(address: AgentAddress, state: AgentState): Promise<void> {
+    const { clock, connections } = this.#parts;
+    const drain = this.#drainOf(address);
+    const startMs = clock.monotonicMs();
+    const sockets = await connections.sockets(address, state);
+    if (address.cut && this.#parts.resets) drain.cut += this.#cut(sockets, drain);
+    else if (hasSwitched(address.egress))
+      drain.superseded += this.#resetSuperseded(await this.#parts.superseded.among(sockets, address), address);
+    const beginsCut = address.cut && !drain.cutting;
+    drain.cutting = address.cut;
+    drain.sockets = sockets.length;
+    drain.socketsDueMs = startMs + (clock.monotonicMs() - startMs) / listingShare;
+    if (beginsCut || startMs >= drain.translatedDueMs) {
+      drain.translated = await connections.translated(address, state);
+      drain.datagrams = await this.#parts.datagrams.count(address, state);
+      drain.translatedDueMs = startMs + Math.max(translatedIntervalMs, (clock.monotonicMs() - startMs) / listingShare);
+    }
+    // A cut drops the owner's datagrams, so nothing is left to wait for.
+    if (beginsCut) drain.cut += drain.datagrams;
+    if (address.cut) drain.datagrams = 0;
+    const open = drain.sockets + drain.translated + drain.datagrams;
+    if (hasSwitched(address.egress)) drain.atSwitch ??= open;
+    if (open === 0) this.#parts.onEmpty(address.address);
+  }
+
+  /**
+   * Resets all sockets, and returns how many more are gone than after the last call. Linux before 6.6.84 reports success
+   * for sockets that no process has open, but keeps them. They are reset again, and do not count as cut.
+   */
+  #cut(sockets: readonly TcpSocket[], drain: Drain): number {
+    const survivors = sockets.filter(({ cookie }) => drain.reset.has(cookie));
+    const returned = survivors.length - drain.survivors;
+    const others = sockets.filter(({ cookie }) => !drain.reset.has(cookie));
+    this.#reset(survivors);
+    const ended = this.#reset(others);
+    drain.survivors = survivors.length;
+    drain.reset = new Set([...survivors, ...ended].map(({ cookie }) => cookie));
+    return ended.length - returned;
+  }
+
+  /** Resets connections of a private address that the gateways no longer translate. Their packets are dropped there. */
+  async #discard(own: IpAddress, state: AgentState): Promise<void> {
+    const sockets = await this.#parts.connections.socketsAt(own, state);
+    const ended = this.#parts.resets ? this.#reset(sockets).length : 0;
+    this.#parts.log.info(
+      { private: own, ended, left: sockets.length - ended },
+      "reset the released connections of a private address",
+    );
+  }
+
+  /**
+   * With a direct return path the reset must not leave this host, because the client already talks to the holder from
+   * the same port.
+   */
+  #resetSuperseded(sockets: readonly TcpSocket[], { egress }: AgentAddress): number {
+    if (egress.kind === "direct" && sockets.length > 0) this.#parts.mute(egress.link, sockets);
+    return this.#reset(sockets).length;
+  }
+
+  /** Returns the sockets that the kernel reports as reset. */
+  #reset(sockets: readonly TcpSocket[]): readonly TcpSocket[] {
+    const ended: TcpSocket[] = [];
+    for (const socket of sockets) {
+      try {
+        if (this.#parts.destroy(socket)) ended.push(socket);
+      } catch (error) {
+        this.#parts.log.error({ error }, "could not reset a connection");
+      }
+    }
+    return ended;
+  }
+}
+
+/** A new cut is due at once. */
+function isDue(drain: Drain, address: AgentAddress, nowMs: number): boolean {
+  return drain.sockets === undefined || nowMs >= drain.socketsDueMs || (address.cut && !drain.cutting);
+}
+
+function isSame(left: DrainReport, right: DrainReport | undefined): boolean {
+  return (
+    left.address === right?.address &&
+    left.generation === right.generation &&
+    left.open === right.open &&
+    left.opened === right.opened &&
+    left.atSwitch === right.atSwitch &&
+    left.cut === right.cut &&
+    left.superseded === right.superseded &&
+    left.unresettable === right.unresettable &&
+    left.longestSilenceMs === right.longestSilenceMs
+  );
+}

@@ -1,0 +1,107 @@
+/** Creates the parts that publish an agent's flow events (bus, publisher, observer), and their metrics. */
+import { monitorEventLoopDelay } from "node:perf_hooks";
+import { Gauge, type Registry } from "prom-client";
+import { FlowPublisher } from "../../bus/flow-publisher.ts";
+import { connectBus, type NatsBus } from "../../bus/nats.ts";
+import { markLayout } from "../../dataplane/nft/mark.ts";
+import { Layouts } from "../../flow/layouts.ts";
+import { systemClock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import type { AgentConfig } from "../config.ts";
+import { registerCount } from "../counts.ts";
+import { FlowObserver } from "./flow-observer.ts";
+import type { HostListings } from "./host-listings.ts";
+
+export interface FlowEvents {
+  readonly bus: Pick<NatsBus, "trouble">;
+  readonly observer: FlowObserver;
+  readonly publisher: FlowPublisher;
+}
+
+export interface FlowEventsParts {
+  readonly config: AgentConfig;
+  readonly boot: Uint8Array;
+  readonly listings: HostListings;
+  readonly log: Logger;
+}
+
+export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposableStack): FlowEvents {
+  const { config, boot, listings, log } = parts;
+  const bus = resources.use(connectBus({ servers: config.nats.servers, name: `agent ${config.name}`, log }));
+  const { name: instance, shards } = config;
+  const layouts = new Layouts(shards);
+  const publisher = resources.use(
+    new FlowPublisher({
+      bus,
+      instance,
+      shards,
+      layouts,
+      boot,
+      flush: config.events,
+      bufferedMax: config.events.waitingMax,
+      digestOf: (shard) => observer.digestOf(shard),
+      onSnapshotNeeded: (shard, reason) => observer.publishShard(shard, reason),
+      onError: (error) => log.warn({ error }, "could not publish flow events; trying again"),
+      onMalformed: (reason) => log.warn({ reason }, "ignored a request for a snapshot that can't be read"),
+    }),
+  );
+  const marks = markLayout(config.markMask);
+  const observer = new FlowObserver({
+    instance,
+    shards,
+    marks,
+    layouts,
+    listings,
+    sink: publisher,
+    clock: systemClock,
+    log,
+  });
+  return { bus, observer, publisher };
+}
+
+const delayResolutionMs = 5;
+const nanosecondsPerSecond = 1e9;
+
+export function flowEventMetrics(registry: Registry, { observer, publisher }: FlowEvents): void {
+  const gauge = (name: string, help: string, read: () => number): void => {
+    new Gauge({
+      name: `baton_agent_${name}`,
+      help,
+      registers: [registry],
+      collect() {
+        this.set(read());
+      },
+    });
+  };
+  const count = (name: string, help: string, read: () => number): void => registerCount(registry, name, help, read);
+  count("flows_opened", "Connections opened since the agent started.", () => observer.openedEver);
+  count(
+    "flow_overflows",
+    "Times that connection events were lost, mostly because the kernel's buffer overflowed.",
+    () => observer.overflows,
+  );
+  count("flow_messages", "Flow event messages stored since the agent started.", () => publisher.messages);
+  gauge("flow_changes_waiting", "Flow changes that wait to be published.", () => publisher.buffered);
+  count(
+    "flow_changes_dropped",
+    "Flow changes dropped because the buffer was full; snapshots replace them.",
+    () => publisher.dropped,
+  );
+  gauge(
+    "flow_window_seconds",
+    "Time for which changes are currently collected before they are sent.",
+    () => publisher.windowMs / 1_000,
+  );
+  gauge(
+    "cluster_flow_messages_per_second",
+    "Flow event messages a second of the whole cluster, estimated from this agent's own messages.",
+    () => publisher.clusterMessagesPerSecond,
+  );
+  const delay = monitorEventLoopDelay({ resolution: delayResolutionMs });
+  delay.enable();
+  gauge("event_loop_delay_max_seconds", "Longest delay of the event loop since the last scrape.", () => {
+    const longest = delay.max / nanosecondsPerSecond - delayResolutionMs / 1_000;
+    delay.reset();
+    return Math.max(0, longest);
+  });
+}

@@ -1,0 +1,356 @@
+/**
+ * Tracks this instance's flows: takes kernel events and listings, and publishes flow events.
+ *
+ * Owns the flow table. Kernel events are published as they arrive. Where events may be missing (at the start, after an
+ * overflow, after the kernel dropped a tracking entry, before a barrier), the observer first lists tracking entries and
+ * sockets, and makes the table equal to them. Events are still applied while a listing runs.
+ */
+import type { MarkLayout } from "../../dataplane/nft/mark.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import type { Forward } from "../../flow/events.ts";
+import type { Flow } from "../../flow/flow.ts";
+import { FlowTable } from "../../flow/flow-table.ts";
+import { type Digest, KeyDigest } from "../../flow/key-digest.ts";
+import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../flow/layout.ts";
+import type { Layouts } from "../../flow/layouts.ts";
+import {
+  type ConntrackRecord,
+  createVantage,
+  ListingObserver,
+  type ObservedChange,
+  observeConntrack,
+  type Vantage,
+} from "../../flow/observe.ts";
+import type { FlowChange } from "../../flow/sequencer.ts";
+import type { AgentState, BarrierRequest, ShardPosition } from "../../node/state.ts";
+import type { BarrierReport } from "../../node/status.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { eachInSlices } from "../../runtime/slices.ts";
+import { forwardsByShard } from "../follow/forwards.ts";
+import { ListingQueue } from "./listing-queue.ts";
+import type { Listings } from "./listings.ts";
+import { publicAddressOf } from "./open-connections.ts";
+import { Relistings } from "./relistings.ts";
+
+/** Publishes flows. An iterable of flows is read while it is sent, and changes may be published meanwhile. */
+export interface FlowSink {
+  change(change: FlowChange): unknown;
+  /** Once this resolves, changes of the address go to the shards of this layout. */
+  adopt(address: IpAddress, layout: Layout): Promise<void>;
+  snapshot(address: IpAddress, flows: Iterable<Flow>): Promise<readonly ShardPosition[]>;
+  snapshotShard(shard: number, flows: Iterable<Flow>): Promise<readonly ShardPosition[]>;
+  barrier(id: string, address: IpAddress): Promise<readonly ShardPosition[]>;
+  forwards(shard: number, forwards: readonly Forward[]): void;
+  /** Regularly publishes to these shards, so that their positions advance and their content is compared. */
+  speakFor(shards: ReadonlySet<number>): void;
+}
+
+export interface ObserverParts {
+  readonly instance: string;
+  readonly shards: number;
+  /** Marks by which connections are recognised that this instance has opened since an address moved away. */
+  readonly marks?: MarkLayout | undefined;
+  /** Bucket layouts, updated from this instance's states and shared with the sink. */
+  readonly layouts: Layouts;
+  readonly listings: Pick<Listings, "walk">;
+  readonly sink: FlowSink;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Longest work on many flows before other tasks of the event loop run. */
+const sliceMs = 4;
+const flowsPerLook = 32;
+/**
+ * Shards per tick that receive a snapshot although this instance has no flows there. All of the default 32 shards take
+ * four seconds.
+ */
+const emptyShardsPerTick = 2;
+
+export class FlowObserver {
+  readonly #parts: ObserverParts;
+  readonly #table: FlowTable;
+  #vantage: Vantage = createVantage(new Map(), []);
+  readonly #opened = new Map<IpAddress, number>();
+  readonly #relistings = new Relistings();
+  readonly #turns = new ListingQueue();
+  /** Shards for which a snapshot is being prepared, with a reason if another one was requested meanwhile. */
+  readonly #publishing = new Map<number, string | undefined>();
+  /**
+   * Shards that still need a snapshot from this run of the agent, because they have had none or the last one failed.
+   * Until then they may hold outdated flows of an earlier run.
+   */
+  readonly #outdated: Set<number>;
+  #forwards: ReadonlyMap<number, readonly Forward[]> = new Map();
+  /** Layouts of unfinished bucket changes, whether or not this agent has adopted them. */
+  readonly #moving = new Map<IpAddress, Layout>();
+  #follows: Pick<AgentState, "addresses"> = { addresses: [] };
+  #watching = false;
+  #overflows = 0;
+  #openedEver = 0;
+
+  constructor(parts: ObserverParts) {
+    this.#parts = parts;
+    this.#table = new FlowTable(parts.instance);
+    this.#outdated = new Set(Array.from({ length: parts.shards }, (_, shard) => shard));
+  }
+
+  /** Takes over the addresses of a new state. New addresses are listed and published in full. */
+  watch(state: AgentState): void {
+    const before = this.#vantage.owned;
+    const owned = new Map(
+      state.addresses.map((address) => [address.private, publicAddressOf(address, this.#parts.marks)]),
+    );
+    this.#vantage = createVantage(owned, [...state.fabric, { address: state.probeSource, length: 32 }]);
+    this.#watching = true;
+    for (const { address, layout = oneBucket } of state.addresses) this.#takeLayout(address, layout);
+    this.#parts.sink.speakFor(this.#ownShards());
+    for (const [own, { address, generation }] of owned) {
+      const known = before.get(own);
+      if (known?.generation !== generation) this.#opened.set(address, 0);
+      if (known?.address === address) {
+        // Connections that this instance has opened while the address was elsewhere are flows of it now.
+        if (known.generation !== generation) this.#relistings.certain(address, this.#parts.clock.monotonicMs());
+        continue;
+      }
+      const outdated = this.#shardsOf(address).filter((shard) => this.#outdated.has(shard));
+      for (const shard of outdated) this.publishShard(shard, "the agent started");
+      if (outdated.length < this.#shardsOf(address).length)
+        this.#background(address, this.#publishAddress(own, address));
+    }
+    for (const { address } of before.values()) if (this.#privateOf(address) === undefined) this.#forget(address);
+    this.#follows = state;
+    this.#publishForwards();
+  }
+
+  /**
+   * Called when the kernel has no connection of the address. If the table still has flows of it, no event reported
+   * their end, because the kernel had dropped their tracking entries earlier. The address is then listed again.
+   */
+  onEmpty(address: IpAddress): void {
+    if (this.#table.countOf(address) > 0) this.#relistings.certain(address, this.#parts.clock.monotonicMs());
+  }
+
+  /** Connections opened here since the address has had its current generation. */
+  opened(address: IpAddress): number {
+    return this.#opened.get(address) ?? 0;
+  }
+
+  get size(): number {
+    return this.#table.size;
+  }
+
+  /** Connections opened here since the agent started. */
+  get openedEver(): number {
+    return this.#openedEver;
+  }
+
+  /** How often connection events were lost. */
+  get overflows(): number {
+    return this.#overflows;
+  }
+
+  digestOf(shard: number): Digest {
+    const { layouts } = this.#parts;
+    const sum = new KeyDigest();
+    for (const address of this.#table.addresses()) {
+      const place = layouts.placeIn(shard, address);
+      if (place.bucket !== undefined) sum.merge(this.#table.digestOf(address, (slot) => belongsTo(place, slot)));
+    }
+    return sum;
+  }
+
+  onConnections(records: Iterable<ConntrackRecord>): void {
+    const nowMs = this.#parts.clock.monotonicMs();
+    for (const record of records) {
+      const change = observeConntrack(record, this.#vantage);
+      if (change === undefined) continue;
+      if (change.unproven === true) this.#relistings.doubt(change.key, nowMs);
+      else if (change.forgotten) this.#relistings.certain(change.key.address, nowMs);
+      else {
+        this.#relistings.settle(change.key);
+        this.#apply(change);
+      }
+    }
+  }
+
+  /** Called when connection events were lost: lists all connections and publishes them in full. */
+  onOverflow(): void {
+    this.#overflows++;
+    for (const shard of this.#ownShards()) this.publishShard(shard, "connection events were lost");
+  }
+
+  /** Publishes a snapshot of one shard, because changes were lost or a tracker asks for it. */
+  publishShard(shard: number, reason: string): void {
+    this.#outdated.delete(shard);
+    const busy = this.#publishing.has(shard);
+    this.#publishing.set(shard, busy ? reason : undefined);
+    if (busy) return;
+    this.#parts.log.info({ shard, reason }, "publishing a snapshot");
+    this.#retryLater([shard], this.#publishShard(shard));
+  }
+
+  /**
+   * Lists the address's connections, then publishes a snapshot of its flows or only a barrier. Returns the stream
+   * positions.
+   */
+  async mark(request: BarrierRequest): Promise<BarrierReport> {
+    const { id, address, snapshot } = request;
+    await this.#adoptLayout(address);
+    const own = this.#privateOf(address);
+    if (own !== undefined) await this.#relist(own, address);
+    const { sink } = this.#parts;
+    const flows = this.#table.countOf(address);
+    const positions = await (snapshot
+      ? sink.snapshot(address, this.#table.flowsOf(address))
+      : sink.barrier(id, address));
+    return { id, positions, flows };
+  }
+
+  /**
+   * Takes over a bucket layout. While flows move, the previous layout stays in use until {@link mark} has informed the
+   * shards that hold them.
+   */
+  #takeLayout(address: IpAddress, layout: Layout): void {
+    const { layouts } = this.#parts;
+    const { before, generation } = layout;
+    layouts.take(address, before === undefined ? layout : { buckets: before, generation: generation - 1 });
+    if (before === undefined) this.#moving.delete(address);
+    else this.#moving.set(address, layout);
+  }
+
+  /**
+   * Switches to the new layout of an unfinished bucket change. Every state with such a layout also requests a barrier.
+   */
+  async #adoptLayout(address: IpAddress): Promise<void> {
+    const layout = this.#moving.get(address);
+    if (layout === undefined || !isNewerLayout(layout, this.#parts.layouts.of(address))) return;
+    await this.#parts.sink.adopt(address, layout);
+    this.#parts.sink.speakFor(this.#ownShards());
+    this.#publishForwards();
+  }
+
+  /** Lists the addresses that are due, and publishes snapshots to shards that still need one. */
+  tick(): void {
+    for (const address of this.#relistings.takeDue(this.#parts.clock.monotonicMs())) {
+      const own = this.#privateOf(address);
+      if (own !== undefined) this.#background(address, this.#relist(own, address));
+    }
+    if (this.#watching)
+      for (const shard of [...this.#outdated].slice(0, emptyShardsPerTick))
+        this.publishShard(shard, "the agent started, or its last listing failed");
+  }
+
+  async #publishAddress(own: IpAddress, address: IpAddress): Promise<void> {
+    await this.#relist(own, address);
+    await this.#parts.sink.snapshot(address, this.#table.flowsOf(address));
+  }
+
+  async #publishShard(shard: number): Promise<void> {
+    try {
+      for (const [own, { address }] of this.#vantage.owned)
+        if (this.#shardsOf(address).includes(shard)) await this.#relist(own, address);
+    } finally {
+      const again = this.#publishing.get(shard);
+      this.#publishing.delete(shard);
+      if (again !== undefined) this.publishShard(shard, again);
+    }
+    const { sink } = this.#parts;
+    const stored = sink.snapshotShard(shard, this.#flowsOfShard(shard));
+    const forwards = this.#forwards.get(shard);
+    if (forwards !== undefined) sink.forwards(shard, forwards);
+    await stored;
+  }
+
+  *#flowsOfShard(shard: number): Generator<Flow> {
+    for (const address of this.#table.addresses())
+      if (this.#parts.layouts.placeIn(shard, address).bucket !== undefined) yield* this.#table.flowsOf(address);
+  }
+
+  #publishForwards(): void {
+    const before = this.#forwards;
+    this.#forwards = forwardsByShard(this.#follows, (address) => this.#shardsOf(address));
+    for (const shard of new Set([...before.keys(), ...this.#forwards.keys()])) {
+      const now = this.#forwards.get(shard) ?? [];
+      if (JSON.stringify(before.get(shard) ?? []) !== JSON.stringify(now)) this.#parts.sink.forwards(shard, now);
+    }
+  }
+
+  #apply(change: ObservedChange): void {
+    const { address } = change.key;
+    const before = this.#table.countOf(address);
+    const applied = this.#table.apply(change, this.#parts.clock.nowMs());
+    if (applied.kind === "full") this.#parts.log.error({ address }, "the flow table is full: a flow is not tracked");
+    if (applied.kind !== "event") return;
+    const opens = this.#table.countOf(address) > before;
+    if (opens) {
+      this.#openedEver++;
+      this.#opened.set(address, this.opened(address) + 1);
+    }
+    this.#parts.sink.change(opens ? { ...applied.flow, opens } : applied.flow);
+  }
+
+  /** Makes the table equal to the kernel's connections, by a listing that starts after this call. */
+  #relist(own: IpAddress, address: IpAddress): Promise<void> {
+    return this.#turns.take(address, async () => {
+      if (this.#vantage.owned.get(own)?.address === address) await this.#list(own, address);
+    });
+  }
+
+  /** Ends the flows of an address that this instance no longer has. */
+  #forget(address: IpAddress): void {
+    const work = this.#turns.take(address, async () => {
+      if (this.#privateOf(address) === undefined) await this.#list(undefined, address);
+    });
+    this.#background(address, work);
+  }
+
+  /** Without a private address, all flows of the address end. */
+  async #list(own: IpAddress | undefined, address: IpAddress): Promise<void> {
+    const { listings, clock, sink, log } = this.#parts;
+    using reconciliation = this.#table.reconcile(address);
+    const observer = new ListingObserver(this.#vantage);
+    const note = (change: ObservedChange | undefined) => change && reconciliation.note(change);
+    if (own !== undefined)
+      await listings.walk(own, {
+        connection: (record) => note(observer.connection(record)),
+        socket: (socket) => note(observer.socket(socket)),
+      });
+    let refused = 0;
+    const take = (applied: ReturnType<FlowTable["apply"]>) => {
+      if (applied.kind === "event") sink.change(applied.flow);
+      else if (applied.kind === "full") refused++;
+    };
+    await eachInSlices(reconciliation.finish(clock.nowMs()), take, { sliceMs, itemsPerLook: flowsPerLook });
+    if (refused > 0) log.error({ address, refused }, "the flow table is full: flows are not tracked");
+  }
+
+  #privateOf(address: IpAddress): IpAddress | undefined {
+    for (const [own, entry] of this.#vantage.owned) if (entry.address === address) return own;
+    return undefined;
+  }
+
+  #shardsOf(address: IpAddress): readonly number[] {
+    return this.#parts.layouts.shardsOf(address);
+  }
+
+  #ownShards(): ReadonlySet<number> {
+    return new Set([...this.#vantage.owned.values()].flatMap(({ address }) => this.#shardsOf(address)));
+  }
+
+  #background(address: IpAddress, work: Promise<unknown>): void {
+    this.#retryLater(this.#shardsOf(address), work);
+  }
+
+  /**
+   * After a failed listing flows may be missing in the table, and its digest can't show that. The shards get new
+   * snapshots.
+   */
+  #retryLater(shards: readonly number[], work: Promise<unknown>): void {
+    work.catch((error: unknown) => {
+      this.#parts.log.error({ error, shards }, "could not list or publish flows: trying again");
+      for (const shard of shards) this.#outdated.add(shard);
+    });
+  }
+}

@@ -1,0 +1,57 @@
+/** Lists this host's tracking entries, TCP sockets and listeners on demand. */
+import type { IpAddress } from "../../flow/address.ts";
+import type { ConntrackRecord } from "../../flow/observe.ts";
+import { dumpConntrack, openConntrack } from "../../kernel/conntrack/conntrack.ts";
+import { KernelListing } from "../../kernel/conntrack/listing.ts";
+import { destroyTcpSocket, listTcpListeners, listTcpSockets, openSockDiag } from "../../kernel/sockets/sock-diag.ts";
+import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
+import type { Listings, ListingVisitor } from "./listings.ts";
+
+export class HostListings implements Listings, Disposable {
+  readonly #resources = new DisposableStack();
+  readonly #conntrack = this.#resources.use(openConntrack());
+  readonly #sockets = this.#resources.use(openSockDiag());
+  readonly #listing: KernelListing;
+
+  /** @param fail called once if connections can no longer be listed */
+  constructor(fail: (error: Error) => void) {
+    this.#listing = this.#resources.use(new KernelListing(fail));
+  }
+
+  walk(local: IpAddress, visitor: ListingVisitor): Promise<void> {
+    return this.#listing.walk(local, {
+      connections(rows) {
+        for (const record of rows) visitor.connection(record);
+      },
+      sockets(sockets) {
+        for (const socket of sockets) visitor.socket(socket);
+      },
+    });
+  }
+
+  sockets(local: IpAddress): readonly TcpSocket[] {
+    return listTcpSockets(this.#sockets, { localAddress: local });
+  }
+
+  connections(local: IpAddress): readonly ConntrackRecord[] {
+    return [...dumpConntrack(this.#conntrack, { localAddress: local })];
+  }
+
+  /** Ports with a listener bound to exactly this address. */
+  boundPorts(local: IpAddress): readonly number[] {
+    const listeners = listTcpListeners(this.#sockets).filter((listener) => listener.local === local);
+    return [...new Set(listeners.map((listener) => listener.localPort))].sort((left, right) => left - right);
+  }
+
+  /** Resets a connection. False if it no longer existed. @throws Error if the kernel does not support it */
+  destroy(socket: TcpSocket): boolean {
+    const outcome = destroyTcpSocket(this.#sockets, socket);
+    if (outcome === "unsupported")
+      throw new Error("this kernel can't reset connections: it was built without CONFIG_INET_DIAG_DESTROY");
+    return outcome === "destroyed";
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+}

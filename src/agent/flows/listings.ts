@@ -1,0 +1,19 @@
+/** What the flow observer needs from the kernel: tracking entries and sockets. Implemented by host-listings.ts. */
+import type { IpAddress } from "../../flow/address.ts";
+import type { ConntrackRecord } from "../../flow/observe.ts";
+import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
+
+/** Receives the entries of a listing: first all tracking entries, then the sockets. */
+export interface ListingVisitor {
+  connection(record: ConntrackRecord): void;
+  socket(socket: TcpSocket): void;
+}
+
+export interface Listings {
+  /** TCP sockets that are not listening, with this local address. */
+  sockets(local: IpAddress): readonly TcpSocket[];
+  /** Tracking entries with this address at either end. */
+  connections(local: IpAddress): readonly ConntrackRecord[];
+  /** Lists both, starting after this call, in slices between which other tasks run. */
+  walk(local: IpAddress, visitor: ListingVisitor): Promise<void>;
+}

@@ -1,0 +1,57 @@
+/**
+ * Writes the trackers' reports into the kernel's sets, as far as the sets have room. A full set must not keep flows out of
+ * the others: a SYN flood at the owner fills the set of handshakes. Flows that are left out count as unknown.
+ */
+import { followFlows, type ReportedFlow, type SetChange } from "../../dataplane/agent/flow-sets.ts";
+import { setName } from "../../dataplane/nft/names.ts";
+import { SetFull } from "../../kernel/nftables/set-changes.ts";
+import type { LinkId } from "../../node/state.ts";
+import type { Logger } from "../../runtime/log.ts";
+import type { KernelState } from "../kernel/kernel-state.ts";
+
+/** Time for which a refused kind of change is left out, because the kernel needs milliseconds to undo a transaction. */
+const pauseMs = 1_000;
+
+export class FlowWriter {
+  readonly #kernel: Pick<KernelState, "changeSets">;
+  readonly #log: Logger;
+  /** When each kind of change was refused, within the last {@link pauseMs}. */
+  readonly #refusedAtMs = new Map<string, number>();
+
+  constructor(kernel: Pick<KernelState, "changeSets">, log: Logger) {
+    this.#kernel = kernel;
+    this.#log = log;
+  }
+
+  /**
+   * @throws KernelError ENOENT if a set is missing; SetFull if ended flows stay in a set from which they don't expire soon.
+   * The comparison with the next snapshot removes them.
+   */
+  write(link: LinkId, flows: readonly ReportedFlow[]): void {
+    const nowMs = performance.now();
+    for (const [kind, atMs] of this.#refusedAtMs) if (nowMs - atMs >= pauseMs) this.#refusedAtMs.delete(kind);
+    const changes = followFlows(link, flows).filter((change) => !this.#refusedAtMs.has(kindOf(change)));
+    if (this.#fits(changes)) return;
+    for (const change of changes) {
+      if (this.#fits([change])) continue;
+      if (change.action === "remove" && change.set !== setName.ofLink("half", link))
+        throw new SetFull(`could not remove ended flows from the full set ${change.set}`);
+      this.#refusedAtMs.set(kindOf(change), nowMs);
+      this.#log.warn({ set: change.set }, "a set of flows is full: the policy for unknown packets applies to the rest");
+    }
+  }
+
+  #fits(changes: readonly SetChange[]): boolean {
+    try {
+      this.#kernel.changeSets(changes);
+      return true;
+    } catch (error) {
+      if (error instanceof SetFull) return false;
+      throw error;
+    }
+  }
+}
+
+function kindOf({ action, set }: SetChange): string {
+  return `${action} ${set}`;
+}

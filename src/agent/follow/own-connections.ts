@@ -1,0 +1,51 @@
+/**
+ * Keeps in the kernel's sets what belongs to this host, whatever packets arrive: connections that existed before it
+ * started to follow another owner, and ports with a listener of its own.
+ */
+import { setBoundPorts } from "../../dataplane/agent/elements.ts";
+import { keepSockets } from "../../dataplane/agent/flow-sets.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import type { SocketSighting } from "../../flow/observe.ts";
+import type { AgentAddress, AgentState } from "../../node/state.ts";
+import type { KernelState } from "../kernel/kernel-state.ts";
+
+export interface OwnConnectionsParts {
+  readonly kernel: Pick<KernelState, "run" | "changeSets">;
+  /** Ports with a listener bound to exactly this address. */
+  boundPorts(address: IpAddress): readonly number[];
+  /** Connections of this address, with any peer. */
+  sockets(address: IpAddress): readonly SocketSighting[];
+}
+
+export class OwnConnections {
+  readonly #parts: OwnConnectionsParts;
+  /** Commands written last, by private address. */
+  readonly #bound = new Map<IpAddress, string>();
+
+  constructor(parts: OwnConnectionsParts) {
+    this.#parts = parts;
+  }
+
+  /** Records the existing connections as this host's own, even if the kernel drops their tracking entries later. */
+  keep(address: AgentAddress): void {
+    const sockets = this.#parts.sockets(address.private).filter((socket) => socket.state !== "TIME_WAIT");
+    this.#parts.kernel.changeSets(address.follows.map(({ link }) => keepSockets(link, sockets)));
+  }
+
+  /** Updates the kernel's sets of ports that have a listener. */
+  syncBoundPorts(state: AgentState): void {
+    for (const { private: own } of state.addresses) {
+      const commands = setBoundPorts(own, this.#parts.boundPorts(own));
+      if (this.#bound.get(own) === commands) continue;
+      this.#parts.kernel.run(commands);
+      this.#bound.set(own, commands);
+    }
+    for (const own of this.#bound.keys())
+      if (!state.addresses.some((address) => address.private === own)) this.#bound.delete(own);
+  }
+
+  /** Called when the kernel has lost the sets. */
+  forget(): void {
+    this.#bound.clear();
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * Conditions of this host and its surroundings that break connections although the agent itself works. They appear at
+ * /readyz and in `baton instances`.
+ */
+import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../flow/address.ts";
+import type { Device, NodeStatus } from "../node/status.ts";
+
+export interface HostHealthParts {
+  readonly privateAddresses: readonly IpAddress[];
+  devices(): readonly Device[];
+  defaultHops(): readonly IpAddress[];
+  readonly bus: { readonly trouble: string | undefined };
+}
+
+type HealthReport = Required<Pick<NodeStatus, "troubles" | "flowsUnpublished" | "defaultHops">>;
+
+export class HostHealth {
+  readonly #parts: HostHealthParts;
+  #report: HealthReport = { troubles: [], flowsUnpublished: false, defaultHops: [] };
+
+  constructor(parts: HostHealthParts) {
+    this.#parts = parts;
+  }
+
+  get report(): HealthReport {
+    return this.#report;
+  }
+
+  /** Checks again. `fabric` is that of the applied state. Returns whether the report has changed. */
+  check(fabric: readonly Prefix[]): boolean {
+    const { bus, privateAddresses } = this.#parts;
+    const unpublished =
+      bus.trouble === undefined ? [] : [`${bus.trouble}; new connections are unknown to the trackers`];
+    const next: HealthReport = {
+      troubles: [
+        ...unpublished,
+        ...missingAddresses(privateAddresses, this.#parts.devices()),
+        ...outside(privateAddresses, fabric),
+      ],
+      flowsUnpublished: bus.trouble !== undefined,
+      defaultHops: this.#parts.defaultHops(),
+    };
+    const changed = JSON.stringify(next) !== JSON.stringify(this.#report);
+    this.#report = next;
+    return changed;
+  }
+}
+
+function missingAddresses(wanted: readonly IpAddress[], devices: readonly Device[]): readonly string[] {
+  const own = new Set(devices.flatMap(({ addresses }) => addresses.map(({ address }) => address)));
+  const missing = wanted.filter((address) => !own.has(address));
+  if (missing.length === 0) return [];
+  return [`no device of this host has ${missing.join(", ")}: correct privateAddresses, or add the address to a device`];
+}
+
+function outside(own: readonly IpAddress[], fabric: readonly Prefix[]): readonly string[] {
+  const strays = own.filter((address) => !fabric.some((prefix) => prefixContains(prefix, address)));
+  if (fabric.length === 0 || strays.length === 0) return [];
+  const found = `the fabric ${fabric.map(formatPrefix).join(", ")} does not contain ${strays.join(", ")}`;
+  return [`${found}: correct fabric in the coordinators' configuration`];
+}

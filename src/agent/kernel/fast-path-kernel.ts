@@ -1,0 +1,128 @@
+/** Keeps the table of the fast path (src/dataplane/agent/fast-path.ts) in the kernel, and follows changes of the host's routes. */
+import { isDeepStrictEqual } from "node:util";
+import {
+  type FastPathHost,
+  fastPathLinks,
+  fastPathObstacles,
+  fastPathTable,
+  fastTableName,
+} from "../../dataplane/agent/fast-path.ts";
+import type { RuleScope } from "../../dataplane/agent/rule-scope.ts";
+import { noObjects, objectsOf, renderUpdate, type TableObjects } from "../../dataplane/nft/table-update.ts";
+import { familyOf } from "../../flow/address.ts";
+import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
+import type { Nftables } from "../../kernel/nftables/nftables.ts";
+import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
+import { readWayOut } from "../../kernel/routing/way-out.ts";
+import type { LinkId } from "../../node/state.ts";
+
+export interface FastPathUpdate {
+  /** Commands for the transaction that also writes baton's other tables. */
+  readonly text: string;
+  readonly objects: TableObjects | undefined;
+  readonly waysOut: FastPathHost["waysOut"];
+  readonly obstacles: ReadonlyMap<LinkId, string>;
+}
+
+export class FastPathKernel implements Disposable {
+  readonly #events = new RoutingEvents("main");
+  #use: FastPathHost["use"];
+  readonly #routes: NetlinkSocket;
+  /** Undefined if the kernel has no such table. */
+  #objects: TableObjects | undefined;
+  #waysOut: FastPathHost["waysOut"] = new Map();
+  /** No change of the routes was noticed since {@link #waysOut} was read. */
+  #isCurrent = false;
+  #obstacles: ReadonlyMap<LinkId, string> = new Map();
+
+  constructor(use: FastPathHost["use"], routes: NetlinkSocket, present: TableObjects | undefined) {
+    this.#use = use;
+    this.#routes = routes;
+    this.#objects = present;
+  }
+
+  get isPresent(): boolean {
+    return this.#objects !== undefined;
+  }
+
+  get sets(): readonly string[] {
+    return this.#objects?.sets ?? [];
+  }
+
+  /**
+   * Call {@link written} when the kernel has executed the commands. Routes that packets already take are not read again, so
+   * that a switch does not wait for the listings.
+   */
+  update(scope: RuleScope): FastPathUpdate {
+    const host = this.#host(scope, this.#isCurrent ? this.#waysOut : new Map());
+    const content = fastPathTable(scope, host);
+    const { waysOut } = host;
+    const obstacles = fastPathObstacles(scope, host);
+    if (content !== undefined)
+      return {
+        text: renderUpdate(fastTableName, content, this.#objects ?? noObjects),
+        objects: objectsOf(content),
+        waysOut,
+        obstacles,
+      };
+    return { text: this.isPresent ? removeFastPath : "", objects: undefined, waysOut, obstacles };
+  }
+
+  written({ objects, waysOut, obstacles }: FastPathUpdate): void {
+    this.#obstacles = obstacles;
+    this.#objects = objects;
+    this.#waysOut = waysOut;
+    this.#isCurrent = [...waysOut.values()].every((way) => typeof way !== "string");
+  }
+
+  /** Called when another program has changed the kernel's tables. */
+  reread(present: TableObjects | undefined): void {
+    this.#objects = present;
+    this.#isCurrent = false;
+  }
+
+  /** Called when the kernel has refused the table's rules. All packets take the normal way from then on. */
+  giveUp(): void {
+    this.#use = "unsupported";
+  }
+
+  /**
+   * Whether the host's routes have changed since the table was written. Unless `depth` is "everything", they are read only
+   * after a notification, and only while packets take the fast path: a host with very many routes gets many notifications.
+   */
+  isOutdated(scope: RuleScope, depth: "notified" | "everything"): boolean {
+    if (!this.isPresent) return false;
+    const notified = this.#events.take() && [...this.#waysOut.values()].some((way) => typeof way !== "string");
+    if (!notified && depth !== "everything") return false;
+    if (isDeepStrictEqual(this.#host(scope, new Map()).waysOut, this.#waysOut)) return false;
+    this.#isCurrent = false;
+    return true;
+  }
+
+  [Symbol.dispose](): void {
+    this.#events[Symbol.dispose]();
+  }
+
+  /** Why the packets of a link take the normal way; "" if they take the fast path, undefined if none are followed. */
+  obstacle(link: LinkId): string | undefined {
+    return this.#obstacles.get(link);
+  }
+
+  /** Reads only the routes that the state needs, so a host that follows nobody reads none. */
+  #host({ state }: RuleScope, known: FastPathHost["waysOut"]): FastPathHost {
+    const links = this.#use === "on" ? fastPathLinks(state) : [];
+    const families = [...new Set(links.map(({ localPrivate }) => familyOf(localPrivate)))];
+    const ways = families.map((family) => [family, known.get(family) ?? readWayOut(this.#routes, family)] as const);
+    return { use: this.#use, waysOut: new Map(ways) };
+  }
+}
+
+/** Whether this kernel can forward packets from the ingress hook, found by trying. */
+export function canForwardAtIngress(nftables: Nftables): boolean {
+  const table = `${fastTableName}_trial`;
+  const rule = `add rule ${table} c fwd ip to 127.0.0.1 device "lo"`;
+  return nftables.run(`add table ${table}\nadd chain ${table} c\n${rule}\ndelete table ${table}\n`).ok;
+}
+
+/** These commands also succeed if there is no table. */
+export const removeFastPath = `add table ${fastTableName}\ndelete table ${fastTableName}\n`;

@@ -1,0 +1,64 @@
+/**
+ * The devices and routing rules of this host that are not baton's. They are listed again only after the kernel has notified
+ * of a change, so that a switch does not wait for the listings.
+ */
+
+import type { HostRule } from "../../dataplane/agent/routing.ts";
+import { isChannelDevice } from "../../dataplane/nft/names.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import { listDevices, type NetworkDevice } from "../../kernel/devices/device.ts";
+import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
+import { sourceTowards } from "../../kernel/routing/route.ts";
+import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
+import { batonProtocol } from "../../kernel/routing/rtnetlink.ts";
+import { listAllRules } from "../../kernel/routing/rule.ts";
+
+export interface NetworkListing {
+  readonly devices: readonly NetworkDevice[];
+  /** Device of each address. */
+  readonly deviceOf: ReadonlyMap<IpAddress, string>;
+  readonly rules: readonly HostRule[];
+  /** Source address of the IPv4 default route. A change of that route alone causes no notification here. */
+  readonly defaultSource: IpAddress | undefined;
+}
+
+/** Reserved for documentation (RFC 5737), so that hosts have no route of their own for it. */
+const outside = "192.0.2.254" as IpAddress;
+
+export class HostNetwork implements Disposable {
+  readonly #routes: NetlinkSocket;
+  readonly #events = new RoutingEvents();
+  #listing: NetworkListing | undefined;
+
+  constructor(routes: NetlinkSocket) {
+    this.#routes = routes;
+  }
+
+  /** @throws KernelError */
+  current(): NetworkListing {
+    if (this.#events.take()) this.forget();
+    this.#listing ??= this.#list();
+    return this.#listing;
+  }
+
+  /** Makes the next call of {@link current} ask the kernel. */
+  forget(): void {
+    this.#listing = undefined;
+  }
+
+  [Symbol.dispose](): void {
+    this.#events[Symbol.dispose]();
+  }
+
+  #list(): NetworkListing {
+    const devices = listDevices(this.#routes).filter((device) => !isChannelDevice(device.name));
+    const deviceOf = new Map(devices.flatMap(({ name, addresses }) => addresses.map(({ address }) => [address, name])));
+    const rules = listAllRules(this.#routes)
+      .filter(({ protocol }) => protocol !== batonProtocol)
+      .map(({ preference, table, from, to, mark, incomingDevice, selective }): HostRule => {
+        const bySource = [to, mark, incomingDevice, selective].every((selector) => selector === undefined);
+        return { preference, table, ...(bySource && from !== undefined && { source: from }) };
+      });
+    return { devices, deviceOf, rules, defaultSource: sourceTowards(this.#routes, outside) };
+  }
+}

@@ -1,0 +1,398 @@
+/**
+ * Applies a desired state to this host's kernel, and removes it again.
+ *
+ * The order is make before break: first the devices and routes that packets need, then the rules that use them, in one
+ * transaction with the fence, and last the removal of what only the old rules needed. Every step can be repeated, and
+ * the next apply completes an interrupted one.
+ */
+
+import { renderAgentRuleset } from "../../dataplane/agent/agent-ruleset.ts";
+import { fastTableName } from "../../dataplane/agent/fast-path.ts";
+import type { SetChange } from "../../dataplane/agent/flow-sets.ts";
+import { type AgentHost, type HostedPort, RuleScope } from "../../dataplane/agent/rule-scope.ts";
+import { firewallText } from "../../dataplane/diagnosis/host-conflicts.ts";
+import { gateTableName, removeGate } from "../../dataplane/nft/boot-gate.ts";
+import { removeFence, renderFence } from "../../dataplane/nft/fence-table.ts";
+import { agentGuard } from "../../dataplane/nft/guard-table.ts";
+import { connectionMark, type MarkLayout } from "../../dataplane/nft/mark.ts";
+import { setName, tableName } from "../../dataplane/nft/names.ts";
+import { noObjects, type TableObjects } from "../../dataplane/nft/table-update.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import { dumpConntrack, openConntrack, setConntrackMark } from "../../kernel/conntrack/conntrack.ts";
+import type { NetworkDevice } from "../../kernel/devices/device.ts";
+import { Wireguard, type WireguardKeys } from "../../kernel/devices/wireguard.ts";
+import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
+import { hasTable, readFence, standsUnder } from "../../kernel/nftables/fence-table.ts";
+import { Guard } from "../../kernel/nftables/guard.ts";
+import { type Counter, listObjects, readCounters } from "../../kernel/nftables/nft-objects.ts";
+import { Nftables } from "../../kernel/nftables/nftables.ts";
+import { commit, transactionsOf } from "../../kernel/nftables/set-changes.ts";
+import { TableWatch } from "../../kernel/nftables/table-watch.ts";
+import { othersNeedTracking } from "../../kernel/nftables/tracking-rules.ts";
+import { openRouteSocket } from "../../kernel/routing/rtnetlink.ts";
+import { separateLocalTable } from "../../kernel/routing/rule.ts";
+import { SavedSysctls } from "../../kernel/sysctl.ts";
+import type { Fence } from "../../node/fence.ts";
+import type { AgentState, ChannelKind, LinkId } from "../../node/state.ts";
+import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
+import { HostNetwork } from "./host-network.ts";
+import { supportedTunnels } from "./routing-kernel.ts";
+import { type CheckDepth, RoutingState } from "./routing-state.ts";
+
+export interface KernelStateOptions {
+  readonly marks: MarkLayout;
+  readonly trackExternalOnly: boolean;
+  readonly hostedPorts: readonly HostedPort[];
+  /** Addresses of coordinators, trackers and NATS servers, asked whenever rules are written. */
+  readonly controlPeers?: () => readonly IpAddress[];
+  /** Forward packets of followed connections from the ingress hook where that is possible. */
+  readonly fastPath: boolean;
+  readonly sysctlFile: string;
+  readonly wireguardKeys: WireguardKeys;
+  onSysctlsLost(message: string): void;
+  /** Called if the kernel refuses the guard table. */
+  onUnguarded(message: string): void;
+}
+
+/** What other programs have removed from the kernel or changed there. */
+export interface KernelDamage {
+  /** `damaged`: rules are missing or different. `lost`: sets with their elements are missing, too. */
+  readonly rules: "complete" | "damaged" | "lost";
+  /** Missing parts of the routing, and sysctls with other values: "device baton7". */
+  readonly routing: readonly string[];
+}
+
+export class KernelState implements Disposable {
+  readonly #options: KernelStateOptions;
+  readonly #resources = new DisposableStack();
+  readonly #nftables: Nftables;
+  readonly #routes: NetlinkSocket;
+  readonly #netfilter: NetlinkSocket;
+  readonly #guard: Guard;
+  readonly #tableWatch: TableWatch;
+  readonly #network: HostNetwork;
+  readonly #routing: RoutingState;
+  readonly #fastPath: FastPathKernel;
+  #objects: TableObjects;
+  /** What the rules written last were rendered from. */
+  #scope: RuleScope | undefined;
+  /** The state applied last, for which the kernel is checked. */
+  #state: AgentState | undefined;
+  #gated: boolean;
+  #restorations = 0;
+  /** A write has created sets anew that another program had removed with their elements. */
+  #emptied = false;
+  /** Stays false once another program has needed all connections tracked, because firewalls reload their rules. */
+  #trackExternalOnly: boolean;
+  /** Fence of the rules written last. */
+  #written: Fence | undefined;
+  /** Sets that existed before this process started and still exist. */
+  #inherited: ReadonlySet<string>;
+
+  constructor(options: KernelStateOptions) {
+    this.#options = options;
+    this.#nftables = this.#resources.use(new Nftables());
+    this.#routes = this.#resources.use(openRouteSocket());
+    const sockets = { routes: this.#routes, wireguard: this.#resources.use(new Wireguard(options.wireguardKeys)) };
+    this.#netfilter = this.#resources.use(openConntrack());
+    this.#trackExternalOnly = options.trackExternalOnly && !othersNeedTracking(this.#netfilter);
+    const sysctls = new SavedSysctls(options.sysctlFile, options.onSysctlsLost);
+    this.#guard = this.#resources.use(new Guard());
+    this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, [tableName, fastTableName]));
+    this.#network = this.#resources.use(new HostNetwork(this.#routes));
+    this.#routing = this.#resources.use(
+      new RoutingState({ marks: options.marks, sockets, network: this.#network, sysctls }),
+    );
+    this.#objects = this.#listObjects(tableName) ?? noObjects;
+    const canForward = options.fastPath && this.#tableWatch.during(() => canForwardAtIngress(this.#nftables));
+    const fastPath = !options.fastPath ? "off" : canForward ? "on" : "unsupported";
+    this.#fastPath = this.#resources.use(new FastPathKernel(fastPath, this.#routes, this.#listObjects(fastTableName)));
+    this.#inherited = new Set(this.#objects.sets);
+    this.#gated = hasTable(this.#nftables, gateTableName);
+    this.#written = this.fence;
+  }
+
+  get marks(): MarkLayout {
+    return this.#options.marks;
+  }
+
+  /** How often rules were restored. Sets may have lost their elements each time. */
+  get restorations(): number {
+    return this.#restorations;
+  }
+
+  /** Public, base64. */
+  get wireguardKey(): string {
+    return Buffer.from(this.#options.wireguardKeys.public).toString("base64");
+  }
+
+  /** Whether an earlier run of the agent wrote entries of the link's set of followed flows. */
+  hasInherited(link: LinkId): boolean {
+    return this.#inherited.has(setName.ofLink("follow", link));
+  }
+
+  /** The fence in the kernel; undefined if baton's tables are missing. */
+  get fence(): Fence | undefined {
+    return readFence(this.#nftables);
+  }
+
+  /** Whether the rules written last are still in the kernel. */
+  hasRules(): boolean {
+    return standsUnder(this.#nftables, this.#written) && this.#hasFastTable();
+  }
+
+  #hasFastTable(): boolean {
+    return !this.#fastPath.isPresent || hasTable(this.#nftables, fastTableName);
+  }
+
+  /** Why the packets of a link take the normal way; "" if they take the fast path, undefined if none are followed. */
+  fastPathObstacle(link: LinkId): string | undefined {
+    return this.#fastPath.obstacle(link);
+  }
+
+  /** Which firewall may drop forwarded packets, and the command that lets them pass. */
+  firewallText(what: string): string {
+    const listing = this.#nftables.list("list chains");
+    return firewallText(what, listing.ok ? listing.objects : [], { kind: "marked", marks: this.#options.marks });
+  }
+
+  /** Adapts the rules if the host's routes have changed, and connection tracking if its firewall has. */
+  followRoutes(depth: CheckDepth): void {
+    if (this.#tableWatch.wasDisturbed || depth === "everything") this.#followFirewall();
+    if (depth === "everything") this.#followDefaultSource();
+    if (
+      this.#scope === undefined ||
+      !this.#fastPath.isOutdated(this.#scope, depth === "everything" ? depth : "notified")
+    )
+      return;
+    if (!this.#writeFastPath(this.#scope)) {
+      // The kernel is not at fault if another program has just removed the sets. The next check restores them.
+      if (this.#tableWatch.hasChanged()) return;
+      // Older kernels remove a chain together with its device, without a transaction.
+      this.#fastPath.reread(this.#listObjects(fastTableName));
+      if (!this.#writeFastPath(this.#scope)) this.#dropFastPath(this.#scope);
+    }
+    this.#tableWatch.rewritten();
+  }
+
+  #writeFastPath(scope: RuleScope): boolean {
+    const update = this.#fastPath.update(scope);
+    const { ok } = this.#tableWatch.run(update.text);
+    if (ok) this.#fastPath.written(update);
+    return ok;
+  }
+
+  /** Tracks connections within the fabric, too, if a stateful firewall or address translation has started. */
+  #followFirewall(): void {
+    if (!this.#trackExternalOnly || !othersNeedTracking(this.#netfilter)) return;
+    const scope = this.#scope;
+    if (scope !== undefined) this.#write(this.#state ?? scope.state, { ...scope.host, trackExternalOnly: false }, "");
+    this.#trackExternalOnly = false;
+  }
+
+  /** Servers that listen on all addresses answer from that address, unless the rules correct it. */
+  #followDefaultSource(): void {
+    const [scope, { deviceOf, defaultSource }] = [this.#scope, this.#network.current()];
+    if (this.#state === undefined || scope === undefined || defaultSource === undefined) return;
+    if (defaultSource === scope.host.defaultSource) return;
+    const host = { ...scope.host, defaultSource, deviceOf: new Map([...scope.host.deviceOf, ...deviceOf]) };
+    this.#write(scope.state, host, "");
+  }
+
+  #dropFastPath(scope: RuleScope): void {
+    this.#fastPath.giveUp();
+    const removal = this.#fastPath.update(scope);
+    if (removal.text !== "") this.run(removal.text);
+    this.#fastPath.written(removal);
+  }
+
+  /**
+   * Compares the kernel with the applied state.
+   * @throws KernelError, RangeError if the host lacks what the state needs
+   */
+  damage(depth: CheckDepth): KernelDamage {
+    return { rules: this.#damagedRules(depth === "everything"), routing: this.#routing.damage(this.#state, depth) };
+  }
+
+  /** Restores routing and sysctls. @throws KernelError, RangeError */
+  restoreRouting(): void {
+    this.#routing.restore(this.#state);
+  }
+
+  /** Reads the kernel's objects again, because another program has changed them. */
+  reread(): void {
+    this.#objects = this.#listObjects(tableName) ?? noObjects;
+    this.#fastPath.reread(this.#listObjects(fastTableName));
+    this.#written = this.fence;
+  }
+
+  /** Takes the rules for complete that were just restored. */
+  restored(): void {
+    this.#restorations++;
+    this.#emptied = false;
+    this.#tableWatch.accept();
+  }
+
+  /** The host's network devices, without those of baton. */
+  devices(): readonly NetworkDevice[] {
+    return this.#network.current().devices;
+  }
+
+  /** The kinds of channels that this kernel supports, found by trying. */
+  channels(): readonly ChannelKind[] {
+    return ["direct", ...supportedTunnels(this.#routes)];
+  }
+
+  /**
+   * Starts connection tracking if baton has no table yet. Existing rules, including those of the boot gate, stay
+   * unchanged.
+   */
+  begin(): void {
+    separateLocalTable(this.#routes);
+    if (this.#objects.chains.length === 0) this.#writeEmpty();
+    this.#routing.restore(undefined);
+  }
+
+  #writeEmpty(): void {
+    const empty = { fabric: [], probeSource: "0.0.0.0" as IpAddress, addresses: [], links: [], barriers: [] };
+    this.#write(empty, this.#host([]), "");
+  }
+
+  /** Removes the boot gate. Call it if this host forwards no connections, so that it may reject unknown packets. */
+  openGate(): void {
+    if (this.#gated) this.run(removeGate);
+    this.#gated = false;
+  }
+
+  /** @throws KernelError, or Error with nft's message. The next apply repeats the steps that were done. */
+  apply(state: AgentState, fence: Fence): void {
+    const routing = this.#routing.render(state);
+    this.#routing.apply(routing, () => {
+      const host = { ...this.#host(this.#routing.guardedDevices(routing)), guardedIpv6: routing.guardedIpv6 };
+      this.#write(state, host, `${renderFence(fence)}${this.#gated ? removeGate : ""}`);
+      this.#gated = false;
+      this.#written = fence;
+      this.#state = state;
+    });
+    this.#guardFollowed(state);
+    this.#markOpening(state);
+  }
+
+  /** Runs a transaction on baton's sets. @throws Error with nft's message */
+  run(commands: string): void {
+    const outcome = this.#tableWatch.run(commands);
+    if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
+  }
+
+  /** Changes sets of flows, and their copies in the table of the fast path. @throws KernelError, SetFull */
+  changeSets(changes: readonly SetChange[]): void {
+    const tablesOf = (set: string) => (this.#fastPath.sets.includes(set) ? [tableName, fastTableName] : [tableName]);
+    for (const transaction of transactionsOf(changes, tablesOf))
+      this.#tableWatch.during(() => commit(this.#netfilter, transaction));
+  }
+
+  /** Counters of the same name in both tables are added up. @throws Error if some are missing */
+  counters(): ReadonlyMap<string, Counter> {
+    const counters = new Map(readCounters(this.#netfilter, tableName));
+    if (counters.size < this.#objects.counters.length) throw new Error("counters of baton are missing in the kernel");
+    for (const [name, fast] of readCounters(this.#netfilter, fastTableName)) {
+      const { packets = 0n, bytes = 0n } = counters.get(name) ?? {};
+      counters.set(name, { packets: packets + fast.packets, bytes: bytes + fast.bytes });
+    }
+    return counters;
+  }
+
+  /** Removes everything that baton added to the kernel, and restores the sysctls that it changed. */
+  cleanup(): void {
+    this.run(`add table ${tableName}\ndelete table ${tableName}\n${removeFastPath}${removeFence}${removeGate}`);
+    this.#routing.remove();
+    this.#guard.set(undefined);
+    this.#objects = noObjects;
+    this.#state = undefined;
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+
+  #damagedRules(complete: boolean): KernelDamage["rules"] {
+    const changed = this.#tableWatch.hasChanged() || this.#emptied;
+    if (!changed && (!complete || this.hasRules())) return "complete";
+    return this.#emptied || !this.#hasAllSets() ? "lost" : "damaged";
+  }
+
+  #hasAllSets(): boolean {
+    const hasSets = (table: string, wanted: readonly string[]): boolean => {
+      const present = new Set(this.#listObjects(table)?.sets);
+      return wanted.every((name) => present.has(name));
+    };
+    return hasSets(tableName, this.#objects.sets) && hasSets(fastTableName, this.#fastPath.sets);
+  }
+
+  /** The guard only covers the time in which other programs have damaged the rules, so the state holds without it. */
+  #guardFollowed(state: AgentState): void {
+    const guard = agentGuard(state, this.#options.marks);
+    if (this.#guard.has(guard)) return;
+    const refusal = this.#tableWatch.during(() => this.#guard.set(guard));
+    if (refusal !== undefined) this.#options.onUnguarded(refusal);
+  }
+
+  /**
+   * Writes everything in one transaction, so that the gate is never removed and the fence never changed without the
+   * rules.
+   */
+  #write(state: AgentState, host: AgentHost, ending: string): void {
+    const ruleset = renderAgentRuleset(state, host, this.#objects);
+    const scope = new RuleScope(state, host);
+    const fastPath = this.#fastPath.update(scope);
+    if (this.#tableWatch.run(ruleset.text + fastPath.text + ending).ok) this.#fastPath.written(fastPath);
+    else if (this.#objects.rules !== undefined) {
+      // Another program may have just removed something that the changed chains need.
+      this.#emptied ||= !this.#hasAllSets();
+      this.reread();
+      this.#write(state, host, ending);
+      return;
+    } else {
+      // The fast path must not be the reason why a state is refused.
+      this.run(ruleset.text + ending);
+      this.#dropFastPath(scope);
+    }
+    this.#scope = scope;
+    this.#tableWatch.rewritten();
+    this.#objects = ruleset.objects;
+    this.#inherited = this.#inherited.intersection(new Set(ruleset.objects.sets));
+  }
+
+  #host(guardedDevices: readonly string[]): AgentHost {
+    const { marks, hostedPorts, controlPeers = () => [] } = this.#options;
+    const rulesOf = { marks, trackExternalOnly: this.#trackExternalOnly, hostedPorts, controlPeers: controlPeers() };
+    const { deviceOf, defaultSource } = this.#network.current();
+    return { ...rulesOf, guardedDevices, deviceOf, defaultSource };
+  }
+
+  /**
+   * Marks the connections that this host is opening when the switch is armed as old, even if their SYN is retransmitted
+   * later.
+   */
+  #markOpening(state: AgentState): void {
+    const { marks } = this.#options;
+    for (const address of state.addresses) {
+      if (address.egress.kind !== "armed") continue;
+      const mark = connectionMark(marks, "old", address.generation);
+      for (const record of dumpConntrack(this.#netfilter, {
+        protocol: "tcp",
+        localAddress: address.private,
+        mayOmitAssured: true,
+      })) {
+        const opening = record.tcpState === "SYN_SENT" || record.tcpState === "SYN_SENT2";
+        if (opening && record.reply.destination === address.private)
+          setConntrackMark(this.#netfilter, record, mark, marks.mask);
+      }
+    }
+  }
+
+  /** Undefined if there is no such table. */
+  #listObjects(table: string): TableObjects | undefined {
+    return hasTable(this.#nftables, table) ? listObjects(this.#netfilter, table) : undefined;
+  }
+}

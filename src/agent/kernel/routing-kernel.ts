@@ -1,0 +1,166 @@
+/** Applies the routing that src/dataplane/agent/routing.ts has computed to the kernel. */
+
+import { type ChannelDevice, isLinkTable, type Routing, vxlanPort } from "../../dataplane/agent/routing.ts";
+import { isChannelDevice } from "../../dataplane/nft/names.ts";
+import { addressFamilies, type IpAddress, ipAddressFromBytes } from "../../flow/address.ts";
+import { deleteLink, listDevices, listLinks } from "../../kernel/devices/device.ts";
+import { ensureHostAddress } from "../../kernel/devices/device-address.ts";
+import { greType, ipipType } from "../../kernel/devices/ip-tunnel.ts";
+import { ensureTun, tunType } from "../../kernel/devices/tun.ts";
+import { ensureTunnel, hasTunnel, type TunnelType } from "../../kernel/devices/tunnel.ts";
+import { vxlanType } from "../../kernel/devices/vxlan.ts";
+import { type Wireguard, type WireguardPeer, wireguardType } from "../../kernel/devices/wireguard.ts";
+import { KernelError } from "../../kernel/kernel-error.ts";
+import { isInstalled, isLoaded } from "../../kernel/kernel-module.ts";
+import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
+import { hasNeighbour, replaceNeighbour } from "../../kernel/routing/neighbour.ts";
+import { missingRoutes, reconcileRoutes, replaceRoute } from "../../kernel/routing/route.ts";
+import { batonProtocol } from "../../kernel/routing/rtnetlink.ts";
+import { addRule, listAllRules, listRules, missingRules, reconcileRules } from "../../kernel/routing/rule.ts";
+
+/** Sockets of this process. */
+export interface RoutingSockets {
+  readonly routes: NetlinkSocket;
+  readonly wireguard: Pick<Wireguard, "configure" | "isConfigured">;
+}
+
+/** Adds all wanted devices, neighbours, routes and rules. Removes nothing. */
+export function addRouting({ routes: socket, wireguard }: RoutingSockets, routing: Routing): void {
+  const links = routing.devices.length === 0 ? [] : listLinks(socket);
+  for (const device of routing.devices) {
+    // A channel whose proof has failed keeps its name with another kind.
+    if (links.some(({ name, kind }) => name === device.name && isTunnelKind(kind) && kind !== typeOf(device).kind))
+      deleteLink(socket, device.name);
+    if (device.kind === "tun") ensureTun(socket, device);
+    else ensureTunnel(socket, device, typeOf(device));
+    if (device.kind === "wireguard") wireguard.configure(peerOf(device));
+    ensureHostAddress(socket, device.name, device.address);
+  }
+  for (const neighbour of routing.neighbours) replaceNeighbour(socket, neighbour);
+  for (const route of routing.routes) replaceRoute(socket, route);
+  // Rules of version 0.1.0 have another preference. removeRouting replaces them after the nftables rules were written, which
+  // clear the marks of a tunnel's own packets.
+  const present = listAllRules(socket).filter(({ protocol }) => protocol === batonProtocol);
+  for (const rule of routing.rules)
+    if (!present.some(({ mark, mask, table }) => mark === rule.mark && mask === rule.mask && table === rule.table))
+      addRule(socket, rule);
+}
+
+/** Describes what the kernel lacks of the wanted routing. */
+export function missingRouting({ routes: socket, wireguard }: RoutingSockets, routing: Routing): readonly string[] {
+  const addresses = new Set(
+    listDevices(socket).flatMap((device) => device.addresses.map(({ address }) => `${device.name} ${address}`)),
+  );
+  return [
+    ...routing.devices
+      .filter(
+        (device) =>
+          !hasTunnel(socket, device, typeOf(device)) ||
+          (device.kind === "wireguard" && !wireguard.isConfigured(peerOf(device))),
+      )
+      .map(({ name }) => `device ${name}`),
+    ...routing.devices
+      .filter(({ name, address }) => !addresses.has(`${name} ${address}`))
+      .map(({ name, address }) => `address ${address} of device ${name}`),
+    ...routing.neighbours
+      .filter((neighbour) => !hasNeighbour(socket, neighbour))
+      .map(({ device, address }) => `neighbour ${address} of device ${device}`),
+    ...routing.routes
+      .flatMap((route) => missingRoutes(socket, route.table, [route], route.family))
+      .map(({ table, destination }) => `route to ${destination} in table ${table}`),
+    ...missingRules(listAllRules(socket), routing.rules).map(
+      ({ preference, table }) => `routing rule ${preference} for table ${table}`,
+    ),
+  ];
+}
+
+/**
+ * Removes baton's devices, routes and rules that are not wanted. The routes of a table go before its rule, because
+ * tables are found by their rules, and a crash must not leave routes that nobody finds.
+ */
+export function removeRouting(socket: NetlinkSocket, wanted: Pick<Routing, "devices" | "routes" | "rules">): void {
+  for (const family of addressFamilies) {
+    const own = listRules(socket, family).filter((rule) => rule.protocol === batonProtocol && isLinkTable(rule.table));
+    for (const table of new Set(own.map((rule) => rule.table))) {
+      const routes = wanted.routes.filter((route) => route.table === table && route.family === family);
+      reconcileRoutes(socket, table, routes, family);
+    }
+    const rules = wanted.rules.filter((rule) => rule.family === family);
+    reconcileRules(socket, rules, family);
+  }
+  const names = new Set(wanted.devices.map((device) => device.name));
+  for (const link of listLinks(socket))
+    if ((link.kind === "tun" || isTunnelKind(link.kind)) && isChannelDevice(link.name) && !names.has(link.name))
+      deleteLink(socket, link.name);
+}
+
+/**
+ * The kinds of tunnels that this kernel supports, found by creating an unused device of each. That loads the kind's module.
+ * Some modules add devices to the host, so they are not loaded before a remap needs them: it is enough that they are
+ * installed.
+ */
+export function supportedTunnels(socket: NetlinkSocket): readonly TunnelKind[] {
+  return tunnelKinds.filter((kind) => {
+    const module = modulesWithDevices[kind];
+    return module === undefined || isLoaded(module) ? canTunnel(socket, kind) : isInstalled(module);
+  });
+}
+
+/** `ipip` adds tunl0; `ip_gre` adds gre0, gretap0 and erspan0. */
+const modulesWithDevices: Readonly<Partial<Record<TunnelKind, string>>> = { ipip: "ipip", gre: "ip_gre" };
+
+function canTunnel(socket: NetlinkSocket, kind: TunnelKind): boolean {
+  const [local, remote] = trialEnds;
+  const types: Readonly<Record<TunnelKind, TunnelType>> = {
+    vxlan: vxlanType({ name: trialName, vni: 0, local, remote, port: vxlanPort }),
+    ipip: ipipType({ local, remote }),
+    gre: greType({ local, remote, key: 0 }),
+    wireguard: wireguardType,
+  };
+  try {
+    ensureTunnel(socket, { name: trialName }, types[kind]);
+  } catch (error) {
+    if (error instanceof KernelError && error.errno === "EOPNOTSUPP") return false;
+    throw error;
+  } finally {
+    deleteLink(socket, trialName);
+  }
+  return true;
+}
+
+const trialName = "baton0";
+
+function isTunnelKind(kind: string): boolean {
+  return [...tunnelKinds, "ip6tnl", "ip6gre"].includes(kind);
+}
+
+function peerOf(device: Extract<ChannelDevice, { kind: "wireguard" }>): WireguardPeer {
+  const { name, port, publicKey, endpoint } = device;
+  return { device: name, port, publicKey: Buffer.from(publicKey, "base64"), endpoint };
+}
+
+function typeOf(device: ChannelDevice): TunnelType {
+  switch (device.kind) {
+    case "vxlan":
+      return vxlanType(device);
+    case "ipip":
+      return ipipType(device);
+    case "gre":
+      return greType(device);
+    case "wireguard":
+      return wireguardType;
+    case "tun":
+      return tunType;
+    default:
+      return device satisfies never;
+  }
+}
+
+const tunnelKinds = ["vxlan", "ipip", "gre", "wireguard"] as const;
+type TunnelKind = (typeof tunnelKinds)[number];
+
+/** Addresses that no instance has. */
+const trialEnds = [127, 126].map((last) => ipAddressFromBytes(Uint8Array.of(127, 0, 0, last))) as [
+  IpAddress,
+  IpAddress,
+];

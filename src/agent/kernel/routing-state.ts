@@ -1,0 +1,124 @@
+/** Keeps the devices, routes, routing rules and sysctls of the applied state in this host's kernel. */
+
+import { type Routing, renderRouting } from "../../dataplane/agent/routing.ts";
+import type { MarkLayout } from "../../dataplane/nft/mark.ts";
+import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
+import { readSysctl, type SavedSysctls, type Sysctl } from "../../kernel/sysctl.ts";
+import type { AgentState } from "../../node/state.ts";
+import type { HostNetwork, NetworkListing } from "./host-network.ts";
+import { addRouting, missingRouting, type RoutingSockets, removeRouting } from "./routing-kernel.ts";
+
+/**
+ * What to compare: only what the kernel has notified this process of, which takes microseconds if nothing has changed; also
+ * sysctls, most of which cause no notification; or everything.
+ */
+export type CheckDepth = "notified" | "sysctls" | "everything";
+
+export interface RoutingStateParts {
+  readonly marks: MarkLayout;
+  readonly sockets: RoutingSockets;
+  readonly network: HostNetwork;
+  readonly sysctls: SavedSysctls;
+}
+
+/** Without this setting, connections that were opened while no agent was listening would never cause an event. */
+const alwaysSysctls: readonly Sysctl[] = [{ path: "net/netfilter/nf_conntrack_events", value: "1" }];
+
+export class RoutingState implements Disposable {
+  readonly #parts: RoutingStateParts;
+  readonly #events = new RoutingEvents();
+  #written: Routing | undefined;
+  /** The host's network as it was when the written routing was last known to be complete. */
+  #completeIn: NetworkListing | undefined;
+
+  constructor(parts: RoutingStateParts) {
+    this.#parts = parts;
+  }
+
+  /** @throws RangeError if the host lacks what the state needs */
+  render(state: AgentState): Routing {
+    const { marks, network, sysctls } = this.#parts;
+    const { deviceOf, rules } = network.current();
+    return renderRouting(state, { marks, deviceOf, rules, originalSysctl: (path) => sysctls.originalValue(path) });
+  }
+
+  /**
+   * Adds the routing, calls `writeRules`, and then removes what only the old rules needed. Forwarding is enabled last,
+   * when the rules that restrict it are in place. If neither the state nor the host has changed the routing, as in a switch,
+   * only the rules are written.
+   * @throws KernelError
+   */
+  apply(routing: Routing, writeRules: () => void): void {
+    const { sockets, network, sysctls } = this.#parts;
+    if (this.#completeIn === network.current() && this.#isWritten(routing)) {
+      writeRules();
+      return;
+    }
+    this.#completeIn = undefined;
+    addRouting(sockets, routing);
+    sysctls.add([...alwaysSysctls, ...routing.sysctls.filter(({ path }) => !path.endsWith("forwarding"))]);
+    writeRules();
+    sysctls.apply([...alwaysSysctls, ...routing.sysctls]);
+    removeRouting(sockets.routes, routing);
+    this.#written = routing;
+    this.#completeIn = network.current();
+  }
+
+  /** Devices that forward IPv4 only because of this routing. */
+  guardedDevices({ forwarding }: Routing): string[] {
+    const { sysctls } = this.#parts;
+    return forwarding.filter((device) => sysctls.originalValue(`net/ipv4/conf/${device}/forwarding`) === "0");
+  }
+
+  /**
+   * Describes the missing parts of the routing, and sysctls with other values.
+   * @throws KernelError, RangeError
+   */
+  damage(state: AgentState | undefined, depth: CheckDepth): readonly string[] {
+    const disturbed = this.#events.take();
+    if (depth === "everything") this.#parts.network.forget();
+    if (depth === "notified" && !disturbed) return [];
+    const missing = state !== undefined && (disturbed || depth === "everything") ? this.#missing(state) : [];
+    const sysctls = [...alwaysSysctls, ...(this.#written?.sysctls ?? [])];
+    const changed = sysctls.filter(({ path, value }) => readSysctl(path) !== value);
+    return [...missing, ...changed.map(({ path }) => `sysctl ${path}`)];
+  }
+
+  /** Without a state, only sets the sysctls that an agent always needs. @throws KernelError, RangeError */
+  restore(state: AgentState | undefined): void {
+    this.#completeIn = undefined;
+    if (state === undefined) this.#parts.sysctls.add(alwaysSysctls);
+    else this.apply(this.render(state), () => undefined);
+  }
+
+  /** Removes all routing of baton, and restores the sysctls. */
+  remove(): void {
+    removeRouting(this.#parts.sockets.routes, { routes: [], rules: [], devices: [] });
+    this.#parts.sysctls.restore();
+    this.#written = undefined;
+  }
+
+  [Symbol.dispose](): void {
+    this.#events[Symbol.dispose]();
+  }
+
+  /**
+   * If other programs have changed what the routing depends on, for example their own rules, it is applied anew and does
+   * not count as damaged.
+   */
+  #missing(state: AgentState): readonly string[] {
+    const network = this.#parts.network.current();
+    const routing = this.render(state);
+    if (!this.#isWritten(routing)) {
+      this.restore(state);
+      return [];
+    }
+    const missing = missingRouting(this.#parts.sockets, routing);
+    this.#completeIn = missing.length === 0 ? network : undefined;
+    return missing;
+  }
+
+  #isWritten(routing: Routing): boolean {
+    return JSON.stringify(routing) === JSON.stringify(this.#written);
+  }
+}

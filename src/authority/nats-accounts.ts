@@ -1,0 +1,94 @@
+/**
+ * The accounts of nats-server, and the subjects that pass between them.
+ *
+ * Permissions cover neither the reply subject of a request nor the deliver subject of a consumer. Within one account, any
+ * user could have JetStream send to a subject that a stream stores. Therefore only coordinators are in the account with the
+ * streams. An answer arrives in the account of the user who asked, and that account imports only what its users may publish.
+ */
+import { natsAccess } from "./nats-permissions.ts";
+import { type Role, userRoles } from "./role.ts";
+
+/** Has the streams. Also the name of their directory. */
+export const storeAccount = "BATON";
+const trackers = "BATON_TRACKERS";
+const agents = "BATON_AGENTS";
+const subscribers = "BATON_SUBSCRIBERS";
+
+export function accountOf(role: Role): string {
+  if (role === "coordinator") return storeAccount;
+  if (role === "tracker") return trackers;
+  return role === "agent" ? agents : subscribers;
+}
+
+/** A subject that one account exports and another imports. The importer publishes to a service, and subscribes to a stream. */
+interface Link {
+  readonly kind: "service" | "stream";
+  readonly subject: string;
+  readonly exporter: string;
+  readonly importer: string;
+}
+
+const resyncSubjects = ["baton.resync.*", "baton.resync-all"];
+const storedSubjects = ["baton.remaps.*", "baton.audit.*", "baton.cluster.*", "baton.flows.*"];
+
+function linksOf(role: Role): readonly Link[] {
+  const ends = { exporter: storeAccount, importer: accountOf(role) };
+  const requests = natsAccess[role].publish.filter((subject) => !resyncSubjects.includes(subject));
+  return [
+    ...requests.map((subject): Link => ({ kind: "service", subject, ...ends })),
+    // Push consumers deliver here.
+    { kind: "stream", subject: `_INBOX.${role}.>`, ...ends },
+  ];
+}
+
+const links: readonly Link[] = [
+  ...(["tracker", "agent", ...userRoles] as const).flatMap(linksOf),
+  ...resyncSubjects.flatMap((subject): Link[] => [
+    { kind: "stream", subject, exporter: trackers, importer: agents },
+    { kind: "stream", subject, exporter: trackers, importer: subscribers },
+    { kind: "stream", subject, exporter: agents, importer: subscribers },
+  ]),
+  // For plain subscriptions. A push consumer delivers only if a subscription names exactly its subject. An imported stream
+  // would create such a subscription beside the streams; a service creates only one with a wildcard.
+  ...storedSubjects.map(
+    (subject): Link => ({ kind: "service", subject, exporter: subscribers, importer: storeAccount }),
+  ),
+];
+
+/** In the form of nats-server's configuration. */
+export interface NatsAccount {
+  readonly name: string;
+  readonly exports: readonly object[];
+  readonly imports: readonly object[];
+}
+
+export const natsAccounts: readonly NatsAccount[] = [storeAccount, trackers, agents, subscribers].map((name) => {
+  const exported = links.filter(({ exporter }) => exporter === name);
+  const imported = links.filter(({ importer }) => importer === name);
+  return {
+    name,
+    exports: onePerSubject(exported, ({ subject }) => subject).map(exportOf),
+    imports: onePerSubject(imported, ({ exporter, subject }) => `${exporter} ${subject}`).map(importOf),
+  };
+});
+
+/** Roles that share an account have the same links. */
+function onePerSubject(all: readonly Link[], keyOf: (link: Link) => string): readonly Link[] {
+  return [...new Map(all.map((link) => [keyOf(link), link])).values()];
+}
+
+function exportOf({ kind, subject, exporter }: Link): object {
+  const importers = links.filter((link) => link.exporter === exporter && link.subject === subject);
+  return {
+    [kind]: subject,
+    accounts: [...new Set(importers.map(({ importer }) => importer))],
+    // A pull request gets many messages.
+    ...(subject.startsWith("$JS.API.CONSUMER.MSG.NEXT.") && { response_type: "stream" }),
+    // Subscribers never answer, so the server need not remember for long whom to answer.
+    ...(exporter === subscribers && { response_threshold: "1s" }),
+  };
+}
+
+function importOf({ kind, subject, exporter }: Link): object {
+  return { [kind]: { account: exporter, subject } };
+}

@@ -1,0 +1,80 @@
+/** The part of nats-server's configuration that says who may connect. It contains no secret. */
+
+import { accountOf, natsAccounts, storeAccount } from "./nats-accounts.ts";
+import { accessOf, type NatsUser } from "./nats-permissions.ts";
+
+export type AnonymousAccess =
+  /** The server refuses clients without a key. */
+  | "refused"
+  /** They may do everything, as while a running cluster becomes secure. */
+  | "everything"
+  /** They connect and may do nothing: nats-server can't change `no_auth_user` while it runs. */
+  | "nothing";
+
+export interface NatsTls {
+  readonly certificateFile: string;
+  readonly keyFile: string;
+}
+
+const userForm = /^U[A-Z2-7]{55}$/;
+
+/**
+ * A server that accepts clients without a key keeps all users in the global account, because the streams of a cluster that
+ * began without certificates are there. That account can't export anything. Any other server gets separate accounts.
+ */
+export function natsConfiguration(
+  users: readonly NatsUser[],
+  anonymous: AnonymousAccess,
+  tls: NatsTls | undefined,
+): string {
+  const valid = users.filter(({ natsKey }) => userForm.test(natsKey));
+  return [
+    "# Written by baton's coordinator, which replaces it when a node joins or is revoked.",
+    ...(tls === undefined
+      ? []
+      : [`tls { cert_file: "${tls.certificateFile}", key_file: "${tls.keyFile}", timeout: 5 }`]),
+    ...(anonymous === "refused" ? separateAccounts(valid) : globalAccount(valid, anonymous)),
+    "",
+  ].join("\n");
+}
+
+function separateAccounts(users: readonly NatsUser[]): readonly string[] {
+  const accounts = natsAccounts.flatMap(({ name, exports, imports }) =>
+    section(name, [
+      ...(name === storeAccount ? ["jetstream: enabled"] : []),
+      ...list("exports", exports.map(toJson)),
+      ...list("imports", imports.map(toJson)),
+      ...list("users", users.filter(({ role }) => accountOf(role) === name).flatMap(userLines)),
+    ]),
+  );
+  return section("accounts", accounts);
+}
+
+function globalAccount(users: readonly NatsUser[], anonymous: "everything" | "nothing"): readonly string[] {
+  const nothing = `, permissions: { publish: { deny: ">" }, subscribe: { deny: ">" } }`;
+  const keyless = `{ user: anonymous, password: anonymous${anonymous === "nothing" ? nothing : ""} }`;
+  return [
+    "no_auth_user: anonymous",
+    ...section("authorization", list("users", [...users.flatMap(userLines), keyless])),
+  ];
+}
+
+function userLines(user: NatsUser): readonly string[] {
+  const allow = (subjects: readonly string[]): string => toJson(subjects.length === 0 ? { deny: ">" } : subjects);
+  const { publish, subscribe } = accessOf(user);
+  const permissions = `{ publish: ${allow(publish)}, subscribe: ${allow(subscribe)} }`;
+  return [`# ${user.role} ${user.name}`, `{ nkey: ${user.natsKey}, permissions: ${permissions} }`];
+}
+
+function section(name: string, lines: readonly string[]): readonly string[] {
+  return [`${name} {`, ...lines.map((line) => `  ${line}`), "}"];
+}
+
+function list(name: string, lines: readonly string[]): readonly string[] {
+  return [`${name}: [`, ...lines.map((line) => `  ${line}`), "]"];
+}
+
+/** nats-server's syntax includes JSON with white space between the tokens. */
+function toJson(value: object): string {
+  return JSON.stringify(value, undefined, 1).replace(/\n\s*/g, " ");
+}

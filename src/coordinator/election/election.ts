@@ -1,0 +1,153 @@
+/**
+ * Leader election: the leader is the coordinator that holds the lease with the highest term and keeps renewing it.
+ *
+ * A coordinator claims a term by creating the key `lease.<term>`; a thread of its own renews it (lease-renewal.ts). The leader stops by its own clock well before the
+ * others may take over by theirs. Each clock is only compared with itself, so the clocks need not agree.
+ */
+
+import type { KvBucket } from "../../bus/kv.ts";
+import { abortable } from "../../runtime/abortable.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import { isAbort, sleep } from "../../runtime/retry.ts";
+import type { Mirror } from "../store/mirror.ts";
+import { encodeEntry, type Lease, leaseKey } from "../store/stored.ts";
+import { sharedNowMs } from "./lease-protocol.ts";
+import type { LeaseRenewal } from "./lease-renewal.ts";
+import { nextTerm } from "./term-history.ts";
+
+export interface Term {
+  readonly term: bigint;
+  /** Identifies this lease among all leases ever held: 24 hexadecimal digits. */
+  readonly lease: string;
+  /** Aborts as soon as the lease may be lost. */
+  readonly signal: AbortSignal;
+  /** Whether the lease is still valid by this process's clock. Call it before sending or storing anything. */
+  readonly held: () => boolean;
+  /** Ends the term and releases the lease. */
+  readonly resign: (reason: string) => void;
+}
+
+export interface ElectionOptions {
+  readonly bucket: KvBucket;
+  readonly mirror: Mirror;
+  readonly name: string;
+  /** Endpoint at which nodes and clients reach this coordinator. */
+  readonly endpoint: string;
+  /** Random id of this process. */
+  readonly process: string;
+  /** Returns a new random lease id: 24 hexadecimal digits. */
+  readonly newLease: () => string;
+  /** The highest term of a state that a node holds. */
+  readonly highestNodeTerm: () => bigint;
+  /** A lease that was not renewed for this long has expired. */
+  readonly leaseMs: number;
+  readonly renewal: Pick<LeaseRenewal, "ready" | "hold" | "ageMs" | "release">;
+  readonly clock: Clock;
+  readonly random: () => number;
+}
+
+/**
+ * Fractions of `leaseMs`: the interval between renewals, and the age at which a leader stops if its lease was not
+ * renewed.
+ */
+export const renewShare = 0.2;
+export const stopShare = 0.65;
+const pollMs = 50;
+const electionJitterMs = 150;
+
+export class Election {
+  readonly #options: ElectionOptions;
+  #seen: { readonly key: string; readonly beat: number; readonly sinceMs: number } | undefined;
+
+  constructor(options: ElectionOptions) {
+    this.#options = options;
+  }
+
+  /** The lease with the highest term. */
+  newest(): { readonly term: bigint; readonly lease: Lease } | undefined {
+    return this.#options.mirror.stored.newestLease;
+  }
+
+  /** The leader's endpoint; undefined if no coordinator leads. */
+  leaderEndpoint(): string | undefined {
+    const newest = this.newest();
+    return newest === undefined || newest.lease.released || this.#expired() ? undefined : newest.lease.endpoint;
+  }
+
+  /** Waits until the newest lease is released or has expired, then claims the next term. Throws as {@link Mirror.reached}. */
+  async win(signal: AbortSignal): Promise<Term> {
+    const { bucket, mirror, random } = this.#options;
+    await mirror.reached(0, signal);
+    await abortable(this.#options.renewal.ready, signal);
+    for (;;) {
+      const newest = this.newest();
+      if (newest === undefined || newest.lease.released || this.#expired()) {
+        await sleep(random() * electionJitterMs, signal);
+        if (this.newest()?.term === newest?.term) {
+          const term = nextTerm(newest?.term ?? 0n, this.#options.highestNodeTerm());
+          const lease = this.#options.newLease();
+          const beganMs = sharedNowMs();
+          const created = await bucket.create(leaseKey(term), this.#encode(lease, 0, false), signal);
+          if (created.kind === "created") return this.#hold(term, lease, beganMs, signal);
+          await mirror.reachedTerm(term, signal);
+        }
+      }
+      await sleep(pollMs, signal);
+    }
+  }
+
+  #expired(): boolean {
+    const newest = this.newest();
+    if (newest === undefined) return true;
+    const key = leaseKey(newest.term);
+    const now = this.#options.clock.monotonicMs();
+    if (this.#seen?.key !== key || this.#seen.beat !== newest.lease.beat)
+      this.#seen = { key, beat: newest.lease.beat, sinceMs: now };
+    return now - this.#seen.sinceMs >= this.#options.leaseMs;
+  }
+
+  #hold(term: bigint, lease: string, beganMs: number, outer: AbortSignal): Term {
+    const { renewal, leaseMs, process } = this.#options;
+    const end = new AbortController();
+    // Not `AbortSignal.any`: its signal asks all its sources whenever it is read, and a leader reads it before every action.
+    const { signal } = end;
+    if (outer.aborted) end.abort(outer.reason);
+    outer.addEventListener("abort", () => end.abort(outer.reason), { signal });
+    renewal.hold(leaseKey(term), this.#lease(lease, 0, false), process, beganMs);
+    const held = (): boolean => !signal.aborted && renewal.ageMs() < leaseMs * stopShare;
+    const resign = (reason: string): void => end.abort(new Error(reason));
+    void this.#watchOver(term, held, signal, resign);
+    return { term, lease, signal, held, resign };
+  }
+
+  /** Ends the term when the lease is too old or another coordinator has a newer one. */
+  async #watchOver(
+    term: bigint,
+    held: () => boolean,
+    signal: AbortSignal,
+    resign: (reason: string) => void,
+  ): Promise<void> {
+    try {
+      for (;;) {
+        const newest = this.newest();
+        if (newest !== undefined && newest.term > term)
+          return resign(`${newest.lease.leader} holds the newer term ${newest.term}`);
+        if (!held()) return resign(`the lease of term ${term} could not be renewed in time`);
+        await sleep(pollMs, signal);
+      }
+    } catch (error) {
+      if (!isAbort(error, signal)) resign(`the lease of term ${term} can't be read: ${String(error)}`);
+    } finally {
+      this.#options.renewal.release();
+    }
+  }
+
+  #encode(own: string, beat: number, released: boolean): Uint8Array {
+    return encodeEntry(this.#lease(own, beat, released), this.#options.process);
+  }
+
+  #lease(own: string, beat: number, released: boolean): Lease {
+    const { name, endpoint } = this.#options;
+    return { leader: name, endpoint, process: own, beat, released };
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * Decides whether the store can explain the state that a node holds: the store has the lease of the leader that sent
+ * it, or an operator has accepted it. Pure.
+ *
+ * A store that was emptied or restored from a backup does not know which addresses the nodes serve. A state computed
+ * from it would remove these addresses from the node. Therefore the leader sends such a node nothing (SPEC F7).
+ */
+import type { Fence } from "../../node/fence.ts";
+
+/** A term as the store records it. */
+export interface KnownTerm {
+  readonly leader: string;
+  readonly lease: string;
+}
+
+/** The current leader's own term. */
+export interface OwnTerm {
+  readonly term: bigint;
+  readonly name: string;
+  readonly lease: string;
+}
+
+export type FenceOrigin =
+  /** A leader recorded in this store sent the state, or an operator accepted it. */
+  | { readonly kind: "known" }
+  /** This leader is outdated, or its store was reset to an earlier content. */
+  | { readonly kind: "newer" }
+  /**
+   * The store does not have the lease. `acceptable`: an operator can accept the state, so that the leader may replace
+   * it.
+   */
+  | { readonly kind: "unexplained"; readonly reason: string; readonly acceptable: boolean };
+
+/**
+ * A term that is further above the store's newest one is invalid. Claiming the term after it would use up the range of
+ * numbers.
+ */
+export const termsAheadMax = 1_000_000n;
+
+export class TermHistory {
+  readonly #terms: ReadonlyMap<bigint, KnownTerm>;
+  /** States of terms up to this one are accepted; 0: none. */
+  #accepted: bigint;
+
+  constructor(terms: ReadonlyMap<bigint, KnownTerm>, accepted: bigint) {
+    this.#terms = terms;
+    this.#accepted = accepted;
+  }
+
+  get accepted(): bigint {
+    return this.#accepted;
+  }
+
+  accept(term: bigint): void {
+    if (term > this.#accepted) this.#accepted = term;
+  }
+
+  /** Where the state that a node holds comes from, as seen by the leader of `own`. */
+  originOf(held: Fence, own: OwnTerm): FenceOrigin {
+    if (held.term > own.term + termsAheadMax)
+      return { kind: "unexplained", reason: implausible(held, own), acceptable: false };
+    if (held.term > own.term) return { kind: "newer" };
+    if (held.term === own.term) return { kind: isOf(held, { leader: own.name, lease: own.lease }) ? "known" : "newer" };
+    if (held.term <= this.#accepted) return { kind: "known" };
+    const term = this.#terms.get(held.term);
+    return term !== undefined && isOf(held, term)
+      ? { kind: "known" }
+      : { kind: "unexplained", reason: unknown(held, term), acceptable: true };
+  }
+}
+
+/**
+ * The term to claim next: higher than the newest one in the store, and than the highest one that a node holds if that
+ * is valid.
+ */
+export function nextTerm(newest: bigint, nodeTerm: bigint): bigint {
+  return (nodeTerm > newest && nodeTerm <= newest + termsAheadMax ? nodeTerm : newest) + 1n;
+}
+
+/** Nodes of earlier versions don't report the lease. Then the leader's name decides. */
+function isOf(held: Fence, term: KnownTerm): boolean {
+  return held.leader === term.leader && (held.lease === undefined || held.lease === term.lease);
+}
+
+function unknown({ term, leader }: Fence, other: KnownTerm | undefined): string {
+  const store = other === undefined ? "the store has no such term" : "the store has another lease for that term";
+  const next =
+    'if the store was lost, restore it, or correct the address mappings and then run "baton cluster begin-anew"';
+  return `its state is from ${leader} in term ${term}, but ${store}: ${next}`;
+}
+
+function implausible({ term }: Fence, own: OwnTerm): string {
+  const next = "stop the node, and remove its rules from the kernel with --cleanup";
+  return `its state is from term ${term}, more than ${termsAheadMax} above term ${own.term} of this cluster, so it is invalid here: ${next}`;
+}

@@ -1,0 +1,163 @@
+/**
+ * Publishes a coordinator's messages on NATS: the streams of remaps, of the audit and of the cluster's members, and the
+ * owners of addresses in the stream of flow events.
+ */
+
+import type { ExistingStream } from "../../bus/bus.ts";
+import { serveFlowStream } from "../../bus/flow-stream.ts";
+import type { NatsBus } from "../../bus/nats.ts";
+import { newStreamBytesMax } from "../../bus/stream-sizes.ts";
+import { clusterStream } from "../../cluster/events.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import { flowSubject } from "../../flow/events.ts";
+import { type Layout, shardsOf } from "../../flow/layout.ts";
+import type { Remap } from "../../remap/remap.ts";
+import { encodeFlowEventBatch } from "../../rpc/codec/flow-event-codec.ts";
+import { abortable } from "../../runtime/abortable.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { isAbort, retry } from "../../runtime/retry.ts";
+import type { CoordinatorConfig } from "../config.ts";
+import type { EndedRemap, EventPort, StoredAudit } from "../dependencies.ts";
+import { Outbox } from "./outbox.ts";
+import { auditStreamName, RemapFeed, remapStreamName } from "./remap-feed.ts";
+import { unpublishedAudits, unpublishedEnds } from "./unpublished.ts";
+
+const retryInitialMs = 100;
+const retryMaxMs = 2_000;
+/** JetStream discards repeated messages for this long. */
+const duplicateWindowMs = 120_000;
+/** Messages about remaps and for the audit are kept for ten years, as long as the streams have room. */
+const keptMs = 315_360_000_000;
+/** Maximum time that a stopping process waits for its messages to be stored. The next leader publishes the others. */
+const drainMs = 3_000;
+
+export interface PublishingOptions {
+  readonly config: CoordinatorConfig;
+  readonly bus: NatsBus;
+  /** The leader's bucket layout of an address. Every shard with flows of the address must learn who owns it. */
+  readonly layout: (address: IpAddress) => Layout;
+  /** Random id of this process. */
+  readonly processId: string;
+  readonly metrics: { noteDrop(): void; noteRemap(remap: Remap): void };
+  readonly log: Logger;
+}
+
+export class Publishing {
+  readonly feed: RemapFeed;
+  readonly #options: PublishingOptions;
+  readonly #outbox: Outbox;
+  readonly #end = new AbortController();
+
+  constructor(options: PublishingOptions) {
+    const { bus, processId, metrics, log } = options;
+    this.#options = options;
+    this.#outbox = new Outbox({ bus, onDrop: metrics.noteDrop, log });
+    this.feed = new RemapFeed(this.#outbox, processId);
+  }
+
+  get port(): EventPort {
+    const { config, bus, layout, metrics } = this.#options;
+    return {
+      async owned(address, instance, generation, signal) {
+        const body = { kind: "address-owned", address, instance, generation } as const;
+        for (const shard of shardsOf(address, layout(address), config.shards)) {
+          const data = encodeFlowEventBatch({ instance: "", boot: "", shard, sequence: 0n, body });
+          await bus.publish(flowSubject(shard), data, { messageId: `owned ${address} ${generation} ${shard}`, signal });
+        }
+      },
+      remapChanged: (remap, step) => {
+        metrics.noteRemap(remap);
+        this.feed.changed(remap, step);
+      },
+      audit: (audit) => this.feed.audit(audit),
+      takenOver: (ended, audits, signal) => void this.#catchUp(ended, audits, signal),
+    };
+  }
+
+  /** Publishes queued messages, creates the stream that trackers ask for, and runs `others`, until {@link end}. */
+  async run(others: readonly { run(signal: AbortSignal): Promise<void> }[]): Promise<void> {
+    const { bus } = this.#options;
+    const { signal } = this.#end;
+    try {
+      await this.#ensureStreams("set", signal);
+      const publishers = [this.#outbox, ...others].map((each) => each.run(signal));
+      await Promise.all([this.#restoreStreams(signal), serveFlowStream(bus, signal), ...publishers]);
+    } catch (error) {
+      if (!isAbort(error, signal)) throw error;
+    }
+  }
+
+  async #ensureStreams(existing: ExistingStream, signal: AbortSignal): Promise<void> {
+    const { bus, log } = this.#options;
+    for (const stream of this.#streams())
+      await retry(() => bus.ensureStream(stream, signal, existing), {
+        signal,
+        initialMs: retryInitialMs,
+        maxMs: retryMaxMs,
+        onError: (error) => log.warn({ error, stream: stream.name }, "could not create a stream; retrying"),
+      });
+  }
+
+  /** Creates missing streams after each new connection, because NATS may come back without its data. */
+  async #restoreStreams(signal: AbortSignal): Promise<never> {
+    let reconnected = Promise.withResolvers<void>();
+    using _status = this.#options.bus.onStatus((connected) => connected && reconnected.resolve());
+    for (;;) {
+      await abortable(reconnected.promise, signal);
+      reconnected = Promise.withResolvers();
+      await this.#ensureStreams("keep", signal);
+    }
+  }
+
+  /** Publishes what is still queued, as far as time allows, and stops. */
+  async end(): Promise<void> {
+    await this.#outbox.drained(AbortSignal.timeout(drainMs));
+    const { waiting } = this.#outbox;
+    if (waiting > 0)
+      this.#options.log.warn(
+        { waiting, drainMs },
+        "stopping with unpublished messages; the next leader publishes them",
+      );
+    this.#end.abort(new Error("the coordinator is stopping"));
+  }
+
+  async #catchUp(ended: readonly EndedRemap[], audits: readonly StoredAudit[], signal: AbortSignal): Promise<void> {
+    const { bus, log } = this.#options;
+    try {
+      await retry(
+        async () => {
+          const missedEnds = await unpublishedEnds(bus, ended, signal);
+          const missedAudits = await unpublishedAudits(bus, audits, signal);
+          for (const { remap, step } of missedEnds) this.feed.changed(remap, step);
+          for (const audit of missedAudits) this.feed.audit(audit);
+          if (missedEnds.length + missedAudits.length === 0) return;
+          const figures = { remaps: missedEnds.length, audits: missedAudits.length };
+          log.info(figures, "publishing what an earlier leader stored but did not publish");
+        },
+        {
+          signal,
+          initialMs: retryInitialMs,
+          maxMs: retryMaxMs,
+          onError: (error) => log.debug({ error }, "could not read the streams; retrying"),
+        },
+      );
+    } catch (error) {
+      if (!isAbort(error, signal))
+        log.error({ error }, "could not publish what an earlier leader stored but did not publish");
+    }
+  }
+
+  #streams() {
+    const { streamBytesMax, replicas } = this.#options.config.store;
+    const size = (bytes: number) => ({
+      maxBytes: streamBytesMax ?? bytes,
+      keepsMaxBytes: streamBytesMax === undefined,
+    });
+    const limits = { maxAgeMs: keptMs, duplicateWindowMs, replicas };
+    return [
+      { name: remapStreamName, subjects: ["baton.remaps.*"], ...limits, ...size(newStreamBytesMax.remaps) },
+      { name: auditStreamName, subjects: ["baton.audit.*"], ...limits, ...size(newStreamBytesMax.audit) },
+      { ...clusterStream, replicas },
+    ];
+  }
+}

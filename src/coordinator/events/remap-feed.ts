@@ -1,0 +1,74 @@
+/**
+ * Publishes changes of remaps to the callers of WatchRemap and to the streams BATON_REMAPS and BATON_AUDIT.
+ *
+ * Watchers never delay a remap. A slow caller gets the newest state and misses those in between. The streams get every
+ * change of phase, but within a phase only the newest state.
+ *
+ * Every phase and every action is published at least once. The first message of a step, and an action that was stored
+ * with a record, have the same id whichever leader publishes them.
+ */
+import type { Remap } from "../../remap/remap.ts";
+import { remapToText } from "../../remap/report.ts";
+import type { StoredAudit } from "../dependencies.ts";
+import type { Outbox } from "./outbox.ts";
+
+export const remapStreamName = "BATON_REMAPS";
+export const auditStreamName = "BATON_AUDIT";
+
+export const remapSubject = (id: string): string => `baton.remaps.${id}`;
+
+interface Published {
+  readonly text: string;
+  readonly step: number;
+}
+
+export class RemapFeed {
+  readonly #outbox: Pick<Outbox, "push">;
+  readonly #process: string;
+  readonly #watchers = new Map<string, Set<(remap: Remap) => void>>();
+  readonly #last = new Map<string, Published>();
+  #sequence = 0;
+
+  /**
+   * `process`: random id of this process. With a number, it forms the id of a message that only this process publishes.
+   */
+  constructor(outbox: Pick<Outbox, "push">, process: string) {
+    this.#outbox = outbox;
+    this.#process = process;
+  }
+
+  /** `step`: step of the stored record behind the change. */
+  changed(remap: Remap, step: number): void {
+    const text = remapToText(remap);
+    const last = this.#last.get(remap.id);
+    if (last?.text === text) return;
+    if (remap.phase === "completed" || remap.phase === "aborted") this.#last.delete(remap.id);
+    else this.#last.set(remap.id, { text, step });
+    for (const watcher of this.#watchers.get(remap.id) ?? []) watcher(remap);
+    const stable = last?.step !== step;
+    const id = stable ? `${remap.id}.${step}` : this.#ownId();
+    this.#outbox.push({ subject: remapSubject(remap.id), text, id, stable, replaces: `${remap.id} ${remap.phase}` });
+  }
+
+  audit({ action, entry, atMs, key }: StoredAudit): void {
+    const body = { action, at: new Date(atMs).toISOString(), ...entry, ...(key !== undefined && { record: key }) };
+    const id = key === undefined ? this.#ownId() : `audit ${key}`;
+    this.#outbox.push({ subject: `baton.audit.${action}`, text: JSON.stringify(body), id, stable: key !== undefined });
+  }
+
+  /** Calls the watcher at every change of the remap, until disposed. */
+  watch(id: string, watcher: (remap: Remap) => void): Disposable {
+    const watchers = this.#watchers.get(id) ?? new Set();
+    this.#watchers.set(id, watchers.add(watcher));
+    return {
+      [Symbol.dispose]: () => {
+        watchers.delete(watcher);
+        if (watchers.size === 0) this.#watchers.delete(id);
+      },
+    };
+  }
+
+  #ownId(): string {
+    return `${this.#process}.${++this.#sequence}`;
+  }
+}

@@ -1,0 +1,84 @@
+/**
+ * Waits, after a takeover, for the nodes that a request is about.
+ *
+ * The nodes of the previous leader connect within seconds. Until then they are neither down nor up, so such a request
+ * waits, or is answered with "retry". A node is neither refused, listed nor removed as disconnected before it has had its
+ * time.
+ */
+import type { IpAddress } from "../../flow/address.ts";
+import { instancesOf } from "../../remap/address-remaps.ts";
+import { hasEnded, isFlipped } from "../../remap/phase.ts";
+import { isUnheard } from "../../remap/world.ts";
+import type { DetailedError } from "../../rpc/codec/errors.ts";
+import type { RemapOrder } from "../../rpc/server/coordinator-server.ts";
+import { sleep } from "../../runtime/retry.ts";
+import { noLongerLeader } from "../election/leadership.ts";
+import type { Leader } from "../leader.ts";
+import { arrivalMs } from "./node-pace.ts";
+
+/** Callers give up after five seconds and ask again. */
+const waitMaxMs = 3_500;
+const lookMs = 50;
+/** A dead node must not keep a list from its caller. Those of version 0.1.0 give up after 15 s, the election included. */
+const listGraceMaxMs = 10_000;
+
+type Wish = { readonly address: IpAddress; readonly target: string };
+
+export interface AwaitedNodes {
+  /** The nodes that the request is about. */
+  readonly names: (cluster: Leader["cluster"]) => Iterable<string>;
+  /** Time after the takeover from which the request does not wait, even if nodes may still connect. */
+  readonly graceMaxMs?: number;
+}
+
+export function nodesOfRemap({ address, target }: Wish): AwaitedNodes {
+  return {
+    names(cluster) {
+      const chain = cluster.chain(address);
+      return [...cluster.world.gateways.keys(), target, ...(chain === undefined ? [] : instancesOf(chain))];
+    },
+  };
+}
+
+/** An abort after the flip starts a remap back. Other orders need no node. */
+export function nodesOfOrder(id: string, order: RemapOrder): AwaitedNodes {
+  return {
+    names(cluster) {
+      const record = cluster.remaps.get(id)?.record;
+      if (order.kind !== "abort" || record === undefined || !isFlipped(record) || hasEnded(record)) return [];
+      return nodesOfRemap({ address: record.address, target: record.source }).names(cluster);
+    },
+  };
+}
+
+export function nodesOfList(kind: "agents" | "gateways"): AwaitedNodes {
+  return { names: ({ world }) => world[kind].keys(), graceMaxMs: listGraceMaxMs };
+}
+
+export function oneNode(name: string): AwaitedNodes {
+  return { names: () => [name] };
+}
+
+/** Undefined once all these nodes have connected, or have had their time. Otherwise the caller should retry. */
+export async function arrivalsOf(
+  { names, graceMaxMs = Number.POSITIVE_INFINITY }: AwaitedNodes,
+  { cluster, conductor }: Leader,
+): Promise<DetailedError | undefined> {
+  const beganMs = conductor.ledMs;
+  for (;;) {
+    if (conductor.stopped) return noLongerLeader;
+    const { ledMs } = conductor;
+    if (ledMs >= Math.min(graceMaxMs, arrivalMs(cluster.nodes.size))) return undefined;
+    const { world } = cluster;
+    const missing = [...names(cluster)].find((name) => isUnheard(world, name));
+    if (missing === undefined) return undefined;
+    if (ledMs - beganMs >= waitMaxMs) {
+      const ledS = Math.round(ledMs / 1_000);
+      return {
+        code: "NOT_LEADER",
+        message: `this coordinator began to lead ${ledS} s ago, and ${missing} has not connected yet: retry`,
+      };
+    }
+    await sleep(lookMs, AbortSignal.timeout(waitMaxMs));
+  }
+}

@@ -1,0 +1,262 @@
+/**
+ * One node under one leader: the state that it was sent, the fence of that state, and what the node has acknowledged.
+ *
+ * Invariants:
+ * - The generation increases exactly when the state's digest differs from the last one sent. It is higher than that of
+ *   any other state that the node has reported, so a store that lost writes can't make it go back.
+ * - A state is sent again only if its term or content is new to the node.
+ * - While the node holds a state that the store can't explain, nothing is sent to it and its reports are ignored (SPEC
+ *   F7).
+ */
+import type { Fence } from "../../node/fence.ts";
+import type { AgentState, GatewayState } from "../../node/state.ts";
+import { emptyStatus, type NodeHello, type NodeKind, type NodeStatus } from "../../node/status.ts";
+import type { NodeFacts } from "../../remap/world.ts";
+import { agentStateBytes } from "../../rpc/codec/agent-state-bytes.ts";
+import type { DetailedError } from "../../rpc/codec/errors.ts";
+import { digestOfState } from "../../rpc/codec/fields.ts";
+import { digestOfGateway } from "../../rpc/codec/gateway-digest.ts";
+import type { DesiredState } from "../../rpc/codec/node-codec.ts";
+import type { NodePace } from "../../rpc/server/node-stream.ts";
+import type { FenceOrigin, OwnTerm, TermHistory } from "../election/term-history.ts";
+import { describeHost, isSameHost } from "./same-host.ts";
+
+/** The coordinator's end of a node's stream. */
+export interface NodeSession {
+  send(desired: DesiredState): void;
+  pace?(pace: NodePace): void;
+  end(error: DetailedError): void;
+}
+
+export interface Leadership extends OwnTerm {
+  readonly history: TermHistory;
+}
+
+/**
+ * Number of states that are remembered, from the acknowledged one on. While many remaps run, some states of a gateway are
+ * replaced before they are sent.
+ */
+const rememberedStatesMax = 64;
+
+export type Content =
+  | { readonly kind: "agent"; readonly state: AgentState }
+  | { readonly kind: "gateway"; readonly state: GatewayState };
+
+export class FencedNode {
+  readonly name: string;
+  readonly kind: NodeKind;
+  readonly #leadership: Leadership;
+  readonly #sent = new Map<bigint, Content>();
+  #session: NodeSession | undefined;
+  #hello: NodeHello | undefined;
+  #held: Fence | undefined;
+  #desired: { readonly fence: Fence; readonly content: Content } | undefined;
+  #applied: Content | undefined;
+  #status: NodeStatus = emptyStatus;
+  #unexplained: Extract<FenceOrigin, { kind: "unexplained" }> | undefined;
+  #lastSeenMs: number | undefined;
+
+  constructor(name: string, kind: NodeKind, leadership: Leadership) {
+    this.name = name;
+    this.kind = kind;
+    this.#leadership = leadership;
+  }
+
+  get connected(): boolean {
+    return this.#session !== undefined;
+  }
+
+  get lastSeenMs(): number | undefined {
+    return this.#lastSeenMs;
+  }
+
+  get hello(): NodeHello | undefined {
+    return this.#hello;
+  }
+
+  /** Why a connected node is held back: the store can't explain its state. Undefined if it is not held back. */
+  get unexplained(): string | undefined {
+    return this.#session === undefined ? undefined : this.#unexplained?.reason;
+  }
+
+  /** Whether an operator can accept the node's state, so that the leader may replace it. */
+  get acceptable(): boolean {
+    return this.#unexplained?.acceptable === true;
+  }
+
+  /** The node has acknowledged the newest state meant for it. */
+  get current(): boolean {
+    return this.#desired !== undefined && this.#applied === this.#desired.content;
+  }
+
+  /** Why the node may not connect: another host with the same name is connected (SPEC F6). Undefined if it may. */
+  rivalOf(hello: NodeHello): string | undefined {
+    const first = this.#session === undefined ? undefined : this.#hello;
+    if (first === undefined || isSameHost(first, hello)) return undefined;
+    return `${this.name} is connected from ${describeHost(first)}: give this node another name, or stop that one`;
+  }
+
+  /** Replaces an older stream of the same node. Returns the node's fence if it shows that this leader is outdated. */
+  connect(hello: NodeHello, session: NodeSession, nowMs: number): Fence | undefined {
+    this.#session?.end({
+      code: "INVALID_ARGUMENT",
+      message: `${this.name} has opened a newer stream, which replaces this one`,
+    });
+    this.#session = session;
+    this.#hello = hello;
+    this.#held = hello.held;
+    this.#status = emptyStatus;
+    this.#applied = undefined;
+    this.#lastSeenMs = nowMs;
+    const origin = this.#judge();
+    this.#resume();
+    return origin.kind === "newer" ? hello.held : undefined;
+  }
+
+  /** False if a newer stream had already replaced this one. */
+  disconnect(session: NodeSession, nowMs: number): boolean {
+    if (this.#session !== session) return false;
+    this.#session = undefined;
+    this.#lastSeenMs = nowMs;
+    return true;
+  }
+
+  /** Tells the node how to watch its connection. */
+  pace(pace: NodePace): void {
+    this.#session?.pace?.(pace);
+  }
+
+  end(error: DetailedError): void {
+    this.#session?.end(error);
+    this.#session = undefined;
+  }
+
+  /** Takes a status of the node. Returns the node's fence if it shows that this leader is outdated. */
+  report(session: NodeSession, status: NodeStatus, nowMs: number): Fence | undefined {
+    if (this.#session !== session) return undefined;
+    this.#status = status;
+    this.#lastSeenMs = nowMs;
+    const { applied } = status;
+    if (applied === undefined) return undefined;
+    this.#held = applied;
+    const wasUnexplained = this.#unexplained !== undefined;
+    const origin = this.#judge();
+    if (origin.kind === "newer") return applied;
+    if (origin.kind === "unexplained") return undefined;
+    if (applied.term === this.#leadership.term) this.#acknowledge(applied);
+    if (wasUnexplained) this.#resume();
+    else this.#raise(applied);
+    return undefined;
+  }
+
+  /**
+   * Checks again whether the store can explain the node's state. Returns true, and sends the desired state, if it now
+   * can.
+   */
+  reconsider(): boolean {
+    if (this.unexplained === undefined || this.#judge().kind !== "known") return false;
+    this.#resume();
+    return true;
+  }
+
+  /** Sets the desired state, and sends it if it has changed. Returns false if it has not. */
+  want(content: Content): boolean {
+    if (this.#desired?.content === content) return false;
+    const digest = digestOf(content);
+    if (this.#desired?.fence.digest === digest) return false;
+    const held = this.#held;
+    const last = this.#desired?.fence.generation ?? 0n;
+    const base = held === undefined || held.generation < last ? last : held.generation;
+    const same = held !== undefined && held.digest === digest && held.generation > last;
+    const generation = same ? held.generation : base + 1n;
+    const { term, name: leader, lease } = this.#leadership;
+    this.#desired = { fence: { term, leader, lease, generation, digest }, content };
+    this.#remember(generation, content);
+    this.#resume();
+    return true;
+  }
+
+  facts(): NodeFacts<AgentState> | NodeFacts<GatewayState> {
+    const status = this.#unexplained === undefined ? this.#status : emptyStatus;
+    const common = {
+      name: this.name,
+      connected: this.connected,
+      ...(this.#hello !== undefined && { hello: this.#hello }),
+      status,
+      faults: status.faults.filter(({ fence }) => fence === undefined || this.#isDesired(fence)),
+    };
+    const facts = this.#applied === undefined ? common : { ...common, applied: this.#applied.state };
+    return facts as NodeFacts<AgentState> | NodeFacts<GatewayState>;
+  }
+
+  #isDesired(fence: Fence): boolean {
+    const wanted = this.#desired?.fence;
+    return wanted !== undefined && fence.generation === wanted.generation && fence.digest === wanted.digest;
+  }
+
+  #judge(): FenceOrigin {
+    const { history } = this.#leadership;
+    const origin: FenceOrigin =
+      this.#held === undefined ? { kind: "known" } : history.originOf(this.#held, this.#leadership);
+    this.#unexplained = origin.kind === "unexplained" ? origin : undefined;
+    return origin;
+  }
+
+  #isNewer(fence: Fence): boolean {
+    return this.#leadership.history.originOf(fence, this.#leadership).kind === "newer";
+  }
+
+  /** Sends the desired state, unless the node has reported exactly this state with this leader's term. */
+  #resume(): void {
+    const desired = this.#desired;
+    if (this.#session === undefined || desired === undefined || this.#unexplained !== undefined) return;
+    const held = this.#held;
+    if (held !== undefined && this.#isNewer(held)) return;
+    if (held !== undefined && this.#isDesired(held) && held.term === desired.fence.term) {
+      this.#applied = desired.content;
+      return;
+    }
+    if (held !== undefined && this.#raise(held)) return;
+    this.#session.send({ ...desired.content, fence: desired.fence } as DesiredState);
+  }
+
+  /** Raises the generation if the node holds a newer state. Returns true if the desired state was sent again. */
+  #raise(held: Fence): boolean {
+    const desired = this.#desired;
+    if (desired === undefined || held.generation < desired.fence.generation) return false;
+    if (held.generation === desired.fence.generation && held.digest === desired.fence.digest) return false;
+    const generation = held.digest === desired.fence.digest ? held.generation : held.generation + 1n;
+    const fence = { ...desired.fence, generation };
+    this.#desired = { ...desired, fence };
+    this.#remember(generation, desired.content);
+    this.#session?.send({ ...desired.content, fence } as DesiredState);
+    return true;
+  }
+
+  /** Forgets older states: a node returns to one only by a reboot, and then gets the desired state again. */
+  #acknowledge({ generation, digest }: Fence): void {
+    const content = this.#sent.get(generation);
+    this.#applied = content !== undefined && digestOf(content) === digest ? content : undefined;
+    if (this.#applied === undefined) return;
+    for (const older of this.#sent.keys()) if (older < generation) this.#sent.delete(older);
+  }
+
+  #remember(generation: bigint, content: Content): void {
+    this.#sent.set(generation, content);
+    for (const old of this.#sent.keys()) {
+      if (this.#sent.size <= rememberedStatesMax) return;
+      this.#sent.delete(old);
+    }
+  }
+}
+
+const digests = new WeakMap<Content, string>();
+
+function digestOf(content: Content): string {
+  const known = digests.get(content);
+  if (known !== undefined) return known;
+  const digest =
+    content.kind === "agent" ? digestOfState(agentStateBytes(content.state)) : digestOfGateway(content.state);
+  digests.set(content, digest);
+  return digest;
+}

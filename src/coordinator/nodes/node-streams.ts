@@ -1,0 +1,123 @@
+/**
+ * The nodes' streams under one leader: connections, reports and refusals.
+ *
+ * What a node reports takes effect at once. New nodes, and changed versions or private addresses, are also stored in
+ * the inventory.
+ */
+import type { InventoryEntry } from "../../inventory/inventory.ts";
+import type { NodeHello, NodeStatus } from "../../node/status.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { type Leadership, noLongerLeader } from "../election/leadership.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
+import type { FencedNode, NodeSession } from "./fenced-node.ts";
+import { paceOf } from "./node-pace.ts";
+
+export interface NodeStreamsOptions {
+  readonly cluster: ClusterState;
+  readonly leadership: Leadership;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Stores an inventory entry and applies it. */
+  readonly record: (entry: InventoryEntry) => void;
+}
+
+export class NodeStreams {
+  readonly #options: NodeStreamsOptions;
+
+  constructor(options: NodeStreamsOptions) {
+    this.#options = options;
+    options.leadership.onStop(() => this.#endAll());
+  }
+
+  /** True if the node was accepted. */
+  connect(hello: NodeHello, session: NodeSession): boolean {
+    const { cluster, leadership, clock, log } = this.#options;
+    // If the stream stayed open, the node would wait here without a leader for as long as this process lives.
+    if (leadership.isOver()) return refuse(session, noLongerLeader);
+    const node = cluster.node(hello.name, hello.kind);
+    if (node.kind !== hello.kind) {
+      const message = `${hello.name} is already the name of a node of kind ${node.kind}: choose another name`;
+      return refuse(session, { code: "INVALID_ARGUMENT", message });
+    }
+    const rival = node.rivalOf(hello);
+    if (rival !== undefined) {
+      log.warn(
+        { node: hello.name, from: hello.privateAddresses },
+        "refused a node: another host with the same name is connected",
+      );
+      return refuse(session, { code: "INVALID_ARGUMENT", message: rival });
+    }
+    const newer = node.connect(hello, session, clock.nowMs());
+    if (newer !== undefined) {
+      leadership.lose(`${hello.name} holds a state from ${newer.leader} in term ${newer.term}`, newer.term);
+      return false;
+    }
+    cluster.noteFacts(node);
+    this.#noteHeldBack(node, undefined);
+    this.#register(hello);
+    cluster.projectNode(hello.name);
+    node.pace(paceOf(cluster.nodes.size));
+    log.info({ node: hello.name, kind: hello.kind, version: hello.version }, "node connected");
+    return true;
+  }
+
+  /** Returns the node if its report was accepted. */
+  report(name: string, session: NodeSession, status: NodeStatus): FencedNode | undefined {
+    const { cluster, leadership, clock } = this.#options;
+    const node = cluster.nodes.get(name);
+    if (leadership.isOver() || node === undefined) return undefined;
+    const before = node.unexplained;
+    const newer = node.report(session, status, clock.nowMs());
+    if (newer !== undefined) {
+      leadership.lose(`${name} holds a state from ${newer.leader} in term ${newer.term}`, newer.term);
+      return undefined;
+    }
+    this.#noteHeldBack(node, before);
+    cluster.noteFacts(node);
+    return node;
+  }
+
+  /** Returns the node that disconnected; undefined if a newer stream had already replaced this one. */
+  disconnect(name: string, session: NodeSession): FencedNode | undefined {
+    const { cluster, leadership, clock, log } = this.#options;
+    const node = cluster.nodes.get(name);
+    if (leadership.stopped || node === undefined || !node.disconnect(session, clock.nowMs())) return undefined;
+    cluster.noteFacts(node);
+    log.warn({ node: name }, "node disconnected");
+    return node;
+  }
+
+  /**
+   * Ends the stream of a removed node that connected while its removal was being stored. When it reconnects, it is
+   * registered again.
+   */
+  endRemoved(name: string): void {
+    const message = `${name} was removed while it connected: connect again`;
+    this.#options.cluster.nodes.get(name)?.end({ code: "INVALID_ARGUMENT", message });
+  }
+
+  #endAll(): void {
+    for (const node of this.#options.cluster.nodes.values())
+      node.end({ code: "NOT_LEADER", message: "this coordinator no longer leads: connect again" });
+  }
+
+  #noteHeldBack({ name, unexplained }: FencedNode, before: string | undefined): void {
+    if (unexplained !== undefined && unexplained !== before)
+      this.#options.log.error({ node: name }, `a node is held back and gets no new state: ${unexplained}`);
+  }
+
+  #register({ name, kind, privateAddresses, version }: NodeHello): void {
+    const { cluster, clock, record } = this.#options;
+    const known = cluster.inventory.nodes.get(name);
+    const same = known?.version === version && known.privateAddresses.join() === privateAddresses.join();
+    if (same) return;
+    const firstSeenMs = known?.firstSeenMs ?? clock.nowMs();
+    record({ kind: "node-set", record: { name, kind, privateAddresses, version, firstSeenMs } });
+  }
+}
+
+function refuse(session: NodeSession, error: Parameters<NodeSession["end"]>[0]): false {
+  session.end(error);
+  return false;
+}

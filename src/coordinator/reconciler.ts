@@ -1,0 +1,166 @@
+/**
+ * Drives nodes and remaps while this coordinator leads: events enter here, and the pure state machine turns them into
+ * effects.
+ *
+ * node-streams.ts handles the nodes, remap-steps.ts the remaps, and leadership.ts the end of the leadership.
+ */
+
+import type { LayoutMap } from "../flow/layout.ts";
+import type { InventoryEntry } from "../inventory/inventory.ts";
+import type { NodeHello, NodeStatus } from "../node/status.ts";
+import { instancesOf } from "../remap/address-remaps.ts";
+import type { RemapRecord, Wait } from "../remap/record.ts";
+import { type RemapState, takeUp } from "../remap/record.ts";
+import type { Bounds, RemapEvent } from "../remap/transition.ts";
+import type { Logger } from "../runtime/log.ts";
+import { type Answer, type Audit, accept, type ConductorPorts, reject } from "./dependencies.ts";
+import { Leadership, noLongerLeader } from "./election/leadership.ts";
+import type { FencedNode, NodeSession } from "./nodes/fenced-node.ts";
+import { NodeStreams } from "./nodes/node-streams.ts";
+import { RemapSteps } from "./remaps/remap-steps.ts";
+import type { Outcome } from "./remaps/remap-writes.ts";
+import type { ClusterState } from "./state/cluster-state.ts";
+
+export type RemapCommand = Extract<RemapEvent, { kind: "abort" | "cut" | "release" | "deadline" }>;
+
+export class Conductor {
+  readonly #cluster: ClusterState;
+  readonly #ports: ConductorPorts;
+  readonly #log: Logger;
+  readonly #leadership: Leadership;
+  readonly #nodes: NodeStreams;
+  readonly #steps: RemapSteps;
+
+  constructor(cluster: ClusterState, ports: ConductorPorts, bounds: Bounds, log: Logger) {
+    this.#cluster = cluster;
+    this.#ports = ports;
+    this.#log = log;
+    this.#leadership = new Leadership(ports);
+    this.#steps = new RemapSteps(cluster, ports, bounds, log, this.#leadership);
+    const record = (entry: InventoryEntry): void => void this.change(entry);
+    this.#nodes = new NodeStreams({ cluster, leadership: this.#leadership, clock: ports.clock, log, record });
+  }
+
+  /** Ends the leadership. From now on nothing is sent or stored. */
+  stop(): void {
+    this.#leadership.stop();
+  }
+
+  get stopped(): boolean {
+    return this.#leadership.stopped;
+  }
+
+  /** Time since this leadership began. */
+  get ledMs(): number {
+    return this.#leadership.ledMs;
+  }
+
+  /** Calls back when this leadership ends. */
+  onStop(listener: () => void): Disposable {
+    return this.#leadership.onStop(listener);
+  }
+
+  connect(hello: NodeHello, session: NodeSession): void {
+    if (!this.#nodes.connect(hello, session)) return;
+    if (hello.kind === "gateway") this.observeAll();
+    else this.#steps.observe(this.#cluster.openRemapsAt(hello.name).map(({ record }) => record.id));
+  }
+
+  report(name: string, session: NodeSession, status: NodeStatus): void {
+    const node = this.#nodes.report(name, session, status);
+    if (node !== undefined) this.#observeFor(node);
+  }
+
+  disconnect(name: string, session: NodeSession): void {
+    const node = this.#nodes.disconnect(name, session);
+    if (node?.kind === "gateway") this.observeAll();
+    else if (node !== undefined) this.#observeFor(node);
+  }
+
+  /** Evaluates every open remap. The leader also calls this at intervals, so that deadlines are noticed. */
+  observeAll(): void {
+    this.#steps.observe(this.#cluster.openRemaps().map(({ record }) => record.id));
+    this.#ports.later(() => this.#steps.publishProgress());
+  }
+
+  /**
+   * Evaluates the remaps for which a change of this node matters now. Of a gateway these are the remaps that wait for
+   * it; for the others the next {@link observeAll} notices the change.
+   */
+  #observeFor({ name, kind }: FencedNode): void {
+    // A proof may come back to another gateway than its sender.
+    const mayEnd = (wait: Wait): boolean => wait.node === name || wait.kind === "proof" || wait.kind === "size";
+    const concerned =
+      kind === "agent"
+        ? this.#cluster.openRemapsAt(name)
+        : this.#cluster.openRemaps().filter(({ live }) => live.waits.some(mayEnd));
+    this.#steps.observe(concerned.map(({ record }) => record.id));
+  }
+
+  /** Stores an inventory entry and applies it. */
+  async change(entry: InventoryEntry, audit?: Audit): Promise<Answer<InventoryEntry>> {
+    try {
+      await this.#ports.store.putInventory(entry, audit);
+    } catch (error) {
+      return this.#leadership.storeFailed(error);
+    }
+    // The entry is stored, so the next leader applies it.
+    if (this.#leadership.isOver()) return accept(entry);
+    if (entry.kind === "node-removed") this.#nodes.endRemoved(entry.name);
+    const before = entry.kind === "address-removed" ? this.#cluster.chain(entry.address) : undefined;
+    this.#cluster.apply(entry);
+    // A node that registers changes no other node's desired state.
+    if (entry.kind === "node-set") return accept(entry);
+    const agents =
+      entry.kind === "address-set" ? [entry.record.instance] : before === undefined ? [] : instancesOf(before);
+    this.#cluster.project(agents, true);
+    this.observeAll();
+    return accept(entry);
+  }
+
+  /** Applies the bucket layouts of the newest epoch. */
+  applyLayouts(layouts: LayoutMap): void {
+    if (this.#leadership.isOver()) return;
+    const agents = this.#cluster.applyLayouts(layouts);
+    if (agents.length === 0) return;
+    this.#cluster.project(agents, false);
+    this.observeAll();
+  }
+
+  /** Stores that the nodes' present states are accepted, and sends held-back nodes their desired states. */
+  async beginAnew(audit: Audit): Promise<Answer<readonly string[]>> {
+    if (this.#leadership.isOver()) return reject(noLongerLeader);
+    const { acceptedTerm, term } = this.#cluster;
+    const heldBack = this.#cluster.unexplained().flatMap(({ name, acceptable }) => (acceptable ? [name] : []));
+    try {
+      if (acceptedTerm < term) await this.#ports.store.putAccepted(term, audit);
+    } catch (error) {
+      return this.#leadership.storeFailed(error);
+    }
+    // The acceptance is stored, so the next leader releases the nodes.
+    if (this.#leadership.isOver()) return accept(heldBack);
+    const released = this.#cluster.acceptAll();
+    this.#log.warn({ nodes: released }, "an operator ran begin-anew: these nodes are no longer held back");
+    this.observeAll();
+    return accept(released);
+  }
+
+  /** Stores a new remap and starts it. */
+  async begin(record: RemapRecord, audit: Audit): Promise<Answer<RemapState>> {
+    if (this.#leadership.isOver()) return reject(noLongerLeader);
+    using _reserved = this.#cluster.reserve(record);
+    try {
+      await this.#ports.store.putRemap(record, audit);
+    } catch (error) {
+      return this.#leadership.storeFailed(error);
+    }
+    const state = takeUp(record, false);
+    // If the leadership has ended meanwhile, the next leader starts the stored remap.
+    if (!this.#leadership.isOver()) this.#steps.begin(state);
+    return accept(state);
+  }
+
+  command(id: string, event: RemapCommand, audit: Audit): Promise<Answer<Outcome>> {
+    return this.#steps.command(id, event, audit);
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Queries to the trackers and the event stream that remaps need.
+ *
+ * The state machine requests a query at every evaluation until it has the answer. Therefore a query runs once at a
+ * time, and starts again only after {@link pauseMs}.
+ */
+import type { IpAddress } from "../../flow/address.ts";
+import type { ShardPosition } from "../../node/state.ts";
+import type { RemapEvent } from "../../remap/transition.ts";
+import type { ConductorPorts } from "../dependencies.ts";
+
+/** Minimum time between two starts of the same query. */
+const pauseMs = 500;
+/** Timeout of one query. Then it may start again. */
+const answerTimeoutMs = 5_000;
+
+export class RemapQueries {
+  readonly #ports: ConductorPorts;
+  readonly #deliver: (remap: string, event: RemapEvent) => void;
+  readonly #running = new Map<string, AbortController>();
+  readonly #startedMs = new Map<string, number>();
+  #stopped = false;
+
+  constructor(ports: ConductorPorts, deliver: (remap: string, event: RemapEvent) => void) {
+    this.#ports = ports;
+    this.#deliver = deliver;
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    for (const query of this.#running.values()) query.abort(new Error("this coordinator no longer leads"));
+  }
+
+  barrier(remap: string, id: string, positions: readonly ShardPosition[]): void {
+    this.#run(`barrier ${id}`, async (signal) => {
+      try {
+        await this.#ports.tracker.barrier(positions, signal);
+        return () => this.#deliver(remap, { kind: "barrier", id, passed: true });
+      } catch (error) {
+        const message = error instanceof Error ? error.message : String(error);
+        return () => this.#deliver(remap, { kind: "barrier", id, passed: false, message });
+      }
+    });
+  }
+
+  count(remap: string, address: IpAddress, owner: string): void {
+    this.#run(`count ${remap}`, async (signal) => {
+      const flows = await this.#ports.tracker.count(address, owner, signal).catch(() => undefined);
+      return () => flows !== undefined && this.#deliver(remap, { kind: "counted", flows });
+    });
+  }
+
+  own(remap: string, address: IpAddress, target: string, generation: bigint): void {
+    this.#run(`own ${remap}`, async (signal) => {
+      const published = await this.#ports.events.owned(address, target, generation, signal).then(
+        () => true,
+        () => false,
+      );
+      return () => published && this.#deliver(remap, { kind: "owned" });
+    });
+  }
+
+  #run(key: string, query: (signal: AbortSignal) => Promise<() => void>): void {
+    const now = this.#ports.clock.monotonicMs();
+    const started = this.#startedMs.get(key);
+    if (this.#stopped || this.#running.has(key) || (started !== undefined && now - started < pauseMs)) return;
+    const end = new AbortController();
+    this.#running.set(key, end);
+    this.#startedMs.set(key, now);
+    this.#forgetOld(now);
+    const timer = setTimeout(
+      () => end.abort(new Error(`no answer within ${answerTimeoutMs} ms`)),
+      answerTimeoutMs,
+    ).unref();
+    void query(end.signal).then((deliver) => {
+      clearTimeout(timer);
+      this.#running.delete(key);
+      if (!this.#stopped) deliver();
+    });
+  }
+
+  #forgetOld(now: number): void {
+    for (const [key, started] of this.#startedMs) {
+      if (now - started < pauseMs) return;
+      if (!this.#running.has(key)) this.#startedMs.delete(key);
+    }
+  }
+}

@@ -1,0 +1,279 @@
+/**
+ * Advances remaps: passes events to the pure state machine and carries out the effects that it returns.
+ *
+ * Invariant: after a step of one remap, all remaps that the step may affect are evaluated again until nothing changes.
+ * A remap whose record is being written is evaluated when the write is done. Reports that arrive together cause one
+ * evaluation, and orders leave before the next remap is evaluated.
+ */
+import { isDeepStrictEqual } from "node:util";
+import type { ShardPosition } from "../../node/state.ts";
+import { stayingOf } from "../../remap/address-remaps.ts";
+import { step } from "../../remap/machine.ts";
+import { hasEnded } from "../../remap/phase.ts";
+import type { PhaseState, RemapRecord, RemapState } from "../../remap/record.ts";
+import { ownersAfterSource } from "../../remap/switching.ts";
+import type { Bounds, Effect, RemapEvent, Step } from "../../remap/transition.ts";
+import { remapOf } from "../../remap/view.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { type Answer, type Audit, accept, type ConductorPorts, reject } from "../dependencies.ts";
+import { type Leadership, noLongerLeader } from "../election/leadership.ts";
+import { arrivalMs } from "../nodes/node-pace.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
+import { RemapQueries } from "./remap-queries.ts";
+import { type Outcome, RemapWrites, type Request } from "./remap-writes.ts";
+import { RemapAdmission } from "./start-queue.ts";
+
+/** Time for which remaps are evaluated before other work gets its turn. */
+const sliceMs = 10;
+
+export class RemapSteps {
+  readonly #cluster: ClusterState;
+  readonly #ports: ConductorPorts;
+  readonly #bounds: Bounds;
+  readonly #log: Logger;
+  readonly #leadership: Leadership;
+  readonly #queries: RemapQueries;
+  readonly #writes: RemapWrites;
+  readonly #admission = new RemapAdmission();
+  /** Remaps to evaluate. Those that switch come first. */
+  readonly #dirty = { switching: new Set<string>(), other: new Set<string>() };
+  /** Remaps whose waits or figures have changed since they were published. */
+  readonly #progressed = new Set<string>();
+  /** The last published phase of each open remap. */
+  readonly #published = new Map<string, PhaseState>();
+  #isEvaluationScheduled = false;
+  /** Number of calls of {@link #commit}. It shows whether an evaluation has given orders. */
+  #commits = 0;
+
+  constructor(cluster: ClusterState, ports: ConductorPorts, bounds: Bounds, log: Logger, leadership: Leadership) {
+    this.#cluster = cluster;
+    this.#ports = ports;
+    this.#bounds = bounds;
+    this.#log = log;
+    this.#leadership = leadership;
+    this.#queries = new RemapQueries(ports, (id, event) => this.#dispatch(id, { event }));
+    this.#writes = new RemapWrites(ports.store, leadership);
+    leadership.onStop(() => this.#queries.stop());
+    for (const { record } of cluster.openRemaps())
+      if (record.phase.kind === "preparing") this.#admission.enqueue(record.id);
+  }
+
+  /** Takes up a new remap whose record is stored. */
+  begin(state: RemapState): void {
+    this.#cluster.putRemap(state);
+    this.#publish(state);
+    this.#admission.enqueue(state.record.id);
+    this.#evaluateLater();
+  }
+
+  /** Evaluates these remaps, and then those that change because of it. */
+  observe(ids: Iterable<string>): void {
+    for (const id of ids) if (!this.#admission.isWaiting(id)) this.#markDirty(id);
+    this.#evaluateLater();
+  }
+
+  /** Publishes what has changed within phases. Most waits and stages last milliseconds, and are never published. */
+  publishProgress(): void {
+    if (this.#leadership.isOver()) return;
+    for (const id of this.#progressed) {
+      const state = this.#cluster.remaps.get(id);
+      if (state !== undefined) this.#publish(state);
+    }
+    this.#progressed.clear();
+  }
+
+  command(id: string, event: RemapEvent, audit: Audit): Promise<Answer<Outcome>> {
+    const { promise, resolve } = Promise.withResolvers<Answer<Outcome>>();
+    const refusal = this.#writes.refusal(id);
+    if (refusal !== undefined) resolve(reject(refusal));
+    else this.#dispatch(id, { event, audit, answer: resolve });
+    return promise;
+  }
+
+  /** Applies a remap's new state, sends the nodes their new desired states, and publishes the change. */
+  #commit(state: RemapState): void {
+    const { record } = state;
+    this.#commits++;
+    this.#cluster.putRemap(state);
+    this.#admission.note(record);
+    const agents = [record.source, record.target, ...record.owners.map(({ owner }) => owner)];
+    const siblings = this.#cluster.remapsOf(record.address).filter((other) => !hasEnded(other.record));
+    const related = siblings.flatMap((other) => [other.record.source, other.record.target]);
+    const { chain, later } = this.#cluster.view(state);
+    const relays = [state, ...siblings].flatMap((each) => each.record.relay ?? []);
+    const others = [...relays, ...stayingOf(chain)].map(({ instance }) => instance);
+    const delayed = ownersAfterSource(state);
+    const named = [...agents, later.holder, ...related, ...others];
+    this.#cluster.project(
+      named.filter((name) => !delayed.includes(name)),
+      true,
+    );
+    for (const other of siblings) if (other.record.id !== record.id) this.#markDirty(other.record.id);
+    const { kind } = record.phase;
+    const isProgress = this.#published.get(record.id)?.kind === kind && (kind === "preparing" || kind === "switching");
+    if (isProgress) this.#progressed.add(record.id);
+    else this.#publish(state);
+  }
+
+  #publish(state: RemapState): void {
+    const { record } = state;
+    this.#progressed.delete(record.id);
+    if (this.#published.get(record.id) !== record.phase)
+      this.#log.info({ remap: record.id, address: record.address, ...describe(record) }, "remap advanced");
+    if (hasEnded(record)) this.#published.delete(record.id);
+    else this.#published.set(record.id, record.phase);
+    this.#ports.events.remapChanged(remapOf(state), record.step);
+  }
+
+  #markDirty(id: string): void {
+    const isSwitching = this.#cluster.remaps.get(id)?.record.phase.kind === "switching";
+    this.#dirty[isSwitching ? "switching" : "other"].add(id);
+  }
+
+  #evaluateLater(): void {
+    if (this.#isEvaluationScheduled) return;
+    this.#isEvaluationScheduled = true;
+    this.#ports.later(() => {
+      const isAtRest = this.#evaluate();
+      this.#isEvaluationScheduled = false;
+      if (!isAtRest) this.#evaluateLater();
+    });
+  }
+
+  /** Evaluates remaps until one has given orders, or the slice has ended. Returns true if none is left. */
+  #evaluate(): boolean {
+    const { clock } = this.#ports;
+    const [commits, endMs] = [this.#commits, clock.monotonicMs() + sliceMs];
+    while (this.#commits === commits && clock.monotonicMs() < endMs) {
+      if (this.#leadership.isOver()) return true;
+      const dirty = this.#dirty.switching.size > 0 ? this.#dirty.switching : this.#dirty.other;
+      const [id = this.#admit()] = dirty;
+      if (id === undefined) return true;
+      dirty.delete(id);
+      if (!this.#writes.isWriting(id)) this.#step(id, { event: { kind: "observed" } });
+    }
+    return false;
+  }
+
+  /** Sends the first orders of the next remap that waits, if it has a place. Returns its id. */
+  #admit(): string | undefined {
+    const id = this.#admission.admit(this.#ports.clock.monotonicMs());
+    const state = id === undefined ? undefined : this.#cluster.remaps.get(id);
+    if (state !== undefined) this.#commit(state);
+    return id;
+  }
+
+  #dispatch(id: string, request: Request): void {
+    if (this.#writes.queue(id, request)) return;
+    this.#step(id, request);
+    this.observe([id]);
+  }
+
+  #step(id: string, { event, audit, answer }: Request): void {
+    const state = this.#cluster.remaps.get(id);
+    if (state === undefined || this.#leadership.isOver()) {
+      answer?.(reject(state === undefined ? unknownRemap(id) : noLongerLeader));
+      return;
+    }
+    // The address of an ended remap may have been removed since.
+    if (this.#cluster.chain(state.record.address) === undefined) {
+      answer?.(reject(addressGone(state.record)));
+      return;
+    }
+    const result = this.#transition(state, event);
+    if (result.refusal !== undefined) {
+      answer?.(reject(result.refusal));
+      return;
+    }
+    const outcome = { state: result.state, back: result.effects.some(({ kind }) => kind === "remap-back") };
+    if (result.effects.some(({ kind }) => kind === "store")) {
+      void this.#storeThenCommit(result, audit).then((stored) =>
+        answer?.(stored ? accept(outcome) : reject(storeLost)),
+      );
+      return;
+    }
+    this.#commitIfChanged(state, result.state);
+    for (const effect of result.effects) this.#perform(effect, result.state);
+    if (audit !== undefined) this.#ports.events.audit({ ...audit, atMs: this.#ports.clock.nowMs() });
+    answer?.(accept(outcome));
+  }
+
+  async #storeThenCommit({ state, effects }: Step, audit?: Audit): Promise<boolean> {
+    const { id } = state.record;
+    const places = effects.flatMap((effect) => (effect.kind === "place" ? [effect.record] : []));
+    if (!(await this.#writes.write(state.record, places, audit))) return false;
+    const waiting = this.#writes.done(id);
+    for (const record of places) this.#cluster.apply({ kind: "address-set", record });
+    this.#cluster.putRemap(state);
+    this.#commit(this.#transition(state, { kind: "committed" }).state);
+    for (const request of waiting) this.#dispatch(id, request);
+    this.observe([id]);
+    return true;
+  }
+
+  #transition(state: RemapState, event: RemapEvent): Step {
+    const { clock } = this.#ports;
+    const now = { wallMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
+    const nodesArriving = this.#leadership.ledMs < arrivalMs(this.#cluster.nodes.size);
+    return step(state, event, { view: this.#cluster.view(state), now, bounds: this.#bounds, nodesArriving });
+  }
+
+  /**
+   * A change in memory alone does not change any node's desired state, except `linksUp`: gateways are asked for proofs
+   * once both ends of the channels are up.
+   */
+  #commitIfChanged(before: RemapState, state: RemapState): void {
+    if (before.record === state.record && isDeepStrictEqual(before.live, state.live)) return;
+    if (before.record === state.record && before.live.linksUp === state.live.linksUp) {
+      this.#cluster.putProgress(state);
+      this.#progressed.add(state.record.id);
+      return;
+    }
+    this.#commit(state);
+    if (before.record.phase !== state.record.phase) this.#markDirty(state.record.id);
+  }
+
+  #perform(effect: Effect, state: RemapState): void {
+    const { id, address, source, target, generation } = state.record;
+    switch (effect.kind) {
+      case "barrier":
+        this.#queries.barrier(id, effect.id, effect.positions as readonly ShardPosition[]);
+        return;
+      case "count":
+        this.#queries.count(id, address, source);
+        return;
+      case "own":
+        this.#queries.own(id, address, target, generation);
+        return;
+      case "store":
+      case "place":
+      case "remap-back":
+        return;
+      default:
+        effect satisfies never;
+    }
+  }
+}
+
+const storeLost = {
+  code: "STORE_UNAVAILABLE",
+  message:
+    "the store did not confirm the change, so it may or may not be stored: check the remap at another coordinator",
+} as const;
+
+function unknownRemap(id: string) {
+  return {
+    code: "UNKNOWN_REMAP",
+    message: `there is no remap ${id}: run "baton remaps list" to see all remaps`,
+  } as const;
+}
+
+function addressGone({ id, address, phase: { kind } }: RemapRecord) {
+  return { code: "UNKNOWN_ADDRESS", message: `remap ${id} is ${kind}, and ${address} is no longer mapped` } as const;
+}
+
+function describe({ phase, step: number }: RemapRecord): Readonly<Record<string, string | number>> {
+  const stage = phase.kind === "switching" ? { stage: phase.stage } : {};
+  const why = phase.kind === "aborting" ? { code: phase.why.code, why: phase.why.message } : {};
+  return { phase: phase.kind, ...stage, ...why, step: number };
+}

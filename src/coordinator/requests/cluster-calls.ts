@@ -1,0 +1,166 @@
+/** The coordinator's gRPC calls. Those about members and shards also query the trackers and the event stream. */
+import { BusError } from "../../bus/bus.ts";
+import type { NatsBus } from "../../bus/nats.ts";
+import type { Membership } from "../../cluster/membership.ts";
+import { flowStreamName, flowSubjects } from "../../flow/events.ts";
+import type { Assignment } from "../../placement/assignment.ts";
+import type { EpochHistory } from "../../placement/epoch-log.ts";
+import { trackersOf } from "../../placement/operator-move.ts";
+import type { PeerReport, Peers } from "../../placement/peers.ts";
+import { hasEnded } from "../../remap/goal.ts";
+import type { Remap } from "../../remap/remap.ts";
+import type { MemberView, ShardsView } from "../../rpc/codec/cluster-codec.ts";
+import type { DetailedError } from "../../rpc/codec/errors.ts";
+import type { CoordinatorApi, Page, RemapOrder, RemapQuery } from "../../rpc/server/coordinator-server.ts";
+import { Refusal, type Reply } from "../../rpc/server/handler.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { isHistoryToken, remapHistory, remapInHistory } from "../events/remap-history.ts";
+import { BucketChanges } from "../shards/bucket-changes.ts";
+import { candidatesMax, livingTrackers } from "../shards/candidates.ts";
+import { ShardMoves } from "../shards/shard-moves.ts";
+import { bucketsOf, membersOf, shardsOf } from "./cluster-view.ts";
+
+export interface ClusterCallsOptions {
+  readonly coordinator: Coordinator;
+  readonly epochs: EpochHistory;
+  readonly peers: Peers;
+  readonly trackerEndpoints: readonly string[];
+  readonly bus: NatsBus;
+  readonly membership: Membership;
+  /** Publishes an operator's action to the audit. */
+  readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
+}
+
+const askDeadlineMs = 2_000;
+
+export class ClusterCalls {
+  readonly #options: ClusterCallsOptions;
+  readonly #moves: ShardMoves;
+  readonly #buckets: BucketChanges;
+
+  constructor(options: ClusterCallsOptions) {
+    this.#options = options;
+    this.#moves = new ShardMoves({ ...options, reports: (signal) => this.reports(signal) });
+    const { coordinator } = options;
+    const leadership = { leader: () => coordinator.leader, notLeader: () => coordinator.notLeader() };
+    this.#buckets = new BucketChanges({ ...options, ...leadership });
+  }
+
+  api(): CoordinatorApi {
+    const { coordinator } = this.#options;
+    return {
+      createRemap: (wish) => coordinator.createRemap(wish),
+      previewRemap: (wish, signal) => coordinator.previewRemap(wish, signal),
+      getRemap: (id) => this.#remap(id),
+      listRemaps: (query, signal) => this.#remaps(query, signal),
+      watchRemap: (id, signal) => this.#watch(id, signal),
+      orderRemap: (id, order, by) => this.#order(id, order, by),
+      listAddresses: (query) => coordinator.listAddresses(query),
+      addAddress: (wish, by) => coordinator.addAddress(wish, by),
+      removeAddress: (address, by) => coordinator.removeAddress(address, by),
+      listInstances: (query) => coordinator.listInstances(query),
+      removeInstance: (name, by) => coordinator.removeInstance(name, by),
+      listGateways: () => coordinator.listGateways(),
+      removeGateway: (name, by) => coordinator.removeGateway(name, by),
+      beginAnew: (by) => coordinator.beginAnew(by),
+      listMembers: async () => this.#members(),
+      listShards: (signal) => this.#shards(signal),
+      moveShard: (move, by, signal) => this.#moves.order(move, by, signal),
+      setBuckets: (address, buckets, by, signal) => this.#buckets.order(address, buckets, by, signal),
+    };
+  }
+
+  async assignment(): Promise<Assignment> {
+    const { current } = this.#options.epochs;
+    if (current === undefined) throw new Refusal(noEpoch);
+    return current;
+  }
+
+  /** A remap that the leader knows, or else an older one from the stream. */
+  async #remap(id: string): Promise<Reply<Remap>> {
+    const { coordinator, bus } = this.#options;
+    const known = await coordinator.getRemap(id);
+    if (known.ok || known.error.code !== "UNKNOWN_REMAP") return known;
+    const signal = AbortSignal.timeout(askDeadlineMs);
+    try {
+      const old = await remapInHistory(bus, id, signal);
+      return old === undefined ? known : { ok: true, value: old };
+    } catch (error) {
+      if (!(error instanceof BusError) && !signal.aborted) throw error;
+      const message = `the leader does not know remap ${id}, and could not read the history from NATS: try again`;
+      return { ok: false, error: { code: "STORE_UNAVAILABLE", message } };
+    }
+  }
+
+  /** A remap that only the stream has is refused like an ended one that the leader knows. */
+  async #order(id: string, order: RemapOrder, by: string): Promise<Reply<Remap>> {
+    const answer = await this.#options.coordinator.orderRemap(id, order, by);
+    if (answer.ok || answer.error.code !== "UNKNOWN_REMAP") return answer;
+    const old = await this.#remap(id);
+    if (!old.ok) return old;
+    if (!hasEnded(old.value)) return answer;
+    const message = `${order.kind} is not possible while the remap is ${old.value.phase}: it has ended`;
+    return { ok: false, error: { code: "WRONG_PHASE", message } };
+  }
+
+  async *#watch(id: string, signal: AbortSignal): AsyncGenerator<Remap, void, undefined> {
+    const { coordinator } = this.#options;
+    if (coordinator.leader?.cluster.remaps.has(id) !== false) return yield* coordinator.watchRemap(id, signal);
+    const old = await this.#remap(id);
+    if (!old.ok) throw new Refusal(old.error);
+    yield old.value;
+  }
+
+  /** Remaps that the leader knows, and then, page by page, older ones from the stream. */
+  async #remaps(query: RemapQuery, signal: AbortSignal): Promise<Reply<Page<Remap>>> {
+    const { coordinator, bus } = this.#options;
+    if (!isHistoryToken(query.pageToken)) return await coordinator.listRemaps(query);
+    const leader = coordinator.leader;
+    if (leader === undefined) return { ok: false, error: coordinator.notLeader() };
+    const page = await remapHistory(bus, query, (id) => leader.cluster.remaps.has(id), signal);
+    return { ok: true, value: page };
+  }
+
+  #members(): Reply<readonly MemberView[]> {
+    const { coordinator, membership } = this.#options;
+    const leader = coordinator.leader;
+    if (leader === undefined) return { ok: false, error: coordinator.notLeader() };
+    return { ok: true, value: membersOf(membership.members(), leader) };
+  }
+
+  async #shards(signal: AbortSignal): Promise<Reply<ShardsView>> {
+    const { current } = this.#options.epochs;
+    if (current === undefined) return { ok: false, error: noEpoch };
+    const [reports, stored] = await Promise.all([this.reports(signal), this.#storedMessages(signal)]);
+    return { ok: true, value: { shards: shardsOf(current, reports, stored), addresses: bucketsOf(current) } };
+  }
+
+  /** Reports of all known trackers that answer. */
+  async reports(signal: AbortSignal): Promise<PeerReport[]> {
+    const { trackerEndpoints, epochs, peers, membership } = this.#options;
+    const assigned = epochs.current === undefined ? [] : [...trackersOf(epochs.current).values()];
+    const named = [...assigned, ...livingTrackers(membership.members()).slice(0, candidatesMax)];
+    const endpoints = new Set([...named.map(({ endpoint }) => endpoint), ...trackerEndpoints]);
+    const reports = await Promise.all([...endpoints].map((endpoint) => peers.report(endpoint, [], signal)));
+    const byName = new Map<string, PeerReport>();
+    for (const report of reports) if (report !== undefined && !byName.has(report.name)) byName.set(report.name, report);
+    return [...byName.values()];
+  }
+
+  /** Number of messages in the stream, by shard. */
+  async #storedMessages(signal: AbortSignal): Promise<ReadonlyMap<number, number>> {
+    const connection = await this.#options.bus.connection(signal);
+    const manager = await connection.jetstreamManager({ timeout: askDeadlineMs });
+    const { state } = await manager.streams.info(flowStreamName, { subjects_filter: flowSubjects });
+    return new Map(Object.entries(state.subjects ?? {}).map(([subject, count]) => [shardOfSubject(subject), count]));
+  }
+}
+
+function shardOfSubject(subject: string): number {
+  return Number(subject.slice(subject.lastIndexOf(".") + 1));
+}
+
+const noEpoch: DetailedError = {
+  code: "STORE_UNAVAILABLE",
+  message: "no epoch is known yet: check that a tracker is running, and that this coordinator reaches NATS",
+};

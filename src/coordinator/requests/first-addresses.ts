@@ -1,0 +1,24 @@
+/** Address mappings from the coordinator's configuration. Each is added once, when its instance is first known. */
+import type { IpAddress } from "../../flow/address.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
+import type { InventoryRequests } from "./inventory-requests.ts";
+
+export interface FirstAddress {
+  readonly address: IpAddress;
+  readonly instance: string;
+  readonly private?: IpAddress;
+}
+
+/** Skips every address that is mapped or was ever removed, so that operators' changes are kept. */
+export async function addFirstAddresses(
+  wanted: readonly FirstAddress[],
+  cluster: ClusterState,
+  requests: InventoryRequests,
+): Promise<void> {
+  for (const wish of wanted) {
+    const { addresses, retiredGenerations, nodes } = cluster.inventory;
+    if (addresses.has(wish.address) || retiredGenerations.has(wish.address)) continue;
+    if (nodes.get(wish.instance)?.kind !== "agent") continue;
+    await requests.addAddress(wish, "configuration");
+  }
+}

@@ -1,0 +1,182 @@
+/** The leader's handlers for requests about addresses, instances and gateways. */
+import { type IpAddress, sortedIpAddresses } from "../../flow/address.ts";
+import { type AddressWish, type NodeRecord, planAddress } from "../../inventory/inventory.ts";
+import type { BatonError } from "../../node/error.ts";
+import { holderOf, placementOf, relayOf } from "../../remap/address-remaps.ts";
+import { hasEnded, isPending } from "../../remap/phase.ts";
+import type { AddressView, GatewayView, InstanceView } from "../../rpc/codec/inventory-codec.ts";
+import type { AddressQuery, Page, PageQuery } from "../../rpc/server/coordinator-server.ts";
+import { type Answer, accept, reject } from "../dependencies.ts";
+import type { FencedNode } from "../nodes/fenced-node.ts";
+import type { Conductor } from "../reconciler.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
+import type { HostClaims } from "../state/host-claims.ts";
+import type { SerialQueue } from "./serial-queue.ts";
+
+const allItems: PageQuery = { pageSize: 0, pageToken: "" };
+
+export class InventoryRequests {
+  readonly #cluster: ClusterState;
+  readonly #conductor: Conductor;
+  readonly #turns: SerialQueue;
+
+  constructor(cluster: ClusterState, conductor: Conductor, turns: SerialQueue) {
+    this.#cluster = cluster;
+    this.#conductor = conductor;
+    this.#turns = turns;
+  }
+
+  /** In the order of their numbers. Pages are in the order of the addresses' texts, which costs no sorting. */
+  addresses({ instance, pageSize, pageToken }: AddressQuery = { instance: "", ...allItems }): Page<AddressView> {
+    const views = (addresses: readonly IpAddress[]) => addresses.flatMap((address) => this.#addressView(address) ?? []);
+    if (instance !== "") return { items: views(sortedIpAddresses(this.#cluster.heldBy(instance))), nextPageToken: "" };
+    if (pageSize === 0) {
+      const all = sortedIpAddresses(this.#cluster.inventory.addresses.keys());
+      return { items: views(all), nextPageToken: "" };
+    }
+    const page = this.#cluster.addressesAfter(pageToken, pageSize);
+    return { items: views(page), nextPageToken: page.length < pageSize ? "" : (page.at(-1) ?? "") };
+  }
+
+  addAddress(wish: AddressWish, by: string): Promise<Answer<AddressView>> {
+    return this.#turns.take(async () => {
+      const { inventory, config } = this.#cluster;
+      const reserved = this.#cluster.reservedAt(wish.instance);
+      const plan = planAddress(inventory, wish, reserved, config.publicPrefixes);
+      if (!plan.ok) return reject(plan.refusal);
+      const fault = this.#cluster.claims.fault(wish.instance, plan.value.private);
+      if (fault !== undefined) return reject(fault);
+      const audit = { action: "address-add", entry: { by, address: wish.address, instance: wish.instance } };
+      const changed = await this.#conductor.change({ kind: "address-set", record: plan.value }, audit);
+      if (!changed.ok) return changed;
+      const { address, instance, private: own, generation } = plan.value;
+      return accept({ address, instance, private: own, generation });
+    });
+  }
+
+  removeAddress(address: IpAddress, by: string): Promise<Answer<void>> {
+    return this.#turns.take(async () => {
+      const chain = this.#cluster.chain(address);
+      if (chain === undefined)
+        return refuse("UNKNOWN_ADDRESS", `${address} is not mapped: run "baton addresses list" to see all addresses`);
+      const open = this.#cluster.remapsOf(address).find(({ record }) => !hasEnded(record));
+      if (open !== undefined)
+        return refuse(
+          "ADDRESS_BUSY",
+          `remap ${open.record.id} of ${address} is ${open.record.phase.kind}: end it first`,
+        );
+      const generations = this.#cluster.remapsOf(address).map(({ record }) => record.generation);
+      const generation = generations.reduce((a, b) => (a > b ? a : b), holderOf(chain).generation);
+      const audit = { action: "address-remove", entry: { by, address } };
+      const changed = await this.#conductor.change({ kind: "address-removed", address, generation }, audit);
+      return changed.ok ? accept(undefined) : changed;
+    });
+  }
+
+  /** By name. */
+  instances({ pageSize, pageToken }: PageQuery = allItems): Page<InstanceView> {
+    const rest = this.#nodesOf("agent").filter(({ name }) => name > pageToken);
+    const page = pageSize === 0 ? rest : rest.slice(0, pageSize);
+    const nextPageToken = page.length < rest.length ? (page.at(-1)?.name ?? "") : "";
+    const { claims } = this.#cluster;
+    return { items: page.map((record) => this.#instanceView(record, claims)), nextPageToken };
+  }
+
+  gateways(): readonly GatewayView[] {
+    return this.#nodesOf("gateway").map(({ name, version }) => {
+      const node = this.#cluster.nodes.get(name);
+      return {
+        name,
+        connected: node?.connected === true,
+        ...(node?.lastSeenMs !== undefined && { lastSeenMs: node.lastSeenMs }),
+        version,
+        current: node?.connected === true && node.current,
+        ...heldBackOf(node),
+        troubles: node?.connected === true ? node.facts().faults.map(({ message }) => message) : [],
+      };
+    });
+  }
+
+  removeInstance(name: string, by: string): Promise<Answer<void>> {
+    return this.#turns.take(async () => {
+      if (this.#cluster.inventory.nodes.get(name)?.kind !== "agent")
+        return refuse("UNKNOWN_INSTANCE", `there is no instance ${name}`);
+      const held = sortedIpAddresses(this.#cluster.heldBy(name));
+      if (held.length > 0) return refuse("ADDRESS_BUSY", `${held.join(", ")} is mapped to ${name}: remap it first`);
+      // Only a remap before its flip is in the way. A target past its flip holds the address, which is refused above,
+      // or has lost it to a later remap, which must not wait for a dead instance.
+      const target = this.#cluster.openRemaps().find(({ record }) => record.target === name && isPending(record));
+      if (target !== undefined)
+        return refuse("ADDRESS_BUSY", `${name} is the target of remap ${target.record.id}: abort it first`);
+      if (this.#cluster.nodes.get(name)?.connected === true)
+        return refuse("WRONG_PHASE", `the agent of ${name} is connected: stop it first, or it registers again at once`);
+      return await this.#removeNode(name, "instance-remove", by);
+    });
+  }
+
+  removeGateway(name: string, by: string): Promise<Answer<void>> {
+    return this.#turns.take(async () => {
+      const gateway = this.gateways().find((candidate) => candidate.name === name);
+      if (gateway === undefined) return refuse("UNKNOWN_GATEWAY", `there is no gateway ${name}`);
+      if (gateway.connected)
+        return refuse("WRONG_PHASE", `gateway ${name} is connected: stop it first, or it registers again at once`);
+      return await this.#removeNode(name, "gateway-remove", by);
+    });
+  }
+
+  /** Accepts the states of held-back nodes, so that the leader may replace them by what follows from the inventory. */
+  beginAnew(by: string): Promise<Answer<readonly string[]>> {
+    return this.#turns.take(async () => {
+      const [first] = this.#cluster.unexplained();
+      if (first === undefined)
+        return refuse("WRONG_PHASE", "no connected node is held back, so there is nothing to accept");
+      if (this.#cluster.unexplained().every(({ acceptable }) => !acceptable))
+        return refuse("NODE_HELD_BACK", `the state of ${first.name} can't be accepted: ${first.unexplained}`);
+      const nodes = this.#cluster.unexplained().filter(({ acceptable }) => acceptable);
+      const entry = { by, nodes: nodes.length, first: nodes[0]?.name ?? "" };
+      return await this.#conductor.beginAnew({ action: "begin-anew", entry });
+    });
+  }
+
+  async #removeNode(name: string, action: string, by: string): Promise<Answer<void>> {
+    const changed = await this.#conductor.change({ kind: "node-removed", name }, { action, entry: { by, node: name } });
+    return changed.ok ? accept(undefined) : changed;
+  }
+
+  #nodesOf(kind: "agent" | "gateway") {
+    const nodes = [...this.#cluster.inventory.nodes.values()].filter((node) => node.kind === kind);
+    return nodes.sort((left, right) => (left.name < right.name ? -1 : 1));
+  }
+
+  #instanceView({ name, privateAddresses, version }: NodeRecord, claims: HostClaims): InstanceView {
+    const node = this.#cluster.nodes.get(name);
+    return {
+      name,
+      privateAddresses,
+      addresses: sortedIpAddresses(this.#cluster.heldBy(name)),
+      connected: node?.connected === true,
+      ...(node?.lastSeenMs !== undefined && { lastSeenMs: node.lastSeenMs }),
+      version,
+      ...heldBackOf(node),
+      troubles: claims.troubles(name),
+      flowsUnknown: node?.connected !== true || this.#cluster.world.agents.get(name)?.status.flowsUnpublished === true,
+    };
+  }
+
+  #addressView(address: IpAddress): AddressView | undefined {
+    const chain = this.#cluster.chain(address);
+    if (chain === undefined) return undefined;
+    const relay = relayOf(chain)?.instance;
+    const open = this.#cluster.remapsOf(address).filter(({ record }) => !hasEnded(record));
+    const newest = open.sort((a, b) => Number(b.record.generation - a.record.generation))[0];
+    return { ...placementOf(chain), ...(relay && { relay }), ...(newest && { remap: newest.record.id }) };
+  }
+}
+
+function heldBackOf(node: FencedNode | undefined): { readonly heldBack?: string } {
+  return node?.unexplained === undefined ? {} : { heldBack: node.unexplained };
+}
+
+function refuse(code: BatonError["code"], message: string): Answer<never> {
+  return reject({ code, message });
+}

@@ -1,0 +1,191 @@
+/**
+ * The leader's handlers for requests about remaps: create, preview, get, list, abort, cut, release, and change the
+ * deadline.
+ *
+ * Remaps of different addresses are stored together. Each reserves its private address and its links as soon as it is planned.
+ */
+import { isDeepStrictEqual } from "node:util";
+import type { IpAddress } from "../../flow/address.ts";
+import { areSamePorts } from "../../flow/port.ts";
+import type { BatonError } from "../../node/error.ts";
+import { relayLinkOf } from "../../remap/entry.ts";
+import { hasEnded } from "../../remap/phase.ts";
+import { type Plan, planRemap, type RemapRequest, startRemap } from "../../remap/plan.ts";
+import type { RemapState } from "../../remap/record.ts";
+import type { Remap, RemapPolicy } from "../../remap/remap.ts";
+import { remapOf } from "../../remap/view.ts";
+import type { Page, RemapQuery } from "../../rpc/server/coordinator-server.ts";
+import { type Answer, type Audit, type AuditEntry, accept, type ConductorPorts, reject } from "../dependencies.ts";
+import { historyToken } from "../events/remap-history.ts";
+import type { Conductor, RemapCommand } from "../reconciler.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
+import type { SerialQueue } from "./serial-queue.ts";
+
+/** Maximum number of remaps in a list. The newest are kept. */
+const listedMax = 1_000;
+
+export class RemapRequests {
+  readonly #cluster: ClusterState;
+  readonly #conductor: Conductor;
+  readonly #ports: ConductorPorts;
+  readonly #turns: SerialQueue;
+
+  constructor(cluster: ClusterState, conductor: Conductor, ports: ConductorPorts, turns: SerialQueue) {
+    this.#cluster = cluster;
+    this.#conductor = conductor;
+    this.#ports = ports;
+    this.#turns = turns;
+  }
+
+  create(request: RemapRequest): Promise<Answer<Remap>> {
+    return this.#turns.takeFor([request.address, request.idempotencyKey], async () => {
+      const earlier = this.#cluster.remapByKey(request.idempotencyKey);
+      if (earlier !== undefined) return sameWish(earlier, request);
+      const same = this.underWay(request);
+      if (same !== undefined) return accept(same);
+      const plan = this.plan(request);
+      const [refusal] = plan.refusals;
+      if (plan.draft === undefined)
+        return reject(refusal ?? { code: "INTERNAL", message: "the plan has neither a draft nor a refusal" });
+      const record = startRemap(plan.draft, this.#ports.newId(), this.#ports.clock.nowMs());
+      const { address, target } = record;
+      const { ports } = record.policy;
+      const audit = auditOf("remap-create", request.requestedBy, record.id, {
+        address,
+        target,
+        ...(ports && { ports: ports.join() }),
+      });
+      const begun = await this.#conductor.begin(record, audit);
+      if (!begun.ok) return begun;
+      return accept(remapOf(this.#cluster.remaps.get(record.id) ?? begun.value));
+    });
+  }
+
+  /**
+   * The open remap that has moved the address to this target with these options. Whoever repeats a command, because its
+   * answer was lost, gets the remap that the first one started. Before the flip a repeat is refused with that remap's id
+   * instead, as version 0.1.0 promises.
+   */
+  underWay({ address, target, policy }: Pick<RemapRequest, "address" | "target" | "policy">): Remap | undefined {
+    const chain = this.#cluster.chain(address);
+    const newest = chain?.pending === undefined ? chain?.flipped[0] : undefined;
+    if (newest === undefined || newest.record.target !== target || hasEnded(newest.record)) return undefined;
+    const endsRelay = relayLinkOf(newest.record) !== undefined && policy.steer === undefined;
+    const wantsRelay = policy.steer === "source" && newest.record.policy.steer === undefined;
+    return endsRelay || wantsRelay || !haveSameOptions(newest.record.policy, policy) ? undefined : remapOf(newest);
+  }
+
+  plan(request: RemapRequest): Plan {
+    const { inventory, world, config, recentLinks } = this.#cluster;
+    const input = { inventory, holdings: this.#cluster, world, fabric: config.fabric, recentLinks };
+    const { draft, ...plan } = planRemap(request, input);
+    const owners = draft?.owners.map(({ owner }) => owner) ?? [];
+    const heldBack = this.#heldBack(
+      [request.target, plan.source, draft?.relay?.instance ?? plan.source, ...owners],
+      plan.source === "",
+    );
+    const { targetPrivate } = plan;
+    const claim = targetPrivate && this.#cluster.claims.fault(request.target, targetPrivate);
+    const first = heldBack ?? claim;
+    if (first !== undefined) return { ...plan, refusals: [first, ...plan.refusals] };
+    return { ...plan, ...(draft && { draft }) };
+  }
+
+  /**
+   * Refuses a remap that needs a held-back node: any gateway, or an agent that takes part. If the address is unknown
+   * (`any`), every held-back node counts, because a lost store is then the likely cause.
+   */
+  #heldBack(agents: readonly string[], any: boolean): BatonError | undefined {
+    const nodes = this.#cluster.unexplained();
+    const inTheWay = nodes.filter(({ name, kind }) => any || kind === "gateway" || agents.includes(name));
+    const [first, ...others] = inTheWay;
+    if (first === undefined) return undefined;
+    const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
+    return { code: "NODE_HELD_BACK", message: `${first.name}${more} is held back: ${first.unexplained}` };
+  }
+
+  get(id: string): Answer<Remap> {
+    const state = this.#cluster.remaps.get(id);
+    return state === undefined ? reject(unknown(id)) : accept(remapOf(state));
+  }
+
+  list(address: IpAddress | undefined, openOnly: boolean): readonly Remap[] {
+    const known = address === undefined ? [...this.#cluster.remaps.values()] : [...this.#cluster.remapsOf(address)];
+    const chosen = openOnly ? known.filter(({ record }) => !hasEnded(record)) : known;
+    chosen.sort((a, b) => (b.record.phaseAtMs.preparing ?? 0) - (a.record.phaseAtMs.preparing ?? 0));
+    return chosen.slice(0, listedMax).map(remapOf);
+  }
+
+  /** Newest first. After the last page that the leader knows follow those of {@link remapHistory}. */
+  page({ address, openOnly, pageSize, pageToken }: RemapQuery): Page<Remap> {
+    if (pageSize === 0) return { items: this.list(address, openOnly), nextPageToken: "" };
+    const known = address === undefined ? [...this.#cluster.remaps.values()] : this.#cluster.remapsOf(address);
+    const wanted = known
+      .filter(({ record }) => !openOnly || !hasEnded(record))
+      .map((state) => ({ state, token: tokenOf(state) }))
+      .filter(({ token }) => pageToken === "" || token < pageToken)
+      .sort((a, b) => (a.token < b.token ? 1 : -1));
+    const page = wanted.slice(0, pageSize);
+    const last = openOnly ? "" : historyToken(undefined);
+    const nextPageToken = page.length < wanted.length ? (page.at(-1)?.token ?? "") : last;
+    return { items: page.map(({ state }) => remapOf(state)), nextPageToken };
+  }
+
+  async command(id: string, event: RemapCommand, by: string): Promise<Answer<Remap>> {
+    const more = event.kind === "deadline" ? { deadlineMs: event.deadlineMs ?? null } : {};
+    const answer = await this.#conductor.command(id, event, auditOf(`remap-${event.kind}`, by, id, more));
+    if (!answer.ok) return answer;
+    if (answer.value.back) return await this.#moveBack(answer.value.state, by);
+    return accept(remapOf(this.#cluster.remaps.get(id) ?? answer.value.state));
+  }
+
+  /**
+   * A remap past its flip is not undone. Instead, a new remap moves the address back. A repeated request returns the
+   * same new remap. It follows the target's connections, so it is refused while the target's agent is offline: breaking
+   * connections takes an explicit request. It never takes an instance offline.
+   */
+  async #moveBack({ record }: RemapState, by: string): Promise<Answer<Remap>> {
+    const chain = this.#cluster.remapsOf(record.address).filter((state) => state.record.generation > record.generation);
+    const running = chain.find((state) => state.record.target === record.source && !hasEnded(state.record));
+    if (running !== undefined) return accept(remapOf(running));
+    const tries = chain.filter((state) => state.record.idempotencyKey.startsWith(`back.${record.id}.`)).length;
+    const { deadlineMs: _over, ...policy }: RemapPolicy = record.policy;
+    return await this.create({
+      address: record.address,
+      target: record.source,
+      policy: { ...policy, follow: true, offlineSource: false },
+      requestedBy: by,
+      idempotencyKey: `back.${record.id}.${tries + 1}`,
+    });
+  }
+}
+
+/** Grows with the time at which the remap began. */
+function tokenOf({ record }: RemapState): string {
+  return `${String(record.phaseAtMs.preparing ?? 0).padStart(16, "0")}.${record.id}`;
+}
+
+function auditOf(action: string, by: string, remap: string, more: AuditEntry): Audit {
+  return { action, entry: { by, remap, ...more } };
+}
+
+function sameWish(earlier: RemapState, request: RemapRequest): Answer<Remap> {
+  const { address, target, id, policy } = earlier.record;
+  if (address === request.address && target === request.target && areSamePorts(policy.ports, request.policy.ports))
+    return accept(remapOf(earlier));
+  const message = `idempotency key ${request.idempotencyKey} was already used for remap ${id} of ${address} to ${target}: use a new key`;
+  return reject({ code: "INVALID_ARGUMENT", message });
+}
+
+function unknown(id: string) {
+  return {
+    code: "UNKNOWN_REMAP",
+    message: `there is no remap ${id}: run "baton remaps list" to see all remaps`,
+  } as const;
+}
+
+/** Apart from the steering, which depends on the address's relay. */
+function haveSameOptions(left: RemapPolicy, right: RemapPolicy): boolean {
+  const rest = ({ ports: _ports, steer: _steer, ...options }: RemapPolicy): object => options;
+  return areSamePorts(left.ports, right.ports) && isDeepStrictEqual(rest(left), rest(right));
+}

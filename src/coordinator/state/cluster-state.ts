@@ -1,0 +1,323 @@
+/**
+ * Everything that a leader knows: the inventory, the remaps and the nodes. Computes every node's desired state from it.
+ *
+ * All methods are synchronous.
+ */
+import type { IpAddress } from "../../flow/address.ts";
+import { changedLayouts, type LayoutMap } from "../../flow/layout.ts";
+import {
+  applyEntry,
+  emptyInventory,
+  type Inventory,
+  type InventoryEntry,
+  type Reservation,
+} from "../../inventory/inventory.ts";
+import { entriesAfter, mappingKey } from "../../node/gateway-change.ts";
+import type { LinkId } from "../../node/state.ts";
+import type { NodeKind } from "../../node/status.ts";
+import { type Chain, chainOf, instancesOf, laterOf } from "../../remap/address-remaps.ts";
+import type { View } from "../../remap/checklist.ts";
+import type { Holdings } from "../../remap/plan.ts";
+import { type ProjectionConfig, projectAgent } from "../../remap/projection.ts";
+import type { RemapRecord, RemapState } from "../../remap/record.ts";
+import { isHeldBack } from "../../remap/switching.ts";
+import type { AgentFacts, GatewayFacts, World } from "../../remap/world.ts";
+import { type Content, FencedNode, type Leadership } from "../nodes/fenced-node.ts";
+import { endedRemapsMax } from "../store/stored-remaps.ts";
+import { AddressIndex } from "./address-index.ts";
+import { GatewayProjection } from "./gateway-projection.ts";
+import { HostClaims } from "./host-claims.ts";
+import { HostIndex } from "./host-index.ts";
+import { RemapIndex } from "./remap-index.ts";
+
+/** Number of recently assigned links that are not assigned again while others are free. */
+const recentLinksMax = 512;
+/** Addresses in one step of {@link ClusterState.load}. */
+const loadedAtOnce = 200;
+
+export class ClusterState implements Holdings {
+  readonly config: ProjectionConfig;
+  readonly #leadership: Leadership;
+  readonly #nodes = new Map<string, FencedNode>();
+  readonly #agents = new Map<string, AgentFacts>();
+  readonly #gateways = new Map<string, GatewayFacts>();
+  /** Nodes that were held back when they last reported. */
+  readonly #unexplained = new Set<FencedNode>();
+  readonly #hosts = new HostIndex();
+  readonly #inventory = emptyInventory();
+  /** The newest remap of an address describes its relay. While the store is loaded, the address may not be known yet. */
+  readonly #remaps = new RemapIndex(endedRemapsMax, ({ policy, address, generation }) => {
+    const { addresses, retiredGenerations } = this.#inventory;
+    const newest = addresses.get(address)?.generation;
+    return (
+      policy.steer === "source" && (newest === undefined ? !retiredGenerations.has(address) : newest === generation)
+    );
+  });
+  readonly #addresses = new AddressIndex();
+  /** New remaps whose first record is being written. */
+  readonly #unstored = new Set<RemapRecord>();
+  readonly #gatewayProjection: GatewayProjection;
+  #gatewayContent: Extract<Content, { kind: "gateway" }> | undefined;
+  #layouts: LayoutMap = new Map();
+  #recentLinks: LinkId[] = [];
+
+  constructor(config: ProjectionConfig, leadership: Leadership) {
+    this.config = config;
+    this.#leadership = leadership;
+    this.#gatewayProjection = new GatewayProjection(config, (address) => this.chain(address));
+  }
+
+  /** Takes up what was stored, in short steps. Call nothing else before it has ended. */
+  *load(inventory: Inventory, remaps: readonly RemapState[]): Generator<void, void> {
+    for (const state of remaps) {
+      this.#remaps.put(state);
+      this.#noteLinks(state);
+      yield;
+    }
+    for (const [address, generation] of inventory.retiredGenerations)
+      this.#inventory.retiredGenerations.set(address, generation);
+    let loaded = 0;
+    for (const record of inventory.nodes.values()) {
+      this.apply({ kind: "node-set", record });
+      if (++loaded % loadedAtOnce === 0) yield;
+    }
+    for (const record of inventory.addresses.values()) {
+      this.apply({ kind: "address-set", record });
+      if (++loaded % loadedAtOnce === 0) yield;
+    }
+    yield* this.#gatewayProjection.load();
+  }
+
+  get inventory(): Inventory {
+    return this.#inventory;
+  }
+
+  get world(): World {
+    return { agents: this.#agents, gateways: this.#gateways };
+  }
+
+  get claims(): HostClaims {
+    return new HostClaims(this.world, this.config.fabric, this.#hosts);
+  }
+
+  get remaps(): ReadonlyMap<string, RemapState> {
+    return this.#remaps.all;
+  }
+
+  get recentLinks(): readonly LinkId[] {
+    return this.#recentLinks;
+  }
+
+  get usedLinks(): ReadonlySet<LinkId> {
+    const planned = [...this.#unstored].flatMap(({ owners }) => owners.map(({ link }) => link));
+    return new Set([...this.#addresses.usedLinks, ...planned]);
+  }
+
+  get nodes(): ReadonlyMap<string, FencedNode> {
+    return this.#nodes;
+  }
+
+  /** Connected nodes that are held back, because the store can't explain their states. */
+  unexplained(): readonly FencedNode[] {
+    return [...this.#unexplained].filter(({ unexplained }) => unexplained !== undefined);
+  }
+
+  /** An operator accepted the node states of terms up to this one; 0: none. */
+  get acceptedTerm(): bigint {
+    return this.#leadership.history.accepted;
+  }
+
+  get term(): bigint {
+    return this.#leadership.term;
+  }
+
+  /** Accepts the states that the nodes hold now. Returns the names of the nodes that are no longer held back. */
+  acceptAll(): readonly string[] {
+    this.#leadership.history.accept(this.#leadership.term);
+    const released = this.unexplained().filter((node) => node.reconsider());
+    for (const node of released) this.noteFacts(node);
+    return released.map(({ name }) => name);
+  }
+
+  openRemaps(): readonly RemapState[] {
+    return [...this.#remaps.open.values()];
+  }
+
+  remapsOf(address: IpAddress): readonly RemapState[] {
+    return this.#remaps.of(address);
+  }
+
+  remapByKey(idempotencyKey: string): RemapState | undefined {
+    return this.#remaps.byKey(idempotencyKey);
+  }
+
+  chain(address: IpAddress): Chain | undefined {
+    return this.#addresses.get(address);
+  }
+
+  /** Mapped addresses that follow `previous` in the order of their texts, at most `max`. */
+  addressesAfter(previous: string, max: number): readonly IpAddress[] {
+    const { mappings } = this.#gatewayProjection.state();
+    return entriesAfter(mappings, previous, mappingKey, max).map(({ address }) => address);
+  }
+
+  reservedAt(instance: string): readonly Reservation[] {
+    const planned = [...this.#unstored]
+      .filter(({ target }) => target === instance)
+      .map(({ address, targetPrivate }) => ({ address, instance, private: targetPrivate }));
+    return [...this.#addresses.reservedAt(instance), ...planned];
+  }
+
+  /** Keeps other plans from the private address and the links of a new remap, until disposed. */
+  reserve(record: RemapRecord): Disposable {
+    this.#unstored.add(record);
+    return { [Symbol.dispose]: () => void this.#unstored.delete(record) };
+  }
+
+  heldBy(instance: string): readonly IpAddress[] {
+    return this.#addresses.heldBy(instance);
+  }
+
+  takesOffline(instance: string): RemapState | undefined {
+    return this.openRemaps().find(
+      ({ record: { source, phase } }) => source === instance && phase.kind === "finalizing" && phase.offline === true,
+    );
+  }
+
+  /** Open remaps of the addresses in which the instance has or had a part. */
+  openRemapsAt(instance: string): readonly RemapState[] {
+    if (this.#remaps.open.size === 0) return [];
+    const own = this.#addresses.chainsAt(instance).flatMap(({ base }) => this.remapsOf(base.address));
+    return own.filter(({ record }) => this.#remaps.open.has(record.id));
+  }
+
+  /** Layouts of the addresses that have or had more than one bucket. */
+  get layouts(): LayoutMap {
+    return this.#layouts;
+  }
+
+  /** Sets the layouts of the newest epoch. Returns the agents whose desired states change. */
+  applyLayouts(layouts: LayoutMap): readonly string[] {
+    const changed = [...changedLayouts(this.#layouts, layouts)];
+    this.#layouts = layouts;
+    return changed.flatMap((address) => {
+      this.#refresh(address);
+      const chain = this.chain(address);
+      return chain === undefined ? [] : instancesOf(chain);
+    });
+  }
+
+  view(state: RemapState): View {
+    const chain = this.chain(state.record.address);
+    if (chain === undefined) throw new Error(`the address of remap ${state.record.id} is not mapped`);
+    return { world: this.world, chain, later: laterOf(chain, state) };
+  }
+
+  apply(entry: InventoryEntry): void {
+    applyEntry(this.#inventory, entry);
+    switch (entry.kind) {
+      case "address-set":
+        this.#refresh(entry.record.address);
+        return;
+      case "address-removed":
+        this.#refresh(entry.address);
+        return;
+      case "node-set":
+        this.#addNode(entry.record.name, entry.record.kind);
+        return;
+      case "node-removed":
+        this.#nodes.delete(entry.name);
+        this.#hosts.set(entry.name, undefined);
+        this.#agents.delete(entry.name);
+        this.#gateways.delete(entry.name);
+        return;
+      default:
+        entry satisfies never;
+    }
+  }
+
+  putRemap(state: RemapState): void {
+    if (!this.#remaps.all.has(state.record.id)) this.#noteLinks(state);
+    for (const forgotten of this.#remaps.put(state)) this.#refresh(forgotten);
+    this.#refresh(state.record.address);
+  }
+
+  /** For a state with the same record as the present one, and with the same orders for all nodes. */
+  putProgress(state: RemapState): void {
+    this.#remaps.put(state);
+    const chain = this.#chainOf(state.record.address);
+    if (chain !== undefined) this.#addresses.replace(chain);
+  }
+
+  /** Returns the node, and adds it if it is new. */
+  node(name: string, kind: NodeKind): FencedNode {
+    return this.#nodes.get(name) ?? this.#addNode(name, kind);
+  }
+
+  /** Updates {@link world} with what a node has reported. */
+  noteFacts(node: FencedNode): void {
+    if (this.#nodes.get(node.name) !== node) return;
+    if (node.unexplained === undefined) this.#unexplained.delete(node);
+    else this.#unexplained.add(node);
+    this.#hosts.set(node.name, node.kind === "agent" ? node.hello : undefined);
+    if (node.kind === "agent") this.#agents.set(node.name, node.facts() as AgentFacts);
+    else this.#gateways.set(node.name, node.facts() as GatewayFacts);
+  }
+
+  /** Updates the desired states of these agents first, then those of all gateways if `gateways` is true. */
+  project(agents: Iterable<string>, gateways: boolean): void {
+    for (const name of new Set(agents)) this.projectNode(name);
+    if (gateways) for (const name of this.#gateways.keys()) this.projectNode(name);
+  }
+
+  projectNode(name: string): void {
+    const node = this.#nodes.get(name);
+    if (node === undefined) return;
+    if (node.kind === "gateway") this.#want(node, this.#wantedOfGateways());
+    else {
+      const chains = this.#addresses.chainsAt(name);
+      if (chains.some((chain) => isHeldBack(name, chain))) return;
+      this.#want(node, { kind: "agent", state: projectAgent(name, chains, this.config) });
+    }
+  }
+
+  #want(node: FencedNode, content: Content): void {
+    if (node.want(content)) this.noteFacts(node);
+  }
+
+  #wantedOfGateways(): Content {
+    const state = this.#gatewayProjection.state();
+    if (this.#gatewayContent?.state !== state) this.#gatewayContent = { kind: "gateway", state };
+    return this.#gatewayContent;
+  }
+
+  /** Computes again what depends on the address's record, its remaps or its layout. */
+  #refresh(address: IpAddress): void {
+    const chain = this.#chainOf(address);
+    if (chain === undefined) this.#addresses.delete(address);
+    else this.#addresses.set(chain, this.remapsOf(address));
+    this.#gatewayProjection.touch(address);
+  }
+
+  #chainOf(address: IpAddress): Chain | undefined {
+    const base = this.#inventory.addresses.get(address);
+    const layout = this.#layouts.get(address);
+    const chain = base && chainOf(base, this.remapsOf(address));
+    return chain && layout ? { ...chain, layout } : chain;
+  }
+
+  #noteLinks({ record: { owners } }: RemapState): void {
+    const links = owners.map(({ link }) => link);
+    const others = this.#recentLinks.filter((link) => !links.includes(link));
+    this.#recentLinks = [...others, ...links].slice(-recentLinksMax);
+  }
+
+  #addNode(name: string, kind: NodeKind): FencedNode {
+    const known = this.#nodes.get(name);
+    if (known?.kind === kind) return known;
+    const node = new FencedNode(name, kind, this.#leadership);
+    this.#nodes.set(name, node);
+    this.noteFacts(node);
+    return node;
+  }
+}

@@ -1,0 +1,66 @@
+/** The leader's writes to the store. Each one creates a key that was never used before. */
+
+import type { KvBucket } from "../../bus/kv.ts";
+import type { InventoryEntry } from "../../inventory/inventory.ts";
+import type { RemapRecord } from "../../remap/record.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import { endOfTurn } from "../../runtime/slices.ts";
+import { type Audit, type RemapStore, type StoredAudit, StoreFault } from "../dependencies.ts";
+import { acceptedKey, encodeEntry, encodeRemap, inventoryKey, remapKey } from "./stored.ts";
+
+export interface LeaderStoreOptions {
+  readonly bucket: KvBucket;
+  /** Identifies this leadership among all that ever write to the store. */
+  readonly writer: string;
+  /** Number of the newest inventory entry in the store. */
+  readonly lastEntry: number;
+  /** Aborts when the leadership ends. */
+  readonly signal: AbortSignal;
+  /** Duration of a write, for the metrics. */
+  readonly onWrite: (ms: number) => void;
+  /** Called when an operator's action was stored together with its result. */
+  readonly onAudit: (audit: StoredAudit) => void;
+  readonly clock: Clock;
+}
+
+type Encode<T> = (value: T, writer: string, audit?: StoredAudit) => Uint8Array;
+
+export class LeaderStore implements RemapStore {
+  readonly #options: LeaderStoreOptions;
+  #lastEntry: number;
+
+  constructor(options: LeaderStoreOptions) {
+    this.#options = options;
+    this.#lastEntry = options.lastEntry;
+  }
+
+  async putRemap(record: RemapRecord, audit?: Audit): Promise<void> {
+    // Coordinators of version 0.1.0 refuse a store with fields that they don't know. The reason is only for display.
+    const owners = record.owners.map(({ reason: _reason, ...owner }) => owner);
+    await this.#create(remapKey(record.id, record.step), { ...record, owners }, audit, encodeRemap);
+  }
+
+  async putInventory(entry: InventoryEntry, audit?: Audit): Promise<void> {
+    await this.#create(inventoryKey(++this.#lastEntry), entry, audit);
+  }
+
+  async putAccepted(term: bigint, audit?: Audit): Promise<void> {
+    await this.#create(acceptedKey(term), {}, audit);
+  }
+
+  async #create<T>(key: string, value: T, audit?: Audit, encode: Encode<T> = encodeEntry): Promise<void> {
+    const { bucket, writer, signal, onWrite, onAudit, clock } = this.#options;
+    const beganMs = clock.monotonicMs();
+    const stored = audit && { ...audit, atMs: clock.nowMs() };
+    await endOfTurn();
+    try {
+      const created = await bucket.create(key, encode(value, writer, stored), signal);
+      if (created.kind === "taken") throw new StoreFault(`another coordinator has already created ${key}`);
+    } catch (error) {
+      if (error instanceof StoreFault) throw error;
+      throw new StoreFault(`could not store ${key}: ${error instanceof Error ? error.message : String(error)}`);
+    }
+    onWrite(clock.monotonicMs() - beganMs);
+    if (stored !== undefined) onAudit({ ...stored, key });
+  }
+}

@@ -1,0 +1,250 @@
+/**
+ * What the coordinators' keys in the store say together, kept current with every key that is read.
+ *
+ * Every coordinator keeps it, so a takeover reads nothing again. Each value is decoded once, when it arrives, except
+ * records of remaps, of which a leader needs only the newest. A value that can't be read does not stop a follower; a
+ * leader refuses to take over because of it.
+ */
+import type { KvChange } from "../../bus/kv.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import {
+  applyEntry,
+  emptyInventory,
+  type Inventory,
+  type InventoryEntry,
+  subjectOf,
+} from "../../inventory/inventory.ts";
+import type { RemapRecord } from "../../remap/record.ts";
+import type { StoredAudit } from "../dependencies.ts";
+import type { KnownTerm } from "../election/term-history.ts";
+import {
+  acceptedKey,
+  decodeInventoryEntry,
+  decodeLease,
+  decodeRemap,
+  inventoryKey,
+  isOwnKey,
+  type Lease,
+  leaseKey,
+  outlineOfRemap,
+  readEnvelope,
+  StoredValueError,
+} from "./stored.ts";
+import { type StoredRemap, StoredRemaps } from "./stored-remaps.ts";
+
+/** Number of newest leases that are kept. If a node's state is from an older term, the store can't explain it. */
+const leasesKept = 1_000;
+/** Number of newest inventory entries that are kept, even if later entries replace them: their names count as used. */
+const entriesKept = 1_000;
+/** Number of newest operators' actions that a new leader compares with the audit stream. */
+const auditsKept = 100;
+
+/** Maximum number of ended remaps that are discarded in one turn of the event loop. */
+const prunedAtOnce = 1_000;
+/** Old remaps are discarded once for this many records, because each time all those that must stay are checked again. */
+const recordsPerPrune = 100;
+
+/** Everything that a new leader needs. */
+export interface Recovered {
+  readonly inventory: Inventory;
+  /** Oldest first. */
+  readonly remaps: readonly RemapRecord[];
+  /** Number of the newest inventory entry. */
+  readonly lastEntry: number;
+  /** All terms whose leases are in the store. */
+  readonly terms: ReadonlyMap<bigint, KnownTerm>;
+  /** An operator accepted the node states of terms up to this one; 0: none. */
+  readonly acceptedTerm: bigint;
+}
+
+export class StoredCluster {
+  readonly #leases = new Map<bigint, Lease>();
+  readonly #inventory = emptyInventory();
+  /** Number of the newest entry about each subject. */
+  readonly #entries = new Map<string, number>();
+  /** Numbers of entries that a later one replaces, oldest first. */
+  #replaced: number[] = [];
+  readonly #remaps = new StoredRemaps(
+    (key) => this.#discard(key),
+    (stored) => this.#isNeeded(stored),
+  );
+  readonly #faults = new Map<string, StoredValueError>();
+  readonly #obsolete = new Set<string>();
+  /** By the key of their record, oldest first. */
+  readonly #audits = new Map<string, StoredAudit>();
+  /** Keys that are needed only for one of {@link audits}: a new leader finds there what was not published. */
+  readonly #auditOnly = new Set<string>();
+  /** Ids of the remaps among these keys; undefined if the keys have changed since. */
+  #auditedRemaps: ReadonlySet<string | undefined> | undefined;
+  #acceptedTerm = 0n;
+  #newestTerm: bigint | undefined;
+  #lastEntry = 0;
+  #records = 0;
+  #complete = false;
+
+  /** The lease with the highest term. Throws {@link StoredValueError}. */
+  get newestLease(): { readonly term: bigint; readonly lease: Lease } | undefined {
+    if (this.#newestTerm === undefined) return undefined;
+    const lease = this.#leases.get(this.#newestTerm);
+    if (lease !== undefined) return { term: this.#newestTerm, lease };
+    const key = leaseKey(this.#newestTerm);
+    throw this.#faults.get(key) ?? new StoredValueError(`${key} was removed from the store`);
+  }
+
+  /** Number of nodes that were ever seen and not removed. */
+  get nodeCount(): number {
+    return this.#inventory.nodes.size;
+  }
+
+  /** Operators' newest actions that were stored with their results, oldest first. */
+  get audits(): readonly StoredAudit[] {
+    return [...this.#audits.values()].sort((a, b) => a.atMs - b.atMs);
+  }
+
+  /** Takes at most `max` of the keys that can be removed from the store. */
+  takeObsolete(max: number): readonly string[] {
+    if (this.#complete && this.#obsolete.size < max) this.#remaps.prune(prunedAtOnce);
+    const taken: string[] = [];
+    for (const key of this.#obsolete) {
+      if (taken.length === max) break;
+      taken.push(key);
+      this.#obsolete.delete(key);
+      if (this.#auditOnly.delete(key)) this.#auditedRemaps = undefined;
+    }
+    return taken;
+  }
+
+  /**
+   * Takes back keys that could not be removed. They come first again: without its later records, a remap would seem to be at
+   * their step.
+   */
+  putBack(keys: readonly string[]): void {
+    if (keys.length === 0) return;
+    const others = [...this.#obsolete];
+    this.#obsolete.clear();
+    for (const key of [...keys, ...others]) this.#obsolete.add(key);
+  }
+
+  /** Everything that was stored before the watch began has been applied. */
+  noteComplete(): void {
+    this.#complete = true;
+  }
+
+  /** Applies a change of one of the coordinators' keys. Returns who wrote it; undefined if that can't be read. */
+  apply({ key, value }: KvChange): string | undefined {
+    const [kind = "", name = "", step = ""] = key.split(".");
+    this.#faults.delete(key);
+    if (value === undefined) {
+      this.#obsolete.delete(key);
+      if (kind === "remap") this.#remaps.remove(name, Number(step));
+      return undefined;
+    }
+    try {
+      if (kind === "lease") this.#putLease(BigInt(name), value);
+      return isOwnKey(key) ? this.#putRecord(key, value) : undefined;
+    } catch (error) {
+      if (!(error instanceof StoredValueError)) throw error;
+      this.#faults.set(key, error);
+      return undefined;
+    }
+  }
+
+  #putRecord(key: string, data: Uint8Array): string {
+    const [kind, name = "", step = ""] = key.split(".");
+    const { writer, value, audit } = readEnvelope(key, data);
+    if (audit !== undefined) this.#putAudit(key, audit);
+    if (kind === "accepted") this.#putAccepted(BigInt(name));
+    if (kind === "inventory") this.#putEntry(Number(name), decodeInventoryEntry(key, value));
+    if (kind === "remap" && Number(step) >= 1) {
+      // A copy: the value is a part of everything that was received with it.
+      this.#remaps.put({ key, id: name, step: Number(step), ...outlineOfRemap(value), data: Uint8Array.from(data) });
+      if (this.#complete && ++this.#records % recordsPerPrune === 0) this.#remaps.prune(prunedAtOnce);
+    }
+    return writer;
+  }
+
+  /**
+   * What a new leader needs. Yields often, because remaps take long to decode. The inventory's tables change with the
+   * store. Throws {@link StoredValueError}.
+   */
+  *recover(): Generator<void, Recovered> {
+    for (const fault of this.#faults.values()) throw fault;
+    while (this.#remaps.prune(prunedAtOnce)) yield;
+    const remaps: RemapRecord[] = [];
+    for (const { key, data } of [...this.#remaps.values]) {
+      remaps.push(decodeRemap(key, data));
+      yield;
+    }
+    remaps.sort((a, b) => (a.phaseAtMs.preparing ?? 0) - (b.phaseAtMs.preparing ?? 0));
+    yield;
+    const terms = new Map([...this.#leases].map(([term, lease]) => [term, knownTerm(lease)] as const));
+    const [lastEntry, acceptedTerm] = [this.#lastEntry, this.#acceptedTerm];
+    return { inventory: this.#inventory, remaps, lastEntry, terms, acceptedTerm };
+  }
+
+  /**
+   * An ended remap is needed while it describes the relay of its address. It is also needed while the store keeps an earlier
+   * record of it, because the remap would seem to be at that step.
+   */
+  #isNeeded({ id, address, steeredGeneration }: StoredRemap): boolean {
+    const mapped = this.#inventory.addresses.get(address as IpAddress);
+    if (mapped !== undefined && String(mapped.generation) === steeredGeneration) return true;
+    return this.#isKeptForAudit(id);
+  }
+
+  #putLease(term: bigint, value: Uint8Array): void {
+    if (this.#newestTerm === undefined || term > this.#newestTerm) this.#newestTerm = term;
+    this.#leases.set(term, decodeLease(leaseKey(term), value));
+    if (this.#leases.size <= leasesKept) return;
+    const oldest = [...this.#leases.keys()].reduce((a, b) => (a < b ? a : b));
+    this.#leases.delete(oldest);
+    this.#obsolete.add(leaseKey(oldest));
+  }
+
+  #putAccepted(term: bigint): void {
+    const known = this.#acceptedTerm;
+    if (known === term) return;
+    this.#acceptedTerm = known > term ? known : term;
+    if (known > 0n) this.#obsolete.add(acceptedKey(known > term ? term : known));
+  }
+
+  /** Of several entries about the same subject the one with the highest number is valid, in whatever order they come. */
+  #putEntry(n: number, entry: InventoryEntry): void {
+    const subject = subjectOf(entry);
+    const known = this.#entries.get(subject);
+    this.#lastEntry = Math.max(this.#lastEntry, n);
+    if (known === undefined || known <= n) {
+      this.#entries.set(subject, n);
+      applyEntry(this.#inventory, entry);
+    }
+    if (known !== undefined && known !== n) this.#replaced.push(Math.min(known, n));
+    const kept = this.#replaced.findIndex((replaced) => replaced + entriesKept >= this.#lastEntry);
+    const old = this.#replaced.splice(0, kept < 0 ? this.#replaced.length : kept);
+    for (const replaced of old) this.#discard(inventoryKey(replaced));
+  }
+
+  #putAudit(key: string, audit: StoredAudit): void {
+    this.#auditedRemaps = undefined;
+    this.#audits.set(key, { ...audit, key });
+    if (this.#audits.size <= auditsKept) return;
+    const [oldest = key] = this.#audits.keys();
+    this.#audits.delete(oldest);
+    if (this.#auditOnly.delete(oldest)) this.#obsolete.add(oldest);
+  }
+
+  /** The key can be removed, or is needed only until there are enough newer audits. */
+  #discard(key: string): void {
+    const isAudit = this.#audits.has(key);
+    (isAudit ? this.#auditOnly : this.#obsolete).add(key);
+    if (isAudit) this.#auditedRemaps = undefined;
+  }
+
+  #isKeptForAudit(id: string): boolean {
+    this.#auditedRemaps ??= new Set(Array.from(this.#auditOnly, (key) => /^remap\.([^.]+)/.exec(key)?.[1]));
+    return this.#auditedRemaps.has(id);
+  }
+}
+
+function knownTerm({ leader, process: lease }: Lease): KnownTerm {
+  return { leader, lease };
+}

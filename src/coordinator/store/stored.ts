@@ -1,0 +1,259 @@
+/**
+ * The coordinators' records in the store: their keys, their JSON format, and the validation of everything that is read.
+ *
+ * Keys: `lease.<term>`, `accepted.<term>`, `remap.<id>.<step>`, `inventory.<n>`. Each is created once; only a lease is
+ * written again, when it is renewed. The record with the highest step is the current state of a remap. The inventory is
+ * the result of applying its entries in the order of n. `accepted.<term>` says that an operator accepted the node
+ * states of all terms up to this one, so that leaders may replace them.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { z } from "zod";
+import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
+import { type Port, parsePort } from "../../flow/port.ts";
+import type { InventoryEntry } from "../../inventory/inventory.ts";
+import { errorCodes } from "../../node/error.ts";
+import { hookOutcomes } from "../../node/status.ts";
+import { type RemapRecord, switchStages } from "../../remap/record.ts";
+import { remapPhases } from "../../remap/remap.ts";
+import type { StoredAudit } from "../dependencies.ts";
+import { compatibleRemap } from "./compatible-remap.ts";
+import type { StoredRemap } from "./stored-remaps.ts";
+
+const address = z.string().transform((text, context): IpAddress => {
+  const parsed = parseIpAddress(text);
+  if (parsed !== undefined) return parsed;
+  context.addIssue({ code: "custom", message: "expected an IP address", input: text });
+  return z.NEVER;
+});
+const big = z
+  .string()
+  .regex(/^\d{1,20}$/)
+  .transform(BigInt);
+const count = z.int().min(0);
+const text = z.string().max(4_096);
+const port = z.custom<Port>((value) => typeof value === "string" && parsePort(value) === value, "expected a port");
+const place = { instance: text, private: address };
+const channelKind = z.enum(["direct", "vxlan", "ipip", "gre", "wireguard", "ssh"]);
+const endOutcome = z.enum(["completed", "cut", "source-lost", "target-lost"]);
+const error = z.strictObject({ code: z.enum(errorCodes), message: text });
+
+const phase = z.discriminatedUnion("kind", [
+  z.strictObject({ kind: z.literal("preparing") }),
+  z.strictObject({ kind: z.literal("arming") }),
+  z.strictObject({ kind: z.literal("switching"), stage: z.enum(switchStages) }),
+  z.strictObject({
+    kind: z.literal("draining"),
+    cut: z.boolean(),
+    retiring: z.exactOptional(z.literal(true)),
+    released: z.exactOptional(z.literal(true)),
+  }),
+  z.strictObject({
+    kind: z.literal("finalizing"),
+    outcome: endOutcome,
+    released: z.exactOptional(z.literal(true)),
+    offline: z.exactOptional(z.literal(true)),
+  }),
+  z.strictObject({ kind: z.literal("completed"), outcome: endOutcome }),
+  z.strictObject({ kind: z.literal("aborting"), why: error }),
+  z.strictObject({ kind: z.literal("aborted"), why: error }),
+]);
+
+const policy = z.strictObject({
+  deadlineMs: z.exactOptional(count),
+  onDeadline: z.enum(["cut", "wait", "keep"]),
+  lingerMs: count,
+  unknown: z.enum(["follow", "drop", "reset"]),
+  returnPath: z.enum(["channel", "direct"]),
+  channel: z.enum(["auto", ...channelKind.options]),
+  follow: z.boolean(),
+  offlineSource: z.boolean(),
+  udp: z.exactOptional(
+    z.strictObject({
+      idleMs: count,
+      flows: z.enum(["follow", "move"]),
+      exceptPorts: z.array(z.int().min(1).max(65_535)),
+    }),
+  ),
+  clientAffinityMs: z.exactOptional(count),
+  steer: z.exactOptional(z.literal("source")),
+  ports: z.exactOptional(z.array(port).min(1)),
+});
+
+const ownerLink = z.strictObject({
+  remap: text,
+  owner: text,
+  ownerPrivate: address,
+  ownerLinkAddress: text,
+  targetLinkAddress: text,
+  link: z.int().min(1).max(1_023),
+  kind: channelKind,
+  packetSize: count,
+  mtu: count,
+  reason: text.optional(),
+  ownerKey: text.optional(),
+  targetKey: text.optional(),
+  ownerEndpoint: address.optional(),
+  targetEndpoint: address.optional(),
+  loadAtLeast: z.array(z.strictObject({ shard: count, sequence: big })),
+});
+
+const remapRecord: z.ZodType<RemapRecord> = z.strictObject({
+  id: text,
+  step: z.int().min(1),
+  idempotencyKey: text,
+  address,
+  source: text,
+  sourcePrivate: address,
+  sourceGeneration: big,
+  sourceKernel: z.exactOptional(text),
+  target: text,
+  targetPrivate: address,
+  generation: big,
+  relay: z.exactOptional(z.strictObject({ ...place, generation: big })),
+  requestedBy: text,
+  policy,
+  owners: z.array(ownerLink),
+  phase,
+  phaseAtMs: z.partialRecord(z.enum(remapPhases), z.number()),
+  provenMtu: count,
+  flows: z.strictObject({
+    atSwitch: count,
+    remaining: count,
+    closed: count,
+    superseded: count,
+    cut: count,
+    lost: count,
+    newAtTarget: count,
+  }),
+  traffic: z.array(z.strictObject({ link: z.int(), packets: big, bytes: big, superseded: count })),
+  counts: z.array(z.strictObject({ node: text, boot: text, cut: count, superseded: count, opened: count })).default([]),
+  switchMs: z.exactOptional(z.number()),
+  longestSilenceMs: z.exactOptional(z.number()),
+  offline: z.exactOptional(z.strictObject({ outcome: z.enum(hookOutcomes), message: text })),
+  remarks: z.exactOptional(z.array(text)),
+}) as unknown as z.ZodType<RemapRecord>;
+
+const inventoryEntry: z.ZodType<InventoryEntry> = z.discriminatedUnion("kind", [
+  z.strictObject({
+    kind: z.literal("address-set"),
+    record: z.strictObject({
+      address,
+      ...place,
+      generation: big,
+      ports: z.exactOptional(z.array(z.strictObject({ port, ...place })).min(1)),
+    }),
+  }),
+  z.strictObject({ kind: z.literal("address-removed"), address, generation: big }),
+  z.strictObject({
+    kind: z.literal("node-set"),
+    record: z.strictObject({
+      name: text,
+      kind: z.enum(["agent", "gateway"]),
+      privateAddresses: z.array(address),
+      version: text,
+      firstSeenMs: z.number(),
+    }),
+  }),
+  z.strictObject({ kind: z.literal("node-removed"), name: text }),
+]);
+
+const lease = z.strictObject({
+  leader: text,
+  endpoint: text,
+  /** Random id of this lease. */
+  process: text,
+  /** Incremented with every renewal. */
+  beat: count,
+  released: z.boolean(),
+});
+export type Lease = z.infer<typeof lease>;
+
+export const leaseKey = (term: bigint): string => `lease.${term}`;
+export const acceptedKey = (term: bigint): string => `accepted.${term}`;
+export const remapKey = (id: string, step: number): string => `remap.${id}.${step}`;
+export const inventoryKey = (n: number): string => `inventory.${n}`;
+
+/** The operator's action that caused the write. */
+const storedAudit = z.object({
+  action: z.string().regex(/^[a-z-]{1,64}$/),
+  entry: z.record(text, z.union([text, z.number(), z.null()])),
+  atMs: z.number(),
+});
+
+/**
+ * Keys of the leaders' records, which may include an operator's action. Leases and other components' keys don't match.
+ */
+export function isOwnKey(key: string): boolean {
+  return /^(remap|inventory|accepted)\./.test(key);
+}
+
+/** `writer` makes the value differ from that of any other coordinator that tries to create the same key. */
+export function encodeEntry(value: unknown, writer: string, audit?: StoredAudit): Uint8Array {
+  return encode({ writer, value, audit });
+}
+
+/** Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. */
+export function encodeRemap(record: RemapRecord, writer: string, audit?: StoredAudit): Uint8Array {
+  const value = compatibleRemap(record);
+  return encode({ writer, value, audit, ...(!isDeepStrictEqual(value, record) && { whole: record }) });
+}
+
+function encode(envelope: object): Uint8Array {
+  const json = JSON.stringify(envelope, (_key, item) => (typeof item === "bigint" ? item.toString() : item));
+  return Buffer.from(json);
+}
+
+export class StoredValueError extends Error {
+  override readonly name = "StoredValueError";
+}
+
+/** A value as it is stored: the id of the leadership that wrote it, and an operator's action that caused it. */
+export type Envelope = z.infer<typeof envelopeForm>;
+
+const envelopeForm = z
+  .object({
+    writer: z.string(),
+    value: z.unknown(),
+    whole: z.unknown().optional(),
+    audit: z.exactOptional(storedAudit),
+  })
+  .transform(({ whole, ...envelope }) => ({ ...envelope, value: whole ?? envelope.value }));
+
+const utf8 = new TextDecoder();
+
+/** Throws {@link StoredValueError}, as all functions below. */
+export function readEnvelope(key: string, data: Uint8Array): Envelope {
+  return readable(key, () => envelopeForm.parse(JSON.parse(utf8.decode(data))));
+}
+
+export function decodeLease(key: string, data: Uint8Array): Lease {
+  return readable(key, () => lease.parse(readEnvelope(key, data).value));
+}
+
+export function decodeRemap(key: string, data: Uint8Array): RemapRecord {
+  return readable(key, () => remapRecord.parse(readEnvelope(key, data).value));
+}
+
+export function decodeInventoryEntry(key: string, value: unknown): InventoryEntry {
+  return readable(key, () => inventoryEntry.parse(value));
+}
+
+/** What can be said of a remap's record before it is decoded. */
+export function outlineOfRemap(value: unknown): Pick<StoredRemap, "address" | "ended" | "steeredGeneration"> {
+  const record = value as Partial<RemapRecord> | null;
+  const kind = record?.phase?.kind;
+  const steered = record?.policy?.steer === "source" && { steeredGeneration: String(record.generation) };
+  return { address: String(record?.address), ended: kind === "completed" || kind === "aborted", ...steered };
+}
+
+function readable<T>(key: string, read: () => T): T {
+  try {
+    return read();
+  } catch (cause) {
+    if (cause instanceof StoredValueError) throw cause;
+    const reason = cause instanceof z.ZodError ? z.prettifyError(cause) : String(cause);
+    throw new StoredValueError(
+      `can't read ${key} from the store: ${reason}. It may have been written by a newer version of baton`,
+    );
+  }
+}

@@ -1,0 +1,309 @@
+/**
+ * Renders the agent's nftables table from its desired state, as one transaction.
+ *
+ * This file defines the hooks; holder-rules.ts and owner-rules.ts define the decisions that are made there. Every
+ * transaction rewrites all chains, but it keeps the wanted sets and counters, so that nothing is lost that the kernel
+ * has learnt (invariant D6). Followed packets are translated statelessly before connection tracking sees them, so no
+ * NAT entry can outlive a remap and affect a later connection.
+ */
+import { type AgentAddress, type AgentState, hasSwitched, type Link } from "../../node/state.ts";
+import { decideErrors, errorsToClients, errorsToOwners, smallerPaths } from "../nft/icmp-errors.ts";
+import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
+import {
+  addressSets,
+  affinitySets,
+  answeringOwnerSets,
+  chainFor,
+  channelDeviceName,
+  counterKinds,
+  counterName,
+  followSets,
+  ownerSets,
+  setName,
+  tableName,
+} from "../nft/names.ts";
+import { stayingEgress } from "../nft/port-rules.ts";
+import { inIpv6, stateOfFamily, withIpv6Chains } from "../nft/rule-family.ts";
+import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
+import {
+  answersToOwners,
+  decisionChains,
+  fromOwner,
+  keepStaying,
+  ownPorts,
+  returnSources,
+  toOwner,
+  unservedPorts,
+} from "./holder-rules.ts";
+import { guardHosted, guardSshServers } from "./hosted-rules.ts";
+import {
+  catchProofs,
+  countSuperseded,
+  egress,
+  forwardedEgress,
+  neverOpen,
+  openedSources,
+  translatedOpens,
+} from "./owner-rules.ts";
+import { relayOthers } from "./relay-rules.ts";
+import { vxlanPort } from "./routing.ts";
+import { type AgentHost, type Chain, pureSyn, RuleScope } from "./rule-scope.ts";
+import {
+  answerAsAsked,
+  datagramChains,
+  noteOwnDatagrams,
+  ownDatagramPorts,
+  ownerDatagramChains,
+  rememberAsked,
+  reportRefused,
+} from "./udp-rules.ts";
+
+export interface Ruleset {
+  /** Commands of one nft transaction. */
+  readonly text: string;
+  readonly objects: TableObjects;
+}
+
+export function renderAgentRuleset(state: AgentState, host: AgentHost, present: TableObjects): Ruleset {
+  const ipv6 = stateOfFamily(state, 6);
+  const ipv4Chains = allChains(new RuleScope(stateOfFamily(state, 4) ?? state, host));
+  const chains = ipv6 === undefined ? ipv4Chains : withIpv6Chains(ipv4Chains, allChains(new RuleScope(ipv6, host)));
+  const sets = wantedSets(state);
+  const counters = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
+  const content = { chains: [...chains, ...guardSshServers(state.links)], sets, counters };
+  return { text: renderUpdate(tableName, content, present), objects: objectsOf(content) };
+}
+
+function allChains(scope: RuleScope): Chain[] {
+  return [
+    ...baseChains(scope),
+    ...scope.state.links.flatMap((link) => linkChains(scope, link)),
+    ...addressChains(scope),
+  ];
+}
+
+function wantedSets(state: AgentState): Map<string, string> {
+  const ipv6 = stateOfFamily(state, 6);
+  const ipv4Sets = setsOf(stateOfFamily(state, 4) ?? state);
+  if (ipv6 === undefined) return ipv4Sets;
+  return new Map([...ipv4Sets, ...[...setsOf(ipv6)].map(([name, type]) => [name, inIpv6(type)] as const)]);
+}
+
+function setsOf(state: AgentState): Map<string, string> {
+  const sets = new Map<string, string>();
+  for (const address of state.addresses) {
+    for (const kind of addressSets) sets.set(setName.ofAddress(kind.name, address.private), kind.definition);
+    for (const follow of address.follows)
+      for (const kind of followSets) sets.set(setName.ofLink(kind.name, follow.link), kind.definition);
+    for (const follow of address.follows)
+      if (follow.clientAffinityMs !== undefined)
+        for (const kind of affinitySets) sets.set(setName.ofLink(kind.name, follow.link), kind.definition);
+    if (hasSwitched(address.egress) || address.egress.kind === "relayed")
+      for (const kind of ownerSets) sets.set(setName.ofLink(kind.name, address.egress.link), kind.definition);
+  }
+  for (const link of state.links) {
+    if (!link.ownerEnd || link.returnPath !== "direct") continue;
+    for (const kind of answeringOwnerSets) sets.set(setName.ofLink(kind.name, link.id), kind.definition);
+  }
+  return sets;
+}
+
+/** Omits base chains without rules, because every hook adds cost to each packet of the host. */
+function baseChains(scope: RuleScope): Chain[] {
+  const chains: Chain[] = [
+    { name: "prerouting_raw", hook: "type filter hook prerouting priority raw", rules: prerouting(scope) },
+    { name: "prerouting_tracked", hook: "type filter hook prerouting priority mangle", rules: tracked(scope) },
+    {
+      name: "input",
+      hook: "type filter hook input priority mangle",
+      rules: [...catchProofs(scope), ...guardHosted(scope), ...rememberAsked(scope), ...smallerPaths(scope)],
+    },
+    { name: "output_answer", hook: "type route hook output priority raw - 10", rules: answerAsAsked(scope) },
+    { name: "output_raw", hook: "type filter hook output priority raw", rules: outputRaw(scope) },
+    { name: "output_route", hook: "type route hook output priority mangle", rules: outputRoute(scope) },
+    { name: "forward", hook: "type filter hook forward priority filter", rules: forward(scope) },
+    {
+      name: "postrouting",
+      hook: "type filter hook postrouting priority srcnat",
+      rules: [...errorsToClients(scope), ...returnSources(scope)],
+    },
+    {
+      name: "postrouting_port",
+      hook: "type nat hook postrouting priority srcnat",
+      rules: [...ownPorts(scope), ...openedSources(scope), ...ownDatagramPorts(scope)],
+    },
+    {
+      name: "prerouting_unserved",
+      hook: "type nat hook prerouting priority dstnat + 10",
+      rules: scope.state.addresses.flatMap((address) => unservedPorts(scope, address)),
+    },
+    ...translatedOpens(scope),
+    {
+      name: "postrouting_own",
+      hook: "type filter hook postrouting priority srcnat + 15",
+      rules: noteOwnDatagrams(scope),
+    },
+    // After all other rules, which distinguish packets by their marks.
+    {
+      name: "postrouting_tunnels",
+      hook: "type filter hook postrouting priority srcnat + 20",
+      rules: tunnelsUnmarked(scope),
+    },
+  ];
+  return chains.filter(({ rules }) => rules.length > 0);
+}
+
+function trackScope(scope: RuleScope): string[] {
+  if (!scope.host.trackExternalOnly || scope.state.fabric.length === 0) return [];
+  // Only this address: containers reach Docker's DNS server at 127.0.0.11 through address translation.
+  return ["ip saddr 127.0.0.1 ip daddr 127.0.0.1 notrack", `ip saddr ${scope.fabric} ip daddr ${scope.fabric} notrack`];
+}
+
+function outputRaw(scope: RuleScope): string[] {
+  const { links, probeSource } = scope.state;
+  const proofs = links.some((link) => link.ownerEnd) ? [`ip daddr ${probeSource} notrack`] : [];
+  const probes = links.some((link) => !link.ownerEnd) ? [`ip saddr ${probeSource} notrack`] : [];
+  // The holder sends packets out of the device on which they arrived. No sysctl keeps IPv6 from redirecting their senders.
+  const redirects = scope.family === 6 && probes.length > 0 ? ["icmp type nd-redirect drop"] : [];
+  return [...redirects, ...proofs, ...probes, ...trackScope(scope)];
+}
+
+function prerouting(scope: RuleScope): string[] {
+  const { state } = scope;
+  const external = `ip saddr != ${scope.fabric}`;
+  const deciding = state.addresses.filter((address) => address.follows.length > 0);
+  return [
+    ...vxlanGuard(state.links),
+    ...state.links
+      .filter((link) => link.ownerEnd)
+      .map(
+        (link) => `${scope.fromPeer(link)} ip daddr ${link.localPrivate} ${external} goto ${chainFor.arrival(link.id)}`,
+      ),
+    ...state.links
+      .filter((link) => !link.ownerEnd)
+      .flatMap((link) => [
+        `${scope.fromPeer(link)} ip saddr ${link.peerPrivate} ip daddr != ${scope.fabric} goto ${chainFor.returned(link.id)}`,
+        `ip saddr ${state.probeSource} ip daddr ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
+      ]),
+    ...trackScope(scope),
+    ...deciding.flatMap((address) => keepStaying(scope, address)),
+    ...deciding.map((a) => `ip daddr ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`),
+    ...deciding.flatMap(decideErrors),
+    ...deciding.flatMap((address) => answersToOwners(scope, address)),
+    ...deciding.map((a) => `ip daddr ${a.private} ${external} meta l4proto udp goto ${chainFor.datagram(a.private)}`),
+  ];
+}
+
+/** Accepts the packets of a tunnel only from its peer, because VXLAN itself does not check the outer source address. */
+function vxlanGuard(links: readonly Link[]): string[] {
+  const vxlan = links.filter((link) => link.kind === "vxlan");
+  if (vxlan.length === 0) return [];
+  const known = vxlan.map(
+    (link) =>
+      `udp dport ${vxlanPort} ip saddr ${link.peerPrivate} ip daddr ${link.localPrivate} @th,96,24 ${link.id} notrack accept`,
+  );
+  return [...known, `udp dport ${vxlanPort} drop`];
+}
+
+/**
+ * Clears the mark of packets that enter a tunnel, after they have been routed. The outer packet would inherit the mark,
+ * and be routed into the tunnel again.
+ */
+function tunnelsUnmarked(scope: RuleScope): string[] {
+  return scope.state.links
+    .filter((link) => link.kind !== "direct")
+    .map((link) => `oifname "${channelDeviceName(link)}" ${scope.setMark(0)}`);
+}
+
+function linkChains(scope: RuleScope, link: Link): Chain[] {
+  if (link.ownerEnd) {
+    const rules = [
+      scope.setMark(arrivedMark(scope.host.marks)),
+      `ip saddr ${scope.state.probeSource} notrack accept`,
+      `counter name ${counterName("followed", link.id)} accept`,
+    ];
+    return [{ name: chainFor.arrival(link.id), rules }];
+  }
+  return [
+    { name: chainFor.follow(link.id), rules: toOwner(scope, link) },
+    { name: chainFor.returned(link.id), rules: fromOwner(scope, link) },
+  ];
+}
+
+function addressChains(scope: RuleScope): Chain[] {
+  return scope.state.addresses.flatMap((address) => [
+    ...(address.follows.length === 0 ? [] : [...decisionChains(scope, address), ...errorsToOwners(scope, address)]),
+    ...datagramChains(scope, address),
+    ...ownerDatagramChains(scope, address),
+    ...(address.egress.kind === "normal" ? [] : egressChains(scope, address)),
+  ]);
+}
+
+function egressChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  const staying = stayingEgress(address);
+  const rules = [...staying.map(({ name }) => `jump ${name}`), ...egress(scope, address)];
+  return [...staying, { name: chainFor.egress(address.private), rules }];
+}
+
+function tracked(scope: RuleScope): string[] {
+  const { state } = scope;
+  const owners = state.links.filter((link) => link.ownerEnd);
+  const noOpen = owners.map((link) => link.localPrivate).filter((address, i, all) => all.indexOf(address) === i);
+  const arrived = scope.hasMark(arrivedMark(scope.host.marks));
+  return [
+    // Nearly all packets from a channel. None of the other rules concerns them.
+    ...(owners.length === 0
+      ? []
+      : [`tcp flags & (syn | rst) == 0 ${arrived} accept`, `meta l4proto udp ${arrived} accept`]),
+    // The kernel tracks connections only while a rule uses `ct`. This rule starts tracking with the agent, long before
+    // a remap needs it.
+    "ct state invalid counter",
+    ...state.addresses.flatMap((address) => countSuperseded(scope, address)),
+    ...noOpen.flatMap((address) => neverOpen(scope, address)),
+    ...state.addresses.flatMap((address) => [
+      ...(address.follows.length === 0
+        ? []
+        : [
+            `ip daddr ${address.private} ip saddr != ${scope.fabric} meta l4proto tcp goto ${chainFor.unknown(address.private)}`,
+            `ip daddr ${address.private} ip saddr != ${scope.fabric} meta l4proto udp goto ${chainFor.unknownDatagram(address.private)}`,
+          ]),
+      ...relayOthers(scope, address),
+      ...forwardedEgress(scope, address),
+    ]),
+  ];
+}
+
+function outputRoute(scope: RuleScope): string[] {
+  const { state } = scope;
+  const external = ({ private: own }: AgentAddress) => `ip saddr ${own} ip daddr != ${scope.fabric}`;
+  const toEgress = ({ private: own }: AgentAddress) => `goto ${chainFor.egress(own)}`;
+  return [
+    // Nearly all packets of old connections. None of the next rules concerns them.
+    ...state.addresses
+      .filter(({ egress, holdOpens }) => egress.kind !== "normal" && !holdOpens)
+      .map((address) => `${external(address)} ct state established ${toEgress(address)}`),
+    ...state.links
+      .filter((link) => link.ownerEnd)
+      .flatMap((link) => {
+        const mark = scope.setMark(packetMark(scope.host.marks, "egress", link.id));
+        const answer = `ip saddr ${link.localPrivate} ip daddr ${state.probeSource}`;
+        const proof = `${answer} tcp sport ${link.id}`;
+        return [
+          link.returnPath === "direct" ? `${proof} accept` : `${proof} ${mark} accept`,
+          `${answer} icmp type echo-reply icmp id ${link.id} ${mark} accept`,
+        ];
+      }),
+    ...reportRefused(scope),
+    ...state.addresses.flatMap((address) => [
+      ...(address.holdOpens ? [`${external(address)}${scope.exceptControl} ${pureSyn} drop`] : []),
+      ...(address.egress.kind === "normal" ? [] : [`${external(address)} ${toEgress(address)}`]),
+    ]),
+  ];
+}
+
+function forward({ family, host }: RuleScope): string[] {
+  const guarded = family === 4 ? host.guardedDevices : (host.guardedIpv6 ?? []);
+  const foreign = `meta nfproto ipv4 meta mark & ${formatMark(host.marks.mask)} == 0 drop`;
+  if (guarded === "all") return [foreign];
+  return guarded.length === 0 ? [] : [`iifname { ${guarded.map((device) => `"${device}"`).join(", ")} } ${foreign}`];
+}

@@ -1,0 +1,267 @@
+/**
+ * The holder's rules. They decide which instance gets a packet that arrives for a followed address, and handle return
+ * traffic from the owners.
+ *
+ * SPEC.md lists the same decisions in its table about the holder.
+ */
+import type { AgentAddress, Link, LinkId } from "../../node/state.ts";
+import { connectionMark, formatMark, keptMark, packetMark } from "../nft/mark.ts";
+import { chainFor, counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
+import { forStayingPorts } from "../nft/port-rules.ts";
+import { fromHolder, holderBehind, relaySegments } from "./relay-rules.ts";
+import {
+  type Chain,
+  ephemeralPorts,
+  inbound,
+  openedPorts,
+  openingTtl,
+  outbound,
+  pureSyn,
+  type RuleScope,
+  synAck,
+} from "./rule-scope.ts";
+import { datagramsFromOwner } from "./udp-rules.ts";
+
+/**
+ * How long the holder remembers a connection that the owner has opened during its drain, after the owner's last packet.
+ * Longer than the interval of TCP's keep-alive packets (two hours).
+ */
+const openedSeconds = 10_800;
+/** Keys of the set `asked`, in UDP packets from the outside and to the outside. */
+const answer = "ip saddr . udp sport . udp dport";
+const question = "ip daddr . udp dport . udp sport";
+
+/** Unknown packets above this rate are dropped. Real connections retransmit theirs, and those of scans don't matter. */
+const unknownLimit = "limit rate over 20000/second burst 5000 packets";
+/** New connections to ports without a listener, most of them of scans. Those above this rate are refused here. */
+const unservedLimit = "limit rate over 1000/second burst 1000 packets";
+const lookupLimit = "limit rate 2000/second burst 2000 packets";
+
+/**
+ * Sends a packet into the channel, translated statelessly and without connection tracking. The rules that lead here
+ * count the packet if it has to be counted.
+ */
+export function toOwner(scope: RuleScope, link: Link): string[] {
+  return [
+    "notrack",
+    scope.setMark(packetMark(scope.host.marks, "followed", link.id)),
+    `counter name ${counterName("entered", link.id)}`,
+    `ip daddr set ${link.peerPrivate} accept`,
+  ];
+}
+
+/**
+ * Handles return traffic. The packet is marked first, so that a full set costs a flow its entry but never a packet.
+ * Flows that the tracker knows come next: they are nearly all of the traffic, and take only one look-up.
+ *
+ * Only packets that prove an open flow are counted. Resets and ICMP errors don't prove one, because the owner also
+ * sends them in response to strangers. Packets after the end of a flow don't either. Connections and UDP questions that
+ * the owner opens during its drain are recognised by their source ports; they must not prolong the drain.
+ */
+export function fromOwner(scope: RuleScope, link: Link): string[] {
+  const set = (kind: FollowSet) => `@${setName.ofLink(kind, link.id)}`;
+  const pass = ["notrack", scope.setMark(packetMark(scope.host.marks, "returned", link.id))];
+  const count = `counter name ${counterName("returned", link.id)}`;
+  const toProber = `ip daddr ${scope.state.probeSource}`;
+  const answered = `${toProber} icmp type echo-reply icmp id ${link.id} counter name ${counterName("answered", link.id)} drop`;
+  if (!scope.follows(link)) return [answered, `ip daddr != ${scope.state.probeSource} accept`, ...pass];
+  const known = [
+    ...pass,
+    `${outbound} ${set("follow")} ${count} accept`,
+    answered,
+    `${toProber} accept`,
+    `udp sport ${openedPorts.udp} ${question} != ${set("udp")} update ${set("asked")} { ${question} } accept`,
+    ...datagramsFromOwner(link),
+    "meta l4proto != tcp accept",
+  ];
+  const holder = scope.state.addresses.map(holderBehind).find((follow) => follow?.link === link.id);
+  if (holder !== undefined) return [...known, ...fromHolder(holder)];
+  return [
+    ...known,
+    `${outbound} ${set("own_syn")} counter name ${counterName("refused", link.id)} drop`,
+    "tcp flags & rst == rst accept",
+    `${synAck} update ${set("half")} { ${outbound} timeout ${halfSeconds}s }`,
+    `${synAck} ${count} accept`,
+    `${outbound} ${set("closing")} accept`,
+    `${pureSyn} ${outbound} ${set("own")} counter name ${counterName("refused", link.id)} drop`,
+    `tcp sport ${openedPorts.tcp} update ${set("learnt")} { ${outbound} timeout ${openedSeconds}s } accept`,
+    count,
+    `update ${set("learnt")} { ${outbound} }`,
+  ];
+}
+
+export function decisionChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  return [
+    { name: chainFor.decide(address.private), rules: decide(scope, address) },
+    { name: chainFor.syn(address.private), rules: decideSyn(scope, address) },
+    { name: chainFor.unknown(address.private), rules: decideUnknown(scope, address) },
+  ];
+}
+
+/**
+ * Rules 2 to 5: decisions that need only the packet and the sets. A handshake that the holder has accepted stays with
+ * the holder, even if the tracker later reports a half-open connection of the owner with the same tuple.
+ */
+function decide(scope: RuleScope, address: AgentAddress): string[] {
+  const to = (kind: FollowSet) =>
+    address.follows.map(({ link }) => {
+      const count = kind === "closing" ? "" : `counter name ${counterName("followed", link)} `;
+      return `${inbound} @${setName.ofLink(kind, link)} ${count}goto ${chainFor.follow(link)}`;
+    });
+  return [
+    `${pureSyn} goto ${chainFor.syn(address.private)}`,
+    ...to("follow"),
+    ...taken(scope, address),
+    ...address.follows.map(
+      ({ link }) =>
+        `tcp dport ${openedPorts.tcp} ${inbound} @${setName.ofLink("learnt", link)} goto ${chainFor.follow(link)}`,
+    ),
+    ...to("learnt"),
+    ...to("half"),
+    ...to("closing"),
+  ];
+}
+
+/** Sends answers to the owner's UDP questions to the owner. */
+export function answersToOwners(scope: RuleScope, address: AgentAddress): string[] {
+  const outside = `ip daddr ${address.private} ip saddr != ${scope.fabric} udp dport ${openedPorts.udp}`;
+  return address.follows.map(
+    ({ link }) => `${outside} ${answer} @${setName.ofLink("asked", link)} goto ${chainFor.follow(link)}`,
+  );
+}
+
+function decideSyn(scope: RuleScope, address: AgentAddress): string[] {
+  const set = (kind: FollowSet, link: LinkId) => `@${setName.ofLink(kind, link)}`;
+  return [
+    ...taken(scope, address),
+    ...address.follows.flatMap(({ link }) => [
+      `${inbound} ${set("half", link)} counter name ${counterName("followed", link)} goto ${chainFor.follow(link)}`,
+      `${inbound} ${set("follow", link)} goto ${chainFor.follow(link)}`,
+      `${inbound} ${set("learnt", link)} goto ${chainFor.follow(link)}`,
+    ]),
+    ...address.follows.map(
+      ({ link }) => `${inbound} ${set("closing", link)} delete ${set("closing", link)} { ${inbound} }`,
+    ),
+    ...address.follows
+      .filter(({ clientAffinityMs }) => clientAffinityMs !== undefined)
+      .map(
+        ({ link }) =>
+          `ip saddr @${setName.ofLink("clients", link)} ip ttl set ${openingTtl} goto ${chainFor.follow(link)}`,
+      ),
+    ...address.follows.map(({ link }) =>
+      address.egress.kind === "relay"
+        ? `${inbound} ${set("own_syn", link)} delete ${set("own_syn", link)} { ${inbound} }`
+        : `update ${set("own_syn", link)} { ${inbound} timeout ${ownSynSeconds}s }`,
+    ),
+  ];
+}
+
+/**
+ * Sends a new connection to the owner if nothing listens on its port here, neither a socket nor a container. The kernel
+ * asks rules of type `nat` only about the first packet of a connection that no other rule has translated yet.
+ *
+ * With several owners nobody knows which one listens.
+ */
+export function unservedPorts(scope: RuleScope, address: AgentAddress): string[] {
+  const [only, ...others] = address.follows;
+  if (only === undefined || others.length > 0 || address.egress.kind === "relay") return [];
+  if (address.holdOpens && !only.settled) return [];
+  const opening = `ip daddr ${address.private} ip saddr != ${scope.fabric} ${pureSyn}`;
+  const forget = `delete @${setName.ofLink("own_syn", only.link)} { ${inbound} }`;
+  const { marks } = scope.host;
+  // Connection tracking has an entry for the SYN and sees no other packet. The mark keeps it out of the address's flows.
+  const elsewhere = scope.setConnectionMark(connectionMark(marks, "new", address.generation));
+  const mark = `${elsewhere} ${scope.setMark(packetMark(marks, "followed", only.link))}`;
+  return [
+    ...forStayingPorts(address, `ip daddr ${address.private}`, "accept"),
+    // Unlike `wildcard`, this also matches sockets in TIME_WAIT.
+    `${opening} socket transparent { 0, 1 } accept`,
+    `${opening} ${unservedLimit} accept`,
+    `${opening} ${forget} ${mark} ip ttl set ${openingTtl} ip daddr set ${only.ownerPrivate} accept`,
+  ];
+}
+
+/** Accepts packets of handshakes that the holder has accepted itself. A relay accepts none. */
+function taken(scope: RuleScope, address: AgentAddress): string[] {
+  if (address.egress.kind === "relay") return [];
+  return address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own_syn", link)} ${keep(scope)}`);
+}
+
+/** Accepts a packet for this host, and marks it for the guard, which drops packets that no rule has accepted. */
+function keep(scope: RuleScope): string {
+  return `${scope.setMark(keptMark(scope.host.marks))} accept`;
+}
+
+/** Keeps packets for the part of the address that does not move. */
+export function keepStaying(scope: RuleScope, address: AgentAddress): string[] {
+  return forStayingPorts(address, `ip daddr ${address.private} ip saddr != ${scope.fabric}`, keep(scope));
+}
+
+/** Rules 6 and 7, which run after connection tracking. */
+function decideUnknown(scope: RuleScope, address: AgentAddress): string[] {
+  const holder = holderBehind(address);
+  if (holder !== undefined) return relaySegments(scope, address, holder);
+  const known = [
+    `meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`,
+    // An entry without a reply proves nothing: if the kernel starts to track connections midway, this packet has
+    // created the entry.
+    "ct status seen-reply accept",
+    ...taken(scope, address),
+    ...address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own", link)} ${keep(scope)}`),
+    `tcp dport != @${setName.ofAddress("bound", address.private)} socket wildcard 0 ${keep(scope)}`,
+  ];
+  const ask = `${lookupLimit} log group ${logGroups.unknown} snaplen 128`;
+  const [only, ...others] = address.follows;
+  if (only === undefined) return known;
+  const count = `counter name ${counterName("unknown", only.link)}`;
+  if (others.length > 0) return [...known, ask, `${count} drop`];
+  const policy = only.settled ? only.unknown : "follow";
+  switch (policy) {
+    case "follow":
+      return [...known, `${unknownLimit} drop`, ask, `${count} goto ${chainFor.follow(only.link)}`];
+    case "drop":
+      return [...known, ask, `${count} drop`];
+    case "reset":
+      return [...known, ask, `${count} reject with tcp reset`];
+    default:
+      throw new RangeError(`unknown policy ${policy satisfies never}`);
+  }
+}
+
+/**
+ * Rewrites the source addresses after routing, and counts the packets towards the owners that have come this far. Before
+ * routing, the kernel would drop packets with the host's own source address as martians.
+ */
+export function returnSources(scope: RuleScope): string[] {
+  return scope.state.links
+    .filter((link) => !link.ownerEnd)
+    .flatMap((link) => {
+      const returned = scope.hasMark(packetMark(scope.host.marks, "returned", link.id));
+      const followed = scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
+      return [
+        `${returned} ip saddr ${link.peerPrivate} ip saddr set ${link.localPrivate}`,
+        `${followed} counter name ${counterName("left", link.id)}`,
+      ];
+    });
+}
+
+/**
+ * Changes the source port of a new connection of the holder if its tuple would equal that of a followed flow, or if the
+ * port is reserved for the owners' new connections.
+ */
+export function ownPorts(scope: RuleScope): string[] {
+  return scope.state.addresses.flatMap((address) => {
+    if (address.follows.length === 0 || address.egress.kind === "relay") return [];
+    const renamed = `snat ip to ${address.private}:${ephemeralPorts} fully-random`;
+    const opens = `ip saddr ${address.private} ip daddr != ${scope.fabric}`;
+    return [
+      ...address.follows.flatMap(({ link }) =>
+        (["follow", "learnt", "half"] as const).map(
+          (kind) => `ip saddr ${address.private} ${pureSyn} ${outbound} @${setName.ofLink(kind, link)} ${renamed}`,
+        ),
+      ),
+      `${opens} tcp sport ${openedPorts.tcp} ${renamed}`,
+      `${opens} udp sport ${openedPorts.udp} ${renamed}`,
+    ];
+  });
+}

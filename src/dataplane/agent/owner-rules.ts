@@ -1,0 +1,246 @@
+/** The owner's rules for packets that arrive through a channel, and for the replies to them. */
+import type { IpAddress } from "../../flow/address.ts";
+import { type AgentAddress, hasSwitched, type LinkId } from "../../node/state.ts";
+import { arrivedMark, connectionMark, formatMark, packetMark } from "../nft/mark.ts";
+import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
+import {
+  type Chain,
+  clientPortMin,
+  ephemeralPorts,
+  inbound,
+  openedPorts,
+  openingTtl,
+  outbound,
+  pureSyn,
+  type RuleScope,
+  synAck,
+} from "./rule-scope.ts";
+
+const opens = `${pureSyn} ct state new`;
+
+/** The first packet of a UDP conversation that this host begins as a client. A server keeps its port. */
+function asks(link: LinkId, port: "udp sport" | "ct original proto-src" = "udp sport"): string {
+  const first = `meta l4proto udp ${port} ${clientPortMin}-65535 ct state new ct direction original`;
+  return `${first} ${port} != @${setName.ofLink("udp_served", link)}`;
+}
+
+/**
+ * Lets a SYN from a channel reach only an existing connection, never a listener, unless the holder has decided that it
+ * may open one. A holder behind a relay gets all its connections this way.
+ */
+export function neverOpen(scope: RuleScope, address: IpAddress): string[] {
+  if (scope.state.addresses.some((own) => own.private === address && own.egress.kind === "relayed")) return [];
+  const arrived = `${pureSyn} ${scope.hasMark(arrivedMark(scope.host.marks))} ip daddr ${address}`;
+  const owned = scope.state.addresses.some((candidate) => candidate.private === address);
+  const bound = owned ? `tcp dport != @${setName.ofAddress("bound", address)} ` : "";
+  return [
+    `${arrived} ip ttl ${openingTtl - 1} accept`,
+    `${arrived} ct state established,related accept`,
+    `${arrived} ${bound}socket wildcard 0 accept`,
+    `${arrived} drop`,
+  ];
+}
+
+/**
+ * Long enough for the client's SYN retransmissions after 1, 3 and 7 s, and for its immediate answer to the owner's
+ * challenge ACK.
+ */
+const reopeningSeconds = 15;
+/** Timeout of the tracking entry of a connection that was reset. For an open connection it is minutes or more. */
+const resetEntrySeconds = 10;
+
+/**
+ * Counts superseded connections: the client has sent a new SYN with the same ports, the owner has answered with a
+ * challenge ACK (RFC 5961), and the client's reset has ended the old connection.
+ *
+ * Connection tracking takes a reset for the end only if it has the expected sequence number, as TCP does. A rule can
+ * see that from the short timeout of the entry. Each connection is counted once, even if the reset is repeated.
+ */
+export function countSuperseded(scope: RuleScope, address: AgentAddress): string[] {
+  if (!hasSwitched(address.egress)) return [];
+  const { link } = address.egress;
+  const arrived = `${scope.hasMark(arrivedMark(scope.host.marks))} ip daddr ${address.private}`;
+  const reopening = `@${setName.ofLink("reopening", link)}`;
+  const ended = `tcp flags & rst == rst ${arrived} ${inbound} ${reopening} ct expiration <= ${resetEntrySeconds}s`;
+  return [
+    `${pureSyn} ${arrived} ct state established update ${reopening} { ${inbound} timeout ${reopeningSeconds}s }`,
+    `${ended} counter name ${counterName("superseded", link)} delete ${reopening} { ${inbound} }`,
+  ];
+}
+
+/** Connections of containers behind this host's NAT also belong to the host. Their packets arrive on other devices. */
+export function forwardedEgress(scope: RuleScope, address: AgentAddress): string[] {
+  if (address.egress.kind === "normal") return [];
+  const elsewhere = `iifname != "${scope.deviceOf(address.private)}"`;
+  const target = `ip daddr != ${scope.fabric} goto ${chainFor.egress(address.private)}`;
+  return [
+    `${elsewhere} ct direction reply ct original ip daddr ${address.private} ${target}`,
+    `${elsewhere} ct direction original ct reply ip daddr ${address.private} ${target}`,
+  ];
+}
+
+/** Catches proof packets, which arrive and are routed like followed packets. The agent gets a copy and answers it. */
+export function catchProofs(scope: RuleScope): string[] {
+  return scope.state.links
+    .filter((link) => link.ownerEnd)
+    .map((link) => {
+      const proof = `ip saddr ${scope.state.probeSource} ip daddr ${link.localPrivate} tcp dport ${link.id}`;
+      return `${scope.hasMark(arrivedMark(scope.host.marks))} ${proof} log group ${logGroups.proofAtOwner} drop`;
+    });
+}
+
+/**
+ * Chooses the path of external packets from a private address. A connection counts as new only if this host has sent
+ * its first SYN after the switch. All others count as old, even if connection tracking does not know them.
+ *
+ * New connections go through the channel whatever the return path is, because the gateways send their answers to the
+ * holder. They are not counted, so that they don't prolong the drain.
+ */
+export function egress(scope: RuleScope, address: AgentAddress): string[] {
+  const { marks } = scope.host;
+  const old = connectionMark(marks, "old", address.generation);
+  const datagrams = `meta l4proto udp goto ${chainFor.ownerDatagram(address.private)}`;
+  switch (address.egress.kind) {
+    case "normal":
+      return [];
+    case "armed":
+      return [`${opens} ${scope.setConnectionMark(old)}`];
+    case "channel":
+      return [
+        ...ownOpens(scope, address, address.egress.link),
+        datagrams,
+        scope.setMark(packetMark(marks, "egress", address.egress.link)),
+        `counter name ${counterName("returned", address.egress.link)} accept`,
+      ];
+    case "relay":
+      return [...ownOpens(scope, address, address.egress.link), datagrams];
+    case "relayed":
+      return [scope.setMark(packetMark(marks, "egress", address.egress.link))];
+    case "direct":
+      return [
+        `${outbound} @${setName.ofLink("muted", address.egress.link)} drop`,
+        ...ownOpens(scope, address, address.egress.link),
+        datagrams,
+        ...ownAnswers(scope, address.egress.link),
+      ];
+    default:
+      throw new RangeError(`unknown egress ${address.egress satisfies never}`);
+  }
+}
+
+/** Sends what this host has opened since the switch through the channel. A relay sends it by its own routes. */
+function ownOpens(scope: RuleScope, address: AgentAddress, link: LinkId): string[] {
+  const { marks } = scope.host;
+  const route = address.egress.kind === "relay" ? "" : `${scope.setMark(packetMark(marks, "egress", link))} `;
+  const isNotOld = scope.connectionHas("!=", connectionMark(marks, "old", address.generation));
+  const fresh = connectionMark(marks, "new", address.generation);
+  return [
+    `${opens} ${isNotOld} ${scope.setConnectionMark(fresh)}`,
+    `${asks(link)} ${isNotOld} ${scope.setConnectionMark(fresh)}`,
+    `${scope.connectionHas("==", fresh)} ${route}accept`,
+  ];
+}
+
+/**
+ * Gives what this host has opened since the switch the source ports by which the holder recognises it. Ports below 1024
+ * stay, because a program has chosen them.
+ */
+export function openedSources(scope: RuleScope): string[] {
+  return scope.state.addresses.flatMap((address) => {
+    if (!hasSwitched(address.egress)) return [];
+    const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", address.generation));
+    const opened = `ip saddr ${address.private} ip daddr != ${scope.fabric} ${fresh}`;
+    return [
+      `${opened} tcp sport 1024-65535 tcp sport != ${openedPorts.tcp} snat ip to ${address.private}:${openedPorts.tcp}`,
+      `${opened} udp sport != ${openedPorts.udp} snat ip to ${address.private}:${openedPorts.udp}`,
+    ];
+  });
+}
+
+/**
+ * Rules for direct return: the host sends its replies to the clients itself.
+ *
+ * Only SYN-ACKs go through the channel: around the flip both hosts may have received the same SYN, and the holder lets
+ * only one of them answer. Resets are not counted, because they don't prove an open connection: the host also sends
+ * them in response to strangers.
+ */
+function ownAnswers(scope: RuleScope, link: LinkId): string[] {
+  const returned = counterName("returned", link);
+  return [
+    `${synAck} ${scope.setMark(packetMark(scope.host.marks, "egress", link))} counter name ${returned} accept`,
+    "tcp flags & rst == rst accept",
+    `meta l4proto tcp counter name ${returned} accept`,
+  ];
+}
+
+/**
+ * Applies the rules for new connections to containers behind this host's NAT. Only the result of the NAT shows that a
+ * packet leaves from the private address, too late for another route or port. So the first packet of a container to a
+ * destination is dropped, and both addresses are remembered. Later packets between them take the channel, and baton
+ * translates them before the host's NAT can.
+ */
+export function translatedOpens(scope: RuleScope): Chain[] {
+  // A relay, and a host of which only ports move, still get the answers to what they open.
+  const addresses = scope.state.addresses.filter(
+    ({ egress, moving }) => egress.kind !== "relay" && moving?.kind !== "only",
+  );
+  const known = addresses.flatMap((address) => translateKnown(scope, address));
+  const learnt = except(
+    "ct state != new",
+    addresses.flatMap((address) => learnTranslated(scope, address)),
+  );
+  // After the translation of destinations, because the set has the destinations that packets leave with.
+  const diverted = except(
+    `meta mark & ${formatMark(scope.host.marks.mask)} != 0`,
+    addresses.flatMap((address) => divertTranslated(scope, address)),
+  );
+  return [
+    { name: "prerouting_opens", hook: "type filter hook prerouting priority -80", rules: diverted },
+    { name: "output_opens", hook: "type route hook output priority -80", rules: diverted },
+    { name: "postrouting_known", hook: "type nat hook postrouting priority srcnat - 10", rules: known },
+    { name: "postrouting_opens", hook: "type filter hook postrouting priority srcnat + 10", rules: learnt },
+  ];
+}
+
+/** Lets packets that none of the rules concerns leave the chain at its first rule. */
+function except(packets: string, rules: readonly string[]): readonly string[] {
+  return rules.length === 0 ? [] : [`${packets} accept`, ...rules];
+}
+
+function learnTranslated(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {
+  if (egress.kind === "normal") return [];
+  const { marks } = scope.host;
+  const old = connectionMark(marks, "old", generation);
+  const astray = `ip saddr ${own} ip daddr != ${scope.fabric} meta mark & ${formatMark(marks.mask)} == 0`;
+  if (egress.kind === "armed") return [`${astray} ${opens} ${scope.setConnectionMark(old)}`];
+  const remember = `update @${setName.ofLink("translated", egress.link)} { ct original ip saddr . ip daddr }`;
+  return [opens, asks(egress.link, "ct original proto-src")].flatMap((first) => {
+    const opening = `${astray} ${first} ${scope.connectionHas("!=", old)}`;
+    return [`${opening} ${remember}`, `${opening} counter name ${counterName("refused", egress.link)} drop`];
+  });
+}
+
+function divertTranslated(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {
+  if (egress.kind === "normal" || egress.kind === "armed") return [];
+  const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", generation));
+  const known = isTranslated(egress.link);
+  return [
+    `${opens} ${known}`,
+    `${asks(egress.link)} ${known}`,
+    `${fresh} ct direction original ct reply ip daddr ${own}`,
+  ].map((packet) => `${packet} goto ${chainFor.egress(own)}`);
+}
+
+function translateKnown(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {
+  if (egress.kind === "relayed")
+    return [`${isTranslated(egress.link)} meta l4proto { tcp, udp } snat ip to ${own}:${ephemeralPorts}`];
+  if (!hasSwitched(egress)) return [];
+  const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", generation));
+  return Object.entries(openedPorts).map(
+    ([protocol, ports]) => `${isTranslated(egress.link)} ${fresh} meta l4proto ${protocol} snat ip to ${own}:${ports}`,
+  );
+}
+
+function isTranslated(link: LinkId): string {
+  return `ip saddr . ip daddr @${setName.ofLink("translated", link)}`;
+}

@@ -1,0 +1,150 @@
+/** Shared parts of the agent's rules: the desired state, indexed, and common match expressions. */
+import {
+  type AddressFamily,
+  familyOf,
+  formatPrefix,
+  type IpAddress,
+  isIpv4Prefix,
+  isLinkScoped,
+  linkScopes,
+} from "../../flow/address.ts";
+import type { AgentState, Link, LinkId } from "../../node/state.ts";
+import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
+import { formatMark, type MarkLayout } from "../nft/mark.ts";
+import { channelDeviceName } from "../nft/names.ts";
+
+export type { Chain } from "../nft/table-update.ts";
+
+/** A port that the agent or its tracker listens on. */
+export interface HostedPort {
+  readonly protocol: "tcp" | "udp";
+  /** Undefined: every address of the host. */
+  readonly address: IpAddress | undefined;
+  readonly port: number;
+}
+
+/** Properties of the host that the rules depend on. */
+export interface AgentHost {
+  readonly marks: MarkLayout;
+  /** Device of each private address. */
+  readonly deviceOf: ReadonlyMap<IpAddress, string>;
+  /** Source address of the IPv4 default route, if it is known. */
+  readonly defaultSource?: IpAddress | undefined;
+  /** Devices on which baton has enabled forwarding. Only baton's own packets may be forwarded there. */
+  readonly guardedDevices: readonly string[];
+  /** The same for IPv6; none by default. */
+  readonly guardedIpv6?: GuardedDevices;
+  /**
+   * Track only connections with external peers; false if other rules of the host need all connections to be tracked.
+   */
+  readonly trackExternalOnly: boolean;
+  /** Addresses of coordinators, trackers and NATS servers. Connections to them are never held. */
+  readonly controlPeers?: readonly IpAddress[];
+  /** Ports of the agent and its tracker that only the fabric may reach. */
+  readonly hostedPorts: readonly HostedPort[];
+}
+
+/**
+ * Source ports of the connections and UDP questions that a source opens during its drain. By them the holder recognises
+ * such packets, which must not prolong the drain. They lie outside the kernel's default range for outgoing connections
+ * (32768 to 60999), so that the holder's own connections never have the same ports.
+ */
+export const openedPorts = { tcp: "10000-32767", udp: "61001-65535" } as const;
+/** Default range of the kernel for outgoing connections (net.ipv4.ip_local_port_range). */
+export const ephemeralPorts = "32768-60999";
+/** A source takes UDP ports from here on for those of clients, unless it has had a flow there. */
+export const clientPortMin = 32_768;
+
+/**
+ * Time to live of a SYN that may open a connection at the owner. The holder decreases it by one when it forwards the
+ * packet. All other packets come through a gateway and the holder, so that theirs is lower (as in RFC 5082).
+ */
+export const openingTtl = 255;
+
+/** Matches the first packet of a connection, whatever other flags it has. */
+export const pureSyn = "tcp flags & (fin | syn | rst | ack) == syn";
+/** Matches the answer to a SYN. */
+export const synAck = "tcp flags & (syn | ack) == (syn | ack)";
+/** Key of the flow sets, in packets from the client (`inbound`) and to the client (`outbound`). */
+export const inbound = "ip saddr . tcp sport . tcp dport";
+export const outbound = "ip daddr . tcp dport . tcp sport";
+/** The same for UDP. */
+export const inboundDatagram = "ip saddr . udp sport . udp dport";
+export const outboundDatagram = "ip daddr . udp dport . udp sport";
+
+/** The part of a desired state with addresses of one family, indexed for rendering. */
+export class RuleScope {
+  readonly state: AgentState;
+  readonly host: AgentHost;
+  /**
+   * The fabric's prefixes, as the right side of a match. A single prefix is not written as a set, because it is
+   * compared much faster. For IPv6 it includes the addresses of neighbour discovery, which must never enter a channel.
+   */
+  readonly fabric: string;
+  readonly family: AddressFamily;
+  readonly #followed: ReadonlySet<LinkId>;
+
+  constructor(state: AgentState, host: AgentHost) {
+    this.state = state;
+    this.host = host;
+    this.family = state.fabric.some((prefix) => !isIpv4Prefix(prefix)) ? 6 : 4;
+    const prefixes = [...state.fabric, ...(this.family === 6 ? linkScopes : [])].map(formatPrefix);
+    this.fabric = prefixes.length === 1 ? `${prefixes[0]}` : `{ ${prefixes.join(", ")} }`;
+    this.#followed = new Set(state.addresses.flatMap((address) => address.follows.map((follow) => follow.link)));
+  }
+
+  follows(link: Link): boolean {
+    return this.#followed.has(link.id);
+  }
+
+  linkOf(id: LinkId): Link | undefined {
+    return this.state.links.find((link) => link.id === id);
+  }
+
+  /**
+   * Whether the kernel may answer from another address of the device if a socket names none. For IPv4 it takes the source of
+   * the route, or else the device's first address. For IPv6 its choice depends on the peer (RFC 6724).
+   */
+  mayPreferOther(own: IpAddress): boolean {
+    const device = this.deviceOf(own);
+    const [first, second] = [...this.host.deviceOf]
+      .filter(([address, name]) => name === device && familyOf(address) === familyOf(own) && !isLinkScoped(address))
+      .map(([address]) => address);
+    return second !== undefined && (first !== own || this.host.defaultSource !== own);
+  }
+
+  /** Sets the bits of baton's mask and keeps the others. */
+  setMark(mark: number): string {
+    return `meta mark set meta mark & ${formatMark(~this.host.marks.mask)} | ${formatMark(mark)}`;
+  }
+
+  setConnectionMark(mark: number): string {
+    return `ct mark set ct mark & ${formatMark(~this.host.marks.mask)} | ${formatMark(mark)}`;
+  }
+
+  hasMark(mark: number): string {
+    return `meta mark & ${formatMark(this.host.marks.mask)} == ${formatMark(mark)}`;
+  }
+
+  connectionHas(operator: "==" | "!=", mark: number): string {
+    return `ct mark & ${formatMark(this.host.marks.mask)} ${operator} ${formatMark(mark)}`;
+  }
+
+  /** A condition that excludes the agent's own connections to other services of the cluster; may be empty. */
+  get exceptControl(): string {
+    const peers = (this.host.controlPeers ?? []).filter((address) => familyOf(address) === this.family);
+    return peers.length === 0 ? "" : ` ip daddr != { ${peers.join(", ")} }`;
+  }
+
+  /** Matches packets from the link's peer, identified by the tunnel device or the link-layer source address. */
+  fromPeer(link: Link): string {
+    if (link.kind !== "direct") return `iifname "${channelDeviceName(link)}"`;
+    return `iifname "${this.deviceOf(link.localPrivate)}" ether saddr ${link.peerLinkAddress}`;
+  }
+
+  deviceOf(address: IpAddress): string {
+    const device = this.host.deviceOf.get(address);
+    if (device === undefined) throw new RangeError(`no device of this host has the address ${address}`);
+    return device;
+  }
+}

@@ -1,0 +1,214 @@
+/**
+ * Rules for UDP at the holder and at the owner of older flows.
+ *
+ * A UDP flow exists once its owner has sent a datagram in it, and ends when the owner has sent nothing for the idle
+ * time. All other datagrams belong to the holder. Unlike TCP, nothing in a datagram shows whether it begins a flow, so
+ * datagrams of unknown flows go to the previous holder until the switch has settled, and afterwards if the holder has
+ * no socket for them.
+ */
+import type { IpAddress } from "../../flow/address.ts";
+import {
+  type AgentAddress,
+  defaultUdpPolicy,
+  type Follow,
+  hasSwitched,
+  type Link,
+  type LinkId,
+} from "../../node/state.ts";
+import { formatMark, packetMark } from "../nft/mark.ts";
+import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
+import { holderBehind, relayDatagrams } from "./relay-rules.ts";
+import { type Chain, ephemeralPorts, inboundDatagram, outboundDatagram, type RuleScope } from "./rule-scope.ts";
+
+/** Datagrams for ports without a socket. Those of scans would otherwise all be forwarded. */
+const unheardLimit = "limit rate 20000/second burst 5000 packets";
+const refusalLimit = "limit rate 500/second burst 500 packets";
+/** First bytes of other protocols that use the same ports. */
+const opensNoOther = [
+  // Two versions of DTLS, WireGuard, STUN, TURN.
+  "@th,64,16 != { 0x16fe, 0x1601, 0x0100, 0x0001, 0x0003 }",
+  // OpenVPN. With tls-crypt-v2 it begins like many QUIC packets, but has zeros in the middle of its packet number.
+  "@th,64,8 != 0x38",
+  "@th,64,96 & 0xff000000000000000000ffff != 0x500000000000000000000000",
+].join(" ");
+/**
+ * A QUIC packet within a connection, at the ports of HTTP/3 and DNS. Only its first bit shows the short header (RFC 9000,
+ * 17.3): peers may agree to vary the second one (RFC 9287).
+ */
+const quic = "udp dport { 443, 853 } @th,64,1 0";
+/** Long enough for a client's first repetitions and the answer. */
+const tryingMs = 1_000;
+const triedSeconds = 60;
+/** How long a flow of a wildcard server may be silent. */
+const answerSeconds = 120;
+
+/** The holder's chains of an address that follows other owners. */
+export function datagramChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  if (address.follows.length === 0) return [];
+  return [
+    { name: chainFor.datagram(address.private), rules: address.follows.flatMap(({ link }) => followed(scope, link)) },
+    { name: chainFor.unknownDatagram(address.private), rules: unknown(scope, address) },
+  ];
+}
+
+/** Decides before connection tracking, so that followed datagrams leave no entry there. */
+function followed(scope: RuleScope, link: LinkId): string[] {
+  const ports = followedPorts(scope, link);
+  if (ports === undefined) return [];
+  const set = (kind: "udp" | "udp_learnt") => `${ports}${inboundDatagram} @${setName.ofLink(kind, link)}`;
+  return [
+    `${set("udp")} counter name ${counterName("followed", link)} goto ${chainFor.follow(link)}`,
+    `${set("udp_learnt")} goto ${chainFor.follow(link)}`,
+  ];
+}
+
+/** Runs after connection tracking, which knows the holder's own flows. */
+function unknown(scope: RuleScope, address: AgentAddress): string[] {
+  const holder = holderBehind(address);
+  if (holder !== undefined) return relayDatagrams(scope, address, holder, followedPorts(scope, holder.link));
+  const known = [`meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`, "ct status seen-reply accept"];
+  const previous = previousHolder(address);
+  if (previous === undefined) return known;
+  const { link, settled } = previous;
+  const forward = `counter name ${counterName("unknown", link)} goto ${chainFor.follow(link)}`;
+  const ports = followedPorts(scope, link);
+  const settling = settled ? `meta l4proto @${setName.ofLink("udp_settling", link)} ` : "";
+  return [
+    ...known,
+    ...(ports === undefined ? [] : [`${ports}${settling}${forward}`, ...movedPeers(`${ports}${quic}`, link, forward)]),
+    "socket wildcard <= 1 accept",
+    `${unheardLimit} ${forward}`,
+  ];
+}
+
+/**
+ * The address or port of a QUIC client may change during a connection, and only the server that has the keys recognises
+ * the client then. So its packets go to the previous holder first. If that answers, the flow is learnt; if not, the
+ * holder gets the next packets.
+ */
+function movedPeers(match: string, link: LinkId, forward: string): string[] {
+  const [trying, tried] = [`@${setName.ofLink("quic_trying", link)}`, `@${setName.ofLink("quic_tried", link)}`];
+  const first = `add ${trying} { ${inboundDatagram} timeout ${tryingMs}ms } add ${tried} { ${inboundDatagram} timeout ${triedSeconds}s }`;
+  return [
+    `${match} ${inboundDatagram} ${trying} ${forward}`,
+    `${match} ${opensNoOther} ${inboundDatagram} != ${tried} ${first} ${forward}`,
+  ];
+}
+
+function previousHolder({ follows }: AgentAddress): Follow | undefined {
+  return follows.find(({ heldBefore }) => heldBefore) ?? (follows.length === 1 ? follows[0] : undefined);
+}
+
+/** Matches the ports whose flows stay with the owner: "" for all, undefined for none. */
+export function followedPorts(scope: RuleScope, link: LinkId, field: "dport" | "sport" = "dport"): string | undefined {
+  const { flows, exceptPorts } = scope.linkOf(link)?.udp ?? defaultUdpPolicy;
+  const ports = `{ ${exceptPorts.join(", ")} } `;
+  if (flows === "follow") return exceptPorts.length === 0 ? "" : `udp ${field} != ${ports}`;
+  return exceptPorts.length === 0 ? undefined : `udp ${field} ${ports}`;
+}
+
+/**
+ * The holder's rules for datagrams from the owner. The kernel learns every flow in which the owner sends, so no event
+ * has to arrive in time. Flows of the holder are the exception.
+ */
+export function datagramsFromOwner(link: Link): string[] {
+  const set = (kind: FollowSet) => `@${setName.ofLink(kind, link.id)}`;
+  return [
+    `${outboundDatagram} ${set("udp")} counter name ${counterName("returned", link.id)}`,
+    `${outboundDatagram} != ${set("udp_own")} update ${set("udp_learnt")} { ${outboundDatagram} timeout ${idleOf(link)} }`,
+  ];
+}
+
+/**
+ * Notes the flows in which the holder sends, after all translations. Connection tracking knows them too, but never sees
+ * the owner's datagrams.
+ */
+export function noteOwnDatagrams(scope: RuleScope): string[] {
+  return sentFromFollowedPorts(scope).map(({ sent, link }) => {
+    const timeoutMs = Math.max(defaultUdpPolicy.idleMs, scope.linkOf(link)?.udp?.idleMs ?? 0);
+    const note = `update @${setName.ofLink("udp_own", link)} { ${outboundDatagram} timeout ${timeoutMs}ms }`;
+    return `${sent}ip daddr != ${scope.fabric} ct state new,established ${note}`;
+  });
+}
+
+/** Changes the source port of a new flow of the holder if its key would equal that of a followed one. */
+export function ownDatagramPorts(scope: RuleScope): string[] {
+  return sentFromFollowedPorts(scope).flatMap(({ sent, own, link }) =>
+    (["udp", "udp_learnt"] as const).map(
+      (kind) =>
+        `${sent}${outboundDatagram} @${setName.ofLink(kind, link)} snat ip to ${own}:${ephemeralPorts} fully-random`,
+    ),
+  );
+}
+
+/** For each owner, a match of the holder's datagrams from ports that do not move. */
+function sentFromFollowedPorts(scope: RuleScope): { sent: string; own: IpAddress; link: LinkId }[] {
+  return scope.state.addresses.flatMap(({ private: own, follows }) =>
+    follows.flatMap(({ link }) => {
+      const ports = followedPorts(scope, link, "sport");
+      return ports === undefined ? [] : [{ sent: `meta l4proto udp ip saddr ${own} ${ports}`, own, link }];
+    }),
+  );
+}
+
+/**
+ * The owner's rules for the datagrams that it sends after the switch. All go through the channel, whatever the return
+ * path is, so that the holder's kernel learns the flow. Questions that the owner itself asks don't get here. A
+ * relay only notes the flow.
+ */
+export function ownerDatagramChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  const { egress } = address;
+  if (!hasSwitched(egress)) return [];
+  const link = scope.linkOf(egress.link);
+  const note = `update @${setName.ofLink("udp_sent", egress.link)} { ${outboundDatagram} timeout ${idleOf(link)} }`;
+  const mark = scope.setMark(packetMark(scope.host.marks, "egress", egress.link));
+  const rules =
+    egress.kind === "relay" ? [note] : [mark, note, `counter name ${counterName("returned", egress.link)} accept`];
+  return [{ name: chainFor.ownerDatagram(address.private), rules: address.cut ? ["drop"] : rules }];
+}
+
+/** Gives the agent a copy when the owner's kernel refuses a datagram because no socket has the port any more. */
+export function reportRefused(scope: RuleScope): string[] {
+  return scope.state.addresses
+    .filter(({ egress }) => hasSwitched(egress))
+    .map(
+      ({ private: own }) =>
+        `ip saddr ${own} icmp type destination-unreachable icmp code port-unreachable ${refusalLimit} log group ${logGroups.refused} snaplen 128`,
+    );
+}
+
+/**
+ * A server that listens on the wildcard address answers from the address that the kernel prefers, which may be another
+ * one than the client has asked. These rules remember who has asked this host, and correct the source of the answer.
+ */
+export function rememberAsked(scope: RuleScope): string[] {
+  return ambiguous(scope).flatMap(({ own, contacted }) => {
+    const external = `ip saddr != ${scope.fabric}`;
+    const remember = `update ${contacted} { ${inboundDatagram} timeout ${answerSeconds}s }`;
+    return [
+      `ip daddr ${own} ${external} ct direction original ${remember}`,
+      // The server has sent first after connection tracking had lost the flow.
+      `ip daddr ${own} ${external} meta l4proto udp ct direction reply ${inboundDatagram} ${contacted} ${remember}`,
+      `ip daddr != ${own} ${external} ${inboundDatagram} ${contacted} delete ${contacted} { ${inboundDatagram} }`,
+    ];
+  });
+}
+
+/** Runs before connection tracking, which then recognises the answer, and routes the packet again. */
+export function answerAsAsked(scope: RuleScope): string[] {
+  return ambiguous(scope).map(({ own, contacted }) => {
+    const answer = `ip saddr != ${own} ip daddr != ${scope.fabric} ${outboundDatagram} ${contacted} socket wildcard 1`;
+    return `${answer} ip saddr set ${own} update ${contacted} { ${outboundDatagram} timeout ${answerSeconds}s }`;
+  });
+}
+
+/** The private addresses to which the kernel may prefer others, each with its set. */
+function ambiguous(scope: RuleScope): { readonly own: IpAddress; readonly contacted: string }[] {
+  return scope.state.addresses
+    .filter(({ private: own }) => scope.mayPreferOther(own))
+    .map(({ private: own }) => ({ own, contacted: `@${setName.ofAddress("contacted", own)}` }));
+}
+
+function idleOf(link: Link | undefined): string {
+  return `${(link?.udp ?? defaultUdpPolicy).idleMs}ms`;
+}

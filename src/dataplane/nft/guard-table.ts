@@ -1,0 +1,98 @@
+/**
+ * The guard: a second table that drops what would break connections while baton's main table is missing or damaged.
+ *
+ * It belongs to the process that writes it (`flags owner`). So `nft flush ruleset` and other programs can't remove it,
+ * and it goes when the process ends. With a complete main table, the guard matches no packet.
+ */
+import {
+  type AddressFamily,
+  addressFamilies,
+  familyOf,
+  formatPrefix,
+  type Prefix,
+  prefixesOf,
+} from "../../flow/address.ts";
+import type { AgentState } from "../../node/state.ts";
+import { pureSyn } from "../agent/rule-scope.ts";
+import { translatedFamilies } from "../gateway/gateway-ruleset.ts";
+import { arrivedMark, formatMark, keptMark, type MarkLayout } from "./mark.ts";
+import { inIpv6 } from "./rule-family.ts";
+
+const guardTableName = "inet baton_guard";
+
+/** Commands that remove the guard. They also succeed if there is none. */
+export const removeGuard = `add table ${guardTableName} { flags owner; }\ndelete table ${guardTableName}\n`;
+
+/**
+ * Renders the guard of a holder; undefined if it follows nobody.
+ *
+ * Without the main table, packets of followed connections would reach this host's TCP, which resets unknown connections.
+ * The guard drops packets that neither connection tracking nor the main table has recognised.
+ */
+export function agentGuard(state: AgentState, marks: MarkLayout): string | undefined {
+  const held = state.addresses.filter(({ follows }) => follows.length > 0).map((address) => address.private);
+  if (held.length === 0) return undefined;
+  const known = [keptMark(marks), arrivedMark(marks)].map(formatMark).join(", ");
+  const heldOf = (family: AddressFamily) => held.filter((address) => familyOf(address) === family);
+  return render(
+    addressFamilies.filter((family) => heldOf(family).length > 0),
+    [
+      {
+        chain: "input { type filter hook input priority filter + 10; policy accept; }",
+        prefixes: state.fabric,
+        rule: (fabric, family) =>
+          `ip daddr { ${heldOf(family).join(", ")} } ip saddr != ${fabric} ${pureSyn.replace("==", "!=")} ` +
+          `ct state { invalid, untracked } meta mark & ${formatMark(marks.mask)} != { ${known} } drop`,
+      },
+    ],
+  );
+}
+
+export interface GuardedGateway {
+  readonly publicDevice: string;
+  readonly fabric: readonly Prefix[];
+  readonly publicPrefixes: readonly Prefix[];
+}
+
+/**
+ * Renders the guard of a gateway; undefined if the gateway has nothing to translate.
+ *
+ * Without the main table, clients would get packets with private source addresses, which they answer with resets, and
+ * would be told that public addresses are unreachable.
+ */
+export function gatewayGuard({ publicDevice, fabric, publicPrefixes }: GuardedGateway): string | undefined {
+  return render(translatedFamilies(publicPrefixes), [
+    {
+      chain: "prerouting { type filter hook prerouting priority raw + 10; policy accept; }",
+      prefixes: publicPrefixes,
+      rule: (set) => `iifname "${publicDevice}" ip daddr ${set} fib daddr type != local drop`,
+    },
+    {
+      chain: "postrouting { type filter hook postrouting priority srcnat + 110; policy accept; }",
+      prefixes: fabric,
+      rule: (set) => `oifname "${publicDevice}" ip saddr ${set} drop`,
+    },
+  ]);
+}
+
+interface GuardChain {
+  readonly chain: string;
+  readonly prefixes: readonly Prefix[];
+  /** Written with the words for IPv4. */
+  rule(prefixes: string, family: AddressFamily): string;
+}
+
+/** Omits chains without prefixes, because nft does not accept an empty set. */
+function render(families: readonly AddressFamily[], chains: readonly GuardChain[]): string | undefined {
+  const lines = chains.flatMap(({ chain, prefixes, rule }) => {
+    const rules = families.flatMap((family) => {
+      const own = prefixesOf(family, prefixes).map(formatPrefix);
+      if (own.length === 0) return [];
+      const text = rule(`{ ${own.join(", ")} }`, family);
+      return [`add rule ${guardTableName} ${chain.split(" ")[0]} ${family === 4 ? text : inIpv6(text)}`];
+    });
+    return rules.length === 0 ? [] : [`add chain ${guardTableName} ${chain}`, ...rules];
+  });
+  if (lines.length === 0) return undefined;
+  return `${removeGuard}add table ${guardTableName} { flags owner; }\n${lines.join("\n")}\n`;
+}

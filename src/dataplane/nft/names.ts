@@ -1,0 +1,188 @@
+/** Names of everything that baton creates in the kernel. baton finds and removes its objects by these names. */
+import type { IpAddress } from "../../flow/address.ts";
+import type { Link, LinkId } from "../../node/state.ts";
+
+export const tableName = "inet baton";
+
+/** nflog groups. */
+export const logGroups = { unknown: 7701, proofAtOwner: 7702, proofAtGateway: 7703, refused: 7704 } as const;
+
+/** Maximum sizes of the sets, elements. */
+const followEntriesMax = 1_048_576;
+const handshakeEntriesMax = 65_536;
+const portEntriesMax = 65_536;
+const clientEntriesMax = 262_144;
+const askedEntriesMax = 65_536;
+/** The kernel's connection tracking forgets an answered UDP question after this time, too. */
+const askedSeconds = 120;
+/** A learnt flow expires if the owner sends nothing for this long. The tracker still knows the flow if it is open. */
+const learntSeconds = 86_400;
+/** Longer than TIME_WAIT at the owner (60 s), so that the last packets of a flow are not learnt as a new one. */
+const closingSeconds = 120;
+/** About how long a SYN-ACK is retransmitted (tcp_synack_retries 5: 1+2+4+8+16+32 s). */
+export const halfSeconds = 64;
+/**
+ * How long the holder remembers a handshake that it has accepted. During this time the owner may still have a half-open
+ * connection with the same tuple, and must not answer for it.
+ */
+export const ownSynSeconds = 128;
+
+const tuple = "type ipv4_addr . inet_service . inet_service";
+
+/**
+ * Sets of (peer's address, peer's port, local port) at the holder. Each link, and so each owner, has one of each kind.
+ */
+export const followSets = [
+  /** Flows that the tracker knows. Only the agent changes this set. */
+  { name: "follow", definition: `${tuple}; size ${followEntriesMax}; flags dynamic` },
+  /** Flows that the kernel has learnt from the owner's packets. */
+  {
+    name: "learnt",
+    definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout; timeout ${learntSeconds}s`,
+  },
+  /** Handshakes that the owner has answered. */
+  { name: "half", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  /** Flows whose end the owner has confirmed. */
+  {
+    name: "closing",
+    definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout; timeout ${closingSeconds}s`,
+  },
+  /** Handshakes that the holder has accepted itself. */
+  { name: "own_syn", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  /** Addresses that the owner has sent UDP questions to during its drain. Their answers go to the owner. */
+  { name: "asked", definition: `${tuple}; size ${askedEntriesMax}; flags dynamic,timeout; timeout ${askedSeconds}s` },
+  /** Connections that the holder had when it started to follow. Only the agent changes this set. */
+  { name: "own", definition: `${tuple}; size ${followEntriesMax}` },
+  /** UDP flows that the tracker knows. Only the agent changes this set. */
+  { name: "udp", definition: `${tuple}; size ${followEntriesMax}; flags dynamic` },
+  /** UDP flows that the kernel has learnt from the owner's packets. */
+  { name: "udp_learnt", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
+  /** UDP flows in which the holder itself has sent. They are not learnt. */
+  { name: "udp_own", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
+  /** QUIC packets of unknown peers that are shown to the owner now, and those that were shown to it. */
+  { name: "quic_trying", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  { name: "quic_tried", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  /**
+   * Contains the protocol UDP for a short time after the switch has settled. It has no size, because the kernel counts an
+   * expired element until it collects it, and a link can settle again before that.
+   */
+  { name: "udp_settling", definition: "type inet_proto; flags timeout" },
+] as const;
+
+/** Sets of one link at the owner's end. */
+export const ownerSets = [
+  /** Flows whose client has recently sent a new SYN with the same ports. */
+  { name: "reopening", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  /** Containers, each with a destination for which the host's NAT gives it the private address. */
+  {
+    name: "translated",
+    definition: `type ipv4_addr . ipv4_addr; size ${clientEntriesMax}; flags dynamic,timeout; timeout ${learntSeconds}s`,
+  },
+  /** UDP flows in which the owner has sent within the idle time. */
+  { name: "udp_sent", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
+  /** Ports in the range of clients at which the owner has had UDP flows. Only the agent changes this set. */
+  { name: "udp_served", definition: `type inet_service; size ${portEntriesMax}` },
+] as const;
+
+/** Further sets at the owner's end of a link with direct return. */
+export const answeringOwnerSets = [
+  /**
+   * Flows whose client has opened a new connection with the same ports at the holder. The owner's packets for them are
+   * dropped.
+   */
+  { name: "muted", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+] as const;
+
+/** Further sets at the holder for owners whose clients' new connections go to the owner, too. */
+export const affinitySets = [
+  /** Clients that have connections at the owner. */
+  { name: "clients", definition: `type ipv4_addr; size ${clientEntriesMax}; flags timeout` },
+] as const;
+
+export const addressSets = [
+  /**
+   * Ports that have a listener bound to exactly this address. For them, a matching socket does not prove a connection.
+   */
+  { name: "bound", definition: `type inet_service; size ${portEntriesMax}` },
+  /** UDP peers that have sent to this address and may expect an answer from it. */
+  { name: "contacted", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
+] as const;
+
+export type FollowSet = (typeof followSets)[number]["name"];
+export type OwnerSet = (typeof ownerSets | typeof answeringOwnerSets)[number]["name"];
+export type AffinitySet = (typeof affinitySets)[number]["name"];
+export type AddressSet = (typeof addressSets)[number]["name"];
+
+export const setName = {
+  ofLink: (kind: FollowSet | OwnerSet | AffinitySet, link: LinkId): string => `${kind}_${link}`,
+  ofAddress: (kind: AddressSet, address: IpAddress): string => `${kind}_${addressKey(address)}`,
+};
+
+export const chainFor = {
+  follow: (link: LinkId): string => `follow_link_${link}`,
+  returned: (link: LinkId): string => `return_link_${link}`,
+  arrival: (link: LinkId): string => `arrival_link_${link}`,
+  decide: (address: IpAddress): string => `decide_${addressKey(address)}`,
+  syn: (address: IpAddress): string => `syn_${addressKey(address)}`,
+  unknown: (address: IpAddress): string => `unknown_${addressKey(address)}`,
+  errors: (address: IpAddress): string => `errors_${addressKey(address)}`,
+  egress: (address: IpAddress): string => `egress_${addressKey(address)}`,
+  staying: (address: IpAddress): string => `staying_${addressKey(address)}`,
+  datagram: (address: IpAddress): string => `udp_${addressKey(address)}`,
+  unknownDatagram: (address: IpAddress): string => `udp_unknown_${addressKey(address)}`,
+  ownerDatagram: (address: IpAddress): string => `udp_egress_${addressKey(address)}`,
+};
+
+/**
+ * Counters, one of each kind per link.
+ *
+ * At the holder, `followed` and `returned` count packets of flows that the owner has confirmed, `unknown` packets of
+ * unknown flows, `refused` the owner's packets for handshakes that the holder has accepted, and `answered` probes that
+ * the owner's kernel has answered.
+ *
+ * `entered` and `left` count the same packets towards the owner, before and after the hooks of the host's firewall.
+ *
+ * At the owner, `followed` counts packets from the channel, `returned` the replies, `superseded` connections that ended
+ * because their client has reused the ports, and `refused`, with direct return, attempts to open a connection.
+ */
+export const counterKinds = [
+  "followed",
+  "returned",
+  "unknown",
+  "refused",
+  "superseded",
+  "answered",
+  "entered",
+  "left",
+] as const;
+export type CounterKind = (typeof counterKinds)[number];
+
+export function counterName(kind: CounterKind, link: LinkId): string {
+  return `${kind}_packets_${link}`;
+}
+
+function addressKey(address: IpAddress): string {
+  return address.replaceAll(/[.:]/g, "_");
+}
+
+/** OpenSSH accepts only a number for the name of its device, so the number is one that nobody else uses. */
+const sshDeviceBase = 7_000_000;
+const sshPortBase = 46_000;
+
+export function channelDeviceName({ id, kind }: Pick<Link, "id" | "kind">): string {
+  return kind === "ssh" ? `tun${sshDeviceNumber(id)}` : `baton${id}`;
+}
+
+export function sshDeviceNumber(link: LinkId): number {
+  return sshDeviceBase + link;
+}
+
+/** TCP port of the server at the owner's end. */
+export function sshPort(link: LinkId): number {
+  return sshPortBase + link;
+}
+
+/** Whether a device belongs to a channel. */
+export function isChannelDevice(name: string): boolean {
+  return /^baton\d{1,4}$|^tun700[01]\d{3}$/.test(name);
+}

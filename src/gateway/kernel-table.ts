@@ -1,0 +1,170 @@
+/**
+ * The gateway's nftables table in the kernel, and its fence.
+ *
+ * It remembers what it has written, so that a change writes only the differences. The table of an earlier run is not
+ * known in detail and is replaced as a whole, in one transaction that does not affect traffic.
+ */
+
+import {
+  type GatewayCounter,
+  type GatewayTable,
+  gatewayCounters,
+  removeTable,
+  renderChange,
+  renderTable,
+} from "../dataplane/gateway/gateway-ruleset.ts";
+import { gateTableName, removeGate } from "../dataplane/nft/boot-gate.ts";
+import { removeFence, renderFence } from "../dataplane/nft/fence-table.ts";
+import { tableName } from "../dataplane/nft/names.ts";
+import { nameIn } from "../dataplane/nft/rule-family.ts";
+import { addressFamilies, type IpAddress, parseIpAddress } from "../flow/address.ts";
+import { NetlinkSocket, netlinkFamily } from "../kernel/netlink/netlink.ts";
+import { hasTable, readFence, standsUnder } from "../kernel/nftables/fence-table.ts";
+import { Guard } from "../kernel/nftables/guard.ts";
+import { readCounters } from "../kernel/nftables/nft-objects.ts";
+import type { Nftables, NftablesObject } from "../kernel/nftables/nftables.ts";
+import { TableWatch } from "../kernel/nftables/table-watch.ts";
+import { type Fence, isSameFence } from "../node/fence.ts";
+
+export type WriteOutcome = { readonly ok: true } | { readonly ok: false; readonly message: string };
+
+/** Listing more elements after each change by another program would take too long. */
+const comparedMappingsMax = 10_000;
+
+export class KernelTable implements Disposable {
+  readonly #nftables: Nftables;
+  #table: GatewayTable | undefined;
+  #fence: Fence | undefined;
+  readonly #watch: TableWatch;
+  readonly #guard = new Guard();
+  /** The next table replaces one that another program has damaged. */
+  #restoring = false;
+  /** Whether the boot gate is in place. The first table replaces it. */
+  #gated: boolean;
+
+  /** Reads the fence and the boot gate that are already in the kernel. */
+  constructor(nftables: Nftables) {
+    this.#nftables = nftables;
+    this.#watch = new TableWatch(nftables, [tableName], () => this.#hasTranslations());
+    // A fence without the table does not count: another program has removed the rules.
+    this.#fence = hasTable(nftables, tableName) ? readFence(nftables) : undefined;
+    this.#gated = hasTable(nftables, gateTableName);
+  }
+
+  /** Fence of the state in the kernel; undefined if there is none. */
+  get fence(): Fence | undefined {
+    return this.#fence;
+  }
+
+  /**
+   * Writes the table in one transaction. If the kernel refuses the differences, because another program has changed the
+   * table, the whole table is written. Without a fence, the table does not count as a state.
+   */
+  write(table: GatewayTable, fence: Fence | undefined): WriteOutcome {
+    const before = this.#table;
+    const isChanged = before !== undefined && this.#run(`${renderChange(before, table)}${this.#fenceText(fence)}`).ok;
+    // Rendering a long table takes a tenth of a second, for which a flip must not wait.
+    const done: WriteOutcome = isChanged ? { ok: true } : this.#writeWhole(table, fence);
+    if (!done.ok) return done;
+    if (!isChanged || before?.rules !== table.rules) this.#watch.rewritten();
+    this.#gated = false;
+    this.#table = table;
+    this.#fence = fence;
+    if (this.#restoring) this.#watch.accept();
+    this.#restoring = false;
+    return done;
+  }
+
+  #writeWhole(table: GatewayTable, fence: Fence | undefined): WriteOutcome {
+    return this.#run(`${renderTable(table)}${this.#fenceText(fence)}${this.#gated ? removeGate : ""}`);
+  }
+
+  /** Whether the rules written last are still in the kernel, complete and unchanged. */
+  hasRules(): boolean {
+    return !this.isDamaged() && standsUnder(this.#nftables, this.#fence);
+  }
+
+  /** Whether another program is known to have changed the table. Takes microseconds if nothing has changed. */
+  isDamaged(): boolean {
+    return this.#watch.hasChanged();
+  }
+
+  /** Forgets what was written, so that the next write replaces the whole table. */
+  forget(): void {
+    this.#table = undefined;
+    this.#fence = undefined;
+    this.#restoring = true;
+  }
+
+  /** Replaces the guard, which protects connections while the table is damaged. Returns why the kernel refused it. */
+  guard(ruleset: string | undefined): string | undefined {
+    return this.#guard.has(ruleset) ? undefined : this.#watch.during(() => this.#guard.set(ruleset));
+  }
+
+  /** Packets counted for each retiring translation; undefined if the kernel can't list them. */
+  retiringPackets(): ReadonlyMap<IpAddress, bigint> | undefined {
+    const elements = this.#elements("set", "retiring");
+    return elements && new Map(elements.flatMap((element) => countedElement(element) ?? []));
+  }
+
+  counters(): Readonly<Partial<Record<GatewayCounter, number>>> {
+    using netlink = new NetlinkSocket(netlinkFamily.netfilter);
+    const counters = [...readCounters(netlink, tableName)].filter(([name]) => name in gatewayCounters);
+    return Object.fromEntries(counters.map(([name, { packets }]) => [name, Number(packets)]));
+  }
+
+  /** Removes the gateway's tables and the boot gate, if they exist. */
+  remove(): WriteOutcome {
+    return this.#run(`${removeTable}${removeFence}${removeGate}`);
+  }
+
+  [Symbol.dispose](): void {
+    this.#guard[Symbol.dispose]();
+    this.#watch[Symbol.dispose]();
+  }
+
+  #hasTranslations(): boolean {
+    const table = this.#table;
+    if (table === undefined || table.toPrivate.size > comparedMappingsMax) return true;
+    const isSame = (listed: readonly unknown[] | undefined, wanted: readonly unknown[]) =>
+      listed?.length === wanted.length && new Set([...listed, ...wanted].map(String)).size === wanted.length;
+    return (
+      isSame(this.#elements("map", "to_private"), [...table.toPrivate]) &&
+      isSame(this.#elements("map", "to_public"), [...table.toPublic]) &&
+      isSame(this.#elements("set", "translated"), [...table.toPublic.keys()])
+    );
+  }
+
+  /** Elements of the sets, or pairs of the maps, of both families; undefined if one is missing. */
+  #elements(kind: "map" | "set", name: string): readonly unknown[] | undefined {
+    const listings = addressFamilies.map((family) =>
+      this.#nftables.list(`list ${kind} ${tableName} ${nameIn(family, name)}`),
+    );
+    if (!listings.every((listing) => listing.ok)) return undefined;
+    return listings.flatMap(({ objects }) => objects.flatMap((object) => objectAt(object, kind)?.elem ?? []));
+  }
+
+  #run(text: string): WriteOutcome {
+    if (text === "") return { ok: true };
+    const outcome = this.#watch.run(text);
+    return outcome.ok ? { ok: true } : outcome;
+  }
+
+  #fenceText(fence: Fence | undefined): string {
+    if (fence === undefined) return this.#fence === undefined ? "" : removeFence;
+    return isSameFence(this.#fence, fence) ? "" : renderFence(fence);
+  }
+}
+
+/** `{"elem": {"val": "10.77.0.11", "counter": {"packets": 4, "bytes": 336}}}` */
+function countedElement(element: unknown): readonly [IpAddress, bigint][] | undefined {
+  const { val, counter } = objectAt(element, "elem") ?? {};
+  const address = typeof val === "string" ? parseIpAddress(val) : undefined;
+  const packets = objectAt({ counter }, "counter")?.packets;
+  return address === undefined || typeof packets !== "number" ? undefined : [[address, BigInt(packets)]];
+}
+
+function objectAt(value: unknown, key: string): Readonly<Record<string, unknown>> | undefined {
+  const held = typeof value === "object" && value !== null ? (value as NftablesObject)[key] : undefined;
+  return typeof held === "object" && held !== null ? (held as Readonly<Record<string, unknown>>) : undefined;
+}

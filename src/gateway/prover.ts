@@ -1,0 +1,149 @@
+/**
+ * Sends proof packets until they return, and reports which have returned.
+ *
+ * For each requested proof it keeps a nonce, the gateways whose packets have returned, and the last send error. The
+ * validation of a state limits the number of proofs.
+ */
+import { randomBytes } from "node:crypto";
+import { buildTcpPacket, parseTcpPacket, tcpFlags } from "../dataplane/packets/packet.ts";
+import { probeSourceFor } from "../dataplane/packets/probe-source.ts";
+import {
+  checkProofRequest,
+  decodeProof,
+  encodeProof,
+  judgeReply,
+  proofNonceBytes,
+  proofPort,
+} from "../dataplane/packets/proof.ts";
+import { familyOf, type IpAddress } from "../flow/address.ts";
+import type { RawSendOutcome } from "../kernel/sockets/raw-socket.ts";
+import type { GatewayState, ProofRequest } from "../node/state.ts";
+import type { NodeFault, ProofReport } from "../node/status.ts";
+
+export interface ProverParts {
+  readonly gateway: string;
+  send(packet: Uint8Array, destination: IpAddress): RawSendOutcome;
+  /** Monotonic. */
+  nowMs(): number;
+}
+
+/** Largest number of gateways accepted for one proof, because any sender that knows its id could invent names. */
+const sendersMax = 64;
+/** Time between repetitions of a proof. */
+const repeatMs = 2_000;
+
+interface Proving {
+  readonly request: ProofRequest;
+  readonly nonce: Uint8Array;
+  readonly packet: Uint8Array;
+  /** Keyed by the gateway that sent the packet. */
+  readonly reports: Map<string, ProofReport>;
+  sentMs: number;
+  /** Error of the last send; undefined if it succeeded. */
+  errno: string | undefined;
+}
+
+export class Prover {
+  readonly #parts: ProverParts;
+  #proving: ReadonlyMap<string, Proving> = new Map();
+
+  constructor(parts: ProverParts) {
+    this.#parts = parts;
+  }
+
+  /** Takes over the complete list of requested proofs. Those that were already requested keep their progress. */
+  want(state: Pick<GatewayState, "proofs" | "probeSource">): void {
+    const possible = state.proofs.flatMap((request) => {
+      const source = probeSourceFor(request.targetPrivate, state.probeSource);
+      if (source === undefined || checkProofRequest(request) !== undefined) return [];
+      return [[request.id, this.#held(request) ?? this.#begin(request, source)] as const];
+    });
+    this.#proving = new Map(possible);
+    this.send();
+  }
+
+  /**
+   * Sends one packet for each proof that has not returned to this gateway yet or that is to be repeated now. Returns
+   * whether the faults have changed.
+   */
+  send(): boolean {
+    let changed = false;
+    for (const proving of this.#proving.values()) {
+      const nowMs = this.#parts.nowMs();
+      const isDue = proving.request.repeat === true && nowMs - proving.sentMs >= repeatMs;
+      if (proving.reports.has(this.#parts.gateway) && !isDue) continue;
+      proving.sentMs = nowMs;
+      const outcome = this.#parts.send(proving.packet, proving.request.targetPrivate);
+      const errno = outcome.ok ? undefined : outcome.errno;
+      changed ||= errno !== proving.errno;
+      proving.errno = errno;
+    }
+    return changed;
+  }
+
+  /**
+   * Takes a packet that returned from the fabric, starting with its IP header. Returns whether it proves anything new.
+   */
+  receive(bytes: Uint8Array): boolean {
+    const packet = parseTcpPacket(bytes);
+    const proof = packet === undefined ? undefined : decodeProof(packet.payload);
+    if (packet === undefined || proof === undefined) return false;
+    const held = [...this.#proving.values()];
+    const report = judgeReply(proof, packet, {
+      gateway: this.#parts.gateway,
+      requests: held.map((proving) => proving.request),
+      nonces: new Map(held.map((proving) => [proving.request.id, proving.nonce])),
+    });
+    const reports = this.#proving.get(proof.id)?.reports;
+    if (report === undefined || reports === undefined || reports.has(report.sender)) return false;
+    if (reports.size >= sendersMax && report.sender !== this.#parts.gateway) return false;
+    reports.set(report.sender, report);
+    return true;
+  }
+
+  reports(): readonly ProofReport[] {
+    return [...this.#proving.values()].flatMap((proving) => [...proving.reports.values()]);
+  }
+
+  faults(): readonly NodeFault[] {
+    return [...this.#proving.values()].flatMap(({ request, errno }) =>
+      errno === undefined ? [] : [sendFault(request, errno)],
+    );
+  }
+
+  #held(request: ProofRequest): Proving | undefined {
+    const held = this.#proving.get(request.id);
+    const same =
+      held?.request.link === request.link &&
+      held.request.mtu === request.mtu &&
+      held.request.answerPrivate === request.answerPrivate &&
+      held.request.targetPrivate === request.targetPrivate;
+    return same ? held : undefined;
+  }
+
+  #begin(request: ProofRequest, source: IpAddress): Proving {
+    const nonce = Uint8Array.from(randomBytes(proofNonceBytes));
+    const { id, link, mtu } = request;
+    const packet = buildTcpPacket({
+      source,
+      destination: request.targetPrivate,
+      sourcePort: proofPort,
+      destinationPort: link,
+      sequence: 1,
+      acknowledgement: 1,
+      flags: tcpFlags.psh | tcpFlags.ack,
+      payload: encodeProof({ kind: "request", id, sender: this.#parts.gateway, link, mtu, nonce }, familyOf(source)),
+    });
+    return { request, nonce, packet, reports: new Map(), sentMs: 0, errno: undefined };
+  }
+}
+
+function sendFault(request: ProofRequest, errno: string): NodeFault {
+  const what = `proof ${request.id} of ${request.mtu} bytes to ${request.targetPrivate} can't be sent`;
+  if (errno === "EMSGSIZE")
+    return {
+      code: "MTU_TOO_SMALL",
+      message: `${what}: the MTU of the gateway's fabric device is too small; raise it to at least ${request.mtu}`,
+    };
+  return { code: "CHANNEL_UNPROVEN", message: `${what}: ${errno}; check the gateway's route to that address` };
+}

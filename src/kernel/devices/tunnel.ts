@@ -1,0 +1,113 @@
+/**
+ * Tunnel devices of any kind: creates, changes and checks them (rtnetlink).
+ *
+ * Each kind describes its own attributes as a {@link TunnelType}: see vxlan.ts and ip-tunnel.ts.
+ */
+
+import { KernelError } from "../kernel-error.ts";
+import {
+  Attributes,
+  attribute,
+  concatBytes,
+  nestedAttribute,
+  textAttribute,
+  u32Attribute,
+} from "../netlink/attributes.ts";
+import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
+import { parseLinkAddress } from "../routing/rtnetlink.ts";
+import {
+  deleteLink,
+  inspectLink,
+  linkField,
+  linkHeader,
+  linkMessage,
+  type NetworkLink,
+  requireLink,
+} from "./device.ts";
+
+/** What a tunnel has whatever its kind. MTU and link-layer address are changed in place. */
+export interface Tunnel {
+  readonly name: string;
+  /** MTU for the inner packets; by default the kernel derives it from the underlying device. */
+  readonly mtu?: number;
+  /** "aa:bb:cc:dd:ee:ff"; random by default. Tunnels of IP packets have none. */
+  readonly linkAddress?: string;
+}
+
+export interface TunnelType {
+  /** Name of the kind in the kernel: "vxlan". */
+  readonly kind: string;
+  /** Attributes that are specific to the kind. */
+  readonly data: readonly Uint8Array[];
+  /** Whether an existing device has these attributes. */
+  matches(data: Attributes): boolean;
+}
+
+/** Attributes of devices whose kind has none. */
+const noData = new Attributes(new Map());
+
+/**
+ * Creates the tunnel or updates an existing one, and brings it up. Only a tunnel with other attributes of its kind is
+ * created anew.
+ * @throws KernelError EEXIST if a device of another kind has the name
+ */
+export function ensureTunnel(socket: NetlinkSocket, wanted: Tunnel, type: TunnelType): NetworkLink {
+  const found = inspectLink(socket, wanted.name);
+  if (found !== undefined && found.link.kind !== type.kind)
+    throw new KernelError(
+      `create ${type.kind} ${wanted.name}`,
+      "EEXIST",
+      `a device of kind "${found.link.kind}" has the name`,
+    );
+  const same = found !== undefined && type.matches(found.data ?? noData);
+  if (found !== undefined && !same) deleteLink(socket, wanted.name);
+  if (same) adjust(socket, found.link, wanted);
+  else create(socket, wanted, type);
+  return requireLink(socket, wanted.name);
+}
+
+/** Whether the tunnel exists as wanted and is up. */
+export function hasTunnel(socket: NetlinkSocket, wanted: Tunnel, type: TunnelType): boolean {
+  const found = inspectLink(socket, wanted.name);
+  return found?.link.kind === type.kind && type.matches(found.data ?? noData) && fits(found.link, wanted);
+}
+
+/** Sets MTU and state of an existing device, whatever its kind. */
+export function adjustTunnel(socket: NetlinkSocket, wanted: Tunnel): void {
+  adjust(socket, requireLink(socket, wanted.name), wanted);
+}
+
+function create(socket: NetlinkSocket, wanted: Tunnel, { kind, data }: TunnelType): void {
+  const payload = concatBytes([
+    linkHeader(0, true),
+    textAttribute(linkField.name, wanted.name),
+    ...changeable(wanted),
+    nestedAttribute(
+      linkField.info,
+      textAttribute(linkField.infoKind, kind),
+      ...(data.length === 0 ? [] : [nestedAttribute(linkField.infoData, ...data)]),
+    ),
+  ]);
+  const flags = messageFlags.create | messageFlags.exclusive;
+  socket.request(linkMessage.create, flags, payload, `create ${kind} ${wanted.name}`);
+}
+
+function adjust(socket: NetlinkSocket, found: NetworkLink, wanted: Tunnel): void {
+  if (fits(found, wanted)) return;
+  const payload = concatBytes([linkHeader(found.index, true), ...changeable(wanted)]);
+  socket.request(linkMessage.set, 0, payload, `change ${found.kind} ${wanted.name}`);
+}
+
+function fits(found: NetworkLink, wanted: Tunnel): boolean {
+  const mtuFits = wanted.mtu === undefined || wanted.mtu === found.mtu;
+  const addressFits = wanted.linkAddress === undefined || wanted.linkAddress.toLowerCase() === found.linkAddress;
+  return mtuFits && addressFits && found.up;
+}
+
+function changeable(wanted: Tunnel): readonly Uint8Array[] {
+  const attributes: Uint8Array[] = [];
+  if (wanted.mtu !== undefined) attributes.push(u32Attribute(linkField.mtu, wanted.mtu));
+  if (wanted.linkAddress !== undefined)
+    attributes.push(attribute(linkField.address, parseLinkAddress(wanted.linkAddress)));
+  return attributes;
+}

@@ -1,0 +1,33 @@
+/** What all netlink messages of nftables share (linux/netfilter/nf_tables.h). */
+import { concatBytes, textAttribute } from "../netlink/attributes.ts";
+
+export const nftablesSubsystem = 10;
+
+export const nftMessage = {
+  getChain: (nftablesSubsystem << 8) | 4,
+  getRule: (nftablesSubsystem << 8) | 7,
+  getSet: (nftablesSubsystem << 8) | 10,
+  newElements: (nftablesSubsystem << 8) | 12,
+  getElements: (nftablesSubsystem << 8) | 13,
+  deleteElements: (nftablesSubsystem << 8) | 14,
+  getGeneration: (nftablesSubsystem << 8) | 16,
+  getObject: (nftablesSubsystem << 8) | 19,
+} as const;
+
+/** struct nfgenmsg: family, version and resource id. */
+export const nftHeaderBytes = 4;
+/** In all messages about the content of a table, the first attribute is its name. */
+export const tableField = 1;
+
+const familyNumbers: Readonly<Record<string, number>> = { inet: 1, netdev: 5 };
+
+/**
+ * The start of a message about the content of a table.
+ * @param table family and name: "inet baton"
+ */
+export function aboutTable(table: string): Uint8Array {
+  const [family = "", name = ""] = table.split(" ");
+  const number = familyNumbers[family];
+  if (number === undefined) throw new RangeError(`the table "${table}" is of an unknown family`);
+  return concatBytes([Uint8Array.of(number, 0, 0, 0), textAttribute(tableField, name)]);
+}

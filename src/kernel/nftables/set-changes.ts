@@ -1,0 +1,92 @@
+/** Changes sets of flows over netlink. libnftables needs about ten times as long to parse and send an element. */
+import { elementKeyBytes, type FlowTuple, type SetChange, writeElementKey } from "../../dataplane/agent/flow-sets.ts";
+import { KernelError } from "../kernel-error.ts";
+import { attribute, concatBytes, nestedAttribute, textAttribute, viewOf } from "../netlink/attributes.ts";
+import { messageFlags, type NetlinkRequest, type NetlinkSocket } from "../netlink/netlink.ts";
+import { aboutTable, nftablesSubsystem, nftMessage } from "./nft-message.ts";
+import { elementField, listField } from "./set-elements.ts";
+
+/** The list of elements is one attribute, which has less than 64 KiB. */
+const elementsPerMessageMax = 1_000;
+/** Below the default size of a socket's send buffer, 208 KiB. */
+const transactionBytesMax = 200_000;
+/** The headers of the attributes element, key and value. */
+const keyOffset = 12;
+
+const batchHeader = Uint8Array.of(0, 0, 0, nftablesSubsystem);
+const beginBatch: NetlinkRequest = { type: 16, flags: 0, payload: batchHeader };
+const endBatch: NetlinkRequest = { type: 17, flags: 0, payload: batchHeader };
+
+/** Messages that the kernel applies all or not at all. */
+export type Transaction = readonly NetlinkRequest[];
+
+export class SetFull extends Error {
+  override readonly name = "SetFull";
+}
+
+/**
+ * Encodes the changes in their order, in as few transactions as the kernel accepts. One has room for 4,000 elements.
+ * @param tablesOf the tables that have a set of this name, each with its family: "inet baton"
+ */
+export function* transactionsOf(
+  changes: readonly SetChange[],
+  tablesOf: (set: string) => readonly string[],
+): Generator<Transaction> {
+  let transaction: NetlinkRequest[] = [];
+  let bytes = 0;
+  for (const change of changes) {
+    for (let start = 0; start < change.flows.length; start += elementsPerMessageMax) {
+      const flows = change.flows.slice(start, start + elementsPerMessageMax);
+      const elements = nestedAttribute(listField.elements, encodeElements(flows, change.timeoutSeconds));
+      const messages = tablesOf(change.set).flatMap((table) => messagesOf(change, table, elements));
+      const needed = messages.reduce((sum, { payload }) => sum + payload.length, 0);
+      if (bytes + needed > transactionBytesMax) {
+        yield transaction;
+        [transaction, bytes] = [[], 0];
+      }
+      transaction.push(...messages);
+      bytes += needed;
+    }
+  }
+  if (transaction.length > 0) yield transaction;
+}
+
+/** @throws SetFull, or KernelError ENOENT if a set is missing */
+export function commit(netlink: NetlinkSocket, transaction: Transaction): void {
+  try {
+    netlink.batch([beginBatch, ...transaction, endBatch], "change the sets of flows");
+  } catch (error) {
+    if (error instanceof KernelError && error.errno === "ENFILE") throw new SetFull("a set of flows is full");
+    throw error;
+  }
+}
+
+/** A removal adds the elements first, because the kernel refuses to delete a missing one. */
+function messagesOf({ action, set }: SetChange, table: string, elements: Uint8Array): NetlinkRequest[] {
+  const payload = concatBytes([aboutTable(table), textAttribute(listField.set, set), elements]);
+  const add = { type: nftMessage.newElements, flags: messageFlags.create, payload };
+  return action === "add" ? [add] : [add, { type: nftMessage.deleteElements, flags: 0, payload }];
+}
+
+/** Copies one encoded element for each flow and fills in its key, so that a flow costs no allocation. */
+function encodeElements(flows: readonly FlowTuple[], timeoutSeconds: number | undefined): Uint8Array {
+  const keyBytes = flows[0] === undefined ? 0 : elementKeyBytes(flows[0]);
+  const template = nestedAttribute(
+    elementField.element,
+    nestedAttribute(elementField.key, attribute(elementField.value, new Uint8Array(keyBytes))),
+    ...(timeoutSeconds === undefined ? [] : [timeoutAttribute(timeoutSeconds)]),
+  );
+  const bytes = new Uint8Array(template.length * flows.length);
+  const view = viewOf(bytes);
+  flows.forEach((flow, index) => {
+    bytes.set(template, index * template.length);
+    writeElementKey(flow, view, index * template.length + keyOffset, keyBytes);
+  });
+  return bytes;
+}
+
+function timeoutAttribute(seconds: number): Uint8Array {
+  const milliseconds = new Uint8Array(8);
+  viewOf(milliseconds).setBigUint64(0, BigInt(seconds * 1_000));
+  return attribute(elementField.timeout, milliseconds);
+}

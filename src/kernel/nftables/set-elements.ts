@@ -1,0 +1,38 @@
+/**
+ * Reads the elements of nftables sets over netlink (linux/netfilter/nf_tables.h). For a large set, a call of
+ * libnftables would take seconds and return a hundred megabytes of text.
+ */
+import { concatBytes, textAttribute, walkAttributes } from "../netlink/attributes.ts";
+import type { NetlinkSocket } from "../netlink/netlink.ts";
+import { aboutTable, nftHeaderBytes, nftMessage } from "./nft-message.ts";
+
+export const listField = { set: 2, elements: 3 } as const;
+/** A list has elements, an element has a key and perhaps a timeout, and a key has a value. */
+export const elementField = { element: 1, key: 1, timeout: 4, value: 1 } as const;
+
+/**
+ * Yields the key of each element of a set in an `inet` table. The caller may do other work between the steps. If the
+ * set changes meanwhile, elements may be missing or occur twice. `netlink` must not be used otherwise until the
+ * generator ends.
+ * @throws KernelError ENOENT if there is no such set
+ */
+export function* streamSetKeys(netlink: NetlinkSocket, table: string, set: string): Generator<Uint8Array> {
+  const request = concatBytes([aboutTable(`inet ${table}`), textAttribute(listField.set, set)]);
+  for (const { payload } of netlink.stream(nftMessage.getElements, request, `list the elements of set ${set}`))
+    yield* keysOf(payload);
+}
+
+/** Returns the keys in one message of the kernel's answer, and skips malformed elements. */
+function keysOf(payload: Uint8Array): Uint8Array[] {
+  const keys: Uint8Array[] = [];
+  const within = (start: number, end: number, wanted: number, visit: (start: number, end: number) => void) =>
+    void walkAttributes(payload, start, end, (type, from, to) => type === wanted && visit(from, to));
+  within(nftHeaderBytes, payload.length, listField.elements, (listStart, listEnd) =>
+    within(listStart, listEnd, elementField.element, (start, end) =>
+      within(start, end, elementField.key, (keyStart, keyEnd) =>
+        within(keyStart, keyEnd, elementField.value, (from, to) => void keys.push(payload.subarray(from, to))),
+      ),
+    ),
+  );
+  return keys;
+}
