@@ -41,7 +41,7 @@ export async function clusterFiles(plan: ClusterPlan, nowMs: number): Promise<re
     });
   });
   const natsAddresses = machinesOf(plan, "nats").map(({ address }) => address);
-  const { certificate, key } = await enrolment.natsServer([...natsAddresses, ...plan.wish.natsNames]);
+  const { certificate, key } = await enrolment.natsServer([...natsAddresses, ...plan.spec.natsNames]);
   const shared = content(natsAccess.volume, false, {
     [files.natsTls.certificateFile]: certificate,
     [files.natsTls.keyFile]: key,

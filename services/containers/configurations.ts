@@ -62,7 +62,7 @@ const settingsOf: Readonly<Record<NodeRole, (plan: ClusterPlan, machine: Planned
     })),
     nats: { servers: endpointsOf(plan, "nats") },
     dataDirectory,
-    stream: { replicas: plan.wish.natsServers },
+    stream: { replicas: plan.spec.natsServers },
     gossip: gossipOf(plan, machine),
   }),
   coordinator: (plan, machine) => ({
@@ -72,11 +72,11 @@ const settingsOf: Readonly<Record<NodeRole, (plan: ClusterPlan, machine: Planned
     fabric: [formatPrefix(plan.fabric)],
     publicPrefixes: plan.publicPrefixes,
     probeSource: "198.18.0.1",
-    addresses: plan.wish.addresses,
+    addresses: plan.spec.addresses,
     // The machine also runs the tests, and may hold a process up for seconds.
     leaseMs: 6_000,
     bounds: { preparingMs: 30_000, armingMs: 30_000 },
-    store: { replicas: plan.wish.natsServers },
+    store: { replicas: plan.spec.natsServers },
     gossip: gossipOf(plan, machine),
     authority: { file: files.authority, natsUsersFile: files.natsUsers },
   }),

@@ -1,12 +1,12 @@
 /**
- * `baton-setup FABRIC OUTSIDE WISH` in the image: writes the files of a secure cluster into its volumes, unless an earlier
- * run has done that. FABRIC and OUTSIDE are the prefixes of its networks, and WISH is a `ClusterWish` as YAML or JSON.
+ * `baton-setup FABRIC OUTSIDE SPEC` in the image: writes the files of a secure cluster into its volumes, unless an earlier
+ * run has done that. FABRIC and OUTSIDE are the prefixes of its networks, and SPEC is a `ClusterSpec` as YAML or JSON.
  */
 import { chmodSync, chownSync, existsSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { parse } from "yaml";
 import { writeSecretFile } from "../../src/authority/identity.ts";
-import { checkedWish, natsAccess, ownDirectory, planCluster, setupDirectory } from "../../src/testing/plan.ts";
+import { checkedSpec, natsAccess, ownDirectory, planCluster, setupDirectory } from "../../src/testing/plan.ts";
 import { clusterFiles, type VolumeContent } from "./cluster-files.ts";
 import { files } from "./configurations.ts";
 
@@ -25,8 +25,8 @@ function fill({ volume, isForRoot, files: texts }: VolumeContent): void {
   }
 }
 
-async function setUp([fabric = "", outside = "", wish = ""]: readonly string[]): Promise<string> {
-  const plan = planCluster(checkedWish(parse(wish)), { fabric, outside });
+async function setUp([fabric = "", outside = "", spec = ""]: readonly string[]): Promise<string> {
+  const plan = planCluster(checkedSpec(parse(spec)), { fabric, outside });
   const lastFile = join(setupDirectory, natsAccess.volume, basename(files.natsUsers));
   if (existsSync(lastFile)) return "kept the files of the existing cluster";
   for (const volume of await clusterFiles(plan, Date.now())) fill(volume);

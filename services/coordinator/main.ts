@@ -21,7 +21,7 @@ import { refusedCalls } from "../../src/rpc/server/access.ts";
 import { authorityService } from "../../src/rpc/server/authority-server.ts";
 import { coordinatorFlowService } from "../../src/rpc/server/coordinator-flows.ts";
 import { coordinatorServices } from "../../src/rpc/server/coordinator-server.ts";
-import { Relay } from "../../src/rpc/server/leader-proxy.ts";
+import { LeaderProxy } from "../../src/rpc/server/leader-proxy.ts";
 import { nodeService } from "../../src/rpc/server/node-stream.ts";
 import { serveGrpc } from "../../src/rpc/server/server.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
@@ -32,7 +32,7 @@ import { version } from "../../src/runtime/version.ts";
 import { type Audit, openAuthority } from "./authority.ts";
 import { type CoordinatorMetrics, coordinatorMetrics } from "./metrics.ts";
 import { Store } from "./store.ts";
-import { flowAges, trackerPort } from "./trackers.ts";
+import { flowAges, trackerQueries } from "./trackers.ts";
 
 export interface RunOptions {
   readonly configFile: string;
@@ -107,13 +107,13 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const trackerEndpoints = config.trackers;
   const calls = new ClusterCalls({ coordinator, epochs, peers, trackerEndpoints, bus, membership, audit });
   const authority = await openAuthority({ config, bus, membership, endpoint, audit, log });
-  using relay = new Relay(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
+  using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
   const ready = (): string[] => reasonsNotReady(store, coordinator);
   await using _server = await serveGrpc({
     endpoints: config.listen,
     services: [
       nodeService((hello, stream) => coordinator.greet(hello, stream)),
-      ...coordinatorServices(calls.api(), onBug).map((service) => relay.wrap(service)),
+      ...coordinatorServices(calls.api(), onBug).map((service) => proxy.wrap(service)),
       coordinatorFlowService({ trackers, assignment: () => calls.assignment(), onBug }),
       ...(authority === undefined ? [] : [authorityService(authority, onBug)]),
     ],
@@ -194,7 +194,7 @@ function assemble(parts: CoreParts): Coordinator {
       instance,
       ...(own && { private: own }),
     })),
-    tracker: trackerPort(trackers),
+    tracker: trackerQueries(trackers),
     events: publishing.port,
     feed: publishing.feed,
     flowAges: (address, owner, stop, part) => flowAges(trackers, address, owner, systemClock.nowMs(), stop, part),

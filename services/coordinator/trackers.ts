@@ -1,6 +1,6 @@
 /** Connects the coordinator's core and its calls to the trackers. */
 import type { FlowAges } from "../../src/coordinator/coordinator.ts";
-import type { TrackerPort } from "../../src/coordinator/dependencies.ts";
+import type { TrackerQueries } from "../../src/coordinator/dependencies.ts";
 import type { IpAddress } from "../../src/flow/address.ts";
 import { isSelected, type PortSelection } from "../../src/flow/port.ts";
 import type { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
@@ -11,7 +11,7 @@ const countDeadlineMs = 2_000;
 /** Maximum number of flows whose ages a preview reads. If there are more, the ages are omitted. */
 const agesMax = 10_000;
 
-export function trackerPort(trackers: TrackerClient): TrackerPort {
+export function trackerQueries(trackers: TrackerClient): TrackerQueries {
   return {
     async barrier(positions, signal) {
       const outcome = await trackers.barrier(positions, { signal, deadlineMs: barrierDeadlineMs });

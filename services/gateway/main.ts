@@ -15,7 +15,7 @@ import { Gateway } from "../../src/gateway/gateway.ts";
 import { KernelTable } from "../../src/gateway/kernel-table.ts";
 import { Prover } from "../../src/gateway/prover.ts";
 import { GatewayStateDisk } from "../../src/gateway/state-disk.ts";
-import { listDevices, requireLink } from "../../src/kernel/devices/device.ts";
+import { listDevices, requireDevice } from "../../src/kernel/devices/device.ts";
 import { claimHost, explainKernelError } from "../../src/kernel/host-claim.ts";
 import { NetlinkSocket, netlinkFamily } from "../../src/kernel/netlink/netlink.ts";
 import { NflogSubscription } from "../../src/kernel/nftables/nflog.ts";
@@ -80,7 +80,7 @@ export async function run(options: GatewayRun): Promise<number> {
 async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): Promise<void> {
   prepareStateDirectory(config.stateDirectory);
   using route = new NetlinkSocket(netlinkFamily.route);
-  for (const device of [config.publicDevice, config.fabricDevice]) requireLink(route, device);
+  for (const device of [config.publicDevice, config.fabricDevice]) requireDevice(route, device);
   using nftables = new Nftables();
   using raw = new RawIpSocket();
   const sysctls = savedSysctls(config, log);

@@ -7,7 +7,7 @@ import { fabricEndpoint, type Host, hostsOf, type LabPlan, type Service } from "
 import type { HealthPort } from "./readiness.ts";
 
 const coordinatorPort = 7400;
-const trackerPort = 7410;
+const trackerQueries = 7410;
 const gossipPort = 7420;
 const adminPort = 9464;
 const natsPort = 4222;
@@ -67,7 +67,7 @@ function agentConfig(plan: LabPlan, directory: LabDirectory, host: Host): object
   return {
     name: host.name,
     coordinators: endpointsOf(plan, "coordinator", coordinatorPort),
-    trackers: endpointsOf(plan, "tracker", trackerPort),
+    trackers: endpointsOf(plan, "tracker", trackerQueries),
     nats: natsClient(plan),
     privateAddresses: host.cables.flatMap((cable) => mappedAddresses(plan.options.family, cable.numbers)),
     stateDirectory: directory.data(host.name),
@@ -95,10 +95,10 @@ function gatewayConfig(plan: LabPlan, directory: LabDirectory, host: Host): obje
 function trackerConfig(plan: LabPlan, directory: LabDirectory, host: Host): object {
   return {
     name: host.name,
-    listen: [fabricEndpoint(host, trackerPort), `unix:${directory.socket(host.name)}`],
+    listen: [fabricEndpoint(host, trackerQueries), `unix:${directory.socket(host.name)}`],
     trackers: hostsOf(plan, "tracker").map((tracker) => ({
       name: tracker.name,
-      endpoint: fabricEndpoint(tracker, trackerPort),
+      endpoint: fabricEndpoint(tracker, trackerQueries),
     })),
     nats: natsClient(plan),
     dataDirectory: directory.data(host.name),
@@ -113,7 +113,7 @@ function coordinatorConfig(plan: LabPlan, directory: LabDirectory, host: Host): 
   return {
     name: host.name,
     listen: [fabricEndpoint(host, coordinatorPort), `unix:${directory.socket(host.name)}`],
-    trackers: endpointsOf(plan, "tracker", trackerPort),
+    trackers: endpointsOf(plan, "tracker", trackerQueries),
     nats: natsClient(plan),
     fabric: prefixesOf(plan, fabricPrefixes),
     publicPrefixes: prefixesOf(plan, publicPrefixes),

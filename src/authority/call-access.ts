@@ -8,10 +8,10 @@ import { nodeRoles, type Role, type Subject, userRoles } from "./role.ts";
 export type CallerRole = Role | "guest";
 export const callerRoles: readonly CallerRole[] = [...nodeRoles, ...userRoles, "guest"];
 
-/** A coordinator that does not lead relays the calls of its Unix socket, where only root can make them. */
+/** A coordinator that does not lead forwards the calls of its Unix socket, where only root can make them. */
 const people: readonly CallerRole[] = ["coordinator", ...userRoles];
 const operators: readonly CallerRole[] = ["coordinator", "operate", "administer"];
-const relayedAdministrators: readonly CallerRole[] = ["coordinator", "administer"];
+const proxiedAdministrators: readonly CallerRole[] = ["coordinator", "administer"];
 const administrators: readonly CallerRole[] = ["administer"];
 const flowReaders: readonly CallerRole[] = ["coordinator", "tracker", "agent", ...userRoles];
 const holders: readonly CallerRole[] = ["coordinator", "tracker", "agent", "administer"];
@@ -35,7 +35,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.InventoryService/RemoveInstance": operators,
   "baton.v1.InventoryService/ListGateways": people,
   "baton.v1.InventoryService/RemoveGateway": operators,
-  "baton.v1.InventoryService/BeginAnew": relayedAdministrators,
+  "baton.v1.InventoryService/BeginAnew": proxiedAdministrators,
   "baton.v1.ClusterService/ListMembers": people,
   "baton.v1.ClusterService/ListShards": people,
   "baton.v1.ClusterService/MoveShard": operators,
@@ -114,7 +114,7 @@ const howToJoin = "on a host use `baton join`, as a person ask an administrator 
 
 /**
  * The name that requests and the audit get. Undefined: the one that the caller gives. A local caller is root already, and may
- * say who it is; a coordinator relays such calls.
+ * say who it is; a coordinator forwards such calls.
  */
 export function provenName(caller: Caller): string | undefined {
   return caller.kind === "certified" && caller.subject.role !== "coordinator" ? caller.subject.name : undefined;

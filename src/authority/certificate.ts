@@ -34,7 +34,7 @@ export interface Authority {
   readonly key: string;
 }
 
-export interface CertificateWish {
+export interface CertificateRequest {
   readonly subject: Subject;
   /** PEM. */
   readonly publicKey: string;
@@ -69,8 +69,8 @@ export async function createAuthority(cluster: string, nowMs: number): Promise<A
 }
 
 /** Throws if the public key is not valid. */
-export async function issue({ cluster, certificate, key }: Authority, wish: CertificateWish): Promise<Issued> {
-  const { subject, publicKey, addresses = [], nowMs, lifetimeMs } = wish;
+export async function issue({ cluster, certificate, key }: Authority, request: CertificateRequest): Promise<Issued> {
+  const { subject, publicKey, addresses = [], nowMs, lifetimeMs } = request;
   const serialNumber = newSerial();
   const expiresAtMs = nowMs + lifetimeMs;
   const names = [

@@ -19,12 +19,12 @@ import type { AddressView, GatewayView, InstanceView } from "../rpc/codec/invent
 import type { RemapPreview } from "../rpc/codec/remap-codec.ts";
 import type {
   AddressQuery,
-  AddressWish,
+  AddressRequest,
+  MoveRequest,
   Page,
   PageQuery,
   RemapOrder,
   RemapQuery,
-  RemapWish,
 } from "../rpc/server/coordinator-server.ts";
 import { Refusal, type Reply } from "../rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
@@ -69,7 +69,7 @@ const catchUpMs = 1_000;
 export class Coordinator {
   readonly #options: CoordinatorOptions;
   readonly #waiting = new WaitingNodes({
-    leader: () => this.#leader?.conductor,
+    leader: () => this.#leader?.reconciler,
     refusal: () => ({ error: this.notLeader(), final: this.#leader === undefined && this.otherLeader() !== undefined }),
   });
   #election: Election | undefined;
@@ -177,22 +177,22 @@ export class Coordinator {
     return this.#waiting.greet(hello, stream);
   }
 
-  createRemap(wish: RemapWish & { requestedBy: string; idempotencyKey: string }): Promise<Reply<Remap>> {
-    return this.#ledWith(nodesOfRemap(wish), (leader) => leader.remaps.create(wish));
+  createRemap(request: MoveRequest & { requestedBy: string; idempotencyKey: string }): Promise<Reply<Remap>> {
+    return this.#ledWith(nodesOfRemap(request), (leader) => leader.remaps.create(request));
   }
 
-  previewRemap(wish: RemapWish, signal: AbortSignal): Promise<Reply<RemapPreview>> {
-    return this.#ledWith(nodesOfRemap(wish), async (leader) => {
-      const same = leader.remaps.underWay(wish);
+  previewRemap(request: MoveRequest, signal: AbortSignal): Promise<Reply<RemapPreview>> {
+    return this.#ledWith(nodesOfRemap(request), async (leader) => {
+      const same = leader.remaps.underWay(request);
       if (same !== undefined) return { ok: true, value: previewOfRepeat(same) };
-      const plan = leader.remaps.plan({ ...wish, requestedBy: "", idempotencyKey: "" });
+      const plan = leader.remaps.plan({ ...request, requestedBy: "", idempotencyKey: "" });
       const [refusal] = plan.refusals;
       if (plan.source === "")
         return {
           ok: false,
           error: refusal ?? { code: "INTERNAL", message: "the plan has neither a source nor a refusal" },
         };
-      const { address, target, policy } = wish;
+      const { address, target, policy } = request;
       const ages = await this.#options.flowAges(address, plan.source, signal, plan.moving);
       const { source, targetPrivate, channel, mtu, refusals, remarks } = plan;
       const preview: RemapPreview = {
@@ -233,10 +233,10 @@ export class Coordinator {
     using _watch = this.#options.feed.watch(id, () => wake.resolve());
     const stop = (): void => wake.resolve();
     signal.addEventListener("abort", stop, { once: true });
-    using _over = leader.conductor.onStop(stop);
+    using _over = leader.reconciler.onStop(stop);
     for (;;) {
       if (signal.aborted) return;
-      if (this.#leader !== leader || leader.conductor.stopped) throw new Refusal(this.notLeader());
+      if (this.#leader !== leader || leader.reconciler.stopped) throw new Refusal(this.notLeader());
       const state = leader.cluster.remaps.get(id);
       if (state === undefined) throw new Refusal(refusalOf(leader.remaps.get(id)));
       wake = Promise.withResolvers<void>();
@@ -256,8 +256,8 @@ export class Coordinator {
     return this.#led(async (leader) => ({ ok: true, value: leader.inventory.addresses(query) }));
   }
 
-  addAddress(wish: AddressWish, by: string): Promise<Reply<AddressView>> {
-    return this.#led((leader) => leader.inventory.addAddress(wish, by));
+  addAddress(request: AddressRequest, by: string): Promise<Reply<AddressView>> {
+    return this.#led((leader) => leader.inventory.addAddress(request, by));
   }
 
   removeAddress(address: IpAddress, by: string): Promise<Reply<void>> {

@@ -1,5 +1,5 @@
 /**
- * Interfaces through which the conductor reaches the store, the trackers and the event streams. Tests implement them
+ * Interfaces through which the reconciler reaches the store, the trackers and the event streams. Tests implement them
  * too.
  */
 
@@ -32,7 +32,7 @@ export interface RemapStore {
   putAccepted(term: bigint, audit?: Audit): Promise<void>;
 }
 
-export interface TrackerPort {
+export interface TrackerQueries {
   /** Resolves once the trackers have applied all positions. Rejects with the reason if they have not. */
   barrier(positions: readonly ShardPosition[], signal: AbortSignal): Promise<void>;
   /** Number of an instance's flows at an address; undefined if the trackers can't tell. */
@@ -60,7 +60,7 @@ export interface EndedRemap {
   readonly step: number;
 }
 
-export interface EventPort {
+export interface EventPublisher {
   /** Publishes in the stream of flow events that the address belongs to this instance alone. */
   owned(address: IpAddress, instance: string, generation: bigint, signal: AbortSignal): Promise<void>;
   /** Publishes a change of a remap. `step`: step of the stored record behind it. Never waits. */
@@ -73,10 +73,10 @@ export interface EventPort {
   takenOver(ended: readonly EndedRemap[], audits: readonly StoredAudit[], signal: AbortSignal): void;
 }
 
-export interface ConductorPorts {
+export interface Dependencies {
   readonly store: RemapStore;
-  readonly tracker: TrackerPort;
-  readonly events: EventPort;
+  readonly tracker: TrackerQueries;
+  readonly events: EventPublisher;
   readonly clock: Clock;
   /** Calls back after the messages that have arrived are read, and those that were written are sent. */
   readonly later: (work: () => void) => void;

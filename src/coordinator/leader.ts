@@ -1,5 +1,5 @@
 /**
- * One leadership, from reading the store until the term ends. Owns the conductor and the request handlers of that term.
+ * One leadership, from reading the store until the term ends. Owns the reconciler and the request handlers of that term.
  */
 
 import { EpochMirror } from "../bus/epoch-mirror.ts";
@@ -15,11 +15,11 @@ import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";
 import { inSlices } from "../runtime/slices.ts";
-import type { ConductorPorts, EndedRemap, EventPort, TrackerPort } from "./dependencies.ts";
+import type { Dependencies, EndedRemap, EventPublisher, TrackerQueries } from "./dependencies.ts";
 import type { Term } from "./election/election.ts";
 import { TermHistory } from "./election/term-history.ts";
 import { paceNodes, paceOf } from "./nodes/node-pace.ts";
-import { Conductor } from "./reconciler.ts";
+import { Reconciler } from "./reconciler.ts";
 import type { FirstAddress } from "./requests/first-addresses.ts";
 import { addFirstAddresses } from "./requests/first-addresses.ts";
 import { InventoryRequests } from "./requests/inventory-requests.ts";
@@ -40,8 +40,8 @@ export interface LeaderOptions {
   readonly firstAddresses: readonly FirstAddress[];
   readonly bucket: KvBucket;
   readonly mirror: Mirror;
-  readonly tracker: TrackerPort;
-  readonly events: EventPort;
+  readonly tracker: TrackerQueries;
+  readonly events: EventPublisher;
   readonly clock: Clock;
   readonly newId: () => string;
   /** Called with the term of a state that a node holds, if that term is not lower than the leader's. */
@@ -56,7 +56,7 @@ const tickMs = 200;
 export interface Leader {
   readonly term: bigint;
   readonly cluster: ClusterState;
-  readonly conductor: Conductor;
+  readonly reconciler: Reconciler;
   readonly remaps: RemapRequests;
   readonly inventory: InventoryRequests;
 }
@@ -92,7 +92,7 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
     onAudit: (audit) => events.audit(audit),
     clock,
   });
-  const ports: ConductorPorts = {
+  const dependencies: Dependencies = {
     store,
     tracker: options.tracker,
     events,
@@ -109,16 +109,16 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   // change.
   for (const state of cluster.openRemaps()) events.remapChanged(remapOf(state), state.record.step);
   events.takenOver(ended, mirror.stored.audits, signal);
-  const conductor = new Conductor(cluster, ports, options.bounds, log);
-  followLayouts(mirror, options.shards, signal, (layouts) => conductor.applyLayouts(layouts));
+  const reconciler = new Reconciler(cluster, dependencies, options.bounds, log);
+  followLayouts(mirror, options.shards, signal, (layouts) => reconciler.applyLayouts(layouts));
   const turns = new SerialQueue();
   log.info({ term: String(term.term), remaps: cluster.openRemaps().length }, "leading");
   return {
     term: term.term,
     cluster,
-    conductor,
-    remaps: new RemapRequests(cluster, conductor, ports, turns),
-    inventory: new InventoryRequests(cluster, conductor, turns),
+    reconciler,
+    remaps: new RemapRequests(cluster, reconciler, dependencies, turns),
+    inventory: new InventoryRequests(cluster, reconciler, turns),
   };
 }
 
@@ -164,13 +164,13 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
     void paceNodes(leader.cluster, signal);
     for (;;) {
       await addFirstAddresses(options.firstAddresses, leader.cluster, leader.inventory);
-      leader.conductor.observeAll();
+      leader.reconciler.observeAll();
       await sleep(tickMs, signal);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;
   } finally {
-    leader.conductor.stop();
+    leader.reconciler.stop();
     options.log.info({ term: String(leader.term), reason: String(signal.reason) }, "no longer leading");
   }
 }

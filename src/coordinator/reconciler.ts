@@ -13,7 +13,7 @@ import type { RemapRecord, Wait } from "../remap/record.ts";
 import { type RemapState, takeUp } from "../remap/record.ts";
 import type { Bounds, RemapEvent } from "../remap/transition.ts";
 import type { Logger } from "../runtime/log.ts";
-import { type Answer, type Audit, accept, type ConductorPorts, reject } from "./dependencies.ts";
+import { type Answer, type Audit, accept, type Dependencies, reject } from "./dependencies.ts";
 import { Leadership, noLongerLeader } from "./election/leadership.ts";
 import type { FencedNode, NodeSession } from "./nodes/fenced-node.ts";
 import { NodeStreams } from "./nodes/node-streams.ts";
@@ -23,22 +23,22 @@ import type { ClusterState } from "./state/cluster-state.ts";
 
 export type RemapCommand = Extract<RemapEvent, { kind: "abort" | "cut" | "release" | "deadline" }>;
 
-export class Conductor {
+export class Reconciler {
   readonly #cluster: ClusterState;
-  readonly #ports: ConductorPorts;
+  readonly #dependencies: Dependencies;
   readonly #log: Logger;
   readonly #leadership: Leadership;
   readonly #nodes: NodeStreams;
   readonly #steps: RemapSteps;
 
-  constructor(cluster: ClusterState, ports: ConductorPorts, bounds: Bounds, log: Logger) {
+  constructor(cluster: ClusterState, dependencies: Dependencies, bounds: Bounds, log: Logger) {
     this.#cluster = cluster;
-    this.#ports = ports;
+    this.#dependencies = dependencies;
     this.#log = log;
-    this.#leadership = new Leadership(ports);
-    this.#steps = new RemapSteps(cluster, ports, bounds, log, this.#leadership);
+    this.#leadership = new Leadership(dependencies);
+    this.#steps = new RemapSteps(cluster, dependencies, bounds, log, this.#leadership);
     const record = (entry: InventoryEntry): void => void this.change(entry);
-    this.#nodes = new NodeStreams({ cluster, leadership: this.#leadership, clock: ports.clock, log, record });
+    this.#nodes = new NodeStreams({ cluster, leadership: this.#leadership, clock: dependencies.clock, log, record });
   }
 
   /** Ends the leadership. From now on nothing is sent or stored. */
@@ -80,7 +80,7 @@ export class Conductor {
   /** Evaluates every open remap. The leader also calls this at intervals, so that deadlines are noticed. */
   observeAll(): void {
     this.#steps.observe(this.#cluster.openRemaps().map(({ record }) => record.id));
-    this.#ports.later(() => this.#steps.publishProgress());
+    this.#dependencies.later(() => this.#steps.publishProgress());
   }
 
   /**
@@ -100,14 +100,14 @@ export class Conductor {
   /** Stores an inventory entry and applies it. */
   async change(entry: InventoryEntry, audit?: Audit): Promise<Answer<InventoryEntry>> {
     try {
-      await this.#ports.store.putInventory(entry, audit);
+      await this.#dependencies.store.putInventory(entry, audit);
     } catch (error) {
       return this.#leadership.storeFailed(error);
     }
     // The entry is stored, so the next leader applies it.
     if (this.#leadership.isOver()) return accept(entry);
     if (entry.kind === "node-removed") this.#nodes.endRemoved(entry.name);
-    const before = entry.kind === "address-removed" ? this.#cluster.chain(entry.address) : undefined;
+    const before = entry.kind === "address-removed" ? this.#cluster.addressRemaps(entry.address) : undefined;
     this.#cluster.apply(entry);
     // A node that registers changes no other node's desired state.
     if (entry.kind === "node-set") return accept(entry);
@@ -133,7 +133,7 @@ export class Conductor {
     const { acceptedTerm, term } = this.#cluster;
     const heldBack = this.#cluster.unexplained().flatMap(({ name, acceptable }) => (acceptable ? [name] : []));
     try {
-      if (acceptedTerm < term) await this.#ports.store.putAccepted(term, audit);
+      if (acceptedTerm < term) await this.#dependencies.store.putAccepted(term, audit);
     } catch (error) {
       return this.#leadership.storeFailed(error);
     }
@@ -150,7 +150,7 @@ export class Conductor {
     if (this.#leadership.isOver()) return reject(noLongerLeader);
     using _reserved = this.#cluster.reserve(record);
     try {
-      await this.#ports.store.putRemap(record, audit);
+      await this.#dependencies.store.putRemap(record, audit);
     } catch (error) {
       return this.#leadership.storeFailed(error);
     }

@@ -8,8 +8,8 @@ export interface GossipCounters {
   probesFailed: number;
   /** Pings that were addressed to another member. */
   misdirectedPings: number;
-  relays: number;
-  relaysRefused: number;
+  probesForOthers: number;
+  probesForOthersRefused: number;
   suspicions: number;
   confirmations: number;
   deaths: number;
@@ -30,8 +30,8 @@ export function noCounts(): GossipCounters {
     streamRescues: 0,
     probesFailed: 0,
     misdirectedPings: 0,
-    relays: 0,
-    relaysRefused: 0,
+    probesForOthers: 0,
+    probesForOthersRefused: 0,
     suspicions: 0,
     confirmations: 0,
     deaths: 0,

@@ -6,24 +6,24 @@ import type { Packets } from "./packets.ts";
 import type { Roster } from "./roster.ts";
 import type { Sequence } from "./sequence.ts";
 
-const relaysMax = 1_024;
+const pendingMax = 1_024;
 
 /** Share of the probe's timeout after which a nack is sent. A later one would reach the prober too late. */
 const nackShare = 0.8;
 
-interface RelayedPing {
+interface PendingPing {
   readonly requester: MemberAddress;
   readonly sequence: number;
   readonly nack: boolean;
   readonly endMs: number;
 }
 
-export class Relay {
+export class IndirectProbes {
   readonly #roster: Roster;
   readonly #packets: Packets;
   readonly #sequence: Sequence;
   /** By the sequence of this member's ping. All entries last equally long, so the first one expires first. */
-  readonly #pending = new Map<number, RelayedPing>();
+  readonly #pending = new Map<number, PendingPing>();
   #nextMs = Number.POSITIVE_INFINITY;
 
   constructor(roster: Roster, packets: Packets, sequence: Sequence) {
@@ -38,11 +38,11 @@ export class Relay {
 
   ask(requester: MemberAddress, request: IndirectPing, nowMs: number): void {
     const { counters, config } = this.#roster;
-    if (this.#pending.size >= relaysMax) {
-      counters.relaysRefused++;
+    if (this.#pending.size >= pendingMax) {
+      counters.probesForOthersRefused++;
       return;
     }
-    counters.relays++;
+    counters.probesForOthers++;
     const sequence = this.#sequence.next();
     const endMs = nowMs + nackShare * config.probeTimeoutMs;
     this.#pending.set(sequence, { requester, sequence: request.sequence, nack: request.nack, endMs });
@@ -51,22 +51,22 @@ export class Relay {
   }
 
   acked(sequence: number): void {
-    const relayed = this.#pending.get(sequence);
-    if (relayed === undefined) return;
+    const pending = this.#pending.get(sequence);
+    if (pending === undefined) return;
     this.#pending.delete(sequence);
-    this.#packets.send(relayed.requester, { kind: "ack", sequence: relayed.sequence });
+    this.#packets.send(pending.requester, { kind: "ack", sequence: pending.sequence });
   }
 
   tick(nowMs: number): void {
     if (nowMs < this.#nextMs) return;
     this.#nextMs = Number.POSITIVE_INFINITY;
-    for (const [sequence, relayed] of this.#pending) {
-      if (nowMs < relayed.endMs) {
-        this.#nextMs = relayed.endMs;
+    for (const [sequence, pending] of this.#pending) {
+      if (nowMs < pending.endMs) {
+        this.#nextMs = pending.endMs;
         return;
       }
       this.#pending.delete(sequence);
-      if (relayed.nack) this.#packets.send(relayed.requester, { kind: "nack", sequence: relayed.sequence });
+      if (pending.nack) this.#packets.send(pending.requester, { kind: "nack", sequence: pending.sequence });
     }
   }
 }

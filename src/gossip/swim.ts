@@ -1,13 +1,13 @@
 /**
  * The gossip state machine: passes time and messages to its parts, and collects their effects.
  *
- * The steps of a tick, in this order: compensate for a stall, probe, relay, suspicions, loads, rumours, push/pull. The
+ * The steps of a tick, in this order: compensate for a stall, probe, indirect probes, suspicions, loads, rumours, push/pull. The
  * parts share one {@link Roster}.
  */
 import type { GossipCounters } from "./counters.ts";
 import { noCounts } from "./counters.ts";
 import type { Effect } from "./effect.ts";
-import { Relay } from "./indirect-probes.ts";
+import { IndirectProbes } from "./indirect-probes.ts";
 import { LoadLane } from "./load-lane.ts";
 import type { GossipMachine, MachineOptions } from "./machine.ts";
 import type { Member, MemberAddress, MemberName, MemberProfile } from "./member.ts";
@@ -30,7 +30,7 @@ export class Swim implements GossipMachine {
   readonly #loads: LoadLane;
   readonly #packets: Packets;
   readonly #prober: Prober;
-  readonly #relay: Relay;
+  readonly #indirect: IndirectProbes;
   readonly #pushPull: PushPull;
   #effects: Effect[] = [];
   #gossipMs = Number.POSITIVE_INFINITY;
@@ -43,14 +43,14 @@ export class Swim implements GossipMachine {
     this.#loads = new LoadLane(this.#roster);
     this.#packets = new Packets(this.#roster, this.#loads);
     this.#prober = new Prober(this.#roster, this.#packets, sequence);
-    this.#relay = new Relay(this.#roster, this.#packets, sequence);
+    this.#indirect = new IndirectProbes(this.#roster, this.#packets, sequence);
     this.#pushPull = new PushPull(this.#roster, this.#loads, sequence, seeds);
   }
 
   get nextDueMs(): number {
     return Math.min(
       this.#prober.nextMs,
-      this.#relay.nextMs,
+      this.#indirect.nextMs,
       this.#roster.suspicions.nextMs,
       this.#roster.rumours.size === 0 ? Number.POSITIVE_INFINITY : this.#gossipMs,
       this.#pushPull.nextMs,
@@ -101,7 +101,7 @@ export class Swim implements GossipMachine {
   tick(nowMs: number): readonly Effect[] {
     this.#discountStall(nowMs);
     this.#prober.tick(nowMs);
-    this.#relay.tick(nowMs);
+    this.#indirect.tick(nowMs);
     this.#prober.remindSuspects(nowMs);
     this.#roster.judge(nowMs);
     this.#loads.tick(nowMs);
@@ -178,11 +178,11 @@ export class Swim implements GossipMachine {
         else this.counters.misdirectedPings++;
         return;
       case "indirect-ping":
-        this.#relay.ask(from, message, nowMs);
+        this.#indirect.ask(from, message, nowMs);
         return;
       case "ack":
         this.#prober.acked(message.sequence);
-        this.#relay.acked(message.sequence);
+        this.#indirect.acked(message.sequence);
         return;
       case "nack":
         this.#prober.nacked(from, message.sequence);

@@ -111,7 +111,7 @@ export function subjectOf(entry: InventoryEntry): string {
   }
 }
 
-export interface AddressWish {
+export interface AddressRequest {
   readonly address: IpAddress;
   readonly instance: string;
   readonly private?: IpAddress;
@@ -120,27 +120,30 @@ export interface AddressWish {
 /** Determines where a new address would be mapped, or why it cannot be mapped. */
 export function planAddress(
   inventory: Inventory,
-  wish: AddressWish,
+  request: AddressRequest,
   reserved: readonly Reservation[],
   publicPrefixes: readonly Prefix[],
 ): Outcome<AddressRecord> {
-  const known = inventory.addresses.get(wish.address);
+  const known = inventory.addresses.get(request.address);
   if (known !== undefined)
     return refuse(
       "ADDRESS_EXISTS",
-      `${wish.address} is already mapped to ${known.instance}: use baton remap to move it`,
+      `${request.address} is already mapped to ${known.instance}: use baton remap to move it`,
     );
-  if (!publicPrefixes.some((prefix) => prefixContains(prefix, wish.address)))
+  if (!publicPrefixes.some((prefix) => prefixContains(prefix, request.address)))
     return refuse(
       "INVALID_ARGUMENT",
-      `address ${wish.address} is in none of the public prefixes: use another address, or add its prefix to publicPrefixes of the coordinators and gateways`,
+      `address ${request.address} is in none of the public prefixes: use another address, or add its prefix to publicPrefixes of the coordinators and gateways`,
     );
-  const instance = inventory.nodes.get(wish.instance);
-  if (instance?.kind !== "agent") return unknownInstance(inventory, wish.instance);
-  const chosen = choosePrivate(instance, wish.address, reserved, wish.private);
+  const instance = inventory.nodes.get(request.instance);
+  if (instance?.kind !== "agent") return unknownInstance(inventory, request.instance);
+  const chosen = choosePrivate(instance, request.address, reserved, request.private);
   if (!chosen.ok) return chosen;
-  const generation = (inventory.retiredGenerations.get(wish.address) ?? 0n) + 1n;
-  return { ok: true, value: { address: wish.address, instance: wish.instance, private: chosen.value, generation } };
+  const generation = (inventory.retiredGenerations.get(request.address) ?? 0n) + 1n;
+  return {
+    ok: true,
+    value: { address: request.address, instance: request.instance, private: chosen.value, generation },
+  };
 }
 
 /**

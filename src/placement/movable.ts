@@ -3,7 +3,7 @@ import { sharesZone } from "./candidate.ts";
 import { hasRoom, least, ratio } from "./choice.ts";
 import type { Draft } from "./draft.ts";
 
-export interface ShardWish {
+export interface ShardCriteria {
   /** Excludes shards that would have both copies in one zone after the move. */
   readonly keepsZones: boolean;
   /** Minimum time since the shard's last move. */
@@ -14,20 +14,20 @@ export interface ShardWish {
  * Returns the shard that should move from `from` to `to` first, by the shards' order of members; undefined if none can
  * move.
  */
-export function shardToMove(draft: Draft, from: string, to: string, wish: ShardWish): number | undefined {
+export function shardToMove(draft: Draft, from: string, to: string, criteria: ShardCriteria): number | undefined {
   const recipient = draft.members.get(to);
   if (recipient === undefined || from === to || !hasRoom(draft, to, "copies")) return undefined;
   const movable: { readonly shard: number; readonly mixes: boolean; readonly swaps: number; readonly rank: number }[] =
     [];
   for (let shard = 0; shard < draft.shards; shard++) {
     if (!draft.holds(from, shard) || draft.holds(to, shard) || !draft.isSettled(shard)) continue;
-    if (draft.restedMs(shard) < wish.restMs) continue;
+    if (draft.restedMs(shard) < criteria.restMs) continue;
     const isPrimary = draft.primaryOf(shard) === from;
     const other = draft.members.get((isPrimary ? draft.standbyOf(shard) : draft.primaryOf(shard)) ?? "");
     if (other === undefined || (isPrimary && (draft.isPinnedTo(from, shard) || other.hosting === "draining"))) continue;
     const donor = draft.members.get(from);
     const mixes = sharesZone(recipient, other) && donor !== undefined && !sharesZone(donor, other);
-    if (mixes && wish.keepsZones) continue;
+    if (mixes && criteria.keepsZones) continue;
     movable.push({
       shard,
       mixes,

@@ -2,11 +2,11 @@
  * One address and all its remaps: which instance holds it, which instances still own flows of it, and through which
  * channels their packets go.
  *
- * A flipped remap leaves a *structure*: its target holds the address, and each owner of older flows has one channel to
- * that target. The newest structure is in force. Until its switch has reached stage `retire`, the previous structure is
- * kept as well, so that packets in flight still reach their owner.
+ * The newest flipped remap is *in force*: its target holds the address, and each owner of older flows has one channel to
+ * that target. Until its switch has reached stage `retire`, the previous remap stays in force as
+ * well, so that packets in flight still reach their owner.
  *
- * If ports have mappings of their own, a chain describes the one part of the address that moves, or has moved last.
+ * If ports have mappings of their own, {@link AddressRemaps} describes the one part of the address that moves, or has moved last.
  */
 
 import type { Layout } from "../flow/layout.ts";
@@ -18,9 +18,9 @@ import { entryOf, onlyEndsRelay, relayLinkOf } from "./entry.ts";
 import { hasEnded, hasReached, isFlipped, isPending, stillHolds } from "./phase.ts";
 import type { OwnerLink, RemapState } from "./record.ts";
 
-export interface Chain {
+export interface AddressRemaps {
   readonly base: AddressRecord;
-  /** Set if the chain describes a part of the address: `ports`, or without them the rest. */
+  /** Set if these remaps describe a part of the address: `ports`, or without them the rest. */
   readonly split?: { readonly whole: AddressRecord; readonly ports?: readonly Port[] };
   /** Remaps past their flip, newest first. */
   readonly flipped: readonly RemapState[];
@@ -31,22 +31,22 @@ export interface Chain {
 }
 
 /** `own`: all remaps of the address that are remembered. */
-export function chainOf(whole: AddressRecord, own: readonly RemapState[]): Chain {
+export function addressRemapsOf(whole: AddressRecord, own: readonly RemapState[]): AddressRemaps {
   if (own.length === 0 && whole.ports === undefined) return { base: whole, flipped: [] };
   const open = own.filter(({ record }) => !hasEnded(record));
   const latest =
     open.find(({ record }) => isFlipped(record)) ??
     open[0] ??
     own.find(({ record }) => record.generation === whole.generation);
-  return chainOfPart(whole, own, latest?.record.policy.ports);
+  return remapsOfPart(whole, own, latest?.record.policy.ports);
 }
 
-/** The chain of these ports; undefined: of the rest of the address. */
-export function chainOfPart(
+/** The remaps of these ports; undefined: of the rest of the address. */
+export function remapsOfPart(
   whole: AddressRecord,
   all: readonly RemapState[],
   ports: readonly Port[] | undefined,
-): Chain {
+): AddressRemaps {
   const own = all.filter(({ record }) => areSamePorts(record.policy.ports, ports));
   const base = { address: whole.address, generation: whole.generation, ...placeOfPort(whole, ports?.[0]) };
   const split = (ports ?? whole.ports) && { whole, ...(ports && { ports }) };
@@ -57,43 +57,43 @@ export function chainOfPart(
   return { base, flipped, ...(split && { split }), ...(pending && { pending }) };
 }
 
-export function holderOf(chain: Chain): Holder {
-  const newest = chain.flipped[0]?.record;
-  if (newest === undefined || newest.generation < chain.base.generation) return chain.base;
+export function holderOf(remaps: AddressRemaps): Holder {
+  const newest = remaps.flipped[0]?.record;
+  if (newest === undefined || newest.generation < remaps.base.generation) return remaps.base;
   return { instance: newest.target, private: newest.targetPrivate, generation: newest.generation };
 }
 
 /** Where all parts of the address are mapped now. */
-export function placementOf(chain: Chain): AddressRecord {
-  const holder = holderOf(chain);
-  const whole = chain.split?.whole ?? chain.base;
-  return holder.generation === whole.generation ? whole : afterMove(whole, chain.split?.ports, holder);
+export function placementOf(remaps: AddressRemaps): AddressRecord {
+  const holder = holderOf(remaps);
+  const whole = remaps.split?.whole ?? remaps.base;
+  return holder.generation === whole.generation ? whole : afterMove(whole, remaps.split?.ports, holder);
 }
 
 /** The instance to which the gateways send the address, if that is not its holder. */
-export function relayOf(chain: Chain): Holder | undefined {
-  const [ruling] = structuresOf(chain);
-  return ruling && relayLinkOf(ruling.record) && ruling.record.relay;
+export function relayOf(remaps: AddressRemaps): Holder | undefined {
+  const [current] = remapsInForce(remaps);
+  return current && relayLinkOf(current.record) && current.record.relay;
 }
 
 /** The private address to which the gateways send the address, except for ports with a mapping of their own. */
-export function mappedPrivate(chain: Chain): Place["private"] {
-  return (relayOf(chain) ?? placementOf(chain)).private;
+export function mappedPrivate(remaps: AddressRemaps): Place["private"] {
+  return (relayOf(remaps) ?? placementOf(remaps)).private;
 }
 
-export function stayingOf({ split }: Chain): readonly Place[] {
+export function stayingOf({ split }: AddressRemaps): readonly Place[] {
   return split === undefined ? [] : stayingPlaces(split.whole, split.ports);
 }
 
-/** Defined if the instance has a part of the address that the chain does not move. */
-export function stayingAt(chain: Chain, name: string): Place | undefined {
-  return stayingOf(chain).find(({ instance }) => instance === name);
+/** Defined if the instance has a part of the address that these remaps do not move. */
+export function stayingAt(remaps: AddressRemaps, name: string): Place | undefined {
+  return stayingOf(remaps).find(({ instance }) => instance === name);
 }
 
 /** The part of the address that moves; undefined if the instance has no other part. */
-export function movingAt(chain: Chain, name: string): PortSelection | undefined {
-  if (chain.split === undefined || stayingAt(chain, name) === undefined) return undefined;
-  const { whole, ports } = chain.split;
+export function movingAt(remaps: AddressRemaps, name: string): PortSelection | undefined {
+  if (remaps.split === undefined || stayingAt(remaps, name) === undefined) return undefined;
+  const { whole, ports } = remaps.split;
   if (ports !== undefined) return { kind: "only", ports };
   return {
     kind: "except",
@@ -101,43 +101,43 @@ export function movingAt(chain: Chain, name: string): PortSelection | undefined 
   };
 }
 
-/** The structures in force, newest first. */
-export function structuresOf(chain: Chain): readonly RemapState[] {
-  const structures: RemapState[] = [];
-  for (const state of chain.flipped) {
-    if (state.record.generation < chain.base.generation && structures.length === 0) break;
-    structures.push(state);
+/** The remaps in force, newest first. */
+export function remapsInForce(remaps: AddressRemaps): readonly RemapState[] {
+  const inForce: RemapState[] = [];
+  for (const state of remaps.flipped) {
+    if (state.record.generation < remaps.base.generation && inForce.length === 0) break;
+    inForce.push(state);
     if (hasReached(state.record.phase, "retire")) break;
   }
-  return structures;
+  return inForce;
 }
 
 /** Owners in the remap's list whose drain has not ended, and a target behind a relay. */
-export function activeOwners(chain: Chain, state: RemapState): readonly OwnerLink[] {
+export function activeOwners(remaps: AddressRemaps, state: RemapState): readonly OwnerLink[] {
   return state.record.owners.filter(({ remap, owner }) => {
     if (owner === state.record.target && isFlipped(state.record)) return true;
-    const drains = remap === state.record.id ? state : chain.flipped.find(({ record }) => record.id === remap);
+    const drains = remap === state.record.id ? state : remaps.flipped.find(({ record }) => record.id === remap);
     return drains !== undefined && stillHolds(drains.record);
   });
 }
 
 /** The active owners that get no new connections after the flip. */
-export function drainingOwners(chain: Chain, state: RemapState): readonly OwnerLink[] {
-  return activeOwners(chain, state).filter(({ owner }) => owner !== state.record.target);
+export function drainingOwners(remaps: AddressRemaps, state: RemapState): readonly OwnerLink[] {
+  return activeOwners(remaps, state).filter(({ owner }) => owner !== state.record.target);
 }
 
 /**
  * Earlier remaps whose sources still own flows that `target` has to follow when the address moves there from `source`.
  */
-export function predecessors(chain: Chain, source: string, target: string): readonly RemapState[] {
-  return chain.flipped.filter(
+export function predecessors(remaps: AddressRemaps, source: string, target: string): readonly RemapState[] {
+  return remaps.flipped.filter(
     ({ record }) =>
       stillHolds(record) &&
       record.policy.follow &&
       !onlyEndsRelay(record) &&
       record.source !== source &&
       record.source !== target &&
-      !hasReturnedTo(chain, record.source, record.generation),
+      !hasReturnedTo(remaps, record.source, record.generation),
   );
 }
 
@@ -160,45 +160,45 @@ export interface Later {
   readonly holder: string;
 }
 
-export function laterOf(chain: Chain, state: RemapState): Later {
+export function laterOf(remaps: AddressRemaps, state: RemapState): Later {
   const { record } = state;
-  const newest = chain.flipped[0];
+  const newest = remaps.flipped[0];
   const exists = newest !== undefined && newest.record.generation > record.generation;
-  const ruling = exists ? newest : state;
-  const link = ruling.record.owners.find(({ owner }) => owner === record.source);
+  const current = exists ? newest : state;
+  const link = current.record.owners.find(({ owner }) => owner === record.source);
   return {
     exists,
     settled: exists && hasReached(newest.record.phase, "retire"),
-    returned: hasReturnedTo(chain, record.source, record.generation),
-    returning: chain.pending?.record.target === record.source,
+    returned: hasReturnedTo(remaps, record.source, record.generation),
+    returning: remaps.pending?.record.target === record.source,
     ...(link && { link }),
-    holder: entryOf(ruling.record).instance,
+    holder: entryOf(current.record).instance,
   };
 }
 
 /** Whether the address has returned to `source` since the remap of `generation`. */
-export function hasReturnedTo(chain: Chain, source: string, generation: bigint): boolean {
-  return chain.flipped.some(({ record }) => record.generation > generation && record.target === source);
+export function hasReturnedTo(remaps: AddressRemaps, source: string, generation: bigint): boolean {
+  return remaps.flipped.some(({ record }) => record.generation > generation && record.target === source);
 }
 
 /** Instances that may hold the address, are to hold it, or own flows of it. */
-export function instancesOf(chain: Chain): readonly string[] {
-  const states = chain.pending === undefined ? chain.flipped : [chain.pending, ...chain.flipped];
-  if (states.length === 0 && chain.split === undefined) return [chain.base.instance];
+export function instancesOf(remaps: AddressRemaps): readonly string[] {
+  const states = remaps.pending === undefined ? remaps.flipped : [remaps.pending, ...remaps.flipped];
+  if (states.length === 0 && remaps.split === undefined) return [remaps.base.instance];
   const named = states.flatMap(({ record: { source, target, relay, owners } }) => [
     relay?.instance ?? source,
     source,
     target,
     ...owners.map(({ owner }) => owner),
   ]);
-  const staying = stayingOf(chain).map(({ instance }) => instance);
-  return [...new Set([chain.base.instance, holderOf(chain).instance, ...staying, ...named])];
+  const staying = stayingOf(remaps).map(({ instance }) => instance);
+  return [...new Set([remaps.base.instance, holderOf(remaps).instance, ...staying, ...named])];
 }
 
 /** Private addresses that an address takes: those of its holders and its relay, and those of its open remaps. */
-export function reservationsOf(chain: Chain, own: readonly RemapState[]): readonly Reservation[] {
-  const { address } = chain.base;
-  const places = [holderOf(chain), relayOf(chain), ...stayingOf(chain)];
+export function reservationsOf(remaps: AddressRemaps, own: readonly RemapState[]): readonly Reservation[] {
+  const { address } = remaps.base;
+  const places = [holderOf(remaps), relayOf(remaps), ...stayingOf(remaps)];
   for (const { record } of own) {
     if (hasEnded(record)) continue;
     places.push({ instance: record.source, private: record.sourcePrivate });
@@ -208,13 +208,13 @@ export function reservationsOf(chain: Chain, own: readonly RemapState[]): readon
 }
 
 /** Links in use by an address, also those that are only being taken down. `own`: all remaps of the address. */
-export function linksInUse(chain: Chain, own: readonly RemapState[]): readonly LinkId[] {
+export function linksInUse(remaps: AddressRemaps, own: readonly RemapState[]): readonly LinkId[] {
   if (own.length === 0) return [];
   const links = new Set<LinkId>();
-  const current = new Set(structuresOf(chain));
+  const current = new Set(remapsInForce(remaps));
   for (const state of own) {
     if (hasEnded(state.record) && !current.has(state)) continue;
-    const owners = hasEnded(state.record) ? activeOwners(chain, state) : state.record.owners;
+    const owners = hasEnded(state.record) ? activeOwners(remaps, state) : state.record.owners;
     for (const { link } of owners) links.add(link);
   }
   return [...links];

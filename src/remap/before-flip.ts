@@ -50,7 +50,7 @@ export function observePreparing(state: StateIn<"preparing">, _event: EventOf<"o
   if (waiting.live.waits.length > 0) return stay(waiting, snapshotBarrier(state, context));
   const positions = markPositions(state, view, snapshotBarrierId(state.record.id));
   const owners = state.record.owners.map((owner) => ({ ...owner, loadAtLeast: positions.get(owner.owner) ?? [] }));
-  const proven = activeOwners(view.chain, state).map((owner) => provenSize(state, view, owner));
+  const proven = activeOwners(view.remaps, state).map((owner) => provenSize(state, view, owner));
   const provenMtu = proven.length === 0 ? 0 : Math.min(...proven);
   return enter(waiting, { kind: "arming" }, context, { owners, provenMtu });
 }
@@ -77,7 +77,7 @@ function areTrackersAlone({ live }: RemapState): boolean {
 
 function snapshotBarrier(state: RemapState, { view }: Context): readonly Effect[] {
   const id = snapshotBarrierId(state.record.id);
-  const owners = drainingOwners(view.chain, state);
+  const owners = drainingOwners(view.remaps, state);
   const positions = markPositions(state, view, id);
   if (owners.length === 0 || positions.size < owners.length || state.live.barriersPassed.includes(id)) return [];
   return [{ kind: "barrier", id, positions: [...positions.values()].flat() }];
@@ -124,9 +124,9 @@ function failureOf(state: RemapState, context: Context, boundMs: number): BatonE
  * address may have moved, so the remap would start from the wrong instance (invariant R13).
  */
 function overtakenError({ record }: RemapState, { view }: Context): BatonError | undefined {
-  if (!areSamePorts(record.policy.ports, view.chain.split?.ports))
+  if (!areSamePorts(record.policy.ports, view.remaps.split?.ports))
     return { code: "ADDRESS_BUSY", message: `another part of ${record.address} is moving: create a new remap later` };
-  const { instance, generation } = holderOf(view.chain);
+  const { instance, generation } = holderOf(view.remaps);
   if (instance === record.source && generation === record.sourceGeneration) return undefined;
   const moved = `${record.address} has moved to ${instance} in the meantime (generation ${generation})`;
   return { code: "ADDRESS_BUSY", message: `${moved}: create a new remap to move it again` };

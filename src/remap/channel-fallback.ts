@@ -2,7 +2,7 @@
  * `--channel auto` after a failed proof. Devices and modules don't show what the network between two hosts passes: a switch
  * may check source addresses, filter a protocol, or have a smaller MTU. So the remap tries the next kind that fits.
  */
-import { activeOwners, structuresOf } from "./address-remaps.ts";
+import { activeOwners, remapsInForce } from "./address-remaps.ts";
 import { chooseChannel, kindsAfter } from "./channel.ts";
 import { provenSize, type View } from "./checklist.ts";
 import { entryOf } from "./entry.ts";
@@ -11,14 +11,16 @@ import type { OwnerLink, RemapState } from "./record.ts";
 /** The remap's owners with other channels in place of the unproven ones; undefined if one of them has no replacement. */
 export function withNextChannels(state: RemapState, view: View): readonly OwnerLink[] | undefined {
   const { policy, owners } = state.record;
-  const unproven = activeOwners(view.chain, state).filter((owner) => provenSize(state, view, owner) < owner.packetSize);
+  const unproven = activeOwners(view.remaps, state).filter(
+    (owner) => provenSize(state, view, owner) < owner.packetSize,
+  );
   if (policy.channel !== "auto" || unproven.length === 0) return undefined;
   const next = owners.flatMap((owner) => (unproven.includes(owner) ? (nextChannel(state, view, owner) ?? []) : owner));
   return next.length === owners.length ? next : undefined;
 }
 
-function nextChannel({ record }: RemapState, { chain, world }: View, failed: OwnerLink): OwnerLink | undefined {
-  const inUse = structuresOf(chain).flatMap((structure) => activeOwners(chain, structure));
+function nextChannel({ record }: RemapState, { remaps, world }: View, failed: OwnerLink): OwnerLink | undefined {
+  const inUse = remapsInForce(remaps).flatMap((state) => activeOwners(remaps, state));
   const entry = entryOf(record);
   const [owner, follower] = [world.agents.get(failed.owner), world.agents.get(entry.instance)];
   if (inUse.some(({ link }) => link === failed.link) || !owner?.hello || !follower?.hello) return undefined;

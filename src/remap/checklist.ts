@@ -10,13 +10,13 @@ import type { IpAddress } from "../flow/address.ts";
 import { mappingIn } from "../node/gateway-change.ts";
 import { type AgentState, type GatewayState, hasSwitched, type ShardPosition } from "../node/state.ts";
 import {
+  type AddressRemaps,
   activeOwners,
-  type Chain,
   drainingOwners,
   type Later,
   relayOf,
+  remapsInForce,
   stayingAt,
-  structuresOf,
 } from "./address-remaps.ts";
 import { entryOf, keepsEntry, onlyEndsRelay, relayLinkOf } from "./entry.ts";
 import { isFlipped, isSourceLost } from "./phase.ts";
@@ -35,7 +35,7 @@ import type { AgentFacts, NodeFacts, World } from "./world.ts";
 /** The facts on which decisions about a remap are based. */
 export interface View {
   readonly world: World;
-  readonly chain: Chain;
+  readonly remaps: AddressRemaps;
   readonly later: Later;
 }
 
@@ -44,7 +44,7 @@ export const trackerNode = "tracker";
 
 export function linkWaits(state: RemapState, view: View): Wait[] {
   const { record } = state;
-  const owners = activeOwners(view.chain, state);
+  const owners = activeOwners(view.remaps, state);
   const ends = owners.flatMap((owner) => [
     { name: owner.owner, owner },
     { name: entryOf(record).instance, owner },
@@ -72,7 +72,7 @@ export function preparingWaits(state: RemapState, view: View): Wait[] {
   const id = snapshotBarrierId(state.record.id);
   const missing = barriers.length > 0 || state.live.barriersPassed.includes(id);
   const barrier =
-    missing || drainingOwners(view.chain, state).length === 0 ? [] : [trackerWait("the snapshot", state, view, id)];
+    missing || drainingOwners(view.remaps, state).length === 0 ? [] : [trackerWait("the snapshot", state, view, id)];
   return [...nodes, ...proofs, ...barrier];
 }
 
@@ -80,7 +80,7 @@ export function armingWaits(state: RemapState, view: View): Wait[] {
   const { record } = state;
   const { address } = record;
   const { instance: follower, private: targetPrivate } = entryOf(record);
-  const owners = drainingOwners(view.chain, state);
+  const owners = drainingOwners(view.remaps, state);
   const gateways = gatewayWaits(view, `to translate replies from ${targetPrivate} to ${address}`, ({ applied }) =>
     applied === undefined ? false : translates(applied, record, targetPrivate),
   );
@@ -147,9 +147,9 @@ export function returnWaits(state: RemapState, view: View): Wait[] {
 }
 
 function ownerReturnWaits(state: RemapState, view: View): Wait[] {
-  return drainingOwners(view.chain, state).flatMap((entry) => {
+  return drainingOwners(view.remaps, state).flatMap((entry) => {
     const { owner, link } = entry;
-    const path = returnPathOf(view.chain, state, entry);
+    const path = returnPathOf(view.remaps, state, entry);
     const what =
       path === "direct" ? `to open new connections through channel ${link}` : `to reply through channel ${link}`;
     return agentWait(view, owner, what, ({ applied }) => {
@@ -174,14 +174,14 @@ export function barrierWaits(state: RemapState, view: View): Wait[] {
   const id = switchBarrierId(state.record.id);
   const barriers = publishedWaits(state, view, id, "to publish a barrier after the switch");
   if (barriers.length > 0 || state.live.barriersPassed.includes(id)) return barriers;
-  return drainingOwners(view.chain, state).length === 0
+  return drainingOwners(view.remaps, state).length === 0
     ? []
     : [trackerWait("all events up to the switch", state, view, id)];
 }
 
 export function settleWaits(state: RemapState, view: View): Wait[] {
   const { record } = state;
-  return activeOwners(view.chain, state).flatMap(({ owner, link }) =>
+  return activeOwners(view.remaps, state).flatMap(({ owner, link }) =>
     agentWait(
       view,
       entryOf(record).instance,
@@ -224,14 +224,16 @@ export function translationWaits(
  */
 export function removalWaits(state: RemapState, view: View, nodes: "all" | "connected"): Wait[] {
   const { record } = state;
-  const kept = new Set(structuresOf(view.chain).flatMap((other) => activeOwners(view.chain, other).map((o) => o.link)));
+  const kept = new Set(
+    remapsInForce(view.remaps).flatMap((other) => activeOwners(view.remaps, other).map((o) => o.link)),
+  );
   const links = record.owners.filter(({ link }) => !kept.has(link));
   const own = view.later.link;
   const all = own === undefined || kept.has(own.link) ? links : [...links, own];
   const keepsRole =
     onlyEndsRelay(record) ||
-    relayOf(view.chain)?.instance === record.source ||
-    stayingAt(view.chain, record.source) !== undefined;
+    relayOf(view.remaps)?.instance === record.source ||
+    stayingAt(view.remaps, record.source) !== undefined;
   const drains = (entry: AgentState["addresses"][number] | undefined) =>
     entry !== undefined && (!keepsRole || (entry.watchDrain && entry.generation === record.sourceGeneration));
   const serves = (name: string, applied: AgentState) =>
@@ -252,7 +254,7 @@ export function removalWaits(state: RemapState, view: View, nodes: "all" | "conn
  */
 export function sourceRemovalWaits(state: RemapState, view: View): Wait[] {
   const { record } = state;
-  const stillTranslated = acceptsOf(view.chain).some((accept) => accept.private === record.sourcePrivate);
+  const stillTranslated = acceptsOf(view.remaps).some((accept) => accept.private === record.sourcePrivate);
   return answersDirectly(record) && !stillTranslated ? translationWaits(state, view) : [];
 }
 
@@ -274,7 +276,7 @@ export function markPositions(
   id: string,
 ): ReadonlyMap<string, readonly ShardPosition[]> {
   const positions = new Map<string, readonly ShardPosition[]>();
-  for (const { owner } of drainingOwners(view.chain, state)) {
+  for (const { owner } of drainingOwners(view.remaps, state)) {
     const barrier = view.world.agents.get(owner)?.status.barriers.find((report) => report.id === id);
     if (barrier !== undefined) positions.set(owner, barrier.positions);
   }
@@ -291,11 +293,11 @@ export function provenSize(state: RemapState, view: View, owner: OwnerLink): num
 function proofWaits(state: RemapState, view: View): Wait[] {
   const { record } = state;
   const { instance } = entryOf(record);
-  return activeOwners(view.chain, state).flatMap((owner) =>
+  return activeOwners(view.remaps, state).flatMap((owner) =>
     [...view.world.gateways.keys()].flatMap((sender): Wait[] => {
       const size = proofOf(view.world, proofId(record.id, owner), sender);
       if (size >= owner.packetSize) return [];
-      const back = returnPathOf(view.chain, state, owner) === "direct" ? "" : ` → ${instance}`;
+      const back = returnPathOf(view.remaps, state, owner) === "direct" ? "" : ` → ${instance}`;
       const path = `${sender} → ${instance} → ${owner.owner}${back} → a gateway`;
       const seen = size === 0 ? "none came back" : `the largest that came back has ${size} bytes`;
       const what = `to get back a proof packet of ${owner.packetSize} bytes through channel ${owner.link} (${owner.kind}), ${path}; ${seen}`;
@@ -311,7 +313,7 @@ function proofOf(world: World, id: string, sender: string): number {
 }
 
 function publishedWaits(state: RemapState, view: View, id: string, what: string): Wait[] {
-  return drainingOwners(view.chain, state).flatMap(({ owner }) =>
+  return drainingOwners(view.remaps, state).flatMap(({ owner }) =>
     agentWait(view, owner, what, ({ status }) => status.barriers.some((barrier) => barrier.id === id)),
   );
 }

@@ -132,7 +132,7 @@ function isUncounted(state: RemapState, { view }: Context): boolean {
 
 /** Trackers count flows by owner, so their number says nothing about a source that keeps other ports of the address. */
 function awaitsTrackers(state: RemapState, { view }: Context): boolean {
-  return !isCutting(state) && state.live.tracked !== 0 && stayingAt(view.chain, state.record.source) === undefined;
+  return !isCutting(state) && state.live.tracked !== 0 && stayingAt(view.remaps, state.record.source) === undefined;
 }
 
 function isCutting({ record }: RemapState): boolean {

@@ -30,8 +30,8 @@ function removeAll(state: Finalizing, context: Context): Step {
   const waits: Wait[] = [...removalWaits(state, context.view, "all"), ...sourceRemovalWaits(state, context.view)];
   const alone =
     !context.view.later.exists &&
-    placementOf(context.view.chain).ports === undefined &&
-    predecessors(context.view.chain, record.target, record.target).length === 0;
+    placementOf(context.view.remaps).ports === undefined &&
+    predecessors(context.view.remaps, record.target, record.target).length === 0;
   const owns = alone && record.policy.follow && !state.live.ownershipPublished;
   if (owns && waits.length === 0)
     waits.push({

@@ -19,15 +19,15 @@ import type { BatonError } from "../node/error.ts";
 import { followsPerAddressMax, type LinkId } from "../node/state.ts";
 import type { NodeHello } from "../node/status.ts";
 import {
+  type AddressRemaps,
   activeOwners,
-  type Chain,
-  chainOfPart,
   holderOf,
   movingAt,
   placementOf,
   predecessors,
   relayOf,
-  structuresOf,
+  remapsInForce,
+  remapsOfPart,
 } from "./address-remaps.ts";
 import { type ChannelChoice, type ChosenChannel, chooseChannel, freeLinks } from "./channel.ts";
 import { entryOf, keepsEntry, type Route } from "./entry.ts";
@@ -49,9 +49,9 @@ export interface RemapRequest {
 /** What a plan needs to know of the addresses. */
 export interface Holdings {
   /** The address with its remaps; undefined if it is not mapped. */
-  chain(address: IpAddress): Chain | undefined;
+  addressRemaps(address: IpAddress): AddressRemaps | undefined;
   /** All remaps of the address that are remembered. */
-  remapsOf(address: IpAddress): readonly RemapState[];
+  rememberedOf(address: IpAddress): readonly RemapState[];
   /** Private addresses of the instance that are taken. */
   reservedAt(instance: string): readonly Reservation[];
   /** Addresses that are mapped to the instance. */
@@ -94,17 +94,17 @@ export type RemapDraft = Omit<RemapRecord, "id" | "phaseAtMs" | "owners"> & {
 export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   const refusals: BatonError[] = [...policyRefusals(request.policy)];
   const { holdings } = input;
-  const present = holdings.chain(request.address);
+  const present = holdings.addressRemaps(request.address);
   if (present === undefined)
     return {
       source: "",
       refusals: [...refusals, refusalOf(unknownAddress(input.inventory, request.address))],
       remarks: [],
     };
-  const remaps = holdings.remapsOf(request.address);
-  const chain = chainOfPart(present.split?.whole ?? present.base, remaps, request.policy.ports);
-  const holder = holderOf(chain);
-  const { pending } = chain;
+  const remembered = holdings.rememberedOf(request.address);
+  const remaps = remapsOfPart(present.split?.whole ?? present.base, remembered, request.policy.ports);
+  const holder = holderOf(remaps);
+  const { pending } = remaps;
   if (pending !== undefined)
     refusals.push({
       code: "REMAP_IN_PROGRESS",
@@ -124,32 +124,32 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
     refusals.push({ code: "SOURCE_IS_TARGET", message: `${request.target} holds ${what} already` });
   refusals.push(
     ...relayRefusals(request, present, input.world),
-    ...portRefusals(request, chain, remaps, input.world),
+    ...portRefusals(request, remaps, remembered, input.world),
     ...nodeRefusals(request, holder.instance, input),
   );
-  const remarks = [...routeRemarks(request, chain, relay), ...remarksOn(request, holder.instance, input)];
+  const remarks = [...routeRemarks(request, remaps, relay), ...remarksOn(request, holder.instance, input)];
   const chosen = choosePrivate(target, request.address, holdings.reservedAt(request.target));
   if (!chosen.ok) return { source: holder.instance, refusals: [...refusals, chosen.refusal], remarks };
-  const known = [holder.generation, ...remaps.map(({ record }) => record.generation)];
+  const known = [holder.generation, ...remembered.map(({ record }) => record.generation)];
   const route = {
     ...request,
     targetPrivate: chosen.value,
     generation: known.reduce((a, b) => (a > b ? a : b)) + 1n,
     ...(relay && { relay: { instance: relay.instance, private: relay.private, generation: relay.generation } }),
   };
-  return completePlan(route, chain, { refusals, remarks }, input);
+  return completePlan(route, remaps, { refusals, remarks }, input);
 }
 
 function completePlan(
   route: RemapRequest & Route,
-  chain: Chain,
+  remaps: AddressRemaps,
   { refusals, remarks }: Pick<Plan, "refusals" | "remarks">,
   input: PlanInput,
 ): Plan {
-  const holder = holderOf(chain);
-  const ownerPlan = planOwners(route, chain, input);
+  const holder = holderOf(remaps);
+  const ownerPlan = planOwners(route, remaps, input);
   const channel = ownerPlan.channels.get(route.target) ?? ownerPlan.channels.get(holder.instance);
-  const moving = movingAt(chain, holder.instance);
+  const moving = movingAt(remaps, holder.instance);
   const plan = {
     ...(moving && { moving }),
     source: holder.instance,
@@ -237,9 +237,13 @@ function remarksOn({ address, policy }: RemapRequest, source: string, input: Pla
 }
 
 /** Says which instances the address depends on afterwards, if that is not the target alone. */
-function routeRemarks({ address, target, policy }: RemapRequest, chain: Chain, relay: Place | undefined): string[] {
+function routeRemarks(
+  { address, target, policy }: RemapRequest,
+  remaps: AddressRemaps,
+  relay: Place | undefined,
+): string[] {
   if (relay === undefined) {
-    const staying = policy.ports === undefined ? (placementOf(chain).ports ?? []) : [];
+    const staying = policy.ports === undefined ? (placementOf(remaps).ports ?? []) : [];
     return staying.map(({ port, instance }) => `${port} has a mapping of its own, and stays at ${instance}`);
   }
   if (relay.instance === target) return [];
@@ -262,17 +266,17 @@ interface OwnerPlan {
   readonly refusals: readonly BatonError[];
 }
 
-function planOwners(request: RemapRequest & Route, chain: Chain, input: PlanInput): OwnerPlan {
+function planOwners(request: RemapRequest & Route, remaps: AddressRemaps, input: PlanInput): OwnerPlan {
   const entry = entryOf(request);
-  const holder = holderOf(chain);
-  const former = predecessors(chain, holder.instance, request.target).map(({ record }) => record);
+  const holder = holderOf(remaps);
+  const former = predecessors(remaps, holder.instance, request.target).map(({ record }) => record);
   const owners = [
     ...(request.policy.follow ? [{ owner: holder.instance, ownerPrivate: holder.private }] : []),
     ...former.map(({ id, source, sourcePrivate }) => ({ owner: source, ownerPrivate: sourcePrivate, remap: id })),
     { owner: request.target, ownerPrivate: request.targetPrivate },
   ].filter(({ owner }) => owner !== entry.instance);
-  const [ruling] = structuresOf(chain);
-  const existing = ruling === undefined ? [] : activeOwners(chain, ruling);
+  const [current] = remapsInForce(remaps);
+  const existing = current === undefined ? [] : activeOwners(remaps, current);
   if (owners.length > followsPerAddressMax) {
     const message = `${entry.instance} would have to follow connections of ${owners.length} instances, but the limit is ${followsPerAddressMax}: wait until a drain of ${request.address} ends, or cut one`;
     return { owners: [], channels: new Map(), refusals: [{ code: "LIMIT_EXCEEDED", message }] };
@@ -323,7 +327,7 @@ function channelTo(
     { hello: ownerHello, private: owner.ownerPrivate },
     { hello: targetHello, private: targetPrivate },
   ] as const;
-  if (!haveIpip(owner.ownerPrivate, targetPrivate, holdings.remapsOf(request.address)))
+  if (!haveIpip(owner.ownerPrivate, targetPrivate, holdings.rememberedOf(request.address)))
     return chooseChannel(request.policy.channel, ...ends, gateways, fabric);
   if (request.policy.channel === "ipip") {
     const message = `an ipip channel between ${owner.ownerPrivate} and ${targetPrivate} is in use, and a kernel supports only one: use --channel gre`;
@@ -335,8 +339,8 @@ function channelTo(
 }
 
 /** Whether an ipip channel between these addresses exists, in either direction. */
-function haveIpip(one: IpAddress, other: IpAddress, remaps: readonly RemapState[]): boolean {
-  return remaps.some(
+function haveIpip(one: IpAddress, other: IpAddress, remembered: readonly RemapState[]): boolean {
+  return remembered.some(
     ({ record }) =>
       !hasEnded(record) &&
       record.owners.some(({ kind, ownerPrivate }) => {

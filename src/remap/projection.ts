@@ -9,14 +9,14 @@ import type { IpAddress, Prefix } from "../flow/address.ts";
 import { compareText } from "../node/gateway-change.ts";
 import type { AgentAddress, AgentState, BarrierRequest, Egress, Follow, Link, ReturnPath } from "../node/state.ts";
 import {
+  type AddressRemaps,
   activeOwners,
-  type Chain,
   drainingOwners,
   hasReturnedTo,
   holderOf,
   movingAt,
+  remapsInForce,
   stayingAt,
-  structuresOf,
 } from "./address-remaps.ts";
 import { entryOf, keepsEntry, onlyEndsRelay, relayLinkOf } from "./entry.ts";
 import { hasReached, isSourceLost, stillHolds } from "./phase.ts";
@@ -47,21 +47,21 @@ interface AgentPart {
   readonly vacates: boolean;
 }
 
-/** The part that was computed last for each chain. A chain never changes, and most concern one agent. */
-const agentParts = new WeakMap<Chain, AgentPart>();
+/** The part that was computed last for each address. Its remaps are immutable, and most concern one agent. */
+const agentParts = new WeakMap<AddressRemaps, AgentPart>();
 /** Shared by the many addresses that have neither remaps nor buckets. */
 const noOrders = { links: [], barriers: [], offline: [], discards: [], vacates: false } as const;
 
-/** `chains` has one entry for each address; their order does not affect the result. */
-export function projectAgent(name: string, chains: readonly Chain[], config: ProjectionConfig): AgentState {
+/** `known` has one entry for each address; their order does not affect the result. */
+export function projectAgent(name: string, known: readonly AddressRemaps[], config: ProjectionConfig): AgentState {
   const addresses: AgentAddress[] = [];
   const links = new Map<number, Link>();
   const barriers: BarrierRequest[] = [];
   const offlines: string[] = [];
   const left: IpAddress[] = [];
   let vacates = false;
-  for (const chain of chains) {
-    const part = agentPart(name, chain);
+  for (const remaps of known) {
+    const part = agentPart(name, remaps);
     if (part.address !== undefined) addresses.push(part.address);
     for (const link of part.links) links.set(link.id, link);
     for (const barrier of part.barriers) barriers.push(barrier);
@@ -79,22 +79,22 @@ export function projectAgent(name: string, chains: readonly Chain[], config: Pro
   return { fabric, probeSource, addresses, links: [...links.values()].sort((a, b) => a.id - b.id), ...orders };
 }
 
-function agentPart(name: string, chain: Chain): AgentPart {
-  const known = agentParts.get(chain);
+function agentPart(name: string, remaps: AddressRemaps): AgentPart {
+  const known = agentParts.get(remaps);
   if (known?.name === name) return known;
-  const isQuiet = chain.flipped.length === 0 && chain.pending === undefined && chain.layout === undefined;
-  const part = { name, address: agentAddress(name, chain), ...(isQuiet ? noOrders : ordersOf(name, chain)) };
-  agentParts.set(chain, part);
+  const isQuiet = remaps.flipped.length === 0 && remaps.pending === undefined && remaps.layout === undefined;
+  const part = { name, address: agentAddress(name, remaps), ...(isQuiet ? noOrders : ordersOf(name, remaps)) };
+  agentParts.set(remaps, part);
   return part;
 }
 
-function ordersOf(name: string, chain: Chain): Omit<AgentPart, "name" | "address"> {
+function ordersOf(name: string, remaps: AddressRemaps): Omit<AgentPart, "name" | "address"> {
   return {
-    links: agentLinks(name, chain),
-    barriers: [...agentBarriers(name, chain), ...layoutBarriers(name, chain)],
-    offline: offlineOrder(name, chain),
-    discards: discardsOf(name, chain),
-    vacates: isToVacate(name, chain),
+    links: agentLinks(name, remaps),
+    barriers: [...agentBarriers(name, remaps), ...layoutBarriers(name, remaps)],
+    offline: offlineOrder(name, remaps),
+    discards: discardsOf(name, remaps),
+    vacates: isToVacate(name, remaps),
   };
 }
 
@@ -102,9 +102,9 @@ function ordersOf(name: string, chain: Chain): Omit<AgentPart, "name" | "address
  * Private addresses whose remaining connections the agent must reset: after a release, and on a source that was
  * declared lost and has come back. Empty while the instance has a role for the address.
  */
-function discardsOf(name: string, chain: Chain): IpAddress[] {
-  if (roleOf(name, chain) !== undefined) return [];
-  const left = chain.flipped.filter(
+function discardsOf(name: string, remaps: AddressRemaps): IpAddress[] {
+  if (roleOf(name, remaps) !== undefined) return [];
+  const left = remaps.flipped.filter(
     ({ record }) => record.source === name && (isReleased(record) || isSourceLost(record)),
   );
   return [...new Set(left.map(({ record }) => record.sourcePrivate))];
@@ -115,15 +115,15 @@ function isReleased({ phase }: RemapRecord): boolean {
 }
 
 /** Id of the remap that is taking this instance offline, if there is one. */
-function offlineOrder(name: string, chain: Chain): string[] {
-  return chain.flipped.flatMap(({ record: { id, source, phase } }) =>
+function offlineOrder(name: string, remaps: AddressRemaps): string[] {
+  return remaps.flipped.flatMap(({ record: { id, source, phase } }) =>
     source === name && phase.kind === "finalizing" && phase.offline === true ? [id] : [],
   );
 }
 
 /** An instance that is taken offline hands over its shards first, and gets no new ones until its remap has ended. */
-function isToVacate(name: string, chain: Chain): boolean {
-  return chain.flipped.some(
+function isToVacate(name: string, remaps: AddressRemaps): boolean {
+  return remaps.flipped.some(
     ({ record }) =>
       record.source === name &&
       record.policy.offlineSource &&
@@ -132,45 +132,45 @@ function isToVacate(name: string, chain: Chain): boolean {
   );
 }
 
-function agentAddress(name: string, chain: Chain): AgentAddress | undefined {
-  const role = roleOf(name, chain) ?? stayingRole(name, chain);
+function agentAddress(name: string, remaps: AddressRemaps): AgentAddress | undefined {
+  const role = roleOf(name, remaps) ?? stayingRole(name, remaps);
   if (role === undefined) return undefined;
-  const { structure, link } = role.drained ?? {};
-  const cut = structure !== undefined && isCut(chain, structure, name, link);
+  const { state, link } = role.drained ?? {};
+  const cut = state !== undefined && isCut(remaps, state, name, link);
   const address: AgentAddress = {
-    address: chain.base.address,
+    address: remaps.base.address,
     private: role.private,
     generation: role.generation,
     egress: role.egress,
     holdOpens: role.holdOpens,
-    follows: followsOf(name, chain),
+    follows: followsOf(name, remaps),
     watchDrain: role.drained !== undefined,
     cut,
-    ...(chain.layout !== undefined && { layout: chain.layout }),
+    ...(remaps.layout !== undefined && { layout: remaps.layout }),
   };
-  return withinPart(address, name, chain);
+  return withinPart(address, name, remaps);
 }
 
-/** The role of an instance that has only parts of the address that the chain does not move. */
-function stayingRole(name: string, chain: Chain): Role | undefined {
-  const place = stayingAt(chain, name);
-  const { generation } = chain.base;
+/** The role of an instance that has only parts of the address that the remaps do not move. */
+function stayingRole(name: string, remaps: AddressRemaps): Role | undefined {
+  const place = stayingAt(remaps, name);
+  const { generation } = remaps.base;
   return place && { private: place.private, generation, egress: { kind: "normal" }, holdOpens: true };
 }
 
 /** Limits a role to the part that moves. Only the instance with the rest of the address gets answers to what it opens. */
-function withinPart(address: AgentAddress, name: string, chain: Chain): AgentAddress {
-  if (chain.split === undefined) return address;
-  const { whole, ports } = chain.split;
+function withinPart(address: AgentAddress, name: string, remaps: AddressRemaps): AgentAddress {
+  if (remaps.split === undefined) return address;
+  const { whole, ports } = remaps.split;
   const holdOpens = ports === undefined ? address.holdOpens : name !== whole.instance;
   const isSteady = address.egress.kind === "normal" && address.follows.length === 0 && !address.watchDrain;
-  const moving = isSteady ? undefined : movingAt(chain, name);
+  const moving = isSteady ? undefined : movingAt(remaps, name);
   return { ...address, holdOpens, ...(moving && { moving }) };
 }
 
 /** The instance holds the address, is about to hold it, or owns flows of it. */
-export function hasPart(name: string, chain: Chain): boolean {
-  return (roleOf(name, chain) ?? stayingRole(name, chain)) !== undefined;
+export function hasPart(name: string, remaps: AddressRemaps): boolean {
+  return (roleOf(name, remaps) ?? stayingRole(name, remaps)) !== undefined;
 }
 
 export const layoutBarrierId = (address: IpAddress, generation: number): string => `layout.${address}.${generation}`;
@@ -179,9 +179,9 @@ export const layoutBarrierId = (address: IpAddress, generation: number): string 
  * While the bucket layout changes, every instance that owns flows of the address, or may soon own some, has to publish
  * all of them to the shards of the new layout.
  */
-function layoutBarriers(name: string, chain: Chain): BarrierRequest[] {
-  const { layout, base } = chain;
-  if (layout?.before === undefined || !hasPart(name, chain)) return [];
+function layoutBarriers(name: string, remaps: AddressRemaps): BarrierRequest[] {
+  const { layout, base } = remaps;
+  if (layout?.before === undefined || !hasPart(name, remaps)) return [];
   return [{ id: layoutBarrierId(base.address, layout.generation), address: base.address, snapshot: true }];
 }
 
@@ -190,14 +190,14 @@ interface Role {
   readonly generation: bigint;
   readonly egress: Egress;
   readonly holdOpens: boolean;
-  /** The structure in which this instance owns older flows. Without a link, they are not followed. */
-  readonly drained?: { readonly structure: RemapState; readonly link?: Pick<OwnerLink, "remap"> };
+  /** The remap in force under which this instance owns older flows. Without a link, they are not followed. */
+  readonly drained?: { readonly state: RemapState; readonly link?: Pick<OwnerLink, "remap"> };
 }
 
-/** The role of an instance for an address. The newest structure that gives it a role decides. */
-function roleOf(name: string, chain: Chain): Role | undefined {
-  const pending = chain.pending?.record;
-  const present = presentRole(name, chain);
+/** The role of an instance for an address. The newest remap in force that gives it a role decides. */
+function roleOf(name: string, remaps: AddressRemaps): Role | undefined {
+  const pending = remaps.pending?.record;
+  const present = presentRole(name, remaps);
   if (pending?.phase.kind !== "arming") return present;
   if (pending.target === name) return { ...(present ?? targetRole(pending)), holdOpens: true };
   if (pending.relay !== undefined) return present;
@@ -206,29 +206,34 @@ function roleOf(name: string, chain: Chain): Role | undefined {
   return { ...present, egress: { kind: "armed", link: own.link } };
 }
 
-function presentRole(name: string, chain: Chain): Role | undefined {
-  const structures = structuresOf(chain);
-  for (const [index, structure] of structures.entries()) {
-    const role = roleIn(name, chain, structure, () => olderRole(name, chain, structures, index));
-    if (role !== undefined || hasLeft(name, structure)) return role;
+function presentRole(name: string, remaps: AddressRemaps): Role | undefined {
+  const inForce = remapsInForce(remaps);
+  for (const [index, state] of inForce.entries()) {
+    const role = roleIn(name, remaps, state, () => olderRole(name, remaps, inForce, index));
+    if (role !== undefined || hasLeft(name, state)) return role;
   }
-  return structures.length === 0 ? baseRole(name, chain) : undefined;
+  return inForce.length === 0 ? baseRole(name, remaps) : undefined;
 }
 
 /** An entry that stays changes its role at the flip. All others keep their `older` one until stage `return`. */
-function roleIn(name: string, chain: Chain, structure: RemapState, older: () => Role | undefined): Role | undefined {
-  const { record } = structure;
+function roleIn(
+  name: string,
+  remaps: AddressRemaps,
+  state: RemapState,
+  older: () => Role | undefined,
+): Role | undefined {
+  const { record } = state;
   const returned = hasReached(record.phase, "return");
-  if (keepsEntry(record) && record.relay?.instance === name) return entryRole(chain, structure);
+  if (keepsEntry(record) && record.relay?.instance === name) return entryRole(remaps, state);
   if (record.target === name)
     return returned ? targetRole(record) : { ...(older() ?? targetRole(record)), holdOpens: true };
-  const owned = ownedRole(name, chain, structure);
+  const owned = ownedRole(name, remaps, state);
   if (owned === undefined) return undefined;
   // The resets of a source that is not followed reach the clients only through its relay.
   if (returned && record.relay !== undefined && owned.egress.kind === "normal")
     return { ...owned, egress: older()?.egress ?? owned.egress };
   if (returned) return owned;
-  const before = older() ?? heldBefore(structure);
+  const before = older() ?? heldBefore(state);
   if (record.source !== name || record.relay !== undefined) return before;
   return { ...before, egress: owned.egress.kind === "normal" ? owned.egress : { ...owned.egress, kind: "armed" } };
 }
@@ -240,31 +245,36 @@ function targetRole(record: RemapRecord): Role {
 }
 
 /** The role of an entry that stays. A relay drains its own connections without a channel. */
-function entryRole(chain: Chain, structure: RemapState): Role {
-  const link = relayLinkOf(structure.record)?.link;
-  if (link === undefined) return targetRole(structure.record);
-  const { instance, private: own, generation } = entryOf(structure.record);
+function entryRole(remaps: AddressRemaps, state: RemapState): Role {
+  const link = relayLinkOf(state.record)?.link;
+  if (link === undefined) return targetRole(state.record);
+  const { instance, private: own, generation } = entryOf(state.record);
   const role: Role = { private: own, generation, egress: { kind: "relay", link }, holdOpens: false };
-  const drains = chain.flipped.find(
+  const drains = remaps.flipped.find(
     ({ record }) =>
       record.source === instance &&
       stillHolds(record) &&
       !onlyEndsRelay(record) &&
-      !hasReturnedTo(chain, instance, record.generation),
+      !hasReturnedTo(remaps, instance, record.generation),
   );
   if (drains === undefined) return role;
   const { id, policy } = drains.record;
-  return { ...role, drained: { structure, ...(policy.follow && { link: { remap: id } }) } };
+  return { ...role, drained: { state, ...(policy.follow && { link: { remap: id } }) } };
 }
 
-function olderRole(name: string, chain: Chain, structures: readonly RemapState[], index: number): Role | undefined {
-  const older = structures.slice(index + 1).map(({ record }) => record);
+function olderRole(
+  name: string,
+  remaps: AddressRemaps,
+  inForce: readonly RemapState[],
+  index: number,
+): Role | undefined {
+  const older = inForce.slice(index + 1).map(({ record }) => record);
   if (older.length === 0) return undefined;
-  return presentRole(name, { base: chain.base, flipped: chain.flipped.slice(index + 1) });
+  return presentRole(name, { base: remaps.base, flipped: remaps.flipped.slice(index + 1) });
 }
 
-function baseRole(name: string, chain: Chain): Role | undefined {
-  const { instance, private: own, generation } = chain.base;
+function baseRole(name: string, remaps: AddressRemaps): Role | undefined {
+  const { instance, private: own, generation } = remaps.base;
   if (instance !== name) return undefined;
   return { private: own, generation, egress: { kind: "normal" }, holdOpens: false };
 }
@@ -275,49 +285,54 @@ function heldBefore({ record }: RemapState): Role {
 }
 
 /** The role of an instance whose older flows are followed, or reset if the policy says so. */
-function ownedRole(name: string, chain: Chain, structure: RemapState): Role | undefined {
-  const { record } = structure;
-  const link = activeOwners(chain, structure).find(({ owner }) => owner === name);
+function ownedRole(name: string, remaps: AddressRemaps, state: RemapState): Role | undefined {
+  const { record } = state;
+  const link = activeOwners(remaps, state).find(({ owner }) => owner === name);
   if (link === undefined) {
     const reset = record.source === name && !record.policy.follow && record.phase.kind === "switching";
-    return reset ? { ...heldBefore(structure), drained: { structure } } : undefined;
+    return reset ? { ...heldBefore(state), drained: { state } } : undefined;
   }
-  const drains = chain.flipped.find((state) => state.record.id === link.remap)?.record ?? record;
+  const drains = remaps.flipped.find((state) => state.record.id === link.remap)?.record ?? record;
   return {
     private: link.ownerPrivate,
     generation: drains.sourceGeneration,
-    egress: { kind: returnPathOf(chain, structure, link), link: link.link },
+    egress: { kind: returnPathOf(remaps, state, link), link: link.link },
     holdOpens: false,
-    drained: { structure, link },
+    drained: { state, link },
   };
 }
 
-/** The instance was the source of this structure, and its role has ended. Older structures must not restore it. */
+/** The instance was the source of this remap, and its role has ended. Older remaps must not restore it. */
 function hasLeft(name: string, { record }: RemapState): boolean {
   return hasReached(record.phase, "return") && record.source === name;
 }
 
-function isCut(chain: Chain, structure: RemapState, name: string, link: Pick<OwnerLink, "remap"> | undefined): boolean {
-  if (link === undefined) return hasReached(structure.record.phase, "return");
-  if (holderOf(chain).instance === name) return false;
-  const drains = chain.flipped.find(({ record }) => record.id === link.remap);
+function isCut(
+  remaps: AddressRemaps,
+  state: RemapState,
+  name: string,
+  link: Pick<OwnerLink, "remap"> | undefined,
+): boolean {
+  if (link === undefined) return hasReached(state.record.phase, "return");
+  if (holderOf(remaps).instance === name) return false;
+  const drains = remaps.flipped.find(({ record }) => record.id === link.remap);
   return drains?.record.phase.kind === "draining" && drains.record.phase.cut;
 }
 
-function followsOf(name: string, chain: Chain): Follow[] {
+function followsOf(name: string, remaps: AddressRemaps): Follow[] {
   const follows = new Map<string, Follow>();
   let newest: RemapState | undefined;
   const add = (state: RemapState, settled: boolean) => {
     if (entryOf(state.record).instance !== name) return;
     newest ??= state;
     // A relay sends nothing to the target before the flip.
-    for (const owner of state === chain.pending ? drainingOwners(chain, state) : activeOwners(chain, state)) {
+    for (const owner of state === remaps.pending ? drainingOwners(remaps, state) : activeOwners(remaps, state)) {
       const held = state === newest && owner.owner === state.record.source;
       if (!follows.has(owner.owner)) follows.set(owner.owner, followOf(state, owner, settled, held));
     }
   };
-  if (chain.pending?.record.phase.kind === "arming") add(chain.pending, false);
-  for (const structure of structuresOf(chain)) add(structure, hasReached(structure.record.phase, "settle"));
+  if (remaps.pending?.record.phase.kind === "arming") add(remaps.pending, false);
+  for (const state of remapsInForce(remaps)) add(state, hasReached(state.record.phase, "settle"));
   return [...follows.values()].sort((a, b) => a.link - b.link);
 }
 
@@ -335,11 +350,11 @@ function followOf({ record }: RemapState, owner: OwnerLink, settled: boolean, he
   };
 }
 
-function agentLinks(name: string, chain: Chain): Link[] {
-  // Remaps with the same entry share links. The last one counts, which is that of the newest structure.
-  const states = [...(chain.pending ? [chain.pending] : []), ...[...structuresOf(chain)].reverse()];
+function agentLinks(name: string, remaps: AddressRemaps): Link[] {
+  // Remaps with the same entry share links. The last one counts, which is that of the newest remap in force.
+  const states = [...(remaps.pending ? [remaps.pending] : []), ...[...remapsInForce(remaps)].reverse()];
   return states.flatMap((state) =>
-    activeOwners(chain, state).flatMap((owner) => linkEnd(name, state, owner, returnPathOf(chain, state, owner))),
+    activeOwners(remaps, state).flatMap((owner) => linkEnd(name, state, owner, returnPathOf(remaps, state, owner))),
   );
 }
 
@@ -375,20 +390,20 @@ function linkEnd(name: string, { record }: RemapState, owner: OwnerLink, returnP
   return entry.instance === name ? [{ ...common, ...atTarget }] : [];
 }
 
-function agentBarriers(name: string, chain: Chain): BarrierRequest[] {
-  const { address } = chain.base;
+function agentBarriers(name: string, remaps: AddressRemaps): BarrierRequest[] {
+  const { address } = remaps.base;
   const barriers: BarrierRequest[] = [];
-  const pending = chain.pending;
-  if (pending?.record.phase.kind === "preparing" && ownsIn(name, chain, pending))
+  const pending = remaps.pending;
+  if (pending?.record.phase.kind === "preparing" && ownsIn(name, remaps, pending))
     barriers.push({ id: snapshotBarrierId(pending.record.id), address, snapshot: true });
-  for (const structure of structuresOf(chain)) {
-    const { id, phase } = structure.record;
+  for (const state of remapsInForce(remaps)) {
+    const { id, phase } = state.record;
     const asked = phase.kind === "switching" && phase.stage === "barrier";
-    if (asked && ownsIn(name, chain, structure)) barriers.push({ id: switchBarrierId(id), address, snapshot: false });
+    if (asked && ownsIn(name, remaps, state)) barriers.push({ id: switchBarrierId(id), address, snapshot: false });
   }
   return barriers;
 }
 
-function ownsIn(name: string, chain: Chain, state: RemapState): boolean {
-  return drainingOwners(chain, state).some(({ owner }) => owner === name);
+function ownsIn(name: string, remaps: AddressRemaps, state: RemapState): boolean {
+  return drainingOwners(remaps, state).some(({ owner }) => owner === name);
 }

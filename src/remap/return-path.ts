@@ -7,7 +7,7 @@
  */
 import type { IpAddress } from "../flow/address.ts";
 import type { Accept, ReturnPath } from "../node/state.ts";
-import { type Chain, hasReturnedTo, mappedPrivate, placementOf, structuresOf } from "./address-remaps.ts";
+import { type AddressRemaps, hasReturnedTo, mappedPrivate, placementOf, remapsInForce } from "./address-remaps.ts";
 import { entryOf, onlyEndsRelay } from "./entry.ts";
 import { stillHolds } from "./phase.ts";
 import type { OwnerLink, RemapRecord, RemapState } from "./record.ts";
@@ -18,35 +18,35 @@ export function answersDirectly(record: RemapRecord): boolean {
 }
 
 /** `state` is the remap that lists the owner. */
-export function returnPathOf(chain: Chain, state: RemapState, owner: OwnerLink): ReturnPath {
+export function returnPathOf(remaps: AddressRemaps, state: RemapState, owner: OwnerLink): ReturnPath {
   const drains =
-    owner.remap === state.record.id ? state : chain.flipped.find(({ record }) => record.id === owner.remap);
+    owner.remap === state.record.id ? state : remaps.flipped.find(({ record }) => record.id === owner.remap);
   return drains !== undefined && answersDirectly(drains.record) ? "direct" : "channel";
 }
 
 /** Private addresses that the gateways translate to the public one, in addition to the address's mapping. */
-export function acceptsOf(chain: Chain): Accept[] {
-  const { address } = chain.base;
-  const mapped = mappedPrivate(chain);
+export function acceptsOf(remaps: AddressRemaps): Accept[] {
+  const { address } = remaps.base;
+  const mapped = mappedPrivate(remaps);
   const accepts = new Map<IpAddress, Accept>();
   const add = (own: IpAddress, retiring: boolean) => {
     if (own === mapped) return;
     const kept = accepts.get(own)?.retiring === false;
     accepts.set(own, { address, private: own, retiring: retiring && !kept });
   };
-  for (const { record } of structuresOf(chain)) {
+  for (const { record } of remapsInForce(remaps)) {
     if (record.phase.kind !== "switching") continue;
     const retires = record.phase.stage === "retire";
     if (record.relay === undefined) add(record.sourcePrivate, retires && !answersDirectly(record));
     else add(record.relay.private, retires);
   }
-  for (const { record } of chain.flipped) {
-    if (!answersDirectly(record) || !stillHolds(record) || hasReturnedTo(chain, record.source, record.generation))
+  for (const { record } of remaps.flipped) {
+    if (!answersDirectly(record) || !stillHolds(record) || hasReturnedTo(remaps, record.source, record.generation))
       continue;
     add(record.sourcePrivate, record.phase.kind === "draining" && record.phase.retiring === true);
   }
-  if (chain.pending?.record.phase.kind === "arming") add(entryOf(chain.pending.record).private, false);
-  for (const { port, private: own } of placementOf(chain).ports ?? []) {
+  if (remaps.pending?.record.phase.kind === "arming") add(entryOf(remaps.pending.record).private, false);
+  for (const { port, private: own } of placementOf(remaps).ports ?? []) {
     const ports = [...(accepts.get(own)?.ports ?? []), port];
     if (own !== mapped) accepts.set(own, { address, private: own, retiring: false, ports });
   }

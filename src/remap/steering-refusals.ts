@@ -3,7 +3,7 @@ import { areSamePorts, portsPerAddressMax } from "../flow/port.ts";
 import { placeOfPort } from "../inventory/port-mappings.ts";
 import type { BatonError } from "../node/error.ts";
 import type { NodeFeature } from "../node/status.ts";
-import { type Chain, holderOf, placementOf, relayOf, stayingAt } from "./address-remaps.ts";
+import { type AddressRemaps, holderOf, placementOf, relayOf, stayingAt } from "./address-remaps.ts";
 import { hasEnded, stillHolds } from "./phase.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
 import { answersDirectly } from "./return-path.ts";
@@ -12,13 +12,13 @@ import type { World } from "./world.ts";
 /** A gateway writes the rules of all port mappings again when one of them changes. */
 const portMappingsMax = 1_024;
 
-type Wish = Pick<RemapRecord, "address" | "target" | "policy">;
+type Request = Pick<RemapRecord, "address" | "target" | "policy">;
 
-export function relayRefusals({ address, target, policy }: Wish, chain: Chain, world: World): BatonError[] {
-  const source = placementOf(chain).instance;
-  const relay = relayOf(chain)?.instance ?? (policy.steer === "source" ? source : undefined);
+export function relayRefusals({ address, target, policy }: Request, remaps: AddressRemaps, world: World): BatonError[] {
+  const source = placementOf(remaps).instance;
+  const relay = relayOf(remaps)?.instance ?? (policy.steer === "source" ? source : undefined);
   if (relay === undefined) return [];
-  if ((policy.ports ?? placementOf(chain).ports) !== undefined)
+  if ((policy.ports ?? placementOf(remaps).ports) !== undefined)
     return [unsupported(`${address} can't have both a relay (--steer source) and ports with a mapping of their own`)];
   const refusals: BatonError[] = [];
   if (policy.offlineSource && (source === relay || source === target)) refusals.push(stillNeeded(source, address));
@@ -28,7 +28,7 @@ export function relayRefusals({ address, target, policy }: Wish, chain: Chain, w
   if (target === relay) return refusals;
   if (policy.clientAffinityMs !== undefined || policy.unknown !== "follow")
     refusals.push(unsupported(`${relay} passes on every packet that it does not know: omit --affinity and --unknown`));
-  const direct = chain.flipped.find(
+  const direct = remaps.flipped.find(
     ({ record }) => record.source === target && stillHolds(record) && answersDirectly(record),
   );
   if (direct !== undefined) {
@@ -43,26 +43,35 @@ export function relayRefusals({ address, target, policy }: Wish, chain: Chain, w
 }
 
 /** `remaps`: all remaps of the address that are remembered. */
-export function portRefusals(wish: Wish, chain: Chain, remaps: readonly RemapState[], world: World): BatonError[] {
-  const { address, target, policy } = wish;
-  const other = remaps.find(({ record }) => !hasEnded(record) && !areSamePorts(record.policy.ports, policy.ports));
+export function portRefusals(
+  request: Request,
+  remaps: AddressRemaps,
+  remembered: readonly RemapState[],
+  world: World,
+): BatonError[] {
+  const { address, target, policy } = request;
+  const other = remembered.find(({ record }) => !hasEnded(record) && !areSamePorts(record.policy.ports, policy.ports));
   if (other !== undefined) {
     const { id, policy: moving } = other.record;
     const what = moving.ports === undefined ? address : `${moving.ports.join(", ")} of ${address}`;
     const message = `remap ${id} moves ${what}, and only one part of an address can move at a time: wait until it ends, or cut it`;
     return [{ code: "REMAP_IN_PROGRESS", message }];
   }
-  if (chain.split === undefined) return [];
-  const source = holderOf(chain).instance;
+  if (remaps.split === undefined) return [];
+  const source = holderOf(remaps).instance;
   return [
-    ...(policy.offlineSource && stayingAt(chain, source) !== undefined ? [stillNeeded(source, address)] : []),
-    ...selectionRefusals(wish, chain, world),
+    ...(policy.offlineSource && stayingAt(remaps, source) !== undefined ? [stillNeeded(source, address)] : []),
+    ...selectionRefusals(request, remaps, world),
     ...tooOld([source, target, ...world.gateways.keys()], "ports", world),
   ];
 }
 
-function selectionRefusals({ address, policy: { ports = [] } }: Wish, chain: Chain, world: World): BatonError[] {
-  const placed = placementOf(chain);
+function selectionRefusals(
+  { address, policy: { ports = [] } }: Request,
+  remaps: AddressRemaps,
+  world: World,
+): BatonError[] {
+  const placed = placementOf(remaps);
   const sources = ports.map((port) => placeOfPort(placed, port).instance);
   if (new Set(sources).size > 1) {
     const where = ports.map((port, index) => `${port} at ${sources[index]}`).join(", ");

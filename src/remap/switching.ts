@@ -8,7 +8,7 @@
  * already has its orders. Until all gateways have answered, it sends nothing to the source, the target and the other owners
  * (see {@link isHeldBack}).
  */
-import { type Chain, placementOf, structuresOf } from "./address-remaps.ts";
+import { type AddressRemaps, placementOf, remapsInForce } from "./address-remaps.ts";
 import {
   barrierWaits,
   flipWaits,
@@ -87,7 +87,7 @@ function nextStage(state: RemapState, stage: SwitchStage, context: Context): Ste
 }
 
 function afterSwitch(state: RemapState, context: Context): Step {
-  const record = placementOf(context.view.chain);
+  const record = placementOf(context.view.remaps);
   const effects: readonly Effect[] = [{ kind: "place", record }, { kind: "store" }];
   if (state.record.policy.follow && !onlyEndsRelay(state.record))
     return enter(state, { kind: "draining", cut: false }, context, {}, effects);
@@ -140,8 +140,8 @@ export function ownersAfterSource({ record, live }: RemapState): readonly string
 }
 
 /** The agent must not get orders yet, because its state may be newer than what this leader read from the store. */
-export function isHeldBack(name: string, chain: Chain): boolean {
-  return structuresOf(chain)
+export function isHeldBack(name: string, remaps: AddressRemaps): boolean {
+  return remapsInForce(remaps)
     .filter(holdsBack)
     .some(({ record }) => [record.source, record.target, ...record.owners.map(({ owner }) => owner)].includes(name));
 }

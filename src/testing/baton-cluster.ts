@@ -1,5 +1,5 @@
 /** Describes a cluster in containers, and starts it. */
-import { checkedWish } from "./plan.ts";
+import { checkedSpec } from "./plan.ts";
 import { startCluster } from "./start-cluster.ts";
 import type { StartedBatonCluster } from "./types.ts";
 
@@ -64,14 +64,14 @@ export class BatonCluster {
 
   /** Resolves when the public addresses are reachable and can move. Removes what it has created if it fails. */
   async start({ signal }: { readonly signal?: AbortSignal } = {}): Promise<StartedBatonCluster> {
-    const wish = checkedWish({
+    const spec = checkedSpec({
       natsServers: this.#natsServers,
       trackers: this.#trackers,
       coordinators: this.#coordinators,
       instances: this.#instances,
       addresses: this.#addresses,
     });
-    return await startCluster(wish, {
+    return await startCluster(spec, {
       image: this.#image,
       hasDemoApplication: this.#hasDemoApplication,
       startupTimeoutMs: this.#startupTimeoutMs,

@@ -31,7 +31,7 @@ export function setupSpec({ plan, image }: Site): ContainerSpec {
   return {
     image,
     name: "setup",
-    command: ["baton-setup", formatPrefix(plan.fabric), formatPrefix(plan.outside), JSON.stringify(plan.wish)],
+    command: ["baton-setup", formatPrefix(plan.fabric), formatPrefix(plan.outside), JSON.stringify(plan.spec)],
     user: "root",
     capabilities: ["CHOWN", "DAC_OVERRIDE", "FOWNER"],
     volumes: Object.fromEntries(volumesOf(plan).map((name) => [name, `${setupDirectory}/${name}`])),

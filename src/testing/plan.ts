@@ -27,7 +27,7 @@ const firstNumbers = { nats: 61, tracker: 71, coordinator: 91, gateway: 101, age
 const numbersPerInstance = 8;
 const defaultPublicPrefix = "203.0.113.0/24";
 
-const wishSchema = z
+const specSchema = z
   .strictObject({
     natsServers: z.literal([1, 3, 5]),
     trackers: z.int().min(1).max(16),
@@ -52,7 +52,7 @@ const wishSchema = z
     }
   });
 
-export type ClusterWish = z.infer<typeof wishSchema>;
+export type ClusterSpec = z.infer<typeof specSchema>;
 export type ServiceKind = keyof typeof firstNumbers;
 
 export interface PlannedMachine {
@@ -65,7 +65,7 @@ export interface PlannedMachine {
 }
 
 export interface ClusterPlan {
-  readonly wish: ClusterWish;
+  readonly spec: ClusterSpec;
   readonly fabric: Prefix;
   /** The network between the client and the gateway. */
   readonly outside: Prefix;
@@ -78,15 +78,15 @@ export interface ClusterPlan {
 }
 
 /** Throws a RangeError that lists what is wrong. */
-export function checkedWish(wish: unknown): ClusterWish {
-  const parsed = wishSchema.safeParse(wish);
+export function checkedSpec(spec: unknown): ClusterSpec {
+  const parsed = specSchema.safeParse(spec);
   if (parsed.success) return parsed.data;
   const faults = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
   throw new RangeError(`this cluster is not possible: ${faults.join("; ")}`);
 }
 
 /** Throws a RangeError if a network is too small, or is no IPv4 prefix. */
-export function planCluster(wish: ClusterWish, networks: { fabric: string; outside: string }): ClusterPlan {
+export function planCluster(spec: ClusterSpec, networks: { fabric: string; outside: string }): ClusterPlan {
   const [fabric, outside] = [networkOf(networks.fabric), networkOf(networks.outside)];
   const numbered = (service: ServiceKind, count: number): PlannedMachine[] =>
     Array.from({ length: count }, (_, index) => ({
@@ -95,21 +95,21 @@ export function planCluster(wish: ClusterWish, networks: { fabric: string; outsi
       address: addressIn(fabric, firstNumbers[service] + index),
       furtherAddresses: [],
     }));
-  const instances = wish.instances.map((name, index): PlannedMachine => {
+  const instances = spec.instances.map((name, index): PlannedMachine => {
     const first = firstNumbers.agent + index * numbersPerInstance;
-    const furtherAddresses = wish.addresses.map((_, offset) => addressIn(fabric, first + 1 + offset));
+    const furtherAddresses = spec.addresses.map((_, offset) => addressIn(fabric, first + 1 + offset));
     return { name, service: "agent", address: addressIn(fabric, first), furtherAddresses };
   });
-  const others = wish.addresses.filter(({ address }) => !address.startsWith("203.0.113."));
+  const others = spec.addresses.filter(({ address }) => !address.startsWith("203.0.113."));
   return {
-    wish,
+    spec,
     fabric,
     outside,
     publicPrefixes: [defaultPublicPrefix, ...others.map(({ address }) => `${address}/32`)],
     machines: [
-      ...numbered("nats", wish.natsServers),
-      ...numbered("tracker", wish.trackers),
-      ...numbered("coordinator", wish.coordinators),
+      ...numbered("nats", spec.natsServers),
+      ...numbered("tracker", spec.trackers),
+      ...numbered("coordinator", spec.coordinators),
       ...numbered("gateway", 1),
       ...instances,
     ],

@@ -6,7 +6,7 @@ import { writeSecretFile } from "../authority/identity.ts";
 import { hostSpec, outsideHostSpec, type Site, serviceSpec, setupSpec, volumesOf } from "./container-specs.ts";
 import { allSettled, Engine } from "./engine.ts";
 import { HostContainer, MachineContainers } from "./machine.ts";
-import { administratorFile, type ClusterWish, clientAddress, type PlannedMachine, planCluster } from "./plan.ts";
+import { administratorFile, type ClusterSpec, clientAddress, type PlannedMachine, planCluster } from "./plan.ts";
 import { hostIsReady, leaderSeesAll, serviceIsReady, untilPassed, type WaitTerms } from "./readiness.ts";
 import { RunningCluster } from "./running-cluster.ts";
 import type { StartedBatonCluster } from "./types.ts";
@@ -20,7 +20,7 @@ export interface StartOptions {
 
 const demoUrl = "http://127.0.0.1:8080/whoami";
 
-export async function startCluster(wish: ClusterWish, options: StartOptions): Promise<StartedBatonCluster> {
+export async function startCluster(spec: ClusterSpec, options: StartOptions): Promise<StartedBatonCluster> {
   const { image, hasDemoApplication, startupTimeoutMs, signal } = options;
   const terms = { timeoutMs: startupTimeoutMs, signal };
   signal.throwIfAborted();
@@ -31,7 +31,7 @@ export async function startCluster(wish: ClusterWish, options: StartOptions): Pr
     await engine.createNetwork("fabric", signal),
     await engine.createNetwork("outside", signal),
   ];
-  const plan = planCluster({ ...wish, natsNames: [engine.host] }, { fabric: fabric.prefix, outside: outside.prefix });
+  const plan = planCluster({ ...spec, natsNames: [engine.host] }, { fabric: fabric.prefix, outside: outside.prefix });
   const site: Site = { plan, image, fabric, outside, hasDemoApplication };
   await allSettled(volumesOf(plan).map((name) => engine.createVolume(name)));
   await engine.start(setupSpec(site));
@@ -56,7 +56,7 @@ export async function startCluster(wish: ClusterWish, options: StartOptions): Pr
   const parts = { machines, outsideHost, fabricName: fabric.name, identityFile, startupTimeoutMs };
   const cluster = new RunningCluster(parts, resources.move());
   try {
-    const addresses = wish.addresses.map(({ address }) => address);
+    const addresses = spec.addresses.map(({ address }) => address);
     await untilPassed([leaderSeesAll(cluster.getClient(), machines, addresses)], terms);
     return cluster;
   } catch (error) {

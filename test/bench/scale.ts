@@ -194,8 +194,8 @@ async function begin(cluster: ScaleCluster, index: number): Promise<Remap> {
   const { agents, addresses } = cluster.size;
   const [address, moves] = [index % addresses, 1 + Math.floor(index / addresses)];
   const target = agentName((address + moves * Math.ceil(agents / 2)) % agents);
-  const wish = { address: addressAt(address, "public"), target, policy: { lingerMs: 0 } };
-  return await cluster.calls.createRemap({ ...wish, idempotencyKey: `bench-${index}` });
+  const request = { address: addressAt(address, "public"), target, policy: { lingerMs: 0 } };
+  return await cluster.calls.createRemap({ ...request, idempotencyKey: `bench-${index}` });
 }
 
 function completed(remap: Remap): Remap {

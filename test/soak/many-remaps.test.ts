@@ -20,8 +20,8 @@ test("300 remaps at once are all accepted, leave one key each, and stay in the h
   await cluster.startNodes();
   const { calls } = cluster;
   const move = async (index: number): Promise<string> => {
-    const wish = { address: addressAt(index, "public"), target: agentName((index + 1) % agents) };
-    const { id } = await calls.createRemap({ ...wish, policy: { lingerMs: 0 } });
+    const request = { address: addressAt(index, "public"), target: agentName((index + 1) % agents) };
+    const { id } = await calls.createRemap({ ...request, policy: { lingerMs: 0 } });
     expect(await calls.waitForRemap(id)).toMatchObject({ outcome: "completed" });
     return id;
   };

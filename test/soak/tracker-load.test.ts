@@ -25,8 +25,8 @@ test("a tracker with three times the load of the others gives shards to them wit
   timeout: timeoutMs,
 }, async () => {
   const signal = AbortSignal.timeout(timeoutMs - 20_000);
-  const wish = { trackers: names, listed: names, coordinators: ["coordinator1", "coordinator2"], shards };
-  await using cluster = await TrackerCluster.create(wish, signal);
+  const request = { trackers: names, listed: names, coordinators: ["coordinator1", "coordinator2"], shards };
+  await using cluster = await TrackerCluster.create(request, signal);
   await cluster.start(...names);
   await using traffic = new Traffic({ bus: cluster.bus, addresses, shards, instance: "vm-a", eventsPerSecond });
   const stop = new AbortController();

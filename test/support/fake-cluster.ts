@@ -7,12 +7,12 @@ import {
   type Answer,
   type Audit,
   type AuditEntry,
-  type ConductorPorts,
+  type Dependencies,
   StoreFault,
 } from "../../src/coordinator/dependencies.ts";
 import { type KnownTerm, nextTerm, TermHistory } from "../../src/coordinator/election/term-history.ts";
 import type { NodeSession } from "../../src/coordinator/nodes/fenced-node.ts";
-import { Conductor } from "../../src/coordinator/reconciler.ts";
+import { Reconciler } from "../../src/coordinator/reconciler.ts";
 import { InventoryRequests } from "../../src/coordinator/requests/inventory-requests.ts";
 import { RemapRequests } from "../../src/coordinator/requests/remap-requests.ts";
 import { SerialQueue } from "../../src/coordinator/requests/serial-queue.ts";
@@ -81,7 +81,7 @@ export class FakeCluster {
   tracked: number | undefined;
   nowMs = 1_000_000;
   lost: string | undefined;
-  conductor!: Conductor;
+  reconciler!: Reconciler;
   cluster!: ClusterState;
   remaps!: RemapRequests;
   inventory!: InventoryRequests;
@@ -119,7 +119,7 @@ export class FakeCluster {
     this.#writes.length = 0;
     this.#inquiries.length = 0;
     this.#evaluations.length = 0;
-    this.conductor?.stop();
+    this.reconciler?.stop();
     this.lost = undefined;
     this.#term = nextTerm(this.#term, this.heard);
     const name = `coordinator${this.#term}`;
@@ -129,13 +129,13 @@ export class FakeCluster {
     const remaps = [...this.#stored.remaps.values()].map((record) => takeUp(record, true));
     this.cluster = new ClusterState(config, leadership);
     Array.from(this.cluster.load(this.#stored.inventory, remaps));
-    const ports = this.#ports(this.#term);
+    const dependencies = this.#dependencies(this.#term);
     const log = pino({ level: "silent" });
     const bounds = { preparingMs: 10_000, armingMs: 10_000, trackersMs: this.trackersMs, sourceLostMs };
-    this.conductor = new Conductor(this.cluster, ports, bounds, log);
+    this.reconciler = new Reconciler(this.cluster, dependencies, bounds, log);
     const turns = new SerialQueue();
-    this.remaps = new RemapRequests(this.cluster, this.conductor, ports, turns);
-    this.inventory = new InventoryRequests(this.cluster, this.conductor, turns);
+    this.remaps = new RemapRequests(this.cluster, this.reconciler, dependencies, turns);
+    this.inventory = new InventoryRequests(this.cluster, this.reconciler, turns);
     for (const node of this.nodes) node.session = undefined;
   }
 
@@ -163,14 +163,14 @@ export class FakeCluster {
     node.inbox.length = 0;
     node.outbox.length = 0;
     node.session = session;
-    this.conductor.connect(node.hello(), session);
+    this.reconciler.connect(node.hello(), session);
     node.report();
   }
 
   disconnect(node: FakeNode): void {
     const { session } = node;
     node.session = undefined;
-    if (session !== undefined) this.conductor.disconnect(node.name, session);
+    if (session !== undefined) this.reconciler.disconnect(node.name, session);
   }
 
   /** Drops all packets from and to the node's host. */
@@ -189,7 +189,7 @@ export class FakeCluster {
   hear(node: FakeNode): boolean {
     const status = node.outbox.shift();
     if (status === undefined || node.session === undefined) return false;
-    this.conductor.report(node.name, node.session, status);
+    this.reconciler.report(node.name, node.session, status);
     return true;
   }
 
@@ -229,7 +229,7 @@ export class FakeCluster {
   async tick(ms: number): Promise<void> {
     this.nowMs += ms;
     this.#probe(BigInt(Math.ceil(ms / 1_000)));
-    this.conductor.observeAll();
+    this.reconciler.observeAll();
     await this.flush();
   }
 
@@ -341,7 +341,7 @@ export class FakeCluster {
     return Object.fromEntries(this.nodes.map((node) => [node.name, node.agentState ?? node.gatewayState]));
   }
 
-  #ports(term: bigint): ConductorPorts {
+  #dependencies(term: bigint): Dependencies {
     const current = () => term === this.#term;
     const note = ({ action, entry }: Audit): void => {
       this.audits.push(action);

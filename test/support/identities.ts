@@ -11,15 +11,15 @@ export async function testAuthority(cluster = "test", nowMs = Date.now()): Promi
   return await createAuthority(cluster, nowMs);
 }
 
-export interface IdentityWish extends Subject {
+export interface IdentityRequest extends Subject {
   readonly trust?: Trust;
   /** When the certificate is issued. Default: now. */
   readonly atMs?: number;
   readonly lifetimeMs?: number;
 }
 
-export async function testIdentity(authority: Authority, wish: IdentityWish): Promise<Identity> {
-  const { role, name, trust = closedTrust, atMs = Date.now(), lifetimeMs = hourMs } = wish;
+export async function testIdentity(authority: Authority, request: IdentityRequest): Promise<Identity> {
+  const { role, name, trust = closedTrust, atMs = Date.now(), lifetimeMs = hourMs } = request;
   const { key, publicKey } = createKeyPair();
   const { certificate } = await issue(authority, { subject: { role, name }, publicKey, nowMs: atMs, lifetimeMs });
   const { cluster } = authority;

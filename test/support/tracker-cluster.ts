@@ -16,7 +16,7 @@ export interface Place {
   readonly host: string;
 }
 
-export interface ClusterWish {
+export interface ClusterSpec {
   readonly trackers: readonly string[];
   /** Trackers in the first epoch. */
   readonly listed: readonly string[];
@@ -65,10 +65,10 @@ export class TrackerCluster implements AsyncDisposable {
   }
 
   /** Starts only NATS. */
-  static async create(wish: ClusterWish, signal: AbortSignal): Promise<TrackerCluster> {
-    const { trackers: names, coordinators: coordinatorNames, shards, listed, placeOf = () => loopback } = wish;
+  static async create(request: ClusterSpec, signal: AbortSignal): Promise<TrackerCluster> {
+    const { trackers: names, coordinators: coordinatorNames, shards, listed, placeOf = () => loopback } = request;
     await using cleanUp = new AsyncDisposableStack();
-    const nats = cleanUp.use(await startNatsServer(wish.natsHost));
+    const nats = cleanUp.use(await startNatsServer(request.natsHost));
     const directory = cleanUp.use(await temporaryDirectory());
     const addresses = new Map<string, { readonly gossip: string; readonly grpc: string }>();
     for (const name of [...names, ...coordinatorNames]) {
@@ -82,7 +82,7 @@ export class TrackerCluster implements AsyncDisposable {
     const servers = nats.servers;
     const trackers = new Map<string, TrackerProcess>();
     for (const name of names) {
-      const settle = wish.settleMs === undefined ? {} : { settleMs: wish.settleMs };
+      const settle = request.settleMs === undefined ? {} : { settleMs: request.settleMs };
       const options = { servers, shards, listed, gossip: gossipOf(name), endpointOf, ...placeOf(name), ...settle };
       trackers.set(name, cleanUp.use(await trackerProcess(directory, name, options)));
     }

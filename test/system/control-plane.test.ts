@@ -145,19 +145,19 @@ test("a follower's socket answers commands, here a filtered list", async () => {
 test("changes that are requested while NATS stands still are reported as done, and done once", async () => {
   const [added, removed, moved] = [addressAt(1_000, "public"), addressAt(5, "public"), addressAt(6, "public")];
   const { calls } = cluster;
-  const wish = { address: moved, target: agentName(7), policy: { lingerMs: 600_000 } };
+  const request = { address: moved, target: agentName(7), policy: { lingerMs: 600_000 } };
   using paused = cluster.pause("nats");
   const answers = Promise.all([
     calls.addAddress(added, agentName(4)),
     calls.removeAddress(removed),
-    calls.createRemap(wish),
+    calls.createRemap(request),
   ]);
   await until("the leader to give up", () => !cluster.hasLeader);
   paused[Symbol.dispose]();
   const [address, , { id }] = await answers;
   expect(address).toMatchObject({ address: added, instance: agentName(4) });
   expect(await calls.waitForRemap(id, "draining")).toMatchObject({ phase: "draining" });
-  expect(await calls.createRemap(wish)).toMatchObject({ id });
+  expect(await calls.createRemap(request)).toMatchObject({ id });
   expect(await Promise.all([4, 5, 6, 7].map(heldBy))).toEqual([each + 1, each - 1, each - 1, each + 1]);
   await expect(calls.addAddress(added, agentName(4))).rejects.toMatchObject({ code: "ADDRESS_EXISTS" });
   await expect(calls.removeAddress(removed)).rejects.toMatchObject({ code: "UNKNOWN_ADDRESS" });
@@ -165,7 +165,7 @@ test("changes that are requested while NATS stands still are reported as done, a
 
 test("a remap that is requested when the leader is killed finds its nodes at the next leader", async () => {
   await cluster.killLeader();
-  const wish = { address: addressAt(10, "public"), target: agentName(11), policy: { lingerMs: 0 } };
-  const { id } = await cluster.calls.createRemap(wish);
+  const request = { address: addressAt(10, "public"), target: agentName(11), policy: { lingerMs: 0 } };
+  const { id } = await cluster.calls.createRemap(request);
   expect(await cluster.calls.waitForRemap(id)).toMatchObject({ outcome: "completed" });
 });

@@ -219,9 +219,9 @@ describe("coordinators on NATS", () => {
 
   it("answer an operator's requests, whichever of them receives a request", async () => {
     await open(2);
-    const wish = { address: publicA, target: "vm-b", policy: { lingerMs: 200 } };
+    const request = { address: publicA, target: "vm-b", policy: { lingerMs: 200 } };
     const preview = await bench.wait("the trackers to answer", () =>
-      bench.calls.previewRemap(wish).catch(() => undefined),
+      bench.calls.previewRemap(request).catch(() => undefined),
     );
     expect(preview).toMatchObject({
       source: "vm-a",
@@ -229,7 +229,7 @@ describe("coordinators on NATS", () => {
       channel: { kind: "direct", mtu: 1500 },
       refusals: [],
     });
-    const refused = await bench.calls.previewRemap({ ...wish, target: "vm-a", policy: { lingerMs: 3_600_001 } });
+    const refused = await bench.calls.previewRemap({ ...request, target: "vm-a", policy: { lingerMs: 3_600_001 } });
     expect(refused.refusals.map(({ code }) => code)).toEqual(["INVALID_ARGUMENT", "SOURCE_IS_TARGET"]);
     const { id } = await bench.create();
     const seen: RemapPhase[] = [];

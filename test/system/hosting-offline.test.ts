@@ -21,7 +21,7 @@ const program = new URL("../../bin/baton", import.meta.url).pathname;
 /** Address that vm-b holds from the start. */
 const otherAddress = "203.0.113.11";
 const askMetrics = `exec 3<>/dev/tcp/127.0.0.1/9464; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; cat <&3`;
-const [trackerPort, gossipPort] = [7410, 7420] as const;
+const [trackerQueries, gossipPort] = [7410, 7420] as const;
 /** Exit code of timeout(1): the connection was neither accepted nor refused. */
 const timedOut = 124;
 const placedMs = 40_000;
@@ -127,7 +127,7 @@ describe("hosted trackers", () => {
     await until("the datagram from the fabric to be received", 5_000, async () => (await gossipOf()) > before);
     expect(await gossipOf()).toBe(before + 1);
     expect(await connects("client1", publicAddress, ports.echo)).toBe(0);
-    for (const port of [trackerPort, gossipPort]) {
+    for (const port of [trackerQueries, gossipPort]) {
       expect(await connects("vm-b", hostPrivate, port), `${port} from the fabric`).toBe(0);
       expect(await connects("client1", publicAddress, port), `${port} from outside`).toBe(timedOut);
     }

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { NetworkDevice, NetworkLink } from "../../src/kernel/devices/device.ts";
+import type { Device, NetworkDevice } from "../../src/kernel/devices/device.ts";
 import type { ListedRoute } from "../../src/kernel/routing/route.ts";
 import { batonProtocol } from "../../src/kernel/routing/rtnetlink.ts";
 import type { ListedRule } from "../../src/kernel/routing/rule.ts";
@@ -11,10 +11,7 @@ interface Refusal {
 }
 
 interface Observed {
-  links: Record<
-    "first" | "again" | "shrunk" | "down" | "raised" | "moved" | "resized" | "six" | "sixAgain",
-    NetworkLink
-  > & {
+  links: Record<"first" | "again" | "shrunk" | "down" | "raised" | "moved" | "resized" | "six" | "sixAgain", Device> & {
     seen: unknown;
     movedSeen: unknown;
     foreign: Refusal;

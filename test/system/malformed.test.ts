@@ -148,8 +148,8 @@ describe("malformed input", () => {
   it("lists with too many entries, and texts that are too long, are INVALID_ARGUMENT", async () => {
     const keys = Array.from({ length: 10_001 }, (_, index) => keyOf(1 + index));
     await expect(lookupAt("tracker", keys.length)).resolves.toMatchObject({ status: invalidArgument });
-    const wish = { address: keyOf(1).address, target: "x".repeat(mebibyte), policy: {} };
-    const refused = await calls.createRemap(wish).catch((error: unknown) => error);
+    const request = { address: keyOf(1).address, target: "x".repeat(mebibyte), policy: {} };
+    const refused = await calls.createRemap(request).catch((error: unknown) => error);
     expect(refused).toMatchObject({ received: { code: "INVALID_ARGUMENT" } });
     expect((refused as Error).message.length).toBeLessThan(500);
     await expectAllWell();

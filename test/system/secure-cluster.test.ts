@@ -108,8 +108,8 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
       }
       const add = () => run("gw1", ["addresses", "add", "203.0.113.10", "--instance", "vm-a", "--json"]);
       await expect.poll(async () => (await add()).code, { timeout: waitMs }).toBe(0);
-      const wish = ["203.0.113.10", "--to", "vm-b", "--yes", "--json", "--linger", "200ms", "--wait", "completed"];
-      await expect.poll(async () => (await run("gw1", ["remap", ...wish])).code, { timeout: waitMs }).toBe(0);
+      const request = ["203.0.113.10", "--to", "vm-b", "--yes", "--json", "--linger", "200ms", "--wait", "completed"];
+      await expect.poll(async () => (await run("gw1", ["remap", ...request])).code, { timeout: waitMs }).toBe(0);
     },
     suiteMs,
   );

@@ -4,15 +4,19 @@
  */
 import type { GatewayTables } from "../../src/node/gateway-change.ts";
 import type { AgentState } from "../../src/node/state.ts";
-import type { Chain } from "../../src/remap/address-remaps.ts";
+import type { AddressRemaps } from "../../src/remap/address-remaps.ts";
 import { gatewayPart as rightGatewayPart } from "../../src/remap/gateway-part.ts";
 import * as right from "../../src/remap/projection.ts";
 
 // biome-ignore lint/performance/noBarrelFile: replaces the whole module
 export * from "../../src/remap/projection.ts";
 
-export function projectAgent(name: string, chains: readonly Chain[], config: right.ProjectionConfig): AgentState {
-  const state = right.projectAgent(name, chains, config);
+export function projectAgent(
+  name: string,
+  known: readonly AddressRemaps[],
+  config: right.ProjectionConfig,
+): AgentState {
+  const state = right.projectAgent(name, known, config);
   const addresses = state.addresses.map((address) => {
     if (address.egress.kind !== "armed") return address;
     return { ...address, egress: { kind: "channel", link: address.egress.link } as const };
@@ -20,8 +24,8 @@ export function projectAgent(name: string, chains: readonly Chain[], config: rig
   return { ...state, addresses };
 }
 
-export function gatewayPart(chain: Chain): GatewayTables {
-  const part = rightGatewayPart(chain);
-  const early = chain.pending?.record.phase.kind === "arming" ? chain.pending.record.targetPrivate : undefined;
+export function gatewayPart(remaps: AddressRemaps): GatewayTables {
+  const part = rightGatewayPart(remaps);
+  const early = remaps.pending?.record.phase.kind === "arming" ? remaps.pending.record.targetPrivate : undefined;
   return { ...part, accepts: part.accepts.filter((accept) => accept.private !== early) };
 }

@@ -18,7 +18,7 @@ const lookupP99Ms = 1_000;
 const timeoutMs = 200_000;
 
 const [one, two, three] = ["tracker1", "tracker2", "tracker3"] as const;
-const wish = { trackers: [one, two, three], listed: [one, two], coordinators: ["coordinator1"], shards };
+const spec = { trackers: [one, two, three], listed: [one, two], coordinators: ["coordinator1"], shards };
 
 /** Names of each shard's trackers, in alphabetical order, whichever is the primary. */
 function copiesIn({ epochs }: TrackerCluster): string[] {
@@ -36,7 +36,7 @@ test("a tracker gets shards when it joins, keeps them when it restarts, and lose
   timeout: timeoutMs,
 }, async () => {
   const signal = AbortSignal.timeout(timeoutMs - 10_000);
-  await using cluster = await TrackerCluster.create(wish, signal);
+  await using cluster = await TrackerCluster.create(spec, signal);
   await cluster.start(one, two);
   await using traffic = new Traffic({ bus: cluster.bus, addresses, shards, instance: "vm-a", eventsPerSecond });
   const stop = new AbortController();

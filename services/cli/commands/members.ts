@@ -101,7 +101,7 @@ function registerJoin(program: Command, host: Host): void {
       const [{ joinHost }, files] = await Promise.all([import("../setup/join.ts"), filesOf(options.directory)]);
       const token = text === "-" ? readFileSync(0, "utf8") : text;
       const endpoint = parseEndpoint(address)?.text ?? formatEndpoint(bareHost(address), coordinatorPort);
-      const wish = {
+      const request = {
         files,
         endpoint,
         token,
@@ -109,7 +109,7 @@ function registerJoin(program: Command, host: Host): void {
         nowMs: shell.clock.nowMs(),
         signal: shell.signal,
       };
-      const { role, name, cluster, started } = await joinHost(wish);
+      const { role, name, cluster, started } = await joinHost(request);
       if (options.json) shell.terminal.json({ role, name, cluster, ...startedJson(started) });
       else
         shell.terminal.lines([

@@ -76,14 +76,14 @@ export function registerRemap(program: Command, host: Host): void {
     .action(
       action(host, (addresses: readonly IpAddress[], options: RemapOptions) =>
         withCoordinators(host.shell, options, (coordinators) => {
-          const wishes = [...new Set(addresses)].map((address) => ({
+          const requests = [...new Set(addresses)].map((address) => ({
             address,
             target: options.to,
             policy: policyOf(options),
           }));
           return options.dryRun
-            ? preview(host.shell, coordinators, wishes, options)
-            : start(host.shell, coordinators, wishes, options);
+            ? preview(host.shell, coordinators, requests, options)
+            : start(host.shell, coordinators, requests, options);
         }),
       ),
     );
@@ -92,10 +92,10 @@ export function registerRemap(program: Command, host: Host): void {
 async function preview(
   { terminal }: Shell,
   coordinators: BatonClient,
-  wishes: readonly RemapRequest[],
+  requests: readonly RemapRequest[],
   options: CommonOptions,
 ): Promise<ExitCode> {
-  const previews = await Promise.all(wishes.map((wish) => coordinators.previewRemap(wish)));
+  const previews = await Promise.all(requests.map((request) => coordinators.previewRemap(request)));
   for (const found of previews)
     if (options.json) terminal.json(previewJson(found));
     else terminal.lines([...(found === previews[0] ? [] : [[]]), ...previewDetails(found)]);
@@ -105,20 +105,20 @@ async function preview(
 async function start(
   shell: Shell,
   coordinators: BatonClient,
-  wishes: readonly RemapRequest[],
+  requests: readonly RemapRequest[],
   options: RemapOptions,
 ): Promise<ExitCode> {
   const { terminal, signal } = shell;
   if (terminal.interactive && !options.yes && !options.json) {
-    const code = await preview(shell, coordinators, wishes, options);
+    const code = await preview(shell, coordinators, requests, options);
     if (code !== exitCodes.done) return code;
-    if (!(await terminal.confirm(wishes.length === 1 ? "Start this remap?" : "Start these remaps?", signal))) {
+    if (!(await terminal.confirm(requests.length === 1 ? "Start this remap?" : "Start these remaps?", signal))) {
       terminal.note("The remap was not started.");
       return exitCodes.failed;
     }
   }
-  if (wishes.length > 1) await expectAllPossible(coordinators, wishes);
-  const remaps = await createAll(shell, coordinators, wishes);
+  if (requests.length > 1) await expectAllPossible(coordinators, requests);
+  const remaps = await createAll(shell, coordinators, requests);
   if (options.wait !== undefined)
     return await watchRemaps(shell, coordinators, remaps, { goal: options.wait, json: options.json === true });
   for (const remap of remaps)
@@ -132,26 +132,26 @@ async function start(
 }
 
 /** Starts none of several remaps if one would be refused, so that the addresses stay together. */
-async function expectAllPossible(coordinators: BatonClient, wishes: readonly RemapRequest[]): Promise<void> {
-  for (const wish of wishes) {
-    const [refusal] = (await coordinators.previewRemap(wish)).refusals;
+async function expectAllPossible(coordinators: BatonClient, requests: readonly RemapRequest[]): Promise<void> {
+  for (const request of requests) {
+    const [refusal] = (await coordinators.previewRemap(request)).refusals;
     if (refusal === undefined) continue;
-    const message = `no remap was started, because that of ${wish.address} is refused: ${refusal.message} (${refusal.code})`;
-    throw new CommandFailed(exitCodeOf[refusal.code], message, `remove the cause, or leave out ${wish.address}`);
+    const message = `no remap was started, because that of ${request.address} is refused: ${refusal.message} (${refusal.code})`;
+    throw new CommandFailed(exitCodeOf[refusal.code], message, `remove the cause, or leave out ${request.address}`);
   }
 }
 
-async function createAll(shell: Shell, coordinators: BatonClient, wishes: readonly RemapRequest[]): Promise<Remap[]> {
+async function createAll(shell: Shell, coordinators: BatonClient, requests: readonly RemapRequest[]): Promise<Remap[]> {
   const remaps: Remap[] = [];
-  for (const [index, wish] of wishes.entries()) {
+  for (const [index, request] of requests.entries()) {
     const idempotencyKey = index === 0 ? shell.idempotencyKey : `${shell.idempotencyKey}.${index}`;
     try {
-      remaps.push(await coordinators.createRemap({ ...wish, idempotencyKey }));
+      remaps.push(await coordinators.createRemap({ ...request, idempotencyKey }));
     } catch (error) {
       if (index === 0 || !(error instanceof CallFailed)) throw error;
       const started = remaps.map(({ id, address }) => `${id} (${address})`).join(", ");
       const verdict = error.inDoubt ? "was not confirmed" : "could not be started";
-      const message = `the remap of ${wish.address} ${verdict}: ${error.message}`;
+      const message = `the remap of ${request.address} ${verdict}: ${error.message}`;
       throw new CommandFailed(exitCodes.failed, message, `these remaps continue, unless you abort them: ${started}`);
     }
   }

@@ -26,7 +26,7 @@ import {
   writeService,
 } from "./host-files.ts";
 
-export interface InitWish {
+export interface InitOptions {
   readonly files: HostFiles;
   readonly publicPrefixes: readonly Prefix[];
   /** This host's address in the fabric. */
@@ -49,8 +49,8 @@ export interface Initialized {
 
 const coordinatorPort = 7400;
 
-export async function initialize(wish: InitWish): Promise<Initialized> {
-  const { files, invited, nowMs } = wish;
+export async function initialize(request: InitOptions): Promise<Initialized> {
+  const { files, invited, nowMs } = request;
   const authorityFile = join(files.state, "identity", "authority.json");
   if (existsSync(authorityFile))
     throw new CommandFailed(
@@ -60,13 +60,13 @@ export async function initialize(wish: InitWish): Promise<Initialized> {
     );
   prepareFiles(files);
   const plainAccepted = isConfigured(files, "coordinator");
-  const plan = plainAccepted ? planExisting(files) : planNew(wish);
+  const plan = plainAccepted ? planExisting(files) : planNew(request);
   const cluster = `baton-${nowMs.toString(36)}`;
   const { endpoint } = plan;
   const enrolment = await Enrolment.begin({ cluster, plainAccepted, coordinators: [endpoint], nowMs });
   const joins = invited.map(({ role, name }) => ({
     name,
-    command: `baton join ${endpoint} ${enrolment.invite({ role, name }, wish.tokenLifetimeMs)}`,
+    command: `baton join ${endpoint} ${enrolment.invite({ role, name }, request.tokenLifetimeMs)}`,
   }));
   const authority = { authority: { file: authorityFile, ...natsFiles(files).setting } };
   for (const { role, name, draft, settings } of plan.services) {
@@ -98,7 +98,7 @@ interface PlannedService {
   readonly settings: object;
 }
 
-function planNew({ files, publicPrefixes, address, gateway }: InitWish): Plan {
+function planNew({ files, publicPrefixes, address, gateway }: InitOptions): Plan {
   if (publicPrefixes.length === 0)
     throw new CommandFailed(
       exitCodes.wrongUsage,

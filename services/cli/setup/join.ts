@@ -29,7 +29,7 @@ import {
 } from "./host-files.ts";
 import { publicDeviceOf } from "./init.ts";
 
-export interface JoinWish {
+export interface JoinOptions {
   readonly files: HostFiles;
   /** Endpoint of a coordinator. */
   readonly endpoint: string;
@@ -59,13 +59,13 @@ export async function joinHost({
   hasNats,
   nowMs,
   signal,
-}: JoinWish): Promise<JoinedHost> {
+}: JoinOptions): Promise<JoinedHost> {
   const token = checkedToken(text, files, hasNats);
   const { role } = token;
   prepareFiles(files);
   const [pair, nats] = [createKeyPair(), createNatsKey()];
-  const wish = { publicKey: pair.publicKey, natsKey: nats.publicKey, nowMs: BigInt(nowMs) };
-  const answer = await joinCluster(endpoint, token, wish, signal).catch((error: unknown) => {
+  const request = { publicKey: pair.publicKey, natsKey: nats.publicKey, nowMs: BigInt(nowMs) };
+  const answer = await joinCluster(endpoint, token, request, signal).catch((error: unknown) => {
     if (!isServiceError(error)) throw error;
     const { code, message } = fromServiceError(error);
     throw new CommandFailed(code === "ACCESS_DENIED" ? exitCodes.refused : exitCodes.failed, message);

@@ -3,7 +3,7 @@
 import { type ChannelDevice, isLinkTable, type Routing, vxlanPort } from "../../dataplane/agent/routing.ts";
 import { isChannelDevice } from "../../dataplane/nft/names.ts";
 import { addressFamilies, type IpAddress, ipAddressFromBytes } from "../../flow/address.ts";
-import { deleteLink, listDevices, listLinks } from "../../kernel/devices/device.ts";
+import { deleteDevice, listBareDevices, listDevices } from "../../kernel/devices/device.ts";
 import { ensureHostAddress } from "../../kernel/devices/device-address.ts";
 import { greType, ipipType } from "../../kernel/devices/ip-tunnel.ts";
 import { ensureTun, tunType } from "../../kernel/devices/tun.ts";
@@ -26,11 +26,11 @@ export interface RoutingSockets {
 
 /** Adds all wanted devices, neighbours, routes and rules. Removes nothing. */
 export function addRouting({ routes: socket, wireguard }: RoutingSockets, routing: Routing): void {
-  const links = routing.devices.length === 0 ? [] : listLinks(socket);
+  const links = routing.devices.length === 0 ? [] : listBareDevices(socket);
   for (const device of routing.devices) {
     // A channel whose proof has failed keeps its name with another kind.
     if (links.some(({ name, kind }) => name === device.name && isTunnelKind(kind) && kind !== typeOf(device).kind))
-      deleteLink(socket, device.name);
+      deleteDevice(socket, device.name);
     if (device.kind === "tun") ensureTun(socket, device);
     else ensureTunnel(socket, device, typeOf(device));
     if (device.kind === "wireguard") wireguard.configure(peerOf(device));
@@ -89,9 +89,9 @@ export function removeRouting(socket: NetlinkSocket, wanted: Pick<Routing, "devi
     reconcileRules(socket, rules, family);
   }
   const names = new Set(wanted.devices.map((device) => device.name));
-  for (const link of listLinks(socket))
+  for (const link of listBareDevices(socket))
     if ((link.kind === "tun" || isTunnelKind(link.kind)) && isChannelDevice(link.name) && !names.has(link.name))
-      deleteLink(socket, link.name);
+      deleteDevice(socket, link.name);
 }
 
 /**
@@ -123,7 +123,7 @@ function canTunnel(socket: NetlinkSocket, kind: TunnelKind): boolean {
     if (error instanceof KernelError && error.errno === "EOPNOTSUPP") return false;
     throw error;
   } finally {
-    deleteLink(socket, trialName);
+    deleteDevice(socket, trialName);
   }
   return true;
 }

@@ -14,12 +14,12 @@ import { gossipRoles, isNodeRole, type Role, type Subject } from "../../authorit
 import { createToken, formatToken, hashSecret, matchesSecret } from "../../authority/token.ts";
 import type { KvBucket } from "../../bus/kv.ts";
 import type {
+  AdmissionRequest,
   AuthorityApi,
   ClusterSettings,
   CreatedToken,
   CredentialList,
   Joined,
-  JoinWish,
   UserAdded,
   UserKeys,
 } from "../../rpc/server/authority-server.ts";
@@ -172,33 +172,33 @@ export class ClusterAuthority implements AuthorityApi {
     }
   }
 
-  async join(wish: JoinWish): Promise<Reply<Joined>> {
+  async join(request: AdmissionRequest): Promise<Reply<Joined>> {
     const { keys, settings, audit } = this.#options;
     const refused = (message: string): Reply<Joined> => {
       const atMs = this.#nowMs();
       if (Math.abs(atMs - this.#refusedAtMs) >= refusedIntervalMs) {
         this.#refusedAtMs = atMs;
-        audit("refused", { by: `token ${wish.token}`, call: "baton.v1.AuthorityService/Join", reason: message });
+        audit("refused", { by: `token ${request.token}`, call: "baton.v1.AuthorityService/Join", reason: message });
       }
       return denied(message);
     };
-    const token = this.#records.get("token", wish.token);
-    if (token === undefined || !matchesSecret(wish.secret, token.secretHash))
+    const token = this.#records.get("token", request.token);
+    if (token === undefined || !matchesSecret(request.secret, token.secretHash))
       return refused("the token is not known: create one with  baton nodes add NAME --role ROLE");
     const newToken = `create another one with  baton nodes add ${token.name} --role ${token.role}`;
     const nowMs = this.#nowMs();
     if (token.expiresAtMs <= nowMs) return refused(`the token has expired: ${newToken}`);
-    if (this.#records.has(`used.${wish.token}`)) return refused(`the token was used already: ${newToken}`);
-    const offMs = wish.nowMs - nowMs;
+    if (this.#records.has(`used.${request.token}`)) return refused(`the token was used already: ${newToken}`);
+    const offMs = request.nowMs - nowMs;
     if (Math.abs(offMs) > clockDifferenceMaxMs)
       return refused(`the clock of the joining host is ${clockText(offMs)}: set it, and use the token again`);
-    const used = await this.#create(`used.${wish.token}`, { atMs: nowMs });
+    const used = await this.#create(`used.${request.token}`, { atMs: nowMs });
     if (!used.ok) return used;
     if (used.value === "taken") return refused(`the token was used already: ${newToken}`);
     const { role, name } = token;
-    const certificate = await this.#issue({ role, name }, wish.publicKey, nodeLifetimeMs, wish.natsKey);
+    const certificate = await this.#issue({ role, name }, request.publicKey, nodeLifetimeMs, request.natsKey);
     if (!certificate.ok) return certificate;
-    audit("node-joined", { name, role, by: `token ${wish.token}` });
+    audit("node-joined", { name, role, by: `token ${request.token}` });
     return accepted({
       ...{ role, name },
       certificate: certificate.value,
@@ -334,8 +334,8 @@ export class ClusterAuthority implements AuthorityApi {
     const { issue } = await import("../../authority/certificate.ts");
     const nowMs = this.#nowMs();
     const { role, name } = subject;
-    const wish = { subject: { role, name }, publicKey, nowMs, lifetimeMs };
-    const { certificate, serial, expiresAtMs } = await issue(this.#options.keys, wish);
+    const request = { subject: { role, name }, publicKey, nowMs, lifetimeMs };
+    const { certificate, serial, expiresAtMs } = await issue(this.#options.keys, request);
     const record: RecordOf<"certificate"> = { role, name, atMs: nowMs, expiresAtMs, ...(natsKey && { natsKey }) };
     return { certificate, recordKey: `certificate.${serial}`, record };
   }

@@ -100,6 +100,12 @@ export async function issueNatsKeys(
 ): Promise<NatsKeys> {
   const { key, publicKey } = createKeyPair();
   const subject = { role: "coordinator", name: "nats" } as const;
-  const wish = { subject, publicKey, nowMs, lifetimeMs: natsLifetimeMs, addresses: [...addresses, ...loopbackNames] };
-  return { key, certificate: (await issue(authority, wish)).certificate };
+  const request = {
+    subject,
+    publicKey,
+    nowMs,
+    lifetimeMs: natsLifetimeMs,
+    addresses: [...addresses, ...loopbackNames],
+  };
+  return { key, certificate: (await issue(authority, request)).certificate };
 }

@@ -4,7 +4,7 @@
  * Invariant: a leadership that has ended stays ended. A failed write ends it, because the leader then no longer knows
  * what the store holds.
  */
-import { type Answer, type ConductorPorts, reject, StoreFault } from "../dependencies.ts";
+import { type Answer, type Dependencies, reject, StoreFault } from "../dependencies.ts";
 
 export const noLongerLeader = {
   code: "NOT_LEADER",
@@ -12,19 +12,19 @@ export const noLongerLeader = {
 } as const;
 
 export class Leadership {
-  readonly #ports: Pick<ConductorPorts, "leads" | "lost" | "clock">;
+  readonly #dependencies: Pick<Dependencies, "leads" | "lost" | "clock">;
   readonly #beganMs: number;
   readonly #listeners = new Set<() => void>();
   #over = false;
 
-  constructor(ports: Pick<ConductorPorts, "leads" | "lost" | "clock">) {
-    this.#ports = ports;
-    this.#beganMs = ports.clock.monotonicMs();
+  constructor(dependencies: Pick<Dependencies, "leads" | "lost" | "clock">) {
+    this.#dependencies = dependencies;
+    this.#beganMs = dependencies.clock.monotonicMs();
   }
 
   /** Time since this leadership began. */
   get ledMs(): number {
-    return this.#ports.clock.monotonicMs() - this.#beganMs;
+    return this.#dependencies.clock.monotonicMs() - this.#beganMs;
   }
 
   get stopped(): boolean {
@@ -36,7 +36,7 @@ export class Leadership {
    * action.
    */
   isOver(): boolean {
-    if (!this.#over && !this.#ports.leads()) this.lose("the lease has expired");
+    if (!this.#over && !this.#dependencies.leads()) this.lose("the lease has expired");
     return this.#over;
   }
 
@@ -60,7 +60,7 @@ export class Leadership {
   lose(reason: string, nodeTerm?: bigint): void {
     if (this.#over) return;
     this.stop();
-    this.#ports.lost(reason, nodeTerm);
+    this.#dependencies.lost(reason, nodeTerm);
   }
 
   /** Ends the leadership after a {@link StoreFault}. Throws any other error. */

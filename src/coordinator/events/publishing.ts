@@ -17,7 +17,7 @@ import { abortable } from "../../runtime/abortable.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, retry } from "../../runtime/retry.ts";
 import type { CoordinatorConfig } from "../config.ts";
-import type { EndedRemap, EventPort, StoredAudit } from "../dependencies.ts";
+import type { EndedRemap, EventPublisher, StoredAudit } from "../dependencies.ts";
 import { Outbox } from "./outbox.ts";
 import { auditStreamName, RemapFeed, remapStreamName } from "./remap-feed.ts";
 import { unpublishedAudits, unpublishedEnds } from "./unpublished.ts";
@@ -55,7 +55,7 @@ export class Publishing {
     this.feed = new RemapFeed(this.#outbox, processId);
   }
 
-  get port(): EventPort {
+  get port(): EventPublisher {
     const { config, bus, layout, metrics } = this.#options;
     return {
       async owned(address, instance, generation, signal) {

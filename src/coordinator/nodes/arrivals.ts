@@ -22,7 +22,7 @@ const lookMs = 50;
 /** A dead node must not keep a list from its caller. Those of version 0.1.0 give up after 15 s, the election included. */
 const listGraceMaxMs = 10_000;
 
-type Wish = { readonly address: IpAddress; readonly target: string };
+type MoveRequest = { readonly address: IpAddress; readonly target: string };
 
 export interface AwaitedNodes {
   /** The nodes that the request is about. */
@@ -31,11 +31,15 @@ export interface AwaitedNodes {
   readonly graceMaxMs?: number;
 }
 
-export function nodesOfRemap({ address, target }: Wish): AwaitedNodes {
+export function nodesOfRemap({ address, target }: MoveRequest): AwaitedNodes {
   return {
     names(cluster) {
-      const chain = cluster.chain(address);
-      return [...cluster.world.gateways.keys(), target, ...(chain === undefined ? [] : instancesOf(chain))];
+      const addressRemaps = cluster.addressRemaps(address);
+      return [
+        ...cluster.world.gateways.keys(),
+        target,
+        ...(addressRemaps === undefined ? [] : instancesOf(addressRemaps)),
+      ];
     },
   };
 }
@@ -62,12 +66,12 @@ export function oneNode(name: string): AwaitedNodes {
 /** Undefined once all these nodes have connected, or have had their time. Otherwise the caller should retry. */
 export async function arrivalsOf(
   { names, graceMaxMs = Number.POSITIVE_INFINITY }: AwaitedNodes,
-  { cluster, conductor }: Leader,
+  { cluster, reconciler }: Leader,
 ): Promise<DetailedError | undefined> {
-  const beganMs = conductor.ledMs;
+  const beganMs = reconciler.ledMs;
   for (;;) {
-    if (conductor.stopped) return noLongerLeader;
-    const { ledMs } = conductor;
+    if (reconciler.stopped) return noLongerLeader;
+    const { ledMs } = reconciler;
     if (ledMs >= Math.min(graceMaxMs, arrivalMs(cluster.nodes.size))) return undefined;
     const { world } = cluster;
     const missing = [...names(cluster)].find((name) => isUnheard(world, name));

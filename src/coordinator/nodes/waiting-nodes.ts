@@ -11,9 +11,9 @@ import type { Greeting, NodeListener, NodeStream } from "../../rpc/server/node-s
 import { abortable } from "../../runtime/abortable.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
-import type { Conductor } from "../reconciler.ts";
+import type { Reconciler } from "../reconciler.ts";
 
-type Leader = Pick<Conductor, "connect" | "report" | "disconnect">;
+type Leader = Pick<Reconciler, "connect" | "report" | "disconnect">;
 
 export interface WaitingNodesOptions {
   /** Undefined while this coordinator does not lead. */

@@ -7,7 +7,7 @@
 import type { IpAddress } from "../../flow/address.ts";
 import type { ShardPosition } from "../../node/state.ts";
 import type { RemapEvent } from "../../remap/transition.ts";
-import type { ConductorPorts } from "../dependencies.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 /** Minimum time between two starts of the same query. */
 const pauseMs = 500;
@@ -15,14 +15,14 @@ const pauseMs = 500;
 const answerTimeoutMs = 5_000;
 
 export class RemapQueries {
-  readonly #ports: ConductorPorts;
+  readonly #dependencies: Dependencies;
   readonly #deliver: (remap: string, event: RemapEvent) => void;
   readonly #running = new Map<string, AbortController>();
   readonly #startedMs = new Map<string, number>();
   #stopped = false;
 
-  constructor(ports: ConductorPorts, deliver: (remap: string, event: RemapEvent) => void) {
-    this.#ports = ports;
+  constructor(dependencies: Dependencies, deliver: (remap: string, event: RemapEvent) => void) {
+    this.#dependencies = dependencies;
     this.#deliver = deliver;
   }
 
@@ -34,7 +34,7 @@ export class RemapQueries {
   barrier(remap: string, id: string, positions: readonly ShardPosition[]): void {
     this.#run(`barrier ${id}`, async (signal) => {
       try {
-        await this.#ports.tracker.barrier(positions, signal);
+        await this.#dependencies.tracker.barrier(positions, signal);
         return () => this.#deliver(remap, { kind: "barrier", id, passed: true });
       } catch (error) {
         const message = error instanceof Error ? error.message : String(error);
@@ -45,14 +45,14 @@ export class RemapQueries {
 
   count(remap: string, address: IpAddress, owner: string): void {
     this.#run(`count ${remap}`, async (signal) => {
-      const flows = await this.#ports.tracker.count(address, owner, signal).catch(() => undefined);
+      const flows = await this.#dependencies.tracker.count(address, owner, signal).catch(() => undefined);
       return () => flows !== undefined && this.#deliver(remap, { kind: "counted", flows });
     });
   }
 
   own(remap: string, address: IpAddress, target: string, generation: bigint): void {
     this.#run(`own ${remap}`, async (signal) => {
-      const published = await this.#ports.events.owned(address, target, generation, signal).then(
+      const published = await this.#dependencies.events.owned(address, target, generation, signal).then(
         () => true,
         () => false,
       );
@@ -61,7 +61,7 @@ export class RemapQueries {
   }
 
   #run(key: string, query: (signal: AbortSignal) => Promise<() => void>): void {
-    const now = this.#ports.clock.monotonicMs();
+    const now = this.#dependencies.clock.monotonicMs();
     const started = this.#startedMs.get(key);
     if (this.#stopped || this.#running.has(key) || (started !== undefined && now - started < pauseMs)) return;
     const end = new AbortController();

@@ -15,7 +15,7 @@ import { ownersAfterSource } from "../../remap/switching.ts";
 import type { Bounds, Effect, RemapEvent, Step } from "../../remap/transition.ts";
 import { remapOf } from "../../remap/view.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { type Answer, type Audit, accept, type ConductorPorts, reject } from "../dependencies.ts";
+import { type Answer, type Audit, accept, type Dependencies, reject } from "../dependencies.ts";
 import { type Leadership, noLongerLeader } from "../election/leadership.ts";
 import { arrivalMs } from "../nodes/node-pace.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
@@ -28,7 +28,7 @@ const sliceMs = 10;
 
 export class RemapSteps {
   readonly #cluster: ClusterState;
-  readonly #ports: ConductorPorts;
+  readonly #dependencies: Dependencies;
   readonly #bounds: Bounds;
   readonly #log: Logger;
   readonly #leadership: Leadership;
@@ -45,14 +45,14 @@ export class RemapSteps {
   /** Number of calls of {@link #commit}. It shows whether an evaluation has given orders. */
   #commits = 0;
 
-  constructor(cluster: ClusterState, ports: ConductorPorts, bounds: Bounds, log: Logger, leadership: Leadership) {
+  constructor(cluster: ClusterState, dependencies: Dependencies, bounds: Bounds, log: Logger, leadership: Leadership) {
     this.#cluster = cluster;
-    this.#ports = ports;
+    this.#dependencies = dependencies;
     this.#bounds = bounds;
     this.#log = log;
     this.#leadership = leadership;
-    this.#queries = new RemapQueries(ports, (id, event) => this.#dispatch(id, { event }));
-    this.#writes = new RemapWrites(ports.store, leadership);
+    this.#queries = new RemapQueries(dependencies, (id, event) => this.#dispatch(id, { event }));
+    this.#writes = new RemapWrites(dependencies.store, leadership);
     leadership.onStop(() => this.#queries.stop());
     for (const { record } of cluster.openRemaps())
       if (record.phase.kind === "preparing") this.#admission.enqueue(record.id);
@@ -97,11 +97,11 @@ export class RemapSteps {
     this.#cluster.putRemap(state);
     this.#admission.note(record);
     const agents = [record.source, record.target, ...record.owners.map(({ owner }) => owner)];
-    const siblings = this.#cluster.remapsOf(record.address).filter((other) => !hasEnded(other.record));
+    const siblings = this.#cluster.rememberedOf(record.address).filter((other) => !hasEnded(other.record));
     const related = siblings.flatMap((other) => [other.record.source, other.record.target]);
-    const { chain, later } = this.#cluster.view(state);
+    const { remaps, later } = this.#cluster.view(state);
     const relays = [state, ...siblings].flatMap((each) => each.record.relay ?? []);
-    const others = [...relays, ...stayingOf(chain)].map(({ instance }) => instance);
+    const others = [...relays, ...stayingOf(remaps)].map(({ instance }) => instance);
     const delayed = ownersAfterSource(state);
     const named = [...agents, later.holder, ...related, ...others];
     this.#cluster.project(
@@ -122,7 +122,7 @@ export class RemapSteps {
       this.#log.info({ remap: record.id, address: record.address, ...describe(record) }, "remap advanced");
     if (hasEnded(record)) this.#published.delete(record.id);
     else this.#published.set(record.id, record.phase);
-    this.#ports.events.remapChanged(remapOf(state), record.step);
+    this.#dependencies.events.remapChanged(remapOf(state), record.step);
   }
 
   #markDirty(id: string): void {
@@ -133,7 +133,7 @@ export class RemapSteps {
   #evaluateLater(): void {
     if (this.#isEvaluationScheduled) return;
     this.#isEvaluationScheduled = true;
-    this.#ports.later(() => {
+    this.#dependencies.later(() => {
       const isAtRest = this.#evaluate();
       this.#isEvaluationScheduled = false;
       if (!isAtRest) this.#evaluateLater();
@@ -142,7 +142,7 @@ export class RemapSteps {
 
   /** Evaluates remaps until one has given orders, or the slice has ended. Returns true if none is left. */
   #evaluate(): boolean {
-    const { clock } = this.#ports;
+    const { clock } = this.#dependencies;
     const [commits, endMs] = [this.#commits, clock.monotonicMs() + sliceMs];
     while (this.#commits === commits && clock.monotonicMs() < endMs) {
       if (this.#leadership.isOver()) return true;
@@ -157,7 +157,7 @@ export class RemapSteps {
 
   /** Sends the first orders of the next remap that waits, if it has a place. Returns its id. */
   #admit(): string | undefined {
-    const id = this.#admission.admit(this.#ports.clock.monotonicMs());
+    const id = this.#admission.admit(this.#dependencies.clock.monotonicMs());
     const state = id === undefined ? undefined : this.#cluster.remaps.get(id);
     if (state !== undefined) this.#commit(state);
     return id;
@@ -176,7 +176,7 @@ export class RemapSteps {
       return;
     }
     // The address of an ended remap may have been removed since.
-    if (this.#cluster.chain(state.record.address) === undefined) {
+    if (this.#cluster.addressRemaps(state.record.address) === undefined) {
       answer?.(reject(addressGone(state.record)));
       return;
     }
@@ -194,7 +194,7 @@ export class RemapSteps {
     }
     this.#commitIfChanged(state, result.state);
     for (const effect of result.effects) this.#perform(effect, result.state);
-    if (audit !== undefined) this.#ports.events.audit({ ...audit, atMs: this.#ports.clock.nowMs() });
+    if (audit !== undefined) this.#dependencies.events.audit({ ...audit, atMs: this.#dependencies.clock.nowMs() });
     answer?.(accept(outcome));
   }
 
@@ -212,7 +212,7 @@ export class RemapSteps {
   }
 
   #transition(state: RemapState, event: RemapEvent): Step {
-    const { clock } = this.#ports;
+    const { clock } = this.#dependencies;
     const now = { wallMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
     const nodesArriving = this.#leadership.ledMs < arrivalMs(this.#cluster.nodes.size);
     return step(state, event, { view: this.#cluster.view(state), now, bounds: this.#bounds, nodesArriving });

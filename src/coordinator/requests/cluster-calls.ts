@@ -49,14 +49,14 @@ export class ClusterCalls {
   api(): CoordinatorApi {
     const { coordinator } = this.#options;
     return {
-      createRemap: (wish) => coordinator.createRemap(wish),
-      previewRemap: (wish, signal) => coordinator.previewRemap(wish, signal),
+      createRemap: (request) => coordinator.createRemap(request),
+      previewRemap: (request, signal) => coordinator.previewRemap(request, signal),
       getRemap: (id) => this.#remap(id),
       listRemaps: (query, signal) => this.#remaps(query, signal),
       watchRemap: (id, signal) => this.#watch(id, signal),
       orderRemap: (id, order, by) => this.#order(id, order, by),
       listAddresses: (query) => coordinator.listAddresses(query),
-      addAddress: (wish, by) => coordinator.addAddress(wish, by),
+      addAddress: (request, by) => coordinator.addAddress(request, by),
       removeAddress: (address, by) => coordinator.removeAddress(address, by),
       listInstances: (query) => coordinator.listInstances(query),
       removeInstance: (name, by) => coordinator.removeInstance(name, by),

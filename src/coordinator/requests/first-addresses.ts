@@ -15,10 +15,10 @@ export async function addFirstAddresses(
   cluster: ClusterState,
   requests: InventoryRequests,
 ): Promise<void> {
-  for (const wish of wanted) {
+  for (const request of wanted) {
     const { addresses, retiredGenerations, nodes } = cluster.inventory;
-    if (addresses.has(wish.address) || retiredGenerations.has(wish.address)) continue;
-    if (nodes.get(wish.instance)?.kind !== "agent") continue;
-    await requests.addAddress(wish, "configuration");
+    if (addresses.has(request.address) || retiredGenerations.has(request.address)) continue;
+    if (nodes.get(request.instance)?.kind !== "agent") continue;
+    await requests.addAddress(request, "configuration");
   }
 }

@@ -1,6 +1,6 @@
 /** The leader's handlers for requests about addresses, instances and gateways. */
 import { type IpAddress, sortedIpAddresses } from "../../flow/address.ts";
-import { type AddressWish, type NodeRecord, planAddress } from "../../inventory/inventory.ts";
+import { type AddressRequest, type NodeRecord, planAddress } from "../../inventory/inventory.ts";
 import type { BatonError } from "../../node/error.ts";
 import { holderOf, placementOf, relayOf } from "../../remap/address-remaps.ts";
 import { hasEnded, isPending } from "../../remap/phase.ts";
@@ -8,7 +8,7 @@ import type { AddressView, GatewayView, InstanceView } from "../../rpc/codec/inv
 import type { AddressQuery, Page, PageQuery } from "../../rpc/server/coordinator-server.ts";
 import { type Answer, accept, reject } from "../dependencies.ts";
 import type { FencedNode } from "../nodes/fenced-node.ts";
-import type { Conductor } from "../reconciler.ts";
+import type { Reconciler } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { HostClaims } from "../state/host-claims.ts";
 import type { SerialQueue } from "./serial-queue.ts";
@@ -17,12 +17,12 @@ const allItems: PageQuery = { pageSize: 0, pageToken: "" };
 
 export class InventoryRequests {
   readonly #cluster: ClusterState;
-  readonly #conductor: Conductor;
+  readonly #reconciler: Reconciler;
   readonly #turns: SerialQueue;
 
-  constructor(cluster: ClusterState, conductor: Conductor, turns: SerialQueue) {
+  constructor(cluster: ClusterState, reconciler: Reconciler, turns: SerialQueue) {
     this.#cluster = cluster;
-    this.#conductor = conductor;
+    this.#reconciler = reconciler;
     this.#turns = turns;
   }
 
@@ -38,16 +38,16 @@ export class InventoryRequests {
     return { items: views(page), nextPageToken: page.length < pageSize ? "" : (page.at(-1) ?? "") };
   }
 
-  addAddress(wish: AddressWish, by: string): Promise<Answer<AddressView>> {
+  addAddress(request: AddressRequest, by: string): Promise<Answer<AddressView>> {
     return this.#turns.take(async () => {
       const { inventory, config } = this.#cluster;
-      const reserved = this.#cluster.reservedAt(wish.instance);
-      const plan = planAddress(inventory, wish, reserved, config.publicPrefixes);
+      const reserved = this.#cluster.reservedAt(request.instance);
+      const plan = planAddress(inventory, request, reserved, config.publicPrefixes);
       if (!plan.ok) return reject(plan.refusal);
-      const fault = this.#cluster.claims.fault(wish.instance, plan.value.private);
+      const fault = this.#cluster.claims.fault(request.instance, plan.value.private);
       if (fault !== undefined) return reject(fault);
-      const audit = { action: "address-add", entry: { by, address: wish.address, instance: wish.instance } };
-      const changed = await this.#conductor.change({ kind: "address-set", record: plan.value }, audit);
+      const audit = { action: "address-add", entry: { by, address: request.address, instance: request.instance } };
+      const changed = await this.#reconciler.change({ kind: "address-set", record: plan.value }, audit);
       if (!changed.ok) return changed;
       const { address, instance, private: own, generation } = plan.value;
       return accept({ address, instance, private: own, generation });
@@ -56,19 +56,19 @@ export class InventoryRequests {
 
   removeAddress(address: IpAddress, by: string): Promise<Answer<void>> {
     return this.#turns.take(async () => {
-      const chain = this.#cluster.chain(address);
-      if (chain === undefined)
+      const addressRemaps = this.#cluster.addressRemaps(address);
+      if (addressRemaps === undefined)
         return refuse("UNKNOWN_ADDRESS", `${address} is not mapped: run "baton addresses list" to see all addresses`);
-      const open = this.#cluster.remapsOf(address).find(({ record }) => !hasEnded(record));
+      const open = this.#cluster.rememberedOf(address).find(({ record }) => !hasEnded(record));
       if (open !== undefined)
         return refuse(
           "ADDRESS_BUSY",
           `remap ${open.record.id} of ${address} is ${open.record.phase.kind}: end it first`,
         );
-      const generations = this.#cluster.remapsOf(address).map(({ record }) => record.generation);
-      const generation = generations.reduce((a, b) => (a > b ? a : b), holderOf(chain).generation);
+      const generations = this.#cluster.rememberedOf(address).map(({ record }) => record.generation);
+      const generation = generations.reduce((a, b) => (a > b ? a : b), holderOf(addressRemaps).generation);
       const audit = { action: "address-remove", entry: { by, address } };
-      const changed = await this.#conductor.change({ kind: "address-removed", address, generation }, audit);
+      const changed = await this.#reconciler.change({ kind: "address-removed", address, generation }, audit);
       return changed.ok ? accept(undefined) : changed;
     });
   }
@@ -134,12 +134,15 @@ export class InventoryRequests {
         return refuse("NODE_HELD_BACK", `the state of ${first.name} can't be accepted: ${first.unexplained}`);
       const nodes = this.#cluster.unexplained().filter(({ acceptable }) => acceptable);
       const entry = { by, nodes: nodes.length, first: nodes[0]?.name ?? "" };
-      return await this.#conductor.beginAnew({ action: "begin-anew", entry });
+      return await this.#reconciler.beginAnew({ action: "begin-anew", entry });
     });
   }
 
   async #removeNode(name: string, action: string, by: string): Promise<Answer<void>> {
-    const changed = await this.#conductor.change({ kind: "node-removed", name }, { action, entry: { by, node: name } });
+    const changed = await this.#reconciler.change(
+      { kind: "node-removed", name },
+      { action, entry: { by, node: name } },
+    );
     return changed.ok ? accept(undefined) : changed;
   }
 
@@ -164,12 +167,12 @@ export class InventoryRequests {
   }
 
   #addressView(address: IpAddress): AddressView | undefined {
-    const chain = this.#cluster.chain(address);
-    if (chain === undefined) return undefined;
-    const relay = relayOf(chain)?.instance;
-    const open = this.#cluster.remapsOf(address).filter(({ record }) => !hasEnded(record));
+    const addressRemaps = this.#cluster.addressRemaps(address);
+    if (addressRemaps === undefined) return undefined;
+    const relay = relayOf(addressRemaps)?.instance;
+    const open = this.#cluster.rememberedOf(address).filter(({ record }) => !hasEnded(record));
     const newest = open.sort((a, b) => Number(b.record.generation - a.record.generation))[0];
-    return { ...placementOf(chain), ...(relay && { relay }), ...(newest && { remap: newest.record.id }) };
+    return { ...placementOf(addressRemaps), ...(relay && { relay }), ...(newest && { remap: newest.record.id }) };
   }
 }
 

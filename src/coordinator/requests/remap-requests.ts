@@ -15,9 +15,9 @@ import type { RemapState } from "../../remap/record.ts";
 import type { Remap, RemapPolicy } from "../../remap/remap.ts";
 import { remapOf } from "../../remap/view.ts";
 import type { Page, RemapQuery } from "../../rpc/server/coordinator-server.ts";
-import { type Answer, type Audit, type AuditEntry, accept, type ConductorPorts, reject } from "../dependencies.ts";
+import { type Answer, type Audit, type AuditEntry, accept, type Dependencies, reject } from "../dependencies.ts";
 import { historyToken } from "../events/remap-history.ts";
-import type { Conductor, RemapCommand } from "../reconciler.ts";
+import type { Reconciler, RemapCommand } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { SerialQueue } from "./serial-queue.ts";
 
@@ -26,28 +26,28 @@ const listedMax = 1_000;
 
 export class RemapRequests {
   readonly #cluster: ClusterState;
-  readonly #conductor: Conductor;
-  readonly #ports: ConductorPorts;
+  readonly #reconciler: Reconciler;
+  readonly #dependencies: Dependencies;
   readonly #turns: SerialQueue;
 
-  constructor(cluster: ClusterState, conductor: Conductor, ports: ConductorPorts, turns: SerialQueue) {
+  constructor(cluster: ClusterState, reconciler: Reconciler, dependencies: Dependencies, turns: SerialQueue) {
     this.#cluster = cluster;
-    this.#conductor = conductor;
-    this.#ports = ports;
+    this.#reconciler = reconciler;
+    this.#dependencies = dependencies;
     this.#turns = turns;
   }
 
   create(request: RemapRequest): Promise<Answer<Remap>> {
     return this.#turns.takeFor([request.address, request.idempotencyKey], async () => {
       const earlier = this.#cluster.remapByKey(request.idempotencyKey);
-      if (earlier !== undefined) return sameWish(earlier, request);
+      if (earlier !== undefined) return sameRequest(earlier, request);
       const same = this.underWay(request);
       if (same !== undefined) return accept(same);
       const plan = this.plan(request);
       const [refusal] = plan.refusals;
       if (plan.draft === undefined)
         return reject(refusal ?? { code: "INTERNAL", message: "the plan has neither a draft nor a refusal" });
-      const record = startRemap(plan.draft, this.#ports.newId(), this.#ports.clock.nowMs());
+      const record = startRemap(plan.draft, this.#dependencies.newId(), this.#dependencies.clock.nowMs());
       const { address, target } = record;
       const { ports } = record.policy;
       const audit = auditOf("remap-create", request.requestedBy, record.id, {
@@ -55,7 +55,7 @@ export class RemapRequests {
         target,
         ...(ports && { ports: ports.join() }),
       });
-      const begun = await this.#conductor.begin(record, audit);
+      const begun = await this.#reconciler.begin(record, audit);
       if (!begun.ok) return begun;
       return accept(remapOf(this.#cluster.remaps.get(record.id) ?? begun.value));
     });
@@ -67,8 +67,8 @@ export class RemapRequests {
    * instead, as version 0.1.0 promises.
    */
   underWay({ address, target, policy }: Pick<RemapRequest, "address" | "target" | "policy">): Remap | undefined {
-    const chain = this.#cluster.chain(address);
-    const newest = chain?.pending === undefined ? chain?.flipped[0] : undefined;
+    const addressRemaps = this.#cluster.addressRemaps(address);
+    const newest = addressRemaps?.pending === undefined ? addressRemaps?.flipped[0] : undefined;
     if (newest === undefined || newest.record.target !== target || hasEnded(newest.record)) return undefined;
     const endsRelay = relayLinkOf(newest.record) !== undefined && policy.steer === undefined;
     const wantsRelay = policy.steer === "source" && newest.record.policy.steer === undefined;
@@ -110,7 +110,7 @@ export class RemapRequests {
   }
 
   list(address: IpAddress | undefined, openOnly: boolean): readonly Remap[] {
-    const known = address === undefined ? [...this.#cluster.remaps.values()] : [...this.#cluster.remapsOf(address)];
+    const known = address === undefined ? [...this.#cluster.remaps.values()] : [...this.#cluster.rememberedOf(address)];
     const chosen = openOnly ? known.filter(({ record }) => !hasEnded(record)) : known;
     chosen.sort((a, b) => (b.record.phaseAtMs.preparing ?? 0) - (a.record.phaseAtMs.preparing ?? 0));
     return chosen.slice(0, listedMax).map(remapOf);
@@ -119,7 +119,7 @@ export class RemapRequests {
   /** Newest first. After the last page that the leader knows follow those of {@link remapHistory}. */
   page({ address, openOnly, pageSize, pageToken }: RemapQuery): Page<Remap> {
     if (pageSize === 0) return { items: this.list(address, openOnly), nextPageToken: "" };
-    const known = address === undefined ? [...this.#cluster.remaps.values()] : this.#cluster.remapsOf(address);
+    const known = address === undefined ? [...this.#cluster.remaps.values()] : this.#cluster.rememberedOf(address);
     const wanted = known
       .filter(({ record }) => !openOnly || !hasEnded(record))
       .map((state) => ({ state, token: tokenOf(state) }))
@@ -133,7 +133,7 @@ export class RemapRequests {
 
   async command(id: string, event: RemapCommand, by: string): Promise<Answer<Remap>> {
     const more = event.kind === "deadline" ? { deadlineMs: event.deadlineMs ?? null } : {};
-    const answer = await this.#conductor.command(id, event, auditOf(`remap-${event.kind}`, by, id, more));
+    const answer = await this.#reconciler.command(id, event, auditOf(`remap-${event.kind}`, by, id, more));
     if (!answer.ok) return answer;
     if (answer.value.back) return await this.#moveBack(answer.value.state, by);
     return accept(remapOf(this.#cluster.remaps.get(id) ?? answer.value.state));
@@ -145,10 +145,12 @@ export class RemapRequests {
    * connections takes an explicit request. It never takes an instance offline.
    */
   async #moveBack({ record }: RemapState, by: string): Promise<Answer<Remap>> {
-    const chain = this.#cluster.remapsOf(record.address).filter((state) => state.record.generation > record.generation);
-    const running = chain.find((state) => state.record.target === record.source && !hasEnded(state.record));
+    const addressRemaps = this.#cluster
+      .rememberedOf(record.address)
+      .filter((state) => state.record.generation > record.generation);
+    const running = addressRemaps.find((state) => state.record.target === record.source && !hasEnded(state.record));
     if (running !== undefined) return accept(remapOf(running));
-    const tries = chain.filter((state) => state.record.idempotencyKey.startsWith(`back.${record.id}.`)).length;
+    const tries = addressRemaps.filter((state) => state.record.idempotencyKey.startsWith(`back.${record.id}.`)).length;
     const { deadlineMs: _over, ...policy }: RemapPolicy = record.policy;
     return await this.create({
       address: record.address,
@@ -169,7 +171,7 @@ function auditOf(action: string, by: string, remap: string, more: AuditEntry): A
   return { action, entry: { by, remap, ...more } };
 }
 
-function sameWish(earlier: RemapState, request: RemapRequest): Answer<Remap> {
+function sameRequest(earlier: RemapState, request: RemapRequest): Answer<Remap> {
   const { address, target, id, policy } = earlier.record;
   if (address === request.address && target === request.target && areSamePorts(policy.ports, request.policy.ports))
     return accept(remapOf(earlier));

@@ -4,7 +4,7 @@
 import type { IpAddress } from "../../flow/address.ts";
 import { type Layout, shardsOf } from "../../flow/layout.ts";
 import type { ShardPosition } from "../../node/state.ts";
-import { type Chain, instancesOf } from "../../remap/address-remaps.ts";
+import { type AddressRemaps, instancesOf } from "../../remap/address-remaps.ts";
 import { hasEnded } from "../../remap/phase.ts";
 import { hasPart, layoutBarrierId } from "../../remap/projection.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
@@ -19,18 +19,18 @@ export function republishedPositions(
   layout: Layout,
   shards: number,
 ): readonly ShardPosition[] | undefined {
-  const chain = cluster.chain(address);
+  const addressRemaps = cluster.addressRemaps(address);
   // An address that is no longer mapped has no flows.
-  if (chain === undefined) return [];
-  if (chain.layout?.generation !== layout.generation) return undefined;
+  if (addressRemaps === undefined) return [];
+  if (addressRemaps.layout?.generation !== layout.generation) return undefined;
   const id = layoutBarrierId(address, layout.generation);
-  const leaving = namedByOpenRemaps(chain);
+  const leaving = namedByOpenRemaps(addressRemaps);
   const wanted = shardsOf(address, layout, shards);
   const last = new Map<number, bigint>();
-  for (const name of instancesOf(chain)) {
+  for (const name of instancesOf(addressRemaps)) {
     const node = cluster.nodes.get(name);
     const facts = cluster.world.agents.get(name);
-    if (!hasPart(name, chain)) {
+    if (!hasPart(name, addressRemaps)) {
       // The agent is to give up the address, and has not reported to this leader that it has.
       if (facts?.applied?.addresses.some((held) => held.address === address)) return undefined;
       if (leaving.has(name) && node?.current === false) return undefined;
@@ -51,7 +51,7 @@ export function republishedPositions(
  * Sources and owners in remaps that have not ended. A remap ends only when its source has given up the address or
  * counts as lost.
  */
-function namedByOpenRemaps({ flipped }: Chain): ReadonlySet<string> {
+function namedByOpenRemaps({ flipped }: AddressRemaps): ReadonlySet<string> {
   const open = flipped.filter(({ record }) => !hasEnded(record));
   return new Set(open.flatMap(({ record: { source, owners } }) => [source, ...owners.map(({ owner }) => owner)]));
 }

@@ -6,7 +6,7 @@ import type { IpAddress } from "../../flow/address.ts";
 import type { Reservation } from "../../inventory/inventory.ts";
 import type { LinkId } from "../../node/state.ts";
 import {
-  type Chain,
+  type AddressRemaps,
   holderOf,
   instancesOf,
   linksInUse,
@@ -16,7 +16,7 @@ import {
 import type { RemapState } from "../../remap/record.ts";
 
 interface Entry {
-  chain: Chain;
+  addressRemaps: AddressRemaps;
   readonly reserved: readonly Reservation[];
   readonly instances: ReadonlySet<string>;
   readonly links: readonly LinkId[];
@@ -32,19 +32,19 @@ export class AddressIndex {
     return new Set(this.#links.keys());
   }
 
-  get(address: IpAddress): Chain | undefined {
-    return this.#entries.get(address)?.chain;
+  get(address: IpAddress): AddressRemaps | undefined {
+    return this.#entries.get(address)?.addressRemaps;
   }
 
   /** `own`: all remaps of the address that are remembered. */
-  set(chain: Chain, own: readonly RemapState[]): void {
-    const { address } = chain.base;
+  set(addressRemaps: AddressRemaps, own: readonly RemapState[]): void {
+    const { address } = addressRemaps.base;
     // Deleting a key and adding it again would make a large map slower each time.
     this.#release(address);
-    const reserved = reservationsOf(chain, own);
-    const instances = new Set([...instancesOf(chain), ...reserved.map(({ instance }) => instance)]);
-    const links = linksInUse(chain, own);
-    this.#entries.set(address, { chain, reserved, instances, links });
+    const reserved = reservationsOf(addressRemaps, own);
+    const instances = new Set([...instancesOf(addressRemaps), ...reserved.map(({ instance }) => instance)]);
+    const links = linksInUse(addressRemaps, own);
+    this.#entries.set(address, { addressRemaps, reserved, instances, links });
     for (const instance of instances) {
       const addresses = this.#byInstance.get(instance);
       if (addresses === undefined) this.#byInstance.set(instance, new Set([address]));
@@ -53,10 +53,10 @@ export class AddressIndex {
     for (const link of links) this.#links.set(link, (this.#links.get(link) ?? 0) + 1);
   }
 
-  /** For a chain that differs from the present one only in what the leader has observed of its remaps. */
-  replace(chain: Chain): void {
-    const entry = this.#entries.get(chain.base.address);
-    if (entry !== undefined) entry.chain = chain;
+  /** For remaps that differ from the present ones only in what the leader has observed of them. */
+  replace(addressRemaps: AddressRemaps): void {
+    const entry = this.#entries.get(addressRemaps.base.address);
+    if (entry !== undefined) entry.addressRemaps = addressRemaps;
   }
 
   delete(address: IpAddress): void {
@@ -81,15 +81,18 @@ export class AddressIndex {
   }
 
   /** Addresses that the instance may hold, is to hold, or may own flows of. */
-  chainsAt(instance: string): readonly Chain[] {
-    const chains = Array.from(this.#byInstance.get(instance) ?? [], (address) => this.get(address));
-    return chains.filter((chain) => chain !== undefined);
+  addressesAt(instance: string): readonly AddressRemaps[] {
+    const addresses = Array.from(this.#byInstance.get(instance) ?? [], (address) => this.get(address));
+    return addresses.filter((addressRemaps) => addressRemaps !== undefined);
   }
 
   /** Addresses that are mapped to the instance, wholly or with some ports. */
   heldBy(instance: string): readonly IpAddress[] {
-    return this.chainsAt(instance)
-      .filter((chain) => holderOf(chain).instance === instance || stayingAt(chain, instance) !== undefined)
+    return this.addressesAt(instance)
+      .filter(
+        (addressRemaps) =>
+          holderOf(addressRemaps).instance === instance || stayingAt(addressRemaps, instance) !== undefined,
+      )
       .map(({ base }) => base.address);
   }
 

@@ -15,7 +15,7 @@ import {
 import { entriesAfter, mappingKey } from "../../node/gateway-change.ts";
 import type { LinkId } from "../../node/state.ts";
 import type { NodeKind } from "../../node/status.ts";
-import { type Chain, chainOf, instancesOf, laterOf } from "../../remap/address-remaps.ts";
+import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../../remap/address-remaps.ts";
 import type { View } from "../../remap/checklist.ts";
 import type { Holdings } from "../../remap/plan.ts";
 import { type ProjectionConfig, projectAgent } from "../../remap/projection.ts";
@@ -64,7 +64,7 @@ export class ClusterState implements Holdings {
   constructor(config: ProjectionConfig, leadership: Leadership) {
     this.config = config;
     this.#leadership = leadership;
-    this.#gatewayProjection = new GatewayProjection(config, (address) => this.chain(address));
+    this.#gatewayProjection = new GatewayProjection(config, (address) => this.addressRemaps(address));
   }
 
   /** Takes up what was stored, in short steps. Call nothing else before it has ended. */
@@ -143,7 +143,7 @@ export class ClusterState implements Holdings {
     return [...this.#remaps.open.values()];
   }
 
-  remapsOf(address: IpAddress): readonly RemapState[] {
+  rememberedOf(address: IpAddress): readonly RemapState[] {
     return this.#remaps.of(address);
   }
 
@@ -151,7 +151,7 @@ export class ClusterState implements Holdings {
     return this.#remaps.byKey(idempotencyKey);
   }
 
-  chain(address: IpAddress): Chain | undefined {
+  addressRemaps(address: IpAddress): AddressRemaps | undefined {
     return this.#addresses.get(address);
   }
 
@@ -187,7 +187,7 @@ export class ClusterState implements Holdings {
   /** Open remaps of the addresses in which the instance has or had a part. */
   openRemapsAt(instance: string): readonly RemapState[] {
     if (this.#remaps.open.size === 0) return [];
-    const own = this.#addresses.chainsAt(instance).flatMap(({ base }) => this.remapsOf(base.address));
+    const own = this.#addresses.addressesAt(instance).flatMap(({ base }) => this.rememberedOf(base.address));
     return own.filter(({ record }) => this.#remaps.open.has(record.id));
   }
 
@@ -202,15 +202,15 @@ export class ClusterState implements Holdings {
     this.#layouts = layouts;
     return changed.flatMap((address) => {
       this.#refresh(address);
-      const chain = this.chain(address);
-      return chain === undefined ? [] : instancesOf(chain);
+      const addressRemaps = this.addressRemaps(address);
+      return addressRemaps === undefined ? [] : instancesOf(addressRemaps);
     });
   }
 
   view(state: RemapState): View {
-    const chain = this.chain(state.record.address);
-    if (chain === undefined) throw new Error(`the address of remap ${state.record.id} is not mapped`);
-    return { world: this.world, chain, later: laterOf(chain, state) };
+    const remaps = this.addressRemaps(state.record.address);
+    if (remaps === undefined) throw new Error(`the address of remap ${state.record.id} is not mapped`);
+    return { world: this.world, remaps, later: laterOf(remaps, state) };
   }
 
   apply(entry: InventoryEntry): void {
@@ -245,8 +245,8 @@ export class ClusterState implements Holdings {
   /** For a state with the same record as the present one, and with the same orders for all nodes. */
   putProgress(state: RemapState): void {
     this.#remaps.put(state);
-    const chain = this.#chainOf(state.record.address);
-    if (chain !== undefined) this.#addresses.replace(chain);
+    const addressRemaps = this.#addressRemapsOf(state.record.address);
+    if (addressRemaps !== undefined) this.#addresses.replace(addressRemaps);
   }
 
   /** Returns the node, and adds it if it is new. */
@@ -275,9 +275,9 @@ export class ClusterState implements Holdings {
     if (node === undefined) return;
     if (node.kind === "gateway") this.#want(node, this.#wantedOfGateways());
     else {
-      const chains = this.#addresses.chainsAt(name);
-      if (chains.some((chain) => isHeldBack(name, chain))) return;
-      this.#want(node, { kind: "agent", state: projectAgent(name, chains, this.config) });
+      const addresses = this.#addresses.addressesAt(name);
+      if (addresses.some((addressRemaps) => isHeldBack(name, addressRemaps))) return;
+      this.#want(node, { kind: "agent", state: projectAgent(name, addresses, this.config) });
     }
   }
 
@@ -293,17 +293,17 @@ export class ClusterState implements Holdings {
 
   /** Computes again what depends on the address's record, its remaps or its layout. */
   #refresh(address: IpAddress): void {
-    const chain = this.#chainOf(address);
-    if (chain === undefined) this.#addresses.delete(address);
-    else this.#addresses.set(chain, this.remapsOf(address));
+    const addressRemaps = this.#addressRemapsOf(address);
+    if (addressRemaps === undefined) this.#addresses.delete(address);
+    else this.#addresses.set(addressRemaps, this.rememberedOf(address));
     this.#gatewayProjection.touch(address);
   }
 
-  #chainOf(address: IpAddress): Chain | undefined {
+  #addressRemapsOf(address: IpAddress): AddressRemaps | undefined {
     const base = this.#inventory.addresses.get(address);
     const layout = this.#layouts.get(address);
-    const chain = base && chainOf(base, this.remapsOf(address));
-    return chain && layout ? { ...chain, layout } : chain;
+    const addressRemaps = base && addressRemapsOf(base, this.rememberedOf(address));
+    return addressRemaps && layout ? { ...addressRemaps, layout } : addressRemaps;
   }
 
   #noteLinks({ record: { owners } }: RemapState): void {

@@ -17,7 +17,7 @@ import {
   proofKey,
 } from "../../node/gateway-change.ts";
 import type { Accept, GatewayState, Mapping, ProofRequest } from "../../node/state.ts";
-import type { Chain } from "../../remap/address-remaps.ts";
+import type { AddressRemaps } from "../../remap/address-remaps.ts";
 import { gatewayPart } from "../../remap/gateway-part.ts";
 import type { ProjectionConfig } from "../../remap/projection.ts";
 import { digestOfGateway } from "../../rpc/codec/gateway-digest.ts";
@@ -31,7 +31,7 @@ export const repeatedProofsMax = 128;
 const noPart: GatewayTables = { mappings: [], accepts: [], proofs: [] };
 
 export class GatewayProjection {
-  readonly #chain: (address: IpAddress) => Chain | undefined;
+  readonly #addressRemaps: (address: IpAddress) => AddressRemaps | undefined;
   readonly #touched = new Set<IpAddress>();
   /** What each address contributes now. */
   readonly #parts = new Map<IpAddress, GatewayTables>();
@@ -45,8 +45,8 @@ export class GatewayProjection {
   readonly #unrepeated = new Set<IpAddress>();
   #state: GatewayState;
 
-  constructor(config: ProjectionConfig, chain: (address: IpAddress) => Chain | undefined) {
-    this.#chain = chain;
+  constructor(config: ProjectionConfig, addressRemaps: (address: IpAddress) => AddressRemaps | undefined) {
+    this.#addressRemaps = addressRemaps;
     this.#state = { ...config, ...noPart };
   }
 
@@ -105,12 +105,12 @@ export class GatewayProjection {
     this.#proofs -= before.proofs.length;
     this.#deferred.delete(address);
     this.#unrepeated.delete(address);
-    const chain = this.#chain(address);
-    if (chain === undefined) {
+    const addressRemaps = this.#addressRemaps(address);
+    if (addressRemaps === undefined) {
       this.#parts.delete(address);
       return noPart;
     }
-    const all = gatewayPart(chain);
+    const all = gatewayPart(addressRemaps);
     const { proofs } = all;
     const hasRoom = this.#repeated + repeatedIn(all) <= repeatedProofsMax;
     if (!hasRoom) this.#unrepeated.add(address);

@@ -3,7 +3,7 @@ import type { IpAddress } from "../../flow/address.ts";
 import { attribute, concatBytes, u32Attribute } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
 import { rawAddress } from "../routing/rtnetlink.ts";
-import { requireLink } from "./device.ts";
+import { requireDevice } from "./device.ts";
 
 const addressCreate = 20;
 const field = { address: 1, local: 2, flags: 8 } as const;
@@ -14,7 +14,7 @@ const ipv4Family = 2;
 
 /** Adds an IPv4 address without a route to a device, unless the device already has it. */
 export function ensureHostAddress(socket: NetlinkSocket, device: string, address: IpAddress): void {
-  const { index } = requireLink(socket, device);
+  const { index } = requireDevice(socket, device);
   const header = new Uint8Array(8);
   header.set([ipv4Family, 32, 0, linkScope]);
   new DataView(header.buffer).setUint32(4, index, true);

@@ -3,7 +3,7 @@ import { closeSync, openSync } from "node:fs";
 import { KernelError } from "../kernel-error.ts";
 import { controlDevice } from "../libc.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
-import { findLink } from "./device.ts";
+import { findDevice } from "./device.ts";
 import { adjustTunnel, type Tunnel, type TunnelType } from "./tunnel.ts";
 
 export const tunType: TunnelType = { kind: "tun", data: [], matches: () => true };
@@ -17,7 +17,7 @@ const requestBytes = 40;
 
 /** Creates the device if it does not exist, and brings it up. */
 export function ensureTun(socket: NetlinkSocket, wanted: Tunnel): void {
-  if (findLink(socket, wanted.name) === undefined) create(wanted.name);
+  if (findDevice(socket, wanted.name) === undefined) create(wanted.name);
   adjustTunnel(socket, wanted);
 }
 

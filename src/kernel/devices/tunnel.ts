@@ -16,13 +16,13 @@ import {
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
 import { parseLinkAddress } from "../routing/rtnetlink.ts";
 import {
-  deleteLink,
-  inspectLink,
-  linkField,
-  linkHeader,
-  linkMessage,
-  type NetworkLink,
-  requireLink,
+  type Device,
+  deleteDevice,
+  deviceField,
+  deviceHeader,
+  deviceMessage,
+  inspectDevice,
+  requireDevice,
 } from "./device.ts";
 
 /** What a tunnel has whatever its kind. MTU and link-layer address are changed in place. */
@@ -51,8 +51,8 @@ const noData = new Attributes(new Map());
  * created anew.
  * @throws KernelError EEXIST if a device of another kind has the name
  */
-export function ensureTunnel(socket: NetlinkSocket, wanted: Tunnel, type: TunnelType): NetworkLink {
-  const found = inspectLink(socket, wanted.name);
+export function ensureTunnel(socket: NetlinkSocket, wanted: Tunnel, type: TunnelType): Device {
+  const found = inspectDevice(socket, wanted.name);
   if (found !== undefined && found.link.kind !== type.kind)
     throw new KernelError(
       `create ${type.kind} ${wanted.name}`,
@@ -60,45 +60,45 @@ export function ensureTunnel(socket: NetlinkSocket, wanted: Tunnel, type: Tunnel
       `a device of kind "${found.link.kind}" has the name`,
     );
   const same = found !== undefined && type.matches(found.data ?? noData);
-  if (found !== undefined && !same) deleteLink(socket, wanted.name);
+  if (found !== undefined && !same) deleteDevice(socket, wanted.name);
   if (same) adjust(socket, found.link, wanted);
   else create(socket, wanted, type);
-  return requireLink(socket, wanted.name);
+  return requireDevice(socket, wanted.name);
 }
 
 /** Whether the tunnel exists as wanted and is up. */
 export function hasTunnel(socket: NetlinkSocket, wanted: Tunnel, type: TunnelType): boolean {
-  const found = inspectLink(socket, wanted.name);
+  const found = inspectDevice(socket, wanted.name);
   return found?.link.kind === type.kind && type.matches(found.data ?? noData) && fits(found.link, wanted);
 }
 
 /** Sets MTU and state of an existing device, whatever its kind. */
 export function adjustTunnel(socket: NetlinkSocket, wanted: Tunnel): void {
-  adjust(socket, requireLink(socket, wanted.name), wanted);
+  adjust(socket, requireDevice(socket, wanted.name), wanted);
 }
 
 function create(socket: NetlinkSocket, wanted: Tunnel, { kind, data }: TunnelType): void {
   const payload = concatBytes([
-    linkHeader(0, true),
-    textAttribute(linkField.name, wanted.name),
+    deviceHeader(0, true),
+    textAttribute(deviceField.name, wanted.name),
     ...changeable(wanted),
     nestedAttribute(
-      linkField.info,
-      textAttribute(linkField.infoKind, kind),
-      ...(data.length === 0 ? [] : [nestedAttribute(linkField.infoData, ...data)]),
+      deviceField.info,
+      textAttribute(deviceField.infoKind, kind),
+      ...(data.length === 0 ? [] : [nestedAttribute(deviceField.infoData, ...data)]),
     ),
   ]);
   const flags = messageFlags.create | messageFlags.exclusive;
-  socket.request(linkMessage.create, flags, payload, `create ${kind} ${wanted.name}`);
+  socket.request(deviceMessage.create, flags, payload, `create ${kind} ${wanted.name}`);
 }
 
-function adjust(socket: NetlinkSocket, found: NetworkLink, wanted: Tunnel): void {
+function adjust(socket: NetlinkSocket, found: Device, wanted: Tunnel): void {
   if (fits(found, wanted)) return;
-  const payload = concatBytes([linkHeader(found.index, true), ...changeable(wanted)]);
-  socket.request(linkMessage.set, 0, payload, `change ${found.kind} ${wanted.name}`);
+  const payload = concatBytes([deviceHeader(found.index, true), ...changeable(wanted)]);
+  socket.request(deviceMessage.set, 0, payload, `change ${found.kind} ${wanted.name}`);
 }
 
-function fits(found: NetworkLink, wanted: Tunnel): boolean {
+function fits(found: Device, wanted: Tunnel): boolean {
   const mtuFits = wanted.mtu === undefined || wanted.mtu === found.mtu;
   const addressFits = wanted.linkAddress === undefined || wanted.linkAddress.toLowerCase() === found.linkAddress;
   return mtuFits && addressFits && found.up;
@@ -106,8 +106,8 @@ function fits(found: NetworkLink, wanted: Tunnel): boolean {
 
 function changeable(wanted: Tunnel): readonly Uint8Array[] {
   const attributes: Uint8Array[] = [];
-  if (wanted.mtu !== undefined) attributes.push(u32Attribute(linkField.mtu, wanted.mtu));
+  if (wanted.mtu !== undefined) attributes.push(u32Attribute(deviceField.mtu, wanted.mtu));
   if (wanted.linkAddress !== undefined)
-    attributes.push(attribute(linkField.address, parseLinkAddress(wanted.linkAddress)));
+    attributes.push(attribute(deviceField.address, parseLinkAddress(wanted.linkAddress)));
   return attributes;
 }

@@ -1,7 +1,7 @@
 /** Link-layer addresses of neighbours: finds them, has the kernel ask for them, and sets permanent ones. */
 
 import { familyOf, type IpAddress } from "../../flow/address.ts";
-import { findLink, requireLink } from "../devices/device.ts";
+import { findDevice, requireDevice } from "../devices/device.ts";
 import { attribute, concatBytes, decodeAttributes, u8Attribute, viewOf } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
 import { batonProtocol, familyNumber, formatLinkAddress, parseLinkAddress, rawAddress } from "./rtnetlink.ts";
@@ -77,7 +77,7 @@ export function replaceNeighbour(socket: NetlinkSocket, neighbour: Neighbour): v
 
 /** Whether the neighbour has this link-layer address. False if the device is missing. */
 export function hasNeighbour(socket: NetlinkSocket, neighbour: Neighbour): boolean {
-  if (findLink(socket, neighbour.device) === undefined) return false;
+  if (findDevice(socket, neighbour.device) === undefined) return false;
   const found = findNeighbour(socket, neighbour);
   return found?.state === "confirmed" && found.linkAddress === neighbour.linkAddress;
 }
@@ -87,7 +87,7 @@ function header(socket: NetlinkSocket, key: NeighbourKey, wantedState: number, f
   const bytes = new Uint8Array(neighbourHeaderBytes);
   const view = viewOf(bytes);
   view.setUint8(0, familyNumber[familyOf(key.address)]);
-  view.setInt32(4, requireLink(socket, key.device).index, true);
+  view.setInt32(4, requireDevice(socket, key.device).index, true);
   view.setUint16(8, wantedState, true);
   view.setUint8(10, flags);
   return bytes;

@@ -4,7 +4,7 @@
  * Every call names a table. Only routes with {@link batonProtocol} are changed.
  */
 import { type AddressFamily, familyOf, type IpAddress, type Prefix, parsePrefix } from "../../flow/address.ts";
-import { listLinks, requireLink } from "../devices/device.ts";
+import { listBareDevices, requireDevice } from "../devices/device.ts";
 import {
   attribute,
   concatBytes,
@@ -73,7 +73,7 @@ export function deleteRoute(
 export function listRoutes(socket: NetlinkSocket, table: number, family: AddressFamily = 4): readonly ListedRoute[] {
   const header = new Uint8Array(routeHeaderBytes);
   header[0] = familyNumber[family];
-  const names = new Map(listLinks(socket).map((link) => [link.index, link.name]));
+  const names = new Map(listBareDevices(socket).map((link) => [link.index, link.name]));
   const payload = concatBytes([header, u32Attribute(field.table, table)]);
   const outcome = socket.tryDump(message.get, payload, `list routes of table ${table}`);
   if (outcome.ok) return outcome.messages.flatMap(({ payload }) => decodeRoute(payload, table, names) ?? []);
@@ -143,7 +143,8 @@ function encodeRoute(socket: NetlinkSocket, route: Route): Uint8Array {
   const linkScope = route.kind === "unicast" && route.via === undefined;
   const attributes = [u32Attribute(field.table, route.table), ...destinationAttribute(target.prefix)];
   if (route.via !== undefined) attributes.push(attribute(field.via, rawAddress(route.via)));
-  if (route.device !== undefined) attributes.push(u32Attribute(field.output, requireLink(socket, route.device).index));
+  if (route.device !== undefined)
+    attributes.push(u32Attribute(field.output, requireDevice(socket, route.device).index));
   if (route.mtu !== undefined) {
     const lock = route.mtuLocked === true ? [u32Attribute(metric.lock, 1 << metric.mtu)] : [];
     attributes.push(nestedAttribute(field.metrics, ...lock, u32Attribute(metric.mtu, route.mtu)));

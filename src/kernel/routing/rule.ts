@@ -4,7 +4,7 @@
  * Rules that are created here have {@link batonProtocol}. No others are changed or removed.
  */
 import { type AddressFamily, addressFamilies, familyOf, formatPrefix, type Prefix } from "../../flow/address.ts";
-import { assertLinkName } from "../devices/device.ts";
+import { assertDeviceName } from "../devices/device.ts";
 import {
   type Attributes,
   attribute,
@@ -128,7 +128,7 @@ function encodeRule(rule: Rule): Uint8Array {
   if (rule.to !== undefined) attributes.push(attribute(field.to, rawAddress(rule.to.address)));
   if (rule.from !== undefined) attributes.push(attribute(field.from, rawAddress(rule.from.address)));
   if (rule.incomingDevice !== undefined) {
-    assertLinkName(rule.incomingDevice);
+    assertDeviceName(rule.incomingDevice);
     attributes.push(textAttribute(field.incomingDevice, rule.incomingDevice));
   }
   if (rule.mark !== undefined)

@@ -1,7 +1,7 @@
 /** Reads how the main routing table leads to the outside: the default route, and destinations with other routes. */
 import { exceptionsMax, type NoWayOut, type WayOut } from "../../dataplane/agent/fast-path.ts";
 import { type AddressFamily, type IpAddress, isLinkScoped, type Prefix, parsePrefix } from "../../flow/address.ts";
-import { listLinks } from "../devices/device.ts";
+import { listBareDevices } from "../devices/device.ts";
 import {
   type Attributes,
   concatBytes,
@@ -52,7 +52,7 @@ export function readWayOut(socket: NetlinkSocket, family: AddressFamily): WayOut
     if (exceptions.length > exceptionsMax) return "many routes";
   }
   const [best] = defaults.sort((left, right) => left.metric - right.metric);
-  const link = listLinks(socket).find(({ index }) => best?.hops.every(({ device }) => device === index));
+  const link = listBareDevices(socket).find(({ index }) => best?.hops.every(({ device }) => device === index));
   const all = best?.hops.flatMap(({ gateway }) => gateway ?? []) ?? [];
   if (link === undefined || all.length !== best?.hops.length) return "no gateway";
   if (best.mtu !== undefined && best.mtu < link.mtu) return "small MTU";

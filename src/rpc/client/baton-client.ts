@@ -136,13 +136,13 @@ export class BatonClient implements Disposable {
   async createRemap(request: CreateRemapRequest, options?: CallOptions): Promise<Remap> {
     if (changesRoute(request.policy)) await this.previewRemap(request, options);
     const idempotencyKey = request.idempotencyKey ?? randomUUID();
-    const message = { ...this.#wish(request), idempotencyKey, requestedBy: this.#requestedBy };
+    const message = { ...this.#messageOf(request), idempotencyKey, requestedBy: this.#requestedBy };
     return valid(remapFromProto(await this.#change(RemapServiceClient, "createRemap", message, options)));
   }
 
   /** Returns what a remap would do, and changes nothing. */
   async previewRemap(request: RemapRequest, options?: CallOptions): Promise<RemapPreview> {
-    const answer = await this.#ask(RemapServiceClient, "previewRemap", this.#wish(request), options);
+    const answer = await this.#ask(RemapServiceClient, "previewRemap", this.#messageOf(request), options);
     const preview = valid(previewFromProto(answer));
     if (changesRoute(preview.policy) || !changesRoute(request.policy)) return preview;
     const message = "the leading coordinator's version supports neither --steer source nor --port: upgrade it";
@@ -350,7 +350,7 @@ export class BatonClient implements Disposable {
     return order === "abort" ? remapBack(remap, await this.listRemaps({ address: remap.address }, options)) : undefined;
   }
 
-  #wish({ address, target, policy }: RemapRequest) {
+  #messageOf({ address, target, policy }: RemapRequest) {
     return { address, target, policy: policyRequestToProto(policy ?? {}) };
   }
 

@@ -30,18 +30,18 @@ class GuestIdentity extends Identity {
   }
 }
 
-export type JoinWish = Omit<JoinRequest, "token" | "secret">;
+export type JoinKeys = Omit<JoinRequest, "token" | "secret">;
 
 export interface JoinAnswer extends JoinResponse {
   readonly cluster: string;
 }
 
 /** Throws a ServiceError, or the ServiceError of grpc-js if the coordinator refuses. */
-export async function join(endpoint: string, token: Token, wish: JoinWish, signal: AbortSignal): Promise<JoinAnswer> {
+export async function join(endpoint: string, token: Token, asked: JoinKeys, signal: AbortSignal): Promise<JoinAnswer> {
   const { cluster, authority } = await meetCoordinator(endpoint, token);
   const client = dial(AuthorityServiceClient, endpoint, {}, guestIdentity(cluster, authority));
   try {
-    const request = { ...wish, token: token.id, secret: token.secret };
+    const request = { ...asked, token: token.id, secret: token.secret };
     return { cluster, ...(await unary(client, "join", request, { signal, deadlineMs: joinDeadlineMs })) };
   } finally {
     client.close();

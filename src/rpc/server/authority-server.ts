@@ -14,7 +14,7 @@ import { type Decoded, decode, FieldFault, readCount, readId, readName, readOneO
 import { type CallContext, type OnBug, type Reply, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 
-export interface JoinWish {
+export interface AdmissionRequest {
   readonly token: string;
   readonly secret: string;
   readonly publicKey: string;
@@ -72,7 +72,7 @@ export interface UserAdded {
 }
 
 export interface AuthorityApi {
-  join(wish: JoinWish): Promise<Reply<Joined>>;
+  join(asked: AdmissionRequest): Promise<Reply<Joined>>;
   renew(caller: Subject, publicKey: string): Promise<Reply<string>>;
   trust(role: Role): Reply<Trust>;
   createToken(subject: Subject, lifetimeMs: number, by: string): Promise<Reply<CreatedToken>>;
@@ -96,7 +96,7 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
   return [
     AuthorityServiceService,
     {
-      join: answer(readJoin, (wish) => api.join(wish), joinedToProto),
+      join: answer(readJoin, (asked) => api.join(asked), joinedToProto),
       renew: answer(
         (request: RenewRequest) => readPublicKey(request.publicKey),
         async (key, { caller }) => (caller === undefined ? noCertificate : await api.renew(caller, key)),
@@ -109,12 +109,12 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
       ),
       createToken: answer(
         (request: CreateTokenRequest) => ({ ...readToken(request), by: by(request) }),
-        (wish) => api.createToken(wish.subject, wish.lifetimeMs, wish.by),
+        (asked) => api.createToken(asked.subject, asked.lifetimeMs, asked.by),
         (created) => ({ ...created, expiresAtMs: BigInt(created.expiresAtMs) }),
       ),
       addUser: answer(
         (request: AddUserRequest) => ({ ...readUser(request), by: by(request) }),
-        (wish) => api.addUser(wish.subject, wish.keys, wish.by),
+        (asked) => api.addUser(asked.subject, asked.keys, asked.by),
         (added) => ({ ...added, coordinators: [...added.coordinators] }),
       ),
       listCredentials: answer(
@@ -131,7 +131,7 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
           kind: request.user ? ("user" as const) : ("node" as const),
           by: by(request),
         }),
-        (wish) => api.revoke(wish.name, wish.kind, wish.by),
+        (asked) => api.revoke(asked.name, asked.kind, asked.by),
         (certificates) => ({ certificates }),
       ),
       rotateGossipKey: answer(
@@ -153,7 +153,7 @@ const noCertificate = {
   error: { code: "ACCESS_DENIED", message: "this call is about the caller's own certificate, and the caller has none" },
 } as const;
 
-function readJoin(request: JoinRequest): JoinWish {
+function readJoin(request: JoinRequest): AdmissionRequest {
   return {
     token: readId("token", request.token),
     secret: readId("secret", request.secret),

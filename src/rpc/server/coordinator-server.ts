@@ -47,7 +47,7 @@ import { addressesMax, nodesMax, remapsPerPageMax } from "../limits.ts";
 import { type OnBug, type Reply, streamHandler, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 
-export interface RemapWish {
+export interface MoveRequest {
   readonly address: IpAddress;
   readonly target: string;
   readonly policy: RemapPolicy;
@@ -55,15 +55,15 @@ export interface RemapWish {
 
 /** The calls that a coordinator implements. Refusals are returned, not thrown. */
 export interface CoordinatorApi {
-  createRemap(wish: RemapWish & { requestedBy: string; idempotencyKey: string }): Promise<Reply<Remap>>;
-  previewRemap(wish: RemapWish, signal: AbortSignal): Promise<Reply<RemapPreview>>;
+  createRemap(asked: MoveRequest & { requestedBy: string; idempotencyKey: string }): Promise<Reply<Remap>>;
+  previewRemap(asked: MoveRequest, signal: AbortSignal): Promise<Reply<RemapPreview>>;
   getRemap(id: string): Promise<Reply<Remap>>;
   listRemaps(query: RemapQuery, signal: AbortSignal): Promise<Reply<Page<Remap>>>;
   /** Yields the remap now and after every change, until it has ended. Throws a {@link Refusal}. */
   watchRemap(id: string, signal: AbortSignal): AsyncIterable<Remap>;
   orderRemap(id: string, order: RemapOrder, requestedBy: string): Promise<Reply<Remap>>;
   listAddresses(query: AddressQuery): Promise<Reply<Page<AddressView>>>;
-  addAddress(wish: AddressWish, requestedBy: string): Promise<Reply<AddressView>>;
+  addAddress(asked: AddressRequest, requestedBy: string): Promise<Reply<AddressView>>;
   removeAddress(address: IpAddress, requestedBy: string): Promise<Reply<void>>;
   listInstances(query: PageQuery): Promise<Reply<Page<InstanceView>>>;
   removeInstance(name: string, requestedBy: string): Promise<Reply<void>>;
@@ -110,7 +110,7 @@ export type RemapOrder =
   /** Milliseconds from now; absent: no deadline. */
   | { readonly kind: "deadline"; readonly deadlineMs?: number };
 
-export interface AddressWish {
+export interface AddressRequest {
   readonly address: IpAddress;
   readonly instance: string;
   readonly private?: IpAddress;
@@ -135,15 +135,15 @@ function remapService(api: CoordinatorApi, onBug: OnBug): Service {
     RemapServiceService,
     {
       createRemap: answer(
-        (request: WishMessage & { idempotencyKey: string; requestedBy: string }) => ({
-          ...readWish(request),
+        (request: RequestMessage & { idempotencyKey: string; requestedBy: string }) => ({
+          ...readRequest(request),
           idempotencyKey: readKey(request.idempotencyKey),
           requestedBy: readText("requested_by", request.requestedBy),
         }),
-        (wish) => api.createRemap(wish),
+        (asked) => api.createRemap(asked),
         remapToProto,
       ),
-      previewRemap: answer(readWish, (wish, signal) => api.previewRemap(wish, signal), previewToProto),
+      previewRemap: answer(readRequest, (asked, signal) => api.previewRemap(asked, signal), previewToProto),
       getRemap: answer(
         ({ id }: { id: string }) => readId("id", id),
         (id) => api.getRemap(id),
@@ -204,13 +204,13 @@ function inventoryService(api: CoordinatorApi, onBug: OnBug): Service {
       addAddress: answer(
         (request: { address: string; instance: string; privateAddress: string; requestedBy: string }) => ({
           by: readText("requested_by", request.requestedBy),
-          wish: {
+          asked: {
             address: readAddress("address", request.address),
             instance: readName("instance", request.instance),
             ...(request.privateAddress !== "" && { private: readAddress("private_address", request.privateAddress) }),
           },
         }),
-        ({ wish, by }) => api.addAddress(wish, by),
+        ({ asked, by }) => api.addAddress(asked, by),
         addressToProto,
       ),
       removeAddress: answer(
@@ -313,13 +313,13 @@ function handlers(onBug: OnBug) {
     }, onBug);
 }
 
-type WishMessage = {
+type RequestMessage = {
   readonly address: string;
   readonly target: string;
   readonly policy?: Parameters<typeof readPolicyRequest>[0];
 };
 
-function readWish(request: WishMessage): RemapWish {
+function readRequest(request: RequestMessage): MoveRequest {
   return {
     address: readAddress("address", request.address),
     target: readName("target", request.target),

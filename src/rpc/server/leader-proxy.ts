@@ -1,5 +1,5 @@
 /**
- * Relays calls that arrive on a Unix socket of a follower to the leader. A caller on the host of a coordinator may not
+ * Forwards calls that arrive on a Unix socket of a follower to the leader. A caller on the host of a coordinator may not
  * reach the others over the network, so it can't follow a redirect.
  */
 import {
@@ -24,10 +24,10 @@ type Unary = (call: ServerUnaryCall<unknown, unknown>, callback: sendUnaryData<u
 type Stream = (call: ServerWritableStream<unknown, unknown>) => void;
 
 class LeaderClient extends Client {
-  static readonly serviceName = "relay";
+  static readonly serviceName = "leader-proxy";
 }
 
-export class Relay implements Disposable {
+export class LeaderProxy implements Disposable {
   readonly #leader: () => string | undefined;
   readonly #clients = new Map<string, LeaderClient>();
 
@@ -36,7 +36,7 @@ export class Relay implements Disposable {
     this.#leader = leader;
   }
 
-  /** The service, with calls relayed where it can't answer them. */
+  /** The service, with calls forwarded where it can't answer them. */
   wrap([definition, implementation]: Service): Service {
     const handlers = Object.entries(definition).map(([name, method]) => {
       const own = implementation[name];
@@ -62,7 +62,7 @@ export class Relay implements Disposable {
       const bounds = { deadline: call.getDeadline() };
       const answer = (error: ServiceError | null, value?: unknown): void =>
         error === null ? callback(null, value) : callback(passedOn(error, false));
-      const relayed = client.makeUnaryRequest(
+      const forwarded = client.makeUnaryRequest(
         path,
         requestSerialize,
         responseDeserialize,
@@ -71,7 +71,7 @@ export class Relay implements Disposable {
         bounds,
         answer,
       );
-      call.once("cancelled", () => relayed.cancel());
+      call.once("cancelled", () => forwarded.cancel());
     };
   }
 
@@ -84,7 +84,7 @@ export class Relay implements Disposable {
       }
       const { path, requestSerialize, responseDeserialize } = method;
       const bounds = { deadline: call.getDeadline() };
-      const relayed = client.makeServerStreamRequest(
+      const forwarded = client.makeServerStreamRequest(
         path,
         requestSerialize,
         responseDeserialize,
@@ -92,13 +92,13 @@ export class Relay implements Disposable {
         new Metadata(),
         bounds,
       );
-      call.once("cancelled", () => relayed.cancel());
-      call.on("drain", () => relayed.resume());
-      relayed.on("data", (message: unknown) => {
-        if (!call.write(message)) relayed.pause();
+      call.once("cancelled", () => forwarded.cancel());
+      call.on("drain", () => forwarded.resume());
+      forwarded.on("data", (message: unknown) => {
+        if (!call.write(message)) forwarded.pause();
       });
-      relayed.once("end", () => call.end());
-      relayed.once("error", (error) => {
+      forwarded.once("end", () => call.end());
+      forwarded.once("error", (error) => {
         if (!call.cancelled) call.emit("error", passedOn(error, true));
       });
     };

@@ -53,7 +53,7 @@ export class ScaleCluster implements AsyncDisposable {
   readonly #processes = new Map<string, ChildProcess>();
   #nats: readonly NatsServerPlan[] = [];
   #coordinatorPorts: readonly number[] = [];
-  #trackerPort = 0;
+  #trackerQueries = 0;
   #gossipPort = 0;
   #nodeBuses: NatsBus[] = [];
   bus!: NatsBus;
@@ -112,7 +112,7 @@ export class ScaleCluster implements AsyncDisposable {
     const config = {
       name,
       listen: [endpoint, this.socketOf(name)],
-      trackers: [`127.0.0.1:${this.#trackerPort}`],
+      trackers: [`127.0.0.1:${this.#trackerQueries}`],
       nats: { servers: this.#servers() },
       fabric: ["10.0.0.0/8"],
       publicPrefixes: ["198.18.0.0/15"],
@@ -225,7 +225,7 @@ export class ScaleCluster implements AsyncDisposable {
     const ports = async (count: number): Promise<number[]> => Promise.all(Array.from({ length: count }, freePort));
     this.#nats = await planNatsServers(nats, this.directory);
     this.#coordinatorPorts = await ports(coordinators);
-    [this.#trackerPort = 0, this.#gossipPort = 0] = await ports(2);
+    [this.#trackerQueries = 0, this.#gossipPort = 0] = await ports(2);
     for (const { name, args } of this.#nats) this.#spawn(name, "nats-server", args);
     this.bus = connectBus({ servers: this.#servers(), name: "scale" });
     // Some connections for all nodes, as many nodes would have many.
@@ -264,7 +264,7 @@ export class ScaleCluster implements AsyncDisposable {
   }
 
   #startTracker(): void {
-    const endpoint = `127.0.0.1:${this.#trackerPort}`;
+    const endpoint = `127.0.0.1:${this.#trackerQueries}`;
     const config = {
       name: "tracker1",
       listen: [endpoint],

@@ -5,7 +5,7 @@
 import { once } from "node:events";
 import { buildTcpPacket, parseTcpPacket, tcpFlags } from "../../../src/dataplane/packets/packet.ts";
 import { type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
-import { findLink } from "../../../src/kernel/devices/device.ts";
+import { findDevice } from "../../../src/kernel/devices/device.ts";
 import { NflogSubscription } from "../../../src/kernel/nftables/nflog.ts";
 import type { LoggedPacket } from "../../../src/kernel/nftables/nflog-source.ts";
 import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
@@ -65,7 +65,7 @@ const applied = nftables.run(`table inet t {
 if (!applied.ok) throw new Error(applied.message);
 using raw = new RawIpSocket();
 using route = openRouteSocket();
-const device = findLink(route, "lo")?.index;
+const device = findDevice(route, "lo")?.index;
 
 const one = new Collector();
 const two = new Collector();

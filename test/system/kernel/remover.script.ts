@@ -9,7 +9,7 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { addressFamilies, parseIpAddress } from "../../../src/flow/address.ts";
-import { deleteLink, listDevices, setLinkUp } from "../../../src/kernel/devices/device.ts";
+import { deleteDevice, listDevices, setDeviceUp } from "../../../src/kernel/devices/device.ts";
 import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
 import { findNeighbour } from "../../../src/kernel/routing/neighbour.ts";
 import { deleteRoute, listRoutes } from "../../../src/kernel/routing/route.ts";
@@ -129,8 +129,8 @@ function removals(): readonly Removal[] {
     ...tunnels().flatMap(({ name }) => [
       { thing: `addresses of ${name}`, remove: () => ip("addr", "flush", "dev", name) },
       { thing: `neighbours of ${name}`, remove: () => ip("neigh", "flush", "nud", "permanent", "dev", name) },
-      { thing: `${name} being up`, remove: () => setLinkUp(routes, name, false) },
-      { thing: `device ${name}`, remove: () => deleteLink(routes, name) },
+      { thing: `${name} being up`, remove: () => setDeviceUp(routes, name, false) },
+      { thing: `device ${name}`, remove: () => deleteDevice(routes, name) },
     ]),
     ...settings
       .filter(({ found, ours }) => !ours.includes(found))

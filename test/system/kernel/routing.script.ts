@@ -1,7 +1,7 @@
 /** Creates and removes devices, routes and rules, each twice, and prints what `ip` shows in between. */
 import { execFileSync } from "node:child_process";
 import { type IpAddress, parseIpAddress, parsePrefix } from "../../../src/flow/address.ts";
-import { deleteLink, findLink, listDevices, setLinkUp } from "../../../src/kernel/devices/device.ts";
+import { deleteDevice, findDevice, listDevices, setDeviceUp } from "../../../src/kernel/devices/device.ts";
 import { ensureTunnel } from "../../../src/kernel/devices/tunnel.ts";
 import { type Vxlan, vxlanType } from "../../../src/kernel/devices/vxlan.ts";
 import { KernelError } from "../../../src/kernel/kernel-error.ts";
@@ -53,13 +53,13 @@ function links() {
   const again = ensureVxlan(vxlan);
   const seen = ip("link show baton7");
   const shrunk = ensureVxlan({ ...vxlan, mtu: 1300 });
-  setLinkUp(socket, "baton7", false);
-  const down = findLink(socket, "baton7");
+  setDeviceUp(socket, "baton7", false);
+  const down = findDevice(socket, "baton7");
   const raised = ensureVxlan({ ...vxlan, mtu: 1300 });
   const moved = ensureVxlan({ ...vxlan, remote: address("10.77.0.13"), checksum: false });
   const movedSeen = ip("link show baton7");
   ensureVxlan({ ...vxlan, mtu: 1234 });
-  const resized = findLink(socket, "baton7");
+  const resized = findDevice(socket, "baton7");
   const six = ensureVxlan({
     ...vxlan,
     name: "baton8",
@@ -76,8 +76,8 @@ function links() {
   });
   const foreign = refusal(() => ensureVxlan({ ...vxlan, name: "eth0" }));
   const devices = listDevices(socket);
-  const deleted = [deleteLink(socket, "baton7"), deleteLink(socket, "baton7"), deleteLink(socket, "baton8")];
-  const gone = findLink(socket, "baton7") === undefined;
+  const deleted = [deleteDevice(socket, "baton7"), deleteDevice(socket, "baton7"), deleteDevice(socket, "baton8")];
+  const gone = findDevice(socket, "baton7") === undefined;
   return {
     first,
     again,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { supportedTunnels } from "../../../src/agent/kernel/routing-kernel.ts";
-import { linkMessage } from "../../../src/kernel/devices/device.ts";
+import { deviceMessage } from "../../../src/kernel/devices/device.ts";
 import { type ErrnoName, KernelError } from "../../../src/kernel/kernel-error.ts";
 import type { NetlinkSocket } from "../../../src/kernel/netlink/netlink.ts";
 
@@ -12,7 +12,7 @@ function refusing(errno: ErrnoName): NetlinkSocket {
     tryDump: () => ({ ok: true, messages: [] }),
     dump: () => [],
     request(type: number) {
-      if (type === linkMessage.create) throw new KernelError("create vxlan baton0", errno);
+      if (type === deviceMessage.create) throw new KernelError("create vxlan baton0", errno);
       return [];
     },
   };

@@ -3,13 +3,13 @@ import { describe, expect, it } from "vitest";
 import { FlowProof, type ProvenEvent } from "../../../src/authority/flow-proof.ts";
 import type { Role } from "../../../src/authority/role.ts";
 import { encodeFlowEventBatch, senderOf } from "../../../src/rpc/codec/flow-event-codec.ts";
-import { type IdentityWish, testAuthority, testIdentity } from "../../support/identities.ts";
+import { type IdentityRequest, testAuthority, testIdentity } from "../../support/identities.ts";
 
 const nowMs = Date.now();
 const hourMs = 3_600_000;
 const authority = await testAuthority();
 
-async function proofOf(role: Role, name: string, more: Partial<IdentityWish> = {}): Promise<FlowProof> {
+async function proofOf(role: Role, name: string, more: Partial<IdentityRequest> = {}): Promise<FlowProof> {
   return new FlowProof(await testIdentity(authority, { role, name, lifetimeMs: 48 * hourMs, ...more }));
 }
 

@@ -126,8 +126,8 @@ describe("a connection", () => {
     ["ahead", dayMs],
     ["behind", -dayMs],
   ])("with a certificate from a clock that is a day %s is refused, and names the clocks", async (_, byMs) => {
-    const wish = { role: "operate", name: "alice", atMs: Date.now() + byMs } as const;
-    expect(await refusal(await serve(await coordinator()), await testIdentity(authority, wish))).toContain(
+    const asked = { role: "operate", name: "alice", atMs: Date.now() + byMs } as const;
+    expect(await refusal(await serve(await coordinator()), await testIdentity(authority, asked))).toContain(
       "check the clocks",
     );
   });

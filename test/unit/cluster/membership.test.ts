@@ -23,21 +23,21 @@ const config: GossipConfig = {
 const log = createLog({ service: "test", name: "test", level: "error" });
 const key = Buffer.alloc(32, 1).toString("base64");
 
-interface Wish {
+interface MemberOptions {
   readonly seeds?: readonly string[];
   readonly resolve?: (host: string) => Promise<readonly string[]>;
   readonly [setting: string]: unknown;
 }
 
-async function join(name: string, wish: Wish = {}): Promise<ClusterMembership> {
-  const member = await open(name, wish);
+async function join(name: string, options: MemberOptions = {}): Promise<ClusterMembership> {
+  const member = await open(name, options);
   member.join();
   return member;
 }
 
 function open(
   name: string,
-  { resolve, ...section }: Wish = {},
+  { resolve, ...section }: MemberOptions = {},
   loadElsewhere: () => number = () => 0,
 ): Promise<ClusterMembership> {
   const parsed = gossipField.parse(section);

@@ -87,7 +87,7 @@ describe("a bucket change", () => {
   const layout: Layout = { buckets: 4, generation: 1, before: 1 };
   const next: Layout = { buckets: 2, generation: 2, before: 4 };
   let cluster = new FakeCluster();
-  const applyLayouts = (to: Layout) => cluster.conductor.applyLayouts(new Map([[address, to]]));
+  const applyLayouts = (to: Layout) => cluster.reconciler.applyLayouts(new Map([[address, to]]));
   const stateOf = (name: string) => cluster.node(name).agentState;
 
   beforeEach(async () => {
@@ -155,9 +155,9 @@ describe("a bucket change", () => {
     applyLayouts(layout);
     cluster.connect(cluster.node("vm-b"));
     await cluster.settle();
-    const chain = cluster.cluster.chain(address);
-    expect(chain && instancesOf(chain)).toContain("vm-a");
-    expect(chain && hasPart("vm-a", chain)).toBe(false);
+    const addressRemaps = cluster.cluster.addressRemaps(address);
+    expect(addressRemaps && instancesOf(addressRemaps)).toContain("vm-a");
+    expect(addressRemaps && hasPart("vm-a", addressRemaps)).toBe(false);
     expect(republishedPositions(cluster.cluster, address, layout, shards)).toBeUndefined();
     cluster.connect(source);
     await cluster.settle();
@@ -231,7 +231,7 @@ describe("the previous layout", () => {
       },
       stop.signal,
     );
-    cluster.conductor.applyLayouts(changed.next.layouts ?? new Map());
+    cluster.reconciler.applyLayouts(changed.next.layouts ?? new Map());
     await cluster.settle();
     leads = true;
     applied = 9n;

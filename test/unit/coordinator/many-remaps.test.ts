@@ -4,7 +4,7 @@ import { placeMs, placesMax } from "../../../src/coordinator/remaps/start-queue.
 import { GatewayProjection, repeatedProofsMax } from "../../../src/coordinator/state/gateway-projection.ts";
 import { proofsMax } from "../../../src/dataplane/gateway/gateway-check.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
-import type { Chain } from "../../../src/remap/address-remaps.ts";
+import type { AddressRemaps } from "../../../src/remap/address-remaps.ts";
 import type { ProjectionConfig } from "../../../src/remap/projection.ts";
 import type { RemapState } from "../../../src/remap/record.ts";
 import { FakeCluster, ip, publicA, servingCluster } from "../../support/fake-cluster.ts";
@@ -61,18 +61,18 @@ test("the next leader begins the remaps that were waiting", async () => {
 function expectProofAfterWaiting(
   config: ProjectionConfig,
   max: number,
-  copyOf: (id: string, address: IpAddress) => Chain,
+  copyOf: (id: string, address: IpAddress) => AddressRemaps,
 ) {
-  const chains = new Map<string, Chain>();
-  const projection = new GatewayProjection(config, (address) => chains.get(address));
+  const addresses = new Map<string, AddressRemaps>();
+  const projection = new GatewayProjection(config, (address) => addresses.get(address));
   for (let index = 0; index <= max + 1; index++) {
     const address = ip(`198.18.${index >> 8}.${index & 255}`);
-    chains.set(address, copyOf(`r${index}`, address));
+    addresses.set(address, copyOf(`r${index}`, address));
     projection.touch(address);
   }
   const hasNext = (): boolean => projection.state().proofs.some(({ id }) => id.includes(`r${max}`));
   expect([projection.state().proofs.length, hasNext()]).toEqual([max, false]);
-  chains.delete("198.18.0.0");
+  addresses.delete("198.18.0.0");
   projection.touch(ip("198.18.0.0"));
   expect([projection.state().proofs.length, hasNext()]).toEqual([max, true]);
 }
@@ -84,7 +84,8 @@ function renamed({ record, live }: RemapState, id: string, address: IpAddress): 
 
 test("proofs beyond a gateway's limit wait until others have ended", async () => {
   const { cluster } = (await requested(2)).cluster;
-  const { base, pending = expect.fail("no remap is preparing") } = cluster.chain(publicA) ?? expect.fail("no chain");
+  const { base, pending = expect.fail("no remap is preparing") } =
+    cluster.addressRemaps(publicA) ?? expect.fail("no addressRemaps");
   expectProofAfterWaiting(cluster.config, proofsMax, (id, address) => ({
     base: { ...base, address },
     flipped: [],
@@ -96,7 +97,7 @@ test("a drain beyond the limit of repeated proofs gets them when another one has
   const serving = await servingCluster();
   await serving.created(publicA, "vm-b");
   await serving.settle();
-  const { base, flipped } = serving.cluster.chain(publicA) ?? expect.fail("no chain");
+  const { base, flipped } = serving.cluster.addressRemaps(publicA) ?? expect.fail("no addressRemaps");
   expectProofAfterWaiting(serving.cluster.config, repeatedProofsMax, (id, address) => ({
     base: { ...base, address },
     flipped: flipped.map((state) => renamed(state, id, address)),

@@ -1,8 +1,8 @@
-/** Overlapping events at the conductor: a leadership that ends, a removal, a write that fails. */
+/** Overlapping events at the reconciler: a leadership that ends, a removal, a write that fails. */
 import { beforeEach, describe, expect, it } from "vitest";
 import { type FakeCluster, publicA, servingCluster } from "../../support/fake-cluster.ts";
 
-describe("a conductor", () => {
+describe("a reconciler", () => {
   let cluster: FakeCluster;
   beforeEach(async () => {
     cluster = await servingCluster();

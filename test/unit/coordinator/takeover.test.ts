@@ -51,7 +51,7 @@ describe("a new leader (R18)", () => {
 
     it("sends a waiting caller to the next leader if its term ends", async () => {
       const answer = remove();
-      cluster.conductor.stop();
+      cluster.reconciler.stop();
       expect(await answer).toMatchObject({ error: { code: "NOT_LEADER" } });
     });
   });

@@ -5,7 +5,7 @@ import { emptyStatus, type NodeHello } from "../../../src/node/status.ts";
 
 function open(connectMs = 0) {
   const calls: string[] = [];
-  const conductor = {
+  const reconciler = {
     connect({ name }: NodeHello) {
       const endMs = performance.now() + connectMs;
       while (performance.now() < endMs);
@@ -16,7 +16,7 @@ function open(connectMs = 0) {
   };
   const election = { winner: "nobody" as "nobody" | "self" | "other" };
   const waiting = new WaitingNodes({
-    leader: () => (election.winner === "self" ? conductor : undefined),
+    leader: () => (election.winner === "self" ? reconciler : undefined),
     refusal: () => ({ error: { code: "NOT_LEADER", message: election.winner }, final: election.winner === "other" }),
   });
   const end = new AbortController();

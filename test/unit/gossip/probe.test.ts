@@ -55,7 +55,7 @@ describe("a probe", () => {
     expect(cluster.node(1).machine.counters.misdirectedPings).toBe(1);
   });
 
-  it("is relayed for other members, with a nack if the target does not answer", () => {
+  it("is sent for other members, with a nack if the target does not answer", () => {
     const cluster = SmallCluster.settled(2, { probeIntervalMs: 100_000 });
     const request = {
       kind: "indirect-ping",

@@ -991,8 +991,8 @@ describe("a coordinator that takes over", () => {
 describe("the inventory", () => {
   it("refuses changes that conflict with existing mappings or with a remap", async () => {
     const cluster = await openWatched();
-    const add = (wish: Parameters<typeof cluster.inventory.addAddress>[0]) =>
-      cluster.inventory.addAddress(wish, "test");
+    const add = (asked: Parameters<typeof cluster.inventory.addAddress>[0]) =>
+      cluster.inventory.addAddress(asked, "test");
     expect(await add({ address: publicA, instance: "vm-b" })).toMatchObject({ error: { code: "ADDRESS_EXISTS" } });
     expect(await add({ address: publicB, instance: "vm-a", private: ip("10.77.0.11") })).toMatchObject({
       error: { code: "PRIVATE_IN_USE" },

@@ -9,7 +9,7 @@ import { agentConfigSchema } from "../../../src/agent/config.ts";
 import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
 import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
-import { checkedWish, planCluster } from "../../../src/testing/plan.ts";
+import { checkedSpec, planCluster } from "../../../src/testing/plan.ts";
 import { repositoryRoot } from "../../check/files.ts";
 
 const small = { natsServers: 1, trackers: 1, coordinators: 1, instances: ["vm-a"], addresses: [] };
@@ -33,15 +33,15 @@ describe("the plan of a cluster in containers", () => {
     [{ addresses: [at("203.0.113.10"), at("203.0.113.10")] }, "203.0.113.10 is listed twice"],
     [{ addresses: [at("198.51.100.2")] }, "is the address of the client"],
   ])("refuses %j", (change, message) => {
-    expect(() => checkedWish({ ...small, ...change })).toThrow(message);
+    expect(() => checkedSpec({ ...small, ...change })).toThrow(message);
   });
 
   it("refuses a network that is too small", () => {
-    expect(() => planCluster(checkedWish(small), { ...networks, fabric: "10.0.0.0/25" })).toThrow("256 addresses");
+    expect(() => planCluster(checkedSpec(small), { ...networks, fabric: "10.0.0.0/25" })).toThrow("256 addresses");
   });
 
   it("gives no address to two machines of the largest cluster", () => {
-    const { machines } = planCluster(checkedWish(largest), networks);
+    const { machines } = planCluster(checkedSpec(largest), networks);
     const addresses = machines.flatMap(({ address, furtherAddresses }) => [address, ...furtherAddresses]);
     expect(new Set(addresses).size).toBe(5 + 16 + 5 + 1 + 16 * 8);
   });
@@ -54,7 +54,7 @@ describe("the plan of a cluster in containers", () => {
       tracker: trackerConfigSchema,
     };
     const env = { BATON_PUBLIC_DEVICE: "eth0", BATON_FABRIC_DEVICE: "eth1" };
-    const plan = planCluster(checkedWish(largest), networks);
+    const plan = planCluster(checkedSpec(largest), networks);
     const volumes = await clusterFiles(plan, Date.now());
     for (const { name, service } of plan.machines) {
       const files = volumes.find(({ volume }) => volume === name)?.files ?? {};
@@ -67,8 +67,8 @@ describe("the plan of a cluster in containers", () => {
 
   it("has the addresses that compose.yaml gives its containers", () => {
     const { services } = parse(readFileSync(join(repositoryRoot, "compose.yaml"), "utf8"), { merge: true });
-    const [fabric, outside, wish] = services.setup.command;
-    for (const { name, service, address } of planCluster(checkedWish(parse(wish)), { fabric, outside }).machines)
+    const [fabric, outside, spec] = services.setup.command;
+    for (const { name, service, address } of planCluster(checkedSpec(parse(spec)), { fabric, outside }).machines)
       expect(services[service === "gateway" ? "gateway-host" : name].networks.fabric.ipv4_address, name).toBe(address);
   });
 });

@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
-import { linkField, linkHeader, listLinks } from "../../../src/kernel/devices/device.ts";
+import { deviceField, deviceHeader, listBareDevices } from "../../../src/kernel/devices/device.ts";
 import { concatBytes, type NetlinkMessage, textAttribute } from "../../../src/kernel/netlink/attributes.ts";
 
 /** As the kernel describes a device; Linux has `tunl0` and `gre0` as soon as the modules ipip and ip_gre are loaded. */
 function described(index: number, name: string, linkAddress: readonly number[]): NetlinkMessage {
   const address = new Uint8Array(4 + linkAddress.length + (-linkAddress.length & 3));
-  address.set([4 + linkAddress.length, 0, linkField.address, 0, ...linkAddress]);
-  const payload = concatBytes([linkHeader(index), textAttribute(linkField.name, name), address]);
+  address.set([4 + linkAddress.length, 0, deviceField.address, 0, ...linkAddress]);
+  const payload = concatBytes([deviceHeader(index), textAttribute(deviceField.name, name), address]);
   return { type: 16, flags: 0, sequence: 1, port: 0, payload };
 }
 
@@ -20,7 +20,7 @@ test("a device whose link-layer address is not an Ethernet address has none", ()
       Array.from({ length: 20 }, (_, i) => i),
     ),
   ];
-  expect(listLinks({ dump }).map(({ name, linkAddress }) => [name, linkAddress])).toEqual([
+  expect(listBareDevices({ dump }).map(({ name, linkAddress }) => [name, linkAddress])).toEqual([
     ["eth0", "02:00:00:00:00:01"],
     ["tunl0", ""],
     ["ib0", ""],
