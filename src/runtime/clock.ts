@@ -1,13 +1,62 @@
 /** Time as an argument, so that code that depends on it can be tested without waiting. */
+import { setTimeout as delay } from "node:timers/promises";
 
 export interface Clock {
   /** Milliseconds since the Unix epoch. May jump. For times that others read. */
   nowMs(): number;
   /** Milliseconds since an arbitrary moment. Never goes back. For durations and deadlines. */
   monotonicMs(): number;
+  /** Resolves after `ms`. Throws the abort reason as soon as the signal aborts. */
+  sleep(ms: number, signal: AbortSignal): Promise<void>;
+  /**
+   * Returns a signal that aborts with a `TimeoutError` after `ms`, or earlier with the reason of `signal`. It does not
+   * keep the process running.
+   */
+  timeout(ms: number, signal?: AbortSignal): AbortSignal;
+  /** Calls `work` after the messages that have arrived are read, and those that were written are sent. */
+  defer(work: () => void): void;
+  /** Calls `work` once after `ms`, unless the result is disposed before. */
+  after(ms: number, work: () => void): Disposable;
+  /** Calls `work` every `ms`, until the result is disposed. */
+  every(ms: number, work: () => void): Disposable;
 }
 
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),
+  async sleep(ms, signal) {
+    signal.throwIfAborted();
+    try {
+      await delay(ms, undefined, { signal });
+    } catch (error) {
+      signal.throwIfAborted();
+      throw error;
+    }
+  },
+  // On Node.js 20 the garbage collector removes an `AbortSignal.timeout` that only `AbortSignal.any` refers to, and it
+  // then never aborts. Here the timer refers to the controller.
+  timeout(ms, signal) {
+    const controller = new AbortController();
+    setTimeout(() => controller.abort(timeoutError()), ms).unref();
+    return signal === undefined ? controller.signal : AbortSignal.any([signal, controller.signal]);
+  },
+  defer: (work) => void setImmediate(work),
+  after(ms, work) {
+    const timer = setTimeout(work, ms);
+    return { [Symbol.dispose]: () => clearTimeout(timer) };
+  },
+  every(ms, work) {
+    const timer = setInterval(work, ms);
+    return { [Symbol.dispose]: () => clearInterval(timer) };
+  },
 };
+
+/** The reason of a signal from {@link Clock.timeout}. It equals that of `AbortSignal.timeout`. */
+export function timeoutError(): Error {
+  return new DOMException("The operation was aborted due to timeout", "TimeoutError");
+}
+
+/** Resolves when work that is deferred now would run. */
+export function nextTurn(clock: Clock): Promise<void> {
+  return new Promise((resolve) => clock.defer(resolve));
+}

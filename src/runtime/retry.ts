@@ -1,5 +1,5 @@
 /** Waiting and retrying, until a signal aborts. */
-import { setTimeout as delay } from "node:timers/promises";
+import { type Clock, systemClock } from "./clock.ts";
 
 export interface RetryOptions {
   readonly signal: AbortSignal;
@@ -12,6 +12,7 @@ export interface RetryOptions {
   readonly attempts?: number;
   /** Returns numbers from 0 to 1. */
   readonly random?: () => number;
+  readonly clock?: Clock;
 }
 
 /**
@@ -30,7 +31,7 @@ export async function retry<T>(op: (attempt: number) => Promise<T>, options: Ret
       if (attempt === options.attempts) throw error;
       const waitMs = random() * backoffBoundMs(attempt, options.initialMs, options.maxMs);
       options.onError(error, attempt, waitMs);
-      await sleep(waitMs, options.signal);
+      await (options.clock ?? systemClock).sleep(waitMs, options.signal);
     }
   }
 }
@@ -40,14 +41,8 @@ export function backoffBoundMs(attempt: number, initialMs: number, maxMs: number
 }
 
 /** Throws the abort reason as soon as the signal aborts. */
-export async function sleep(ms: number, signal: AbortSignal): Promise<void> {
-  signal.throwIfAborted();
-  try {
-    await delay(ms, undefined, { signal });
-  } catch (error) {
-    signal.throwIfAborted();
-    throw error;
-  }
+export function sleep(ms: number, signal: AbortSignal): Promise<void> {
+  return systemClock.sleep(ms, signal);
 }
 
 export interface WaitOptions {

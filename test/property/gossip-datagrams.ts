@@ -5,12 +5,14 @@
  * Every datagram must be counted, none may throw, and memory must not grow from the first quarter of the run to the
  * last. Otherwise, the script prints the seed and ends with exit code 1.
  */
+
 import { lanConfig } from "../../src/gossip/config.ts";
 import { Envelope } from "../../src/gossip/io/envelope.ts";
 import { Gossip } from "../../src/gossip/io/node.ts";
 import { noTraffic, type Transport, type TransportHandlers } from "../../src/gossip/io/transport.ts";
 import type { PacketMessage } from "../../src/gossip/message.ts";
 import { encodePacket } from "../../src/gossip/wire.ts";
+import { systemClock } from "../../src/runtime/clock.ts";
 
 const count = Number(process.argv[2] ?? 10_000_000);
 const seed = Number(process.argv[3] ?? 1);
@@ -43,7 +45,7 @@ const transport: Transport = {
   [Symbol.asyncDispose]: async () => undefined,
 };
 let nowMs = 0;
-const clock = { nowMs: () => nowMs, monotonicMs: () => nowMs };
+const clock = { ...systemClock, nowMs: () => nowMs, monotonicMs: () => nowMs };
 await using gossip = new Gossip(
   {
     config: lanConfig,

@@ -2,6 +2,7 @@
  * The core of a coordinator with nodes, trackers and a store that a test controls. States and statuses wait in queues,
  * so that they can be delivered in any order, lost or repeated. Flows are represented by their number at each instance.
  */
+
 import pino from "pino";
 import {
   type Answer,
@@ -27,6 +28,7 @@ import {
 import type { AgentState, GatewayState } from "../../src/node/state.ts";
 import { type RemapRecord, takeUp } from "../../src/remap/record.ts";
 import { defaultPolicy, type Remap, type RemapPolicy } from "../../src/remap/remap.ts";
+import { systemClock } from "../../src/runtime/clock.ts";
 import { FakeNode } from "./fake-node.ts";
 
 export function ip(text: string): IpAddress {
@@ -383,7 +385,7 @@ export class FakeCluster {
         audit: note,
         takenOver: () => undefined,
       },
-      clock: { nowMs: () => this.nowMs, monotonicMs: () => this.nowMs },
+      clock: { ...systemClock, nowMs: () => this.nowMs, monotonicMs: () => this.nowMs },
       later: (work) => (this.slowEvaluation ? void this.#evaluations.push(work) : work()),
       newId: () => `r${++this.#ids}`,
       leads: () => this.lost === undefined,

@@ -1,4 +1,5 @@
 /** What a source reports about the connections that it still serves (SPEC R8, R10, R11). */
+
 import pino from "pino";
 import { beforeEach, describe, expect, test } from "vitest";
 import { DrainWatch } from "../../../src/agent/drain/drain-watch.ts";
@@ -9,6 +10,7 @@ import type { FlowKey } from "../../../src/flow/flow.ts";
 import type { TcpSocketState } from "../../../src/flow/observe.ts";
 import type { TcpSocket } from "../../../src/kernel/sockets/sock-diag-codec.ts";
 import type { AgentState } from "../../../src/node/state.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { agentState, ip, plain, sourceLink, states } from "../dataplane/agent-states.ts";
 
 const own = ip("10.77.0.11");
@@ -35,7 +37,7 @@ class Rig {
   readonly empty: string[] = [];
   readonly muted: string[] = [];
   nowMs = 0;
-  readonly clock = { nowMs: () => this.nowMs, monotonicMs: () => this.nowMs };
+  readonly clock = { ...systemClock, nowMs: () => this.nowMs, monotonicMs: () => this.nowMs };
   readonly log = pino({ level: "silent" });
   counted = Promise.withResolvers<void>();
   readonly lookup = async (keys: readonly FlowKey[]) => keys.map((key) => this.#answer(key));

@@ -15,6 +15,7 @@ import type { Follow } from "../../../src/node/state.ts";
 import { agentStateBytes } from "../../../src/rpc/codec/agent-state-bytes.ts";
 import { desiredStateCodec } from "../../../src/rpc/codec/desired-state.ts";
 import { digestOfState } from "../../../src/rpc/codec/fields.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { agentState, ip, plain } from "../dataplane/agent-states.ts";
 
@@ -89,7 +90,7 @@ class Rig {
         this.spokenFor = [...all];
       },
     },
-    clock: { nowMs: () => this.nowMs, monotonicMs: () => this.nowMs },
+    clock: { ...systemClock, nowMs: () => this.nowMs, monotonicMs: () => this.nowMs },
     log: pino({ level: "silent" }),
   });
 

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { ClusterEvents, clusterStream } from "../../../src/cluster/events.ts";
 import type { Membership, MembershipChange } from "../../../src/cluster/membership.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { createLog } from "../../../src/runtime/log.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { Believed, member } from "../../support/membership.ts";
@@ -37,7 +38,7 @@ class Scene implements AsyncDisposable {
       if (sequence > last) this.published.push({ subject, body: encodedTextOf(data) });
       return sequence;
     };
-    const clock = { nowMs: () => this.nowMs, monotonicMs: () => this.nowMs };
+    const clock = { ...systemClock, nowMs: () => this.nowMs, monotonicMs: () => this.nowMs };
     this.#running.push(new ClusterEvents({ membership, term, bus: { publish }, clock, log }).run(this.#end.signal));
   }
 

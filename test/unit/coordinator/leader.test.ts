@@ -1,4 +1,5 @@
 /** How a leader reacts to changes in the store that it did not write itself. */
+
 import pino from "pino";
 import { beforeEach, describe, expect, it } from "vitest";
 import { encodeEpoch, epochKey } from "../../../src/bus/epoch-record.ts";
@@ -6,6 +7,7 @@ import { type LeaderOptions, takeOver } from "../../../src/coordinator/leader.ts
 import { Mirror } from "../../../src/coordinator/store/mirror.ts";
 import { encodeEntry, leaseKey, remapKey } from "../../../src/coordinator/store/stored.ts";
 import type { LayoutMap } from "../../../src/flow/layout.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { ip, prefix } from "../../support/fake-cluster.ts";
 
 const process = "p1";
@@ -45,7 +47,7 @@ describe("a leader", () => {
       mirror,
       projection: { fabric: [prefix("10.77.0.0/24")], publicPrefixes: [], probeSource: ip("192.0.2.1") },
       bounds: { preparingMs: 1, armingMs: 1 },
-      clock: { nowMs: () => 0, monotonicMs: () => 0 },
+      clock: { ...systemClock, nowMs: () => 0, monotonicMs: () => 0 },
       events: { remapChanged: () => undefined, takenOver: () => undefined },
       log: pino({ level: "silent" }),
     };

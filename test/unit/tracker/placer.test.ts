@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { Placer } from "../../../src/coordinator/shards/placer.ts";
 import { type Candidate, takesShards } from "../../../src/placement/candidate.ts";
 import type { Move } from "../../../src/placement/move.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { MemoryCandidates, SharedEpochs } from "../../support/epochs.ts";
 import { candidates, countOf } from "../../support/placement.ts";
@@ -18,7 +19,7 @@ class Cluster implements AsyncDisposable {
 
   constructor(size: number) {
     this.views = candidates(size).map(() => new MemoryCandidates(candidates(size)));
-    const clock = { nowMs: () => this.#nowMs, monotonicMs: () => this.#nowMs };
+    const clock = { ...systemClock, nowMs: () => this.#nowMs, monotonicMs: () => this.#nowMs };
     this.#runs = this.views.map(async (view, index) => {
       const placer = new Placer({
         shards: 8,

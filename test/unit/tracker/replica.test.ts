@@ -8,6 +8,7 @@ import {
   resyncSubject,
 } from "../../../src/flow/events.ts";
 import type { Flow } from "../../../src/flow/flow.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import type { FlowStore } from "../../../src/tracker/flow-store.ts";
 import { ShardReplica } from "../../../src/tracker/replica.ts";
@@ -51,7 +52,7 @@ describe("a copy of a shard", () => {
 
   const start = (rebuildSettleMs = 0): ShardReplica => {
     stop = new AbortController();
-    const clock = { nowMs: () => nowMs, monotonicMs: () => nowMs };
+    const clock = { ...systemClock, nowMs: () => nowMs, monotonicMs: () => nowMs };
     const replica = new ShardReplica({
       shard: 0,
       bus,

@@ -2,12 +2,14 @@
  * Tests trackers in one process, on a bus in memory and with databases of their own: how copies of shards are created,
  * moved and deleted (SPEC H1 to H6).
  */
+
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { decodeResyncRequest } from "../../../src/bus/resync-request.ts";
 import { type FlowEvent, resyncAllSubject } from "../../../src/flow/events.ts";
 import type { TrackerMember } from "../../../src/placement/assignment.ts";
 import type { PeerReport, Peers, ShardRow } from "../../../src/placement/peers.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { FlowStore } from "../../../src/tracker/flow-store.ts";
 import { handoffsMax, Tracker } from "../../../src/tracker/tracker.ts";
@@ -126,7 +128,7 @@ describe("a tracker", { timeout: 30_000 }, () => {
   });
   const node = (name: string): Node => {
     const store = new FlowStore(join(directory.path, name));
-    const clock = { nowMs: () => nowMs, monotonicMs: () => nowMs };
+    const clock = { ...systemClock, nowMs: () => nowMs, monotonicMs: () => nowMs };
     const parts = { bus, store, peers, clock, log: quietLog, rebuildSettleMs: 0, onBatch: () => {} };
     const tracker = new Tracker({ name, endpoint: name, shards, ...parts });
     return new Node(name, tracker, store);
