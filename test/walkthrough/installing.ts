@@ -58,7 +58,7 @@ const maintenance: readonly Step[] = [
   ...on(
     "vm-b",
     run("nft list ruleset", /table inet baton /),
-    write("/run/override", blockWith("docs/remaps.md", "PrivateDevices")),
+    write("/run/override", blockWith("docs/channels.md", "PrivateDevices")),
     // `systemctl edit` needs a terminal.
     run(`systemctl() { SYSTEMD_EDITOR="cp /run/override" script -qec "systemctl $*" /dev/null; }`),
     run("systemctl edit baton-agent"),

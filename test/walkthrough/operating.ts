@@ -87,6 +87,13 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     run("baton addresses rm 203.0.113.11"),
     exits(1, run("baton addresses | grep -F -e ::11\\  -e 113.11", empty)),
   ],
+  "evacuate an instance": [
+    ...up("--instances 2 --trackers 1"),
+    run("baton evacuate vm-a --dry-run", /to vm-b +203\.0\.113\.10/),
+    isAt("vm-a"),
+    run("baton evacuate vm-a --deadline 30m --on-deadline cut --wait completed", /completed/),
+    isAt("vm-b"),
+  ],
   "move ports": [
     ...up("--instances 2 --trackers 1"),
     run("baton remap 203.0.113.10 --to vm-b --port tcp/443,udp/443"),
