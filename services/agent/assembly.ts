@@ -22,6 +22,7 @@ import { UnknownPackets, unknownPacketLog } from "../../src/agent/follow/unknown
 import { HostHealth } from "../../src/agent/host-health.ts";
 import type { Hosting } from "../../src/agent/hosting/hosting.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
+import type { ChannelKind } from "../../src/api/policy.ts";
 import { muteSockets } from "../../src/dataplane/agent/flow-sets.ts";
 import { logGroups } from "../../src/dataplane/nft/names.ts";
 import type { FlowKey } from "../../src/flow/flow.ts";
@@ -35,7 +36,6 @@ import { RawIpSocket } from "../../src/kernel/sockets/raw-socket.ts";
 import { canDestroyTcpSockets, openSockDiag } from "../../src/kernel/sockets/sock-diag.ts";
 import { countTcpSockets, listTcpActivity } from "../../src/kernel/sockets/tcp-activity.ts";
 import type { Fence } from "../../src/node/fence.ts";
-import type { ChannelKind } from "../../src/node/state.ts";
 import type { NodeHello } from "../../src/node/status.ts";
 import { NodeClient, type NodeClientEvent } from "../../src/rpc/client/node-client.ts";
 import { TrackerClient } from "../../src/rpc/client/tracker-client.ts";

@@ -1,9 +1,8 @@
 /** Options of the commands that start remaps, and the policy that follows from them. */
 import { type Command, InvalidArgumentError, Option } from "commander";
+import type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../../src/api/policy.ts";
+import { defaultUdpPolicy, parseUdpChoice } from "../../src/api/udp-policy.ts";
 import { type Port, parsePort, sortedPorts } from "../../src/flow/port.ts";
-import { type ChannelKind, defaultUdpPolicy, type ReturnPath, type UnknownPolicy } from "../../src/node/state.ts";
-import type { OnDeadline, RemapPolicy } from "../../src/remap/remap.ts";
-import { parseUdpChoice } from "../../src/remap/udp-choice.ts";
 import { durationArgument } from "./command.ts";
 
 type UdpChoice = NonNullable<ReturnType<typeof parseUdpChoice>>;

@@ -3,10 +3,10 @@
  * other output gets one line per phase.
  */
 
+import { hasReached, type RemapGoal } from "../../src/api/goal.ts";
+import type { Remap } from "../../src/api/remap.ts";
 import { placeOfPort } from "../../src/inventory/port-mappings.ts";
 import { onlyEndsRelay } from "../../src/remap/entry.ts";
-import { hasReached, type RemapGoal } from "../../src/remap/goal.ts";
-import type { Remap } from "../../src/remap/remap.ts";
 import { remapToJson } from "../../src/remap/report.ts";
 import type { BatonClient } from "../../src/rpc/client/baton-client.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";

@@ -1,8 +1,8 @@
 /** Prometheus metrics of a coordinator. */
 import { Counter, Gauge, Histogram, Registry } from "prom-client";
+import { type Remap, remapPhases } from "../../src/api/remap.ts";
 import type { Leader } from "../../src/coordinator/leader.ts";
 import type { Move } from "../../src/placement/move.ts";
-import { type Remap, remapPhases } from "../../src/remap/remap.ts";
 
 const switchBucketsMs = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000];
 const storeBucketsMs = [1, 2, 5, 10, 20, 50, 100, 500, 1_000];

@@ -4,13 +4,14 @@
  * Owns the applied state with its fence, and the order in which the agent's parts receive a new state.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
+import type { BatonError } from "../api/error.ts";
+import type { ChannelKind } from "../api/policy.ts";
 import { checkAgentState } from "../dataplane/agent/agent-check.ts";
 import { beginSettling } from "../dataplane/agent/elements.ts";
 import type { ConntrackUsage } from "../kernel/conntrack/conntrack.ts";
 import type { Removals } from "../kernel/removals.ts";
-import type { BatonError } from "../node/error.ts";
 import { type Fence, type FenceVerdict, judgeFence, withUnknownState } from "../node/fence.ts";
-import type { AgentAddress, AgentState, ChannelKind, LinkId } from "../node/state.ts";
+import type { AgentAddress, AgentState, LinkId } from "../node/state.ts";
 import type { NodeFault, NodeStatus } from "../node/status.ts";
 import type { DesiredStateOf } from "../rpc/codec/desired-state.ts";
 import type { KeptState } from "../runtime/kept-state.ts";

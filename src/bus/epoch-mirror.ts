@@ -65,7 +65,7 @@ export class EpochMirror {
     if (epoch > this.#highest) this.#highest = epoch;
     const decoded = decodeEpoch(epoch, value, this.#options.shards);
     if (decoded.ok) this.#validate(key, decoded.value);
-    else this.#reject(epoch, key, decoded.message);
+    else this.#reject(epoch, key, decoded.error);
     this.#wake();
   }
 

@@ -11,6 +11,7 @@
  * layout put them. Unknown keys are ignored, so that later versions can add some.
  */
 import { z } from "zod";
+import { type Result, reject } from "../api/result.ts";
 import { type IpAddress, parseIpAddress } from "../flow/address.ts";
 import { shardsMax } from "../flow/events.ts";
 import { bucketsMax, type Layout, type LayoutMap, layoutGenerationMax, layoutsMax } from "../flow/layout.ts";
@@ -53,10 +54,6 @@ const record = z.object({
   buckets: z.record(z.string(), layout).optional(),
 });
 
-export type DecodedEpoch =
-  | { readonly ok: true; readonly value: Assignment }
-  | { readonly ok: false; readonly message: string };
-
 export function epochKey(epoch: bigint): string {
   return `epoch.${epoch}`;
 }
@@ -83,29 +80,29 @@ export function encodeEpoch({ epoch, holders, layouts }: Assignment, writer: str
 }
 
 /** `shards` is the cluster's number of shards, which never changes. */
-export function decodeEpoch(epoch: bigint, data: Uint8Array, shards: number): DecodedEpoch {
+export function decodeEpoch(epoch: bigint, data: Uint8Array, shards: number): Result<Assignment, string> {
   if (data.length > epochRecordBytesMax)
-    return fault(`the record has ${data.length} bytes; the maximum is ${epochRecordBytesMax}`);
+    return reject(`the record has ${data.length} bytes; the maximum is ${epochRecordBytesMax}`);
   let json: unknown;
   try {
     json = JSON.parse(Buffer.from(data).toString("utf8"));
   } catch {
-    return fault("not JSON");
+    return reject("not JSON");
   }
   const parsed = record.safeParse(json);
   if (!parsed.success) {
     const [issue] = parsed.error.issues;
     // The messages of this schema's own rules state only what is expected.
     const expected = issue?.code === "custom" || issue?.code === "invalid_format" ? "expected " : "";
-    return fault(`${issue?.path.join(".") || "the record"}: ${expected}${issue?.message ?? "invalid"}`);
+    return reject(`${issue?.path.join(".") || "the record"}: ${expected}${issue?.message ?? "invalid"}`);
   }
   const { members, shards: entries, epoch: stated } = parsed.data;
-  if (BigInt(stated) !== epoch) return fault(`epoch: expected ${epoch} as in the key, found ${stated}`);
-  if (entries.length !== shards) return fault(`shards: expected ${shards} entries, found ${entries.length}`);
+  if (BigInt(stated) !== epoch) return reject(`epoch: expected ${epoch} as in the key, found ${stated}`);
+  if (entries.length !== shards) return reject(`shards: expected ${shards} entries, found ${entries.length}`);
   const byName = new Map(members.map((member) => [member.name, member]));
-  if (byName.size !== members.length) return fault("members: two members have the same name");
+  if (byName.size !== members.length) return reject("members: two members have the same name");
   if (new Set(members.map(({ endpoint }) => endpoint)).size !== members.length)
-    return fault("members: two members have the same endpoint");
+    return reject("members: two members have the same endpoint");
   const layouts = readLayouts(parsed.data.buckets ?? {}, shards);
   if (!layouts.ok) return layouts;
   const read = readHolders(epoch, entries, byName);
@@ -115,17 +112,17 @@ export function decodeEpoch(epoch: bigint, data: Uint8Array, shards: number): De
 function readLayouts(
   entries: Readonly<Record<string, z.infer<typeof layout>>>,
   shards: number,
-): { readonly ok: true; readonly value: LayoutMap } | { readonly ok: false; readonly message: string } {
+): Result<LayoutMap, string> {
   const layouts = new Map<IpAddress, Layout>();
   const named = Object.entries(entries);
   if (named.length > layoutsMax)
-    return fault(`buckets: expected at most ${layoutsMax} addresses, found ${named.length}`);
+    return reject(`buckets: expected at most ${layoutsMax} addresses, found ${named.length}`);
   for (const [text, { buckets, generation, before }] of named) {
     const address = parseIpAddress(text);
-    if (address !== text) return fault(`buckets: expected addresses in their canonical form, found ${text}`);
+    if (address !== text) return reject(`buckets: expected addresses in their canonical form, found ${text}`);
     const most = Math.max(buckets, before ?? 1);
     if (most > shards)
-      return fault(`buckets.${text}: expected at most ${shards} buckets, one for each shard, found ${most}`);
+      return reject(`buckets.${text}: expected at most ${shards} buckets, one for each shard, found ${most}`);
     layouts.set(address, { buckets, generation, ...(before !== undefined && { before }) });
   }
   return { ok: true, value: layouts };
@@ -137,24 +134,20 @@ function readHolders(
   epoch: bigint,
   entries: readonly Entry[],
   members: ReadonlyMap<string, TrackerMember>,
-): DecodedEpoch {
+): Result<Assignment, string> {
   const holders: ShardHolders[] = [];
   for (const [shard, entry] of entries.entries()) {
     const primary = members.get(entry.primary);
-    if (primary === undefined) return fault(`shards.${shard}.primary: ${entry.primary} is not among the members`);
+    if (primary === undefined) return reject(`shards.${shard}.primary: ${entry.primary} is not among the members`);
     const pinned = entry.pinned === true ? { pinned: true as const } : {};
     if (entry.standby === undefined) {
       holders.push({ primary, ...pinned });
       continue;
     }
     const standby = members.get(entry.standby);
-    if (standby === undefined) return fault(`shards.${shard}.standby: ${entry.standby} is not among the members`);
-    if (standby === primary) return fault(`shards.${shard}: primary and standby are the same member`);
+    if (standby === undefined) return reject(`shards.${shard}.standby: ${entry.standby} is not among the members`);
+    if (standby === primary) return reject(`shards.${shard}: primary and standby are the same member`);
     holders.push({ primary, standby, ...pinned });
   }
   return { ok: true, value: { epoch, holders } };
-}
-
-function fault(message: string): { readonly ok: false; readonly message: string } {
-  return { ok: false, message };
 }

@@ -332,7 +332,7 @@ export class FlowPublisher implements AsyncDisposable {
   #receiveResync(data: Uint8Array): void {
     const request = decodeResyncRequest(data, this.#options.shards);
     if (request.ok) this.#askForSnapshot(request.value.shard, `a tracker requested it: ${request.value.reason}`);
-    else this.#options.onMalformed?.(request.message);
+    else this.#options.onMalformed?.(request.error);
   }
 
   #askForLost(): void {

@@ -76,7 +76,7 @@ export class KvEpochLog implements EpochHistory {
   #encode(next: Assignment): Uint8Array {
     const data = encodeEpoch(next, this.#writer);
     const decoded = decodeEpoch(next.epoch, data, this.#options.shards);
-    if (!decoded.ok) throw new RangeError(`invalid epoch record: ${decoded.message}`);
+    if (!decoded.ok) throw new RangeError(`invalid epoch record: ${decoded.error}`);
     return data;
   }
 

@@ -1,4 +1,5 @@
 /** A tracker's request for an instance's flows in one shard, as JSON: `{"shard":3,"reason":"…"}`. */
+import type { Result } from "../api/result.ts";
 
 export interface ResyncRequest {
   readonly shard: number;
@@ -13,23 +14,19 @@ export function encodeResyncRequest({ shard, reason }: ResyncRequest): Uint8Arra
   return Buffer.from(JSON.stringify({ shard, reason: reason.slice(0, reasonCharactersMax) }));
 }
 
-export type DecodedResyncRequest =
-  | { readonly ok: true; readonly value: ResyncRequest }
-  | { readonly ok: false; readonly message: string };
-
-export function decodeResyncRequest(data: Uint8Array, shards: number): DecodedResyncRequest {
+export function decodeResyncRequest(data: Uint8Array, shards: number): Result<ResyncRequest, string> {
   if (data.length > requestBytesMax)
-    return { ok: false, message: `the request has ${data.length} bytes; the maximum is ${requestBytesMax}` };
+    return { ok: false, error: `the request has ${data.length} bytes; the maximum is ${requestBytesMax}` };
   let found: unknown;
   try {
     found = JSON.parse(Buffer.from(data).toString("utf8"));
   } catch {
-    return { ok: false, message: "not JSON" };
+    return { ok: false, error: "not JSON" };
   }
   const { shard, reason } = (found ?? {}) as { shard?: unknown; reason?: unknown };
   if (typeof shard !== "number" || !Number.isInteger(shard) || shard < 0 || shard >= shards)
-    return { ok: false, message: `shard: expected a whole number from 0 to ${shards - 1}` };
+    return { ok: false, error: `shard: expected a whole number from 0 to ${shards - 1}` };
   if (typeof reason !== "string" || reason.length > reasonCharactersMax)
-    return { ok: false, message: `reason: expected a text of at most ${reasonCharactersMax} characters` };
+    return { ok: false, error: `reason: expected a text of at most ${reasonCharactersMax} characters` };
   return { ok: true, value: { shard, reason } };
 }

@@ -1,21 +1,12 @@
 /** What the npm package exports as `baton/client`. */
 import "../runtime/standard-library.ts";
 
+export type { BatonError, ErrorCode } from "../api/error.ts";
+export type { RemapGoal } from "../api/goal.ts";
+export type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../api/policy.ts";
+export type { Remap, RemapChannel, RemapFlows, RemapOutcome, RemapPhase, WaitingFor } from "../api/remap.ts";
 export type { Flow, FlowKey, FlowState, Protocol } from "../flow/flow.ts";
 export type { Port } from "../flow/port.ts";
-export type { BatonError, ErrorCode } from "../node/error.ts";
-export type { ChannelKind, ReturnPath, UnknownPolicy } from "../node/state.ts";
-export type { RemapGoal } from "../remap/goal.ts";
-export type {
-  OnDeadline,
-  Remap,
-  RemapChannel,
-  RemapFlows,
-  RemapOutcome,
-  RemapPhase,
-  RemapPolicy,
-  WaitingFor,
-} from "../remap/remap.ts";
 export type {
   CallOptions,
   ClientOptions,

@@ -250,7 +250,7 @@ function envelopeOf({ label, encryption }: GossipSection, identity: Identity | u
   const { mode, keys } = encryption.keys.length > 0 ? encryption : (identity?.trust.gossip ?? encryption);
   if (keys.length === 0) return { label, mode, keyring: undefined };
   const keyring = Keyring.parse(keys);
-  if (!keyring.ok) throw new ServiceError(`gossip.encryption.keys: ${keyring.message}`);
+  if (!keyring.ok) throw new ServiceError(`gossip.encryption.keys: ${keyring.error}`);
   return { label, mode, keyring: keyring.value };
 }
 

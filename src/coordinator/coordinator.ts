@@ -6,15 +6,16 @@
  * with NOT_LEADER and the leader's endpoint.
  */
 
+import type { DetailedError } from "../api/error.ts";
+import type { Remap } from "../api/remap.ts";
+import type { Result } from "../api/result.ts";
 import type { KvBucket } from "../bus/kv.ts";
 import { replicationVersionMin } from "../bus/nats-version.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { PortSelection } from "../flow/port.ts";
 import type { NodeHello } from "../node/status.ts";
 import { hasEnded } from "../remap/phase.ts";
-import type { Remap } from "../remap/remap.ts";
 import { remapOf } from "../remap/view.ts";
-import type { DetailedError } from "../rpc/codec/errors.ts";
 import type { AddressView, GatewayView, InstanceView } from "../rpc/codec/inventory-codec.ts";
 import type { RemapPreview } from "../rpc/codec/remap-codec.ts";
 import type {
@@ -26,7 +27,7 @@ import type {
   RemapOrder,
   RemapQuery,
 } from "../rpc/server/coordinator-server.ts";
-import { Refusal, type Reply } from "../rpc/server/handler.ts";
+import { Refusal } from "../rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";
 import { Election, type ElectionOptions } from "./election/election.ts";
@@ -177,11 +178,11 @@ export class Coordinator {
     return this.#waiting.greet(hello, stream);
   }
 
-  createRemap(request: MoveRequest & { requestedBy: string; idempotencyKey: string }): Promise<Reply<Remap>> {
+  createRemap(request: MoveRequest & { requestedBy: string; idempotencyKey: string }): Promise<Result<Remap>> {
     return this.#ledWith(nodesOfRemap(request), (leader) => leader.remaps.create(request));
   }
 
-  previewRemap(request: MoveRequest, signal: AbortSignal): Promise<Reply<RemapPreview>> {
+  previewRemap(request: MoveRequest, signal: AbortSignal): Promise<Result<RemapPreview>> {
     return this.#ledWith(nodesOfRemap(request), async (leader) => {
       const same = leader.remaps.underWay(request);
       if (same !== undefined) return { ok: true, value: previewOfRepeat(same) };
@@ -218,11 +219,11 @@ export class Coordinator {
     });
   }
 
-  getRemap(id: string): Promise<Reply<Remap>> {
+  getRemap(id: string): Promise<Result<Remap>> {
     return this.#led(async (leader) => leader.remaps.get(id));
   }
 
-  listRemaps(query: RemapQuery): Promise<Reply<Page<Remap>>> {
+  listRemaps(query: RemapQuery): Promise<Result<Page<Remap>>> {
     return this.#led(async (leader) => ({ ok: true, value: leader.remaps.page(query) }));
   }
 
@@ -246,54 +247,54 @@ export class Coordinator {
     }
   }
 
-  orderRemap(id: string, order: RemapOrder, by: string): Promise<Reply<Remap>> {
+  orderRemap(id: string, order: RemapOrder, by: string): Promise<Result<Remap>> {
     return this.#ledWith(nodesOfOrder(id, order), (leader) =>
       leader.remaps.command(id, { ...order, by } as Parameters<Leader["remaps"]["command"]>[1], by),
     );
   }
 
-  listAddresses(query: AddressQuery): Promise<Reply<Page<AddressView>>> {
+  listAddresses(query: AddressQuery): Promise<Result<Page<AddressView>>> {
     return this.#led(async (leader) => ({ ok: true, value: leader.inventory.addresses(query) }));
   }
 
-  addAddress(request: AddressRequest, by: string): Promise<Reply<AddressView>> {
+  addAddress(request: AddressRequest, by: string): Promise<Result<AddressView>> {
     return this.#led((leader) => leader.inventory.addAddress(request, by));
   }
 
-  removeAddress(address: IpAddress, by: string): Promise<Reply<void>> {
+  removeAddress(address: IpAddress, by: string): Promise<Result<void>> {
     return this.#led((leader) => leader.inventory.removeAddress(address, by));
   }
 
-  listInstances(query: PageQuery): Promise<Reply<Page<InstanceView>>> {
+  listInstances(query: PageQuery): Promise<Result<Page<InstanceView>>> {
     return this.#ledWith(nodesOfList("agents"), async (leader) => ({
       ok: true,
       value: leader.inventory.instances(query),
     }));
   }
 
-  removeInstance(name: string, by: string): Promise<Reply<void>> {
+  removeInstance(name: string, by: string): Promise<Result<void>> {
     return this.#ledWith(oneNode(name), (leader) => leader.inventory.removeInstance(name, by));
   }
 
-  listGateways(): Promise<Reply<readonly GatewayView[]>> {
+  listGateways(): Promise<Result<readonly GatewayView[]>> {
     return this.#ledWith(nodesOfList("gateways"), async (leader) => ({ ok: true, value: leader.inventory.gateways() }));
   }
 
-  removeGateway(name: string, by: string): Promise<Reply<void>> {
+  removeGateway(name: string, by: string): Promise<Result<void>> {
     return this.#ledWith(oneNode(name), (leader) => leader.inventory.removeGateway(name, by));
   }
 
-  beginAnew(by: string): Promise<Reply<readonly string[]>> {
+  beginAnew(by: string): Promise<Result<readonly string[]>> {
     return this.#led((leader) => leader.inventory.beginAnew(by));
   }
 
-  async #led<T>(work: (leader: Leader) => Promise<Reply<T>>): Promise<Reply<T>> {
+  async #led<T>(work: (leader: Leader) => Promise<Result<T>>): Promise<Result<T>> {
     const { leader } = this;
     return leader === undefined ? { ok: false, error: this.notLeader() } : await work(leader);
   }
 
   /** For requests whose answer depends on whether these nodes are connected. */
-  #ledWith<T>(nodes: AwaitedNodes, work: (leader: Leader) => Promise<Reply<T>>): Promise<Reply<T>> {
+  #ledWith<T>(nodes: AwaitedNodes, work: (leader: Leader) => Promise<Result<T>>): Promise<Result<T>> {
     return this.#led(async (leader) => {
       const error = await arrivalsOf(nodes, leader);
       return error === undefined ? await work(leader) : { ok: false, error };
@@ -332,6 +333,6 @@ function previewOfRepeat(remap: Remap): RemapPreview {
   return { ...route, policy, flows: flows.remaining, refusals: [], remarks };
 }
 
-function refusalOf(reply: Reply<unknown>): DetailedError {
+function refusalOf(reply: Result<unknown>): DetailedError {
   return reply.ok ? { code: "INTERNAL", message: "expected a refusal, but the request succeeded" } : reply.error;
 }

@@ -3,12 +3,11 @@
  * too.
  */
 
+import type { Remap } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { InventoryEntry } from "../inventory/inventory.ts";
-import type { BatonError } from "../node/error.ts";
 import type { ShardPosition } from "../node/state.ts";
 import type { RemapRecord } from "../remap/record.ts";
-import type { Remap } from "../remap/remap.ts";
 import type { Clock } from "../runtime/clock.ts";
 
 /**
@@ -89,14 +88,4 @@ export interface Dependencies {
    * lower than this leader's.
    */
   readonly lost: (reason: string, nodeTerm?: bigint) => void;
-}
-
-export type Answer<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: BatonError };
-
-export function accept<T>(value: T): Answer<T> {
-  return { ok: true, value };
-}
-
-export function reject<T>(error: BatonError): Answer<T> {
-  return { ok: false, error };
 }

@@ -5,6 +5,7 @@
  * node-streams.ts handles the nodes, remap-steps.ts the remaps, and leadership.ts the end of the leadership.
  */
 
+import { accept, type Result, reject } from "../api/result.ts";
 import type { LayoutMap } from "../flow/layout.ts";
 import type { InventoryEntry } from "../inventory/inventory.ts";
 import type { NodeHello, NodeStatus } from "../node/status.ts";
@@ -13,12 +14,12 @@ import type { RemapRecord, Wait } from "../remap/record.ts";
 import { type RemapState, takeUp } from "../remap/record.ts";
 import type { Bounds, RemapEvent } from "../remap/transition.ts";
 import type { Logger } from "../runtime/log.ts";
-import { type Answer, type Audit, accept, type Dependencies, reject } from "./dependencies.ts";
+import type { Audit, Dependencies } from "./dependencies.ts";
 import { Leadership, noLongerLeader } from "./election/leadership.ts";
 import type { FencedNode, NodeSession } from "./nodes/fenced-node.ts";
 import { NodeStreams } from "./nodes/node-streams.ts";
 import { RemapSteps } from "./remaps/remap-steps.ts";
-import type { Outcome } from "./remaps/remap-writes.ts";
+import type { CommandEffect } from "./remaps/remap-writes.ts";
 import type { ClusterState } from "./state/cluster-state.ts";
 
 export type RemapCommand = Extract<RemapEvent, { kind: "abort" | "cut" | "release" | "deadline" }>;
@@ -98,7 +99,7 @@ export class Reconciler {
   }
 
   /** Stores an inventory entry and applies it. */
-  async change(entry: InventoryEntry, audit?: Audit): Promise<Answer<InventoryEntry>> {
+  async change(entry: InventoryEntry, audit?: Audit): Promise<Result<InventoryEntry>> {
     try {
       await this.#dependencies.store.putInventory(entry, audit);
     } catch (error) {
@@ -128,7 +129,7 @@ export class Reconciler {
   }
 
   /** Stores that the nodes' present states are accepted, and sends held-back nodes their desired states. */
-  async beginAnew(audit: Audit): Promise<Answer<readonly string[]>> {
+  async beginAnew(audit: Audit): Promise<Result<readonly string[]>> {
     if (this.#leadership.isOver()) return reject(noLongerLeader);
     const { acceptedTerm, term } = this.#cluster;
     const heldBack = this.#cluster.unexplained().flatMap(({ name, acceptable }) => (acceptable ? [name] : []));
@@ -146,7 +147,7 @@ export class Reconciler {
   }
 
   /** Stores a new remap and starts it. */
-  async begin(record: RemapRecord, audit: Audit): Promise<Answer<RemapState>> {
+  async begin(record: RemapRecord, audit: Audit): Promise<Result<RemapState>> {
     if (this.#leadership.isOver()) return reject(noLongerLeader);
     using _reserved = this.#cluster.reserve(record);
     try {
@@ -160,7 +161,7 @@ export class Reconciler {
     return accept(state);
   }
 
-  command(id: string, event: RemapCommand, audit: Audit): Promise<Answer<Outcome>> {
+  command(id: string, event: RemapCommand, audit: Audit): Promise<Result<CommandEffect>> {
     return this.#steps.command(id, event, audit);
   }
 }

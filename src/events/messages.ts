@@ -3,9 +3,8 @@
  * cluster events, which subscribers skip.
  */
 import { z } from "zod";
-import { errorCodes } from "../node/error.ts";
-import { hookOutcomes } from "../node/status.ts";
-import { remapPhases } from "../remap/remap.ts";
+import { errorCodes } from "../api/error.ts";
+import { hookOutcomes, remapPhases } from "../api/remap.ts";
 
 const count = z.int().min(0);
 const time = z.iso.datetime().describe("RFC 3339 in UTC, with milliseconds");

@@ -120,7 +120,7 @@ export class BatonEvents implements AsyncDisposable {
     const subject = options.shard === undefined ? flowSubjects : flowSubject(options.shard);
     return this.#read(flowStreamName, subject, options, ({ data }) => {
       const batch = decodeFlowEventBatch(data);
-      if (!batch.ok) throw new Error(batch.message);
+      if (!batch.ok) throw new Error(batch.error);
       return batch.value;
     });
   }

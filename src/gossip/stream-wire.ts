@@ -1,10 +1,11 @@
 /** Encoding of messages on streams: a kind, then its fields. Decoding never throws, as in wire.ts. */
+
+import type { Result } from "../api/result.ts";
 import { ByteReader, ByteWriter } from "./bytes.ts";
 import { membersMax } from "./member-table.ts";
 import { digestBuckets, type StreamMessage, type SyncEntry, type SyncRequest } from "./message.ts";
 import { streamMessageBytes } from "./size.ts";
 import {
-  type Decoded,
   readFlag,
   readIncarnation,
   readLoad,
@@ -47,14 +48,14 @@ export function encodeStreamMessage(message: StreamMessage): Buffer {
   return writer.done();
 }
 
-export function decodeStreamMessage(bytes: Uint8Array): Decoded<StreamMessage> {
+export function decodeStreamMessage(bytes: Uint8Array): Result<StreamMessage, string> {
   const reader = new ByteReader(bytes);
   const number = reader.u8();
   const kind = kinds[number - firstKind];
-  if (kind === undefined) return { ok: false, reason: `unknown kind of stream message: ${number}` };
+  if (kind === undefined) return { ok: false, error: `unknown kind of stream message: ${number}` };
   const value = readMessage(reader, kind);
   reader.end();
-  return reader.fault === undefined ? { ok: true, value } : { ok: false, reason: `${kind}: ${reader.fault}` };
+  return reader.fault === undefined ? { ok: true, value } : { ok: false, error: `${kind}: ${reader.fault}` };
 }
 
 function readMessage(reader: ByteReader, kind: (typeof kinds)[number]): StreamMessage {

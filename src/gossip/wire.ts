@@ -4,6 +4,8 @@
  * Format: the number of messages, then for each message the length of the rest (2), its kind (1) and its fields.
  * Unknown kinds are skipped, because later versions may add some. size.ts computes the same lengths without encoding.
  */
+
+import type { Result } from "../api/result.ts";
 import { formatMemberAddress, hostFromBytes, hostPortOf, hostToBytes } from "./address.ts";
 import { ByteReader, ByteWriter } from "./bytes.ts";
 import {
@@ -19,8 +21,6 @@ import {
 } from "./member.ts";
 import { type LoadReport, loadsPerMessageMax, messagesPerPacketMax, type PacketMessage } from "./message.ts";
 import { messageBytes, packetHeadBytes } from "./size.ts";
-
-export type Decoded<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly reason: string };
 
 const kinds = ["ping", "indirect-ping", "ack", "nack", "alive", "suspect", "dead", "loads"] as const;
 const firstKind = 1;
@@ -41,7 +41,7 @@ export function encodePacket(messages: readonly PacketMessage[]): Buffer {
   return writer.done();
 }
 
-export function decodePacket(bytes: Uint8Array): Decoded<PacketMessage[]> {
+export function decodePacket(bytes: Uint8Array): Result<PacketMessage[], string> {
   const reader = new ByteReader(bytes);
   const messages: PacketMessage[] = [];
   const count = reader.u8();
@@ -52,11 +52,11 @@ export function decodePacket(bytes: Uint8Array): Decoded<PacketMessage[]> {
     const message = kind === undefined ? undefined : readMessage(body, kind);
     if (message !== undefined) body.end();
     if (body.fault !== undefined)
-      return { ok: false, reason: `message ${index + 1}, ${kind ?? "empty"}: ${body.fault}` };
+      return { ok: false, error: `message ${index + 1}, ${kind ?? "empty"}: ${body.fault}` };
     if (message !== undefined) messages.push(message);
   }
   reader.end();
-  return reader.fault === undefined ? { ok: true, value: messages } : { ok: false, reason: `packet: ${reader.fault}` };
+  return reader.fault === undefined ? { ok: true, value: messages } : { ok: false, error: `packet: ${reader.fault}` };
 }
 
 function writeMessage(writer: ByteWriter, message: PacketMessage): void {

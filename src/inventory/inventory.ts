@@ -5,9 +5,10 @@
  * public address, because a stateless gateway cannot distinguish two public addresses that share a private one. The generation
  * of an address never decreases, even if the address is removed and added again.
  */
+
+import { type Result, refuse } from "../api/result.ts";
 import { familyOf, type IpAddress, type Prefix, prefixContains } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
-import type { BatonError } from "../node/error.ts";
 import type { NodeKind } from "../node/status.ts";
 
 /** A private address of an instance. */
@@ -59,10 +60,6 @@ export interface Reservation {
   readonly instance: string;
   readonly private: IpAddress;
 }
-
-export type Outcome<T> =
-  | { readonly ok: true; readonly value: T }
-  | { readonly ok: false; readonly refusal: BatonError };
 
 /** An inventory that {@link applyEntry} changes in place. A copy for each change would cost time in its size. */
 export interface InventoryTables extends Inventory {
@@ -123,7 +120,7 @@ export function planAddress(
   request: AddressRequest,
   reserved: readonly Reservation[],
   publicPrefixes: readonly Prefix[],
-): Outcome<AddressRecord> {
+): Result<AddressRecord> {
   const known = inventory.addresses.get(request.address);
   if (known !== undefined)
     return refuse(
@@ -155,7 +152,7 @@ export function choosePrivate(
   address: IpAddress,
   reserved: readonly Reservation[],
   wanted?: IpAddress,
-): Outcome<IpAddress> {
+): Result<IpAddress> {
   const here = reserved.filter((reservation) => reservation.instance === instance.name);
   if (wanted !== undefined) {
     if (!instance.privateAddresses.includes(wanted)) {
@@ -197,20 +194,16 @@ export function choosePrivate(
   );
 }
 
-export function unknownInstance<T>(inventory: Inventory, name: string): Outcome<T> {
+export function unknownInstance<T>(inventory: Inventory, name: string): Result<T> {
   const names = [...inventory.nodes.values()].filter((node) => node.kind === "agent").map((node) => node.name);
   const known = names.sort().join(", ") || "none";
   return refuse("UNKNOWN_INSTANCE", `unknown instance ${name}: no agent with this name has connected; known: ${known}`);
 }
 
-export function unknownAddress<T>(inventory: Inventory, address: IpAddress): Outcome<T> {
+export function unknownAddress<T>(inventory: Inventory, address: IpAddress): Result<T> {
   const known = inventory.addresses.size;
   return refuse(
     "UNKNOWN_ADDRESS",
     `${address} is not mapped to an instance (${known} other addresses are): map it first with baton addresses add`,
   );
-}
-
-export function refuse<T>(code: BatonError["code"], message: string): Outcome<T> {
-  return { ok: false, refusal: { code, message } };
 }

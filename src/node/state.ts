@@ -2,32 +2,12 @@
  * The desired state of a node. The coordinator computes it as a whole, and the node applies it as a whole. The types
  * are the validated messages of proto/baton/v1/node.proto, which documents their fields.
  */
+
+import type { ChannelKind, ReturnPath, UnknownPolicy } from "../api/policy.ts";
+import type { UdpPolicy } from "../api/udp-policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { Layout } from "../flow/layout.ts";
 import type { Port, PortSelection } from "../flow/port.ts";
-
-export type UnknownPolicy = "follow" | "drop" | "reset";
-/** How the owner of old flows sends its replies: through the channel and the holder, or directly to the gateways. */
-export type ReturnPath = "channel" | "direct";
-export type ChannelKind = "direct" | "vxlan" | "ipip" | "gre" | "wireguard" | "ssh";
-
-/**
- * What happens to the owner's UDP flows. A flow exists once the owner has answered, and ends when the owner has sent
- * nothing for `idleMs`.
- */
-export interface UdpPolicy {
-  readonly idleMs: number;
-  /** `follow`: flows stay with their owner. `move`: all datagrams go to the holder at once. */
-  readonly flows: "follow" | "move";
-  /** Ports at the owner for which the other of the two applies. */
-  readonly exceptPorts: readonly number[];
-}
-
-/** DNS moves at once, because each question stands alone. */
-export const defaultUdpPolicy: UdpPolicy = { idleMs: 120_000, flows: "follow", exceptPorts: [53] };
-
-/** Maximum number of ports in {@link UdpPolicy.exceptPorts}. */
-export const udpPortsMax = 64;
 
 /** 1 to {@link linkIdMax}. The routing table, packet mark and proof port are derived from it. */
 export type LinkId = number;

@@ -2,11 +2,14 @@
  * The actual state of a node, which the node sends as a whole after every change. The types are the validated messages
  * of proto/baton/v1/node.proto, which documents their fields.
  */
+
+import type { ErrorCode } from "../api/error.ts";
+import type { ChannelKind } from "../api/policy.ts";
+import type { OfflineReport } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
-import type { ErrorCode } from "./error.ts";
 import type { Fence } from "./fence.ts";
-import type { ChannelKind, LinkId, ShardPosition } from "./state.ts";
+import type { LinkId, ShardPosition } from "./state.ts";
 
 export type NodeKind = "agent" | "gateway";
 
@@ -77,17 +80,6 @@ export interface HostingReport {
   readonly vacated: boolean;
   /** Number of other trackers that accept shards. It is reported only while draining. */
   readonly takers: number;
-}
-
-export const hookOutcomes = ["done", "failed", "timed-out", "unheard", "not-run"] as const;
-
-/**
- * Result of the command that takes an instance offline. `unheard` means that the command was started but its result is
- * unknown.
- */
-export interface OfflineReport {
-  readonly outcome: (typeof hookOutcomes)[number];
-  readonly message: string;
 }
 
 export interface HookReport extends OfflineReport {

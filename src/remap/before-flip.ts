@@ -3,8 +3,8 @@
  * previous state.
  */
 
+import type { BatonError } from "../api/error.ts";
 import { areSamePorts } from "../flow/port.ts";
-import type { BatonError } from "../node/error.ts";
 import { activeOwners, drainingOwners, holderOf } from "./address-remaps.ts";
 import { withNextChannels } from "./channel-fallback.ts";
 import {

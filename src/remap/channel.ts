@@ -6,6 +6,10 @@
  * that they negotiated when they were opened. WireGuard and OpenSSH divide packets that don't fit, and join hosts that share
  * no network.
  */
+
+import type { BatonError } from "../api/error.ts";
+import type { ChannelKind } from "../api/policy.ts";
+import type { MtuVerdict } from "../api/remap.ts";
 import {
   type AddressFamily,
   familyOf,
@@ -14,12 +18,10 @@ import {
   parsePrefix,
   prefixContains,
 } from "../flow/address.ts";
-import type { BatonError } from "../node/error.ts";
-import type { ChannelKind, LinkId } from "../node/state.ts";
+import type { LinkId } from "../node/state.ts";
 import { linkIdMax } from "../node/state.ts";
 import type { Device, NodeHello } from "../node/status.ts";
 import type { OwnerLink } from "./record.ts";
-import type { MtuVerdict } from "./remap.ts";
 
 export interface End {
   readonly hello: NodeHello;
@@ -43,7 +45,7 @@ export type ChosenChannel = Pick<
 export type ChannelChoice =
   | { readonly ok: true; readonly channel: ChosenChannel; readonly mtu: MtuVerdict }
   /** `mtu` is absent if there was no channel whose MTU could be checked. */
-  | { readonly ok: false; readonly refusal: BatonError; readonly mtu?: MtuVerdict };
+  | { readonly ok: false; readonly error: BatonError; readonly mtu?: MtuVerdict };
 
 type Tunnel = Exclude<ChannelKind, "direct">;
 
@@ -214,7 +216,7 @@ function noDevice(end: End): string {
 }
 
 function unavailable(message: string): ChannelChoice {
-  return { ok: false, refusal: { code: "CHANNEL_UNAVAILABLE", message } };
+  return { ok: false, error: { code: "CHANNEL_UNAVAILABLE", message } };
 }
 
 const modules: Readonly<Record<Exclude<Tunnel, "ssh">, string>> = {
@@ -236,5 +238,5 @@ function tooSmall(kind: ChannelKind, mtu: number, packetSize: number, owner: End
       ? `raise the MTU of their devices to ${packetSize}`
       : `raise the MTU of the fabric to ${packetSize + overheadBytes[kind][familyOf(owner.private)]}, or connect both instances to the same link`;
   const message = `existing connections send packets of up to ${packetSize} bytes, but a ${kind} channel between ${ends} carries ${mtu} bytes at most: ${remedy}`;
-  return { ok: false, refusal: { code: "MTU_TOO_SMALL", message } };
+  return { ok: false, error: { code: "MTU_TOO_SMALL", message } };
 }

@@ -2,10 +2,11 @@
  * Measurements of a remap's connections and traffic. Nothing is estimated: a value that is not reported keeps its last
  * value.
  */
+
+import type { RemapFlows } from "../api/remap.ts";
 import type { LinkId } from "../node/state.ts";
 import type { DrainReport, LinkReport } from "../node/status.ts";
 import type { LinkTraffic, RemapState, RunCounts } from "./record.ts";
-import type { RemapFlows } from "./remap.ts";
 import type { Context } from "./transition.ts";
 
 /** Maximum number of agent runs whose counters are kept; the oldest are dropped. */

@@ -5,7 +5,8 @@
  * therefore waits for the result while the agent is connected, and {@link unheardMs} longer after it has disconnected.
  */
 
-import type { HostingReport, OfflineReport } from "../node/status.ts";
+import type { OfflineReport } from "../api/remap.ts";
+import type { HostingReport } from "../node/status.ts";
 import { placementOf, predecessors } from "./address-remaps.ts";
 import { removalWaits, sourceRemovalWaits, trackerNode } from "./checklist.ts";
 import type { RemapState, Wait } from "./record.ts";

@@ -6,11 +6,12 @@
  * phase and event, or this file does not compile. A state that is returned with effect `store` takes effect only when
  * it is stored. Then event `committed` follows, and after it `observed`.
  */
+
+import type { RemapPhase } from "../api/remap.ts";
 import { abortByOperator, noteBarrier, observeAborting, observeArming, observePreparing } from "./before-flip.ts";
 import { cutDraining, moveDeadline, noteCount, observeDraining, releaseDraining } from "./draining.ts";
 import { observeFinalizing } from "./finalizing.ts";
 import type { RemapState } from "./record.ts";
-import type { RemapPhase } from "./remap.ts";
 import { commitSwitching, observeSwitching } from "./switching.ts";
 import {
   amend,

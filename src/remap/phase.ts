@@ -1,7 +1,8 @@
 /** Predicates on a remap's phase that several files share. */
+
+import type { RemapPhase } from "../api/remap.ts";
 import type { PhaseState, RemapRecord } from "./record.ts";
 import { type SwitchStage, switchStages } from "./record.ts";
-import type { RemapPhase } from "./remap.ts";
 
 interface PhaseTraits {
   /** Gateways may already send packets to the target. */

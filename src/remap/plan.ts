@@ -4,18 +4,21 @@
  * Preview and create use the same plan. A request without refusals in its preview can be created, unless the cluster
  * changes in between.
  */
+
+import type { BatonError } from "../api/error.ts";
+import type { RemapPolicy } from "../api/policy.ts";
+import type { MtuVerdict } from "../api/remap.ts";
+import type { Result } from "../api/result.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { PortSelection } from "../flow/port.ts";
 import {
   choosePrivate,
   type Inventory,
-  type Outcome,
   type Place,
   type Reservation,
   unknownAddress,
   unknownInstance,
 } from "../inventory/inventory.ts";
-import type { BatonError } from "../node/error.ts";
 import { followsPerAddressMax, type LinkId } from "../node/state.ts";
 import type { NodeHello } from "../node/status.ts";
 import {
@@ -34,7 +37,6 @@ import { entryOf, keepsEntry, type Route } from "./entry.ts";
 import { hasEnded } from "./phase.ts";
 import { policyRefusals } from "./policy.ts";
 import { noFlows, type OwnerLink, type RemapRecord, type RemapState } from "./record.ts";
-import type { MtuVerdict, RemapPolicy } from "./remap.ts";
 import { portRefusals, relayRefusals } from "./steering-refusals.ts";
 import type { World } from "./world.ts";
 
@@ -129,7 +131,7 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   );
   const remarks = [...routeRemarks(request, remaps, relay), ...remarksOn(request, holder.instance, input)];
   const chosen = choosePrivate(target, request.address, holdings.reservedAt(request.target));
-  if (!chosen.ok) return { source: holder.instance, refusals: [...refusals, chosen.refusal], remarks };
+  if (!chosen.ok) return { source: holder.instance, refusals: [...refusals, chosen.error], remarks };
   const known = [holder.generation, ...remembered.map(({ record }) => record.generation)];
   const route = {
     ...request,
@@ -300,7 +302,7 @@ function planOwners(request: RemapRequest & Route, remaps: AddressRemaps, input:
     const choice = channelTo(owner, request, entry, input);
     if (owner.owner === holder.instance || owner.owner === request.target) mtu = choice.mtu;
     if (!choice.ok) {
-      refusals.push(choice.refusal);
+      refusals.push(choice.error);
       return [];
     }
     channels.set(owner.owner, choice.channel);
@@ -320,7 +322,7 @@ function channelTo(
   if (ownerHello === undefined || targetHello === undefined) {
     const name = ownerHello === undefined ? owner.owner : entry;
     const message = `the agent of ${name} is not connected, so no channel to it can be chosen`;
-    return { ok: false, refusal: { code: "INSTANCE_DOWN", message } };
+    return { ok: false, error: { code: "INSTANCE_DOWN", message } };
   }
   const gateways = [...world.gateways.values()].flatMap(({ hello }): NodeHello[] => (hello ? [hello] : []));
   const ends = [
@@ -331,7 +333,7 @@ function channelTo(
     return chooseChannel(request.policy.channel, ...ends, gateways, fabric);
   if (request.policy.channel === "ipip") {
     const message = `an ipip channel between ${owner.ownerPrivate} and ${targetPrivate} is in use, and a kernel supports only one: use --channel gre`;
-    return { ok: false, refusal: { code: "CHANNEL_UNAVAILABLE", message } };
+    return { ok: false, error: { code: "CHANNEL_UNAVAILABLE", message } };
   }
   const [ownerEnd, targetEnd] = ends;
   const withoutIpip = { ...ownerHello, channels: ownerHello.channels.filter((kind) => kind !== "ipip") };
@@ -350,7 +352,7 @@ function haveIpip(one: IpAddress, other: IpAddress, remembered: readonly RemapSt
   );
 }
 
-function refusalOf(outcome: Outcome<never>): BatonError {
+function refusalOf(outcome: Result<never>): BatonError {
   if (outcome.ok) throw new TypeError("expected a refusal");
-  return outcome.refusal;
+  return outcome.error;
 }

@@ -1,6 +1,6 @@
 /** Checks of a remap's policy that do not depend on the state of the cluster. */
-import type { BatonError } from "../node/error.ts";
-import type { RemapPolicy } from "./remap.ts";
+import type { BatonError } from "../api/error.ts";
+import type { RemapPolicy } from "../api/policy.ts";
 
 const lingerMaxMs = 3_600_000;
 const udpIdleMs = { min: 1_000, max: 3_600_000 } as const;

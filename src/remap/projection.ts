@@ -5,9 +5,11 @@
  * a repeated message and an abort are therefore harmless. A remap that is aborted before its flip contributes nothing,
  * so the nodes get exactly their previous state again.
  */
+
+import type { ReturnPath } from "../api/policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import { compareText } from "../node/gateway-change.ts";
-import type { AgentAddress, AgentState, BarrierRequest, Egress, Follow, Link, ReturnPath } from "../node/state.ts";
+import type { AgentAddress, AgentState, BarrierRequest, Egress, Follow, Link } from "../node/state.ts";
 import {
   type AddressRemaps,
   activeOwners,

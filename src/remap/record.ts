@@ -5,12 +5,13 @@
  * stages `return` and `barrier` (see switching.ts). {@link RemapLive} may be lost at any time: the coordinator rebuilds it
  * from the nodes' statuses.
  */
+
+import type { BatonError } from "../api/error.ts";
+import type { ChannelKind, RemapPolicy } from "../api/policy.ts";
+import type { OfflineReport, RemapFlows, RemapOutcome, RemapPhase } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Holder } from "../inventory/inventory.ts";
-import type { BatonError } from "../node/error.ts";
-import type { ChannelKind, LinkId, ShardPosition } from "../node/state.ts";
-import type { OfflineReport } from "../node/status.ts";
-import type { RemapFlows, RemapOutcome, RemapPhase, RemapPolicy } from "./remap.ts";
+import type { LinkId, ShardPosition } from "../node/state.ts";
 
 /**
  * An instance whose flows the entry forwards (see entry.ts), and the channel between the two. Fields named after the target

@@ -4,9 +4,10 @@
  * Times are in RFC 3339 and durations in milliseconds. Zeros are included. A field is absent only if it was not
  * measured or does not apply.
  */
-import { defaultUdpPolicy } from "../node/state.ts";
-import { type Remap, type RemapChannel, type RemapPolicy, remapPhases } from "./remap.ts";
-import { udpText } from "./udp-choice.ts";
+
+import type { RemapPolicy } from "../api/policy.ts";
+import { type Remap, type RemapChannel, remapPhases } from "../api/remap.ts";
+import { defaultUdpPolicy, udpText } from "../api/udp-policy.ts";
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 

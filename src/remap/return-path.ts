@@ -5,8 +5,10 @@
  * A source keeps the return path of its own remap until its drain ends, even if the address moves on. A private address
  * that the gateways have stopped translating is therefore never needed again, and one that is in use stays translated.
  */
+
+import type { ReturnPath } from "../api/policy.ts";
 import type { IpAddress } from "../flow/address.ts";
-import type { Accept, ReturnPath } from "../node/state.ts";
+import type { Accept } from "../node/state.ts";
 import { type AddressRemaps, hasReturnedTo, mappedPrivate, placementOf, remapsInForce } from "./address-remaps.ts";
 import { entryOf, onlyEndsRelay } from "./entry.ts";
 import { stillHolds } from "./phase.ts";

@@ -1,7 +1,8 @@
 /** Reasons to refuse a remap that involves a relay, or ports with a mapping of their own. */
+
+import type { BatonError } from "../api/error.ts";
 import { areSamePorts, portsPerAddressMax } from "../flow/port.ts";
 import { placeOfPort } from "../inventory/port-mappings.ts";
-import type { BatonError } from "../node/error.ts";
 import type { NodeFeature } from "../node/status.ts";
 import { type AddressRemaps, holderOf, placementOf, relayOf, stayingAt } from "./address-remaps.ts";
 import { hasEnded, stillHolds } from "./phase.ts";

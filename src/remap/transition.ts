@@ -1,11 +1,12 @@
 /** Events and effects of the phase machine, and the helpers that its transitions share. */
+
+import type { BatonError, ErrorCode } from "../api/error.ts";
+import type { RemapPhase } from "../api/remap.ts";
 import type { AddressRecord } from "../inventory/inventory.ts";
-import type { BatonError, ErrorCode } from "../node/error.ts";
 import type { ShardPosition } from "../node/state.ts";
 import type { View } from "./checklist.ts";
 import { entryOf } from "./entry.ts";
 import type { PhaseState, RemapLive, RemapRecord, RemapState, SwitchStage, Wait } from "./record.ts";
-import type { RemapPhase } from "./remap.ts";
 
 export type RemapEvent =
   /** A node reported a change, or time has passed. */

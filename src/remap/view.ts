@@ -1,8 +1,8 @@
 /** Converts the coordinator's record of a remap into its public form. */
 
+import type { Remap, RemapOutcome } from "../api/remap.ts";
 import { relayLinkOf } from "./entry.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
-import type { Remap, RemapOutcome } from "./remap.ts";
 
 export function remapOf(state: RemapState): Remap {
   const { record, live } = state;

@@ -9,13 +9,12 @@ import { createHash } from "node:crypto";
 import { accessSync, constants, mkdirSync } from "node:fs";
 import { type FileHandle, mkdir, open, rename } from "node:fs/promises";
 import { dirname } from "node:path";
+import type { Result } from "../api/result.ts";
 import { ServiceError } from "./service-error.ts";
 
 export interface FileCodec<T> {
   encode(value: T): Uint8Array;
-  decode(
-    bytes: Uint8Array,
-  ): { readonly ok: true; readonly value: T } | { readonly ok: false; readonly message: string };
+  decode(bytes: Uint8Array): Result<T, string>;
 }
 
 export type FileContent<T> =
@@ -57,7 +56,7 @@ export async function readStateFile<T>(path: string, codec: FileCodec<T>): Promi
   const body = bytes.subarray(end + 1);
   if (sha256(body) !== digest) return damaged(path, "its checksum does not match");
   const decoded = codec.decode(body);
-  return decoded.ok ? { kind: "found", value: decoded.value } : damaged(path, decoded.message);
+  return decoded.ok ? { kind: "found", value: decoded.value } : damaged(path, decoded.error);
 }
 
 /** Resolves when the value is on disk. Only one writer may run at a time. Creates the directory if it is missing. */

@@ -1,6 +1,7 @@
 /** A started cluster. types.ts documents its methods. */
+
+import type { Remap } from "../api/remap.ts";
 import { BatonEvents } from "../events/subscription.ts";
-import type { Remap } from "../remap/remap.ts";
 import { BatonClient, type CallOptions } from "../rpc/client/baton-client.ts";
 import type { HostContainer, MachineContainers } from "./machine.ts";
 import { cutBetween } from "./partition.ts";

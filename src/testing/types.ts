@@ -1,7 +1,9 @@
 /** What a test can do with a started cluster. These types do not depend on those of testcontainers. */
+
+import type { RemapGoal } from "../api/goal.ts";
+import type { RemapPolicy } from "../api/policy.ts";
+import type { Remap } from "../api/remap.ts";
 import type { BatonEvents } from "../events/subscription.ts";
-import type { RemapGoal } from "../remap/goal.ts";
-import type { Remap, RemapPolicy } from "../remap/remap.ts";
 import type { BatonClient, CallOptions } from "../rpc/client/baton-client.ts";
 
 export interface ExecResult {

@@ -14,5 +14,5 @@ export function applyMessage(table: ShardTable, shard: number, sequence: bigint,
     return { ...table.apply(sequence, batch.value), instance };
   }
   table.skip(sequence);
-  return { kind: "skipped", reason: batch.ok ? `it belongs to shard ${batch.value.shard}` : batch.message };
+  return { kind: "skipped", reason: batch.ok ? `it belongs to shard ${batch.value.shard}` : batch.error };
 }

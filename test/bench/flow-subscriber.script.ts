@@ -36,7 +36,7 @@ function take(data: Uint8Array): void {
   seen.messages++;
   seen.bytes += data.length;
   const batch = decodeFlowEventBatch(data);
-  if (!batch.ok) throw new Error(batch.message);
+  if (!batch.ok) throw new Error(batch.error);
   const { instance, boot, shard, sequence, body } = batch.value;
   const sender = `${instance} ${boot} ${shard}`;
   const before = sequences.get(sender);

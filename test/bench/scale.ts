@@ -4,9 +4,10 @@
  * Nodes, coordinators and servers share this machine, so clock times include the simulation's own work. Processor times
  * and bytes do not depend on that.
  */
+
+import type { Remap } from "../../src/api/remap.ts";
 import { encodeEntry, remapKey } from "../../src/coordinator/store/stored.ts";
 import type { RemapRecord } from "../../src/remap/record.ts";
-import type { Remap } from "../../src/remap/remap.ts";
 import { sleep } from "../../src/runtime/retry.ts";
 import { type Observed, ScaleCluster } from "./scale/cluster.ts";
 import { addressAt, agentName } from "./scale/simulated-node.ts";

@@ -19,6 +19,7 @@ export interface Violation {
 export const folderOrder = [
   "src/flow",
   "src/placement",
+  "src/api",
   "src/node",
   "src/inventory",
   "src/remap",
@@ -49,6 +50,7 @@ type Folder = (typeof folderOrder)[number];
 const pureFolders: readonly Folder[] = [
   "src/flow",
   "src/placement",
+  "src/api",
   "src/node",
   "src/inventory",
   "src/remap",

@@ -68,7 +68,7 @@ describe("the flow event codec", () => {
     fc.assert(
       fc.property(anyBatch, (batch) => {
         const decoded = decodeFlowEventBatch(encodeFlowEventBatch(batch));
-        expect(decoded.ok ? unpacked(decoded.value) : decoded.message).toEqual(sortedCoalesced(batch));
+        expect(decoded.ok ? unpacked(decoded.value) : decoded.error).toEqual(sortedCoalesced(batch));
       }),
     );
   });
@@ -188,7 +188,7 @@ describe("the flow event codec", () => {
     ],
   ])("refuses %s", (_, change, message) => {
     const decoded = decodeFlowEventBatch(damaged(change));
-    expect(decoded.ok ? "accepted" : decoded.message).toMatch(message);
+    expect(decoded.ok ? "accepted" : decoded.error).toMatch(message);
   });
 
   test("refuses more rows than a message may have", () => {
@@ -197,7 +197,7 @@ describe("the flow event codec", () => {
         columns(it).addressIndex = new Array(16_385).fill(0);
       }),
     );
-    expect(decoded.ok ? "accepted" : decoded.message).toMatch(/at most 16384 rows/);
+    expect(decoded.ok ? "accepted" : decoded.error).toMatch(/at most 16384 rows/);
   });
 
   test("encodes flows older than 49 days as 49 days old", () => {

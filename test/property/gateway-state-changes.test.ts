@@ -89,5 +89,5 @@ test("a change of a state that was never read is refused", () => {
   const [first, second] = [desiredOf(before, 0), desiredOf({ ...before, mappings: [] }, 1)];
   const [part] = gatewayChangeParts(first, second);
   if (part === undefined) throw new Error("a change has a part");
-  expect(new GatewayChangeReader().read(part)).toMatchObject({ ok: false, message: expect.stringContaining("base") });
+  expect(new GatewayChangeReader().read(part)).toMatchObject({ ok: false, error: expect.stringContaining("base") });
 });

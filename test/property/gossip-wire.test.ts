@@ -35,7 +35,7 @@ describe("the wire format of gossip", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         for (const decoded of [decodePacket(bytes), decodeStreamMessage(bytes)])
-          if (!decoded.ok) expect(decoded.reason).not.toBe("");
+          if (!decoded.ok) expect(decoded.error).not.toBe("");
       }),
       { numRuns: 2_000 },
     );

@@ -60,7 +60,7 @@ export class EpochRecords implements AsyncDisposable {
     if (epoch !== expected) this.#faults.push(`epoch ${epoch} was written, but ${expected} was expected`);
     const decoded = decodeEpoch(epoch, value, this.#shards);
     if (!decoded.ok) {
-      this.#faults.push(`epoch ${epoch} can't be read: ${decoded.message}`);
+      this.#faults.push(`epoch ${epoch} can't be read: ${decoded.error}`);
       return;
     }
     const before = this.current;

@@ -4,13 +4,10 @@
  */
 
 import pino from "pino";
-import {
-  type Answer,
-  type Audit,
-  type AuditEntry,
-  type Dependencies,
-  StoreFault,
-} from "../../src/coordinator/dependencies.ts";
+import { defaultPolicy, type RemapPolicy } from "../../src/api/policy.ts";
+import type { Remap } from "../../src/api/remap.ts";
+import type { Result } from "../../src/api/result.ts";
+import { type Audit, type AuditEntry, type Dependencies, StoreFault } from "../../src/coordinator/dependencies.ts";
 import { type KnownTerm, nextTerm, TermHistory } from "../../src/coordinator/election/term-history.ts";
 import type { NodeSession } from "../../src/coordinator/nodes/fenced-node.ts";
 import { Reconciler } from "../../src/coordinator/reconciler.ts";
@@ -27,7 +24,6 @@ import {
 } from "../../src/inventory/inventory.ts";
 import type { AgentState, GatewayState } from "../../src/node/state.ts";
 import { type RemapRecord, takeUp } from "../../src/remap/record.ts";
-import { defaultPolicy, type Remap, type RemapPolicy } from "../../src/remap/remap.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { FakeNode } from "./fake-node.ts";
 
@@ -302,7 +298,7 @@ export class FakeCluster {
     };
   }
 
-  create(address: IpAddress, target: string, policy: Partial<RemapPolicy> = {}): Promise<Answer<Remap>> {
+  create(address: IpAddress, target: string, policy: Partial<RemapPolicy> = {}): Promise<Result<Remap>> {
     return this.remaps.create(this.request(address, target, policy));
   }
 

@@ -1,6 +1,7 @@
 /** A coordinator that a test controls, and that records what nodes send. */
+
+import type { DetailedError } from "../../src/api/error.ts";
 import type { NodeHello, NodeStatus } from "../../src/node/status.ts";
-import type { DetailedError } from "../../src/rpc/codec/errors.ts";
 import type { DesiredState } from "../../src/rpc/codec/node-codec.ts";
 import { type NodeStream, nodeService } from "../../src/rpc/server/node-stream.ts";
 import { type GrpcServer, serveGrpc } from "../../src/rpc/server/server.ts";

@@ -1,6 +1,7 @@
 /** The authority with a real store and a clock that the test sets: tokens, renewals, revocations and gossip keys. */
 import { randomUUID } from "node:crypto";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import type { Result } from "../../src/api/result.ts";
 import { Identity } from "../../src/authority/identity.ts";
 import { createKeyPair } from "../../src/authority/key-pair.ts";
 import { createNatsKey } from "../../src/authority/nats-key.ts";
@@ -13,7 +14,6 @@ import { Enrolment } from "../../src/coordinator/authority/enrolment.ts";
 import { gossipSteps } from "../../src/coordinator/authority/records.ts";
 import { Envelope } from "../../src/gossip/io/envelope.ts";
 import { Keyring } from "../../src/gossip/io/keyring.ts";
-import type { Reply } from "../../src/rpc/server/handler.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { startNatsServer, type TestNatsServer } from "../support/nats-server.ts";
 import { quietLog } from "../support/tracker.ts";
@@ -22,12 +22,12 @@ const dayMs = 86_400_000;
 const vmA = { role: "agent", name: "vm-a" } as const;
 const { publicKey } = createKeyPair();
 
-function accepted<T>(reply: Reply<T>): T {
+function accepted<T>(reply: Result<T>): T {
   if (!reply.ok) throw new Error(reply.error.message);
   return reply.value;
 }
 
-const refusal = (reply: Reply<unknown>): string => (reply.ok ? "accepted" : reply.error.message);
+const refusal = (reply: Result<unknown>): string => (reply.ok ? "accepted" : reply.error.message);
 
 describe("the authority", () => {
   let server: TestNatsServer;

@@ -1,6 +1,6 @@
 /** `baton evacuate`: moves every address of an instance. */
 import type { Command } from "commander";
-import type { RemapGoal } from "../../../src/remap/goal.ts";
+import type { RemapGoal } from "../../../src/api/goal.ts";
 import { remapToJson } from "../../../src/remap/report.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { action, addCommand, type Host, integerArgument } from "../command.ts";

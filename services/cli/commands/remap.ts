@@ -1,8 +1,8 @@
 /** `baton remap`: moves public addresses to another instance. */
 import type { Command } from "commander";
+import type { RemapGoal } from "../../../src/api/goal.ts";
+import type { Remap } from "../../../src/api/remap.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
-import type { RemapGoal } from "../../../src/remap/goal.ts";
-import type { Remap } from "../../../src/remap/remap.ts";
 import { remapToJson } from "../../../src/remap/report.ts";
 import type { BatonClient, RemapRequest } from "../../../src/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/rpc/client/failover.ts";

@@ -1,7 +1,7 @@
 /** `baton remaps`: lists, watches and changes remaps. */
 import { type Command, InvalidArgumentError } from "commander";
+import type { Remap } from "../../../src/api/remap.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
-import type { Remap } from "../../../src/remap/remap.ts";
 import { remapToJson } from "../../../src/remap/report.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import {

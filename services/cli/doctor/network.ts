@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import type { z } from "zod";
 import type { AgentConfig } from "../../../src/agent/config.ts";
+import type { Result } from "../../../src/api/result.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
 import { firstPreference } from "../../../src/dataplane/agent/routing.ts";
 import {
@@ -59,7 +60,7 @@ export async function checkNetwork(directory: string): Promise<HostChecks> {
     json("ip", "-json", "address"),
     defaultRoutes(),
   ]);
-  const unread = [rules, ruleset, addresses, routes].flatMap((output) => (output.ok ? [] : [output.message]));
+  const unread = [rules, ruleset, addresses, routes].flatMap((output) => (output.ok ? [] : [output.error]));
   if (!rules.ok || !ruleset.ok || !addresses.ok || !routes.ok) {
     const next = "install iproute2 and nftables, and run baton doctor as root";
     return { services, results: [...results, { name: "network", state: "unknown", found: unread.join("; "), next }] };
@@ -224,7 +225,7 @@ export function readNetwork(addresses: unknown, routes: unknown, forwards: (devi
   return { devices, defaultDevices, closedDevices: [...devices.keys()].filter((device) => !forwards(device)) };
 }
 
-type Output = { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly message: string };
+type Output = Result<unknown, string>;
 
 /** Those of IPv4; of IPv6 if there are none. */
 async function defaultRoutes(): Promise<Output> {
@@ -239,6 +240,6 @@ async function json(command: string, ...args: readonly string[]): Promise<Output
     const { stdout } = await run(command, args, { timeout: runTimeoutMs, maxBuffer: outputBytesMax });
     return { ok: true, value: stdout.trim() === "" ? [] : JSON.parse(stdout) };
   } catch (error) {
-    return { ok: false, message: `${command} ${args.join(" ")}: ${error instanceof Error ? error.message : error}` };
+    return { ok: false, error: `${command} ${args.join(" ")}: ${error instanceof Error ? error.message : error}` };
   }
 }

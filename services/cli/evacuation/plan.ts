@@ -1,6 +1,7 @@
 /** Plans which instance receives each address of an instance that is evacuated. Pure. */
+
+import type { Remap } from "../../../src/api/remap.ts";
 import { type AddressFamily, familyOf, type IpAddress } from "../../../src/flow/address.ts";
-import type { Remap } from "../../../src/remap/remap.ts";
 import type { AddressView, InstanceView } from "../../../src/rpc/codec/inventory-codec.ts";
 
 export interface Move {

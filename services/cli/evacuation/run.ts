@@ -1,6 +1,7 @@
 /** Carries out an evacuation: starts the remaps, a limited number at a time, and follows each of them. */
-import { hasEnded, hasReached, type RemapGoal } from "../../../src/remap/goal.ts";
-import type { Remap, RemapPolicy } from "../../../src/remap/remap.ts";
+import { hasEnded, hasReached, type RemapGoal } from "../../../src/api/goal.ts";
+import type { RemapPolicy } from "../../../src/api/policy.ts";
+import type { Remap } from "../../../src/api/remap.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/rpc/client/failover.ts";
 import type { Evacuation, Move } from "./plan.ts";

@@ -1,5 +1,5 @@
 /** Renders the plan and the progress of an evacuation. */
-import type { RemapPhase } from "../../../src/remap/remap.ts";
+import type { RemapPhase } from "../../../src/api/remap.ts";
 import type { Json } from "../../../src/remap/report.ts";
 import type { PlannedEvacuation } from "../evacuation/plan.ts";
 import type { Progress } from "../evacuation/run.ts";

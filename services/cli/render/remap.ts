@@ -1,15 +1,15 @@
 /** Renders remaps as a table, in detail and as a preview. The live view is in live.ts. */
-import type { BatonError } from "../../../src/node/error.ts";
+import type { BatonError } from "../../../src/api/error.ts";
+import type { RemapPolicy } from "../../../src/api/policy.ts";
 import {
   type MtuVerdict,
   type Remap,
   type RemapChannel,
   type RemapPhase,
-  type RemapPolicy,
   remapPhases,
-} from "../../../src/remap/remap.ts";
+} from "../../../src/api/remap.ts";
+import { udpText } from "../../../src/api/udp-policy.ts";
 import { channelToJson, type Json, policyToJson } from "../../../src/remap/report.ts";
-import { udpText } from "../../../src/remap/udp-choice.ts";
 import type { RemapPreview } from "../../../src/rpc/codec/remap-codec.ts";
 import { formatDuration } from "../duration.ts";
 import { table } from "./table.ts";

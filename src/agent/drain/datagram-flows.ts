@@ -5,6 +5,8 @@
  * flow is deleted once this host has sent nothing for the idle time, or has refused a datagram because no socket has
  * the port any more. The deletion causes the event that ends the flow everywhere.
  */
+
+import { defaultUdpPolicy, type UdpPolicy } from "../../api/udp-policy.ts";
 import { addServedPorts } from "../../dataplane/agent/elements.ts";
 import { flowOfElement } from "../../dataplane/agent/flow-sets.ts";
 import { clientPortMin } from "../../dataplane/agent/rule-scope.ts";
@@ -17,14 +19,7 @@ import { deleteConntrack, openConntrack, streamConntrack } from "../../kernel/co
 import type { ConntrackRows } from "../../kernel/conntrack/conntrack-row.ts";
 import { NetlinkSocket, netlinkFamily } from "../../kernel/netlink/netlink.ts";
 import { streamSetKeys } from "../../kernel/nftables/set-elements.ts";
-import {
-  type AgentAddress,
-  type AgentState,
-  defaultUdpPolicy,
-  hasSwitched,
-  type LinkId,
-  type UdpPolicy,
-} from "../../node/state.ts";
+import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../node/state.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { vantageOf } from "../flows/open-connections.ts";

@@ -8,7 +8,8 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Readable } from "node:stream";
 import { z } from "zod";
-import { type HookReport, hookOutcomes, type OfflineReport } from "../../node/status.ts";
+import { hookOutcomes, type OfflineReport } from "../../api/remap.ts";
+import type { HookReport } from "../../node/status.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { type FileCodec, readStateFile, writeStateFile } from "../../runtime/state-file.ts";
 
@@ -144,9 +145,9 @@ const runCodec: FileCodec<Run> = {
   decode(bytes) {
     try {
       const parsed = runSchema.safeParse(JSON.parse(new TextDecoder().decode(bytes)));
-      return parsed.success ? { ok: true, value: parsed.data } : { ok: false, message: z.prettifyError(parsed.error) };
+      return parsed.success ? { ok: true, value: parsed.data } : { ok: false, error: z.prettifyError(parsed.error) };
     } catch (error) {
-      return { ok: false, message: String(error) };
+      return { ok: false, error: String(error) };
     }
   },
 };

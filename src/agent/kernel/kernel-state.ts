@@ -6,6 +6,7 @@
  * the next apply completes an interrupted one.
  */
 
+import type { ChannelKind } from "../../api/policy.ts";
 import { renderAgentRuleset } from "../../dataplane/agent/agent-ruleset.ts";
 import { fastTableName } from "../../dataplane/agent/fast-path.ts";
 import type { SetChange } from "../../dataplane/agent/flow-sets.ts";
@@ -33,7 +34,7 @@ import { openRouteSocket } from "../../kernel/routing/rtnetlink.ts";
 import { separateLocalTable } from "../../kernel/routing/rule.ts";
 import { SavedSysctls } from "../../kernel/sysctl.ts";
 import type { Fence } from "../../node/fence.ts";
-import type { AgentState, ChannelKind, LinkId } from "../../node/state.ts";
+import type { AgentState, LinkId } from "../../node/state.ts";
 import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
 import { HostNetwork } from "./host-network.ts";
 import { supportedTunnels } from "./routing-kernel.ts";

@@ -6,6 +6,7 @@
  * lost, they are stored again.
  */
 import { randomBytes } from "node:crypto";
+import type { Result } from "../../api/result.ts";
 import type { Authority } from "../../authority/certificate.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { createKeyPair } from "../../authority/key-pair.ts";
@@ -23,7 +24,6 @@ import type {
   UserAdded,
   UserKeys,
 } from "../../rpc/server/authority-server.ts";
-import type { Reply } from "../../rpc/server/handler.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
@@ -172,9 +172,9 @@ export class ClusterAuthority implements AuthorityApi {
     }
   }
 
-  async join(request: AdmissionRequest): Promise<Reply<Joined>> {
+  async join(request: AdmissionRequest): Promise<Result<Joined>> {
     const { keys, settings, audit } = this.#options;
-    const refused = (message: string): Reply<Joined> => {
+    const refused = (message: string): Result<Joined> => {
       const atMs = this.#nowMs();
       if (Math.abs(atMs - this.#refusedAtMs) >= refusedIntervalMs) {
         this.#refusedAtMs = atMs;
@@ -209,7 +209,7 @@ export class ClusterAuthority implements AuthorityApi {
     });
   }
 
-  async renew(caller: Subject, publicKey: string): Promise<Reply<string>> {
+  async renew(caller: Subject, publicKey: string): Promise<Result<string>> {
     const known = this.#records.valid(this.#nowMs()).filter(([, record]) => isSame(record, caller));
     // The gRPC server may not know of a revocation yet.
     if (known.length === 0) return denied(`${caller.name} has no valid certificate: join again with a new token`);
@@ -217,11 +217,11 @@ export class ClusterAuthority implements AuthorityApi {
     return await this.#issue(caller, publicKey, isNodeRole(caller.role) ? nodeLifetimeMs : userLifetimeMs, natsKey);
   }
 
-  trust(role: Role): Reply<Trust> {
+  trust(role: Role): Result<Trust> {
     return accepted(this.#trust(role));
   }
 
-  async createToken({ role, name }: Subject, lifetimeMs: number, by: string): Promise<Reply<CreatedToken>> {
+  async createToken({ role, name }: Subject, lifetimeMs: number, by: string): Promise<Result<CreatedToken>> {
     const { keys, settings, audit } = this.#options;
     const token = createToken({ role, name }, keys.certificate);
     const expiresAtMs = this.#nowMs() + lifetimeMs;
@@ -232,7 +232,7 @@ export class ClusterAuthority implements AuthorityApi {
     return accepted({ token: formatToken(token), expiresAtMs, endpoint: settings().coordinators[0] ?? "" });
   }
 
-  async addUser(subject: Subject, { publicKey, natsKey }: UserKeys, by: string): Promise<Reply<UserAdded>> {
+  async addUser(subject: Subject, { publicKey, natsKey }: UserKeys, by: string): Promise<Result<UserAdded>> {
     const { keys, settings, audit } = this.#options;
     const certificate = await this.#issue(subject, publicKey, userLifetimeMs, natsKey);
     if (!certificate.ok) return certificate;
@@ -244,7 +244,7 @@ export class ClusterAuthority implements AuthorityApi {
     });
   }
 
-  async credentials(): Promise<Reply<CredentialList>> {
+  async credentials(): Promise<Result<CredentialList>> {
     const nowMs = this.#nowMs();
     const credentials = this.#records
       .all("certificate")
@@ -260,7 +260,7 @@ export class ClusterAuthority implements AuthorityApi {
     });
   }
 
-  async revoke(name: string, kind: "node" | "user", by: string): Promise<Reply<number>> {
+  async revoke(name: string, kind: "node" | "user", by: string): Promise<Result<number>> {
     const nowMs = this.#nowMs();
     const isNode = kind === "node";
     const certificates = this.#records
@@ -294,7 +294,7 @@ export class ClusterAuthority implements AuthorityApi {
   }
 
   /** A rotation begins when the previous one has ended. One that has not begun serves all requests until then. */
-  async rotateGossipKey(by: string): Promise<Reply<number>> {
+  async rotateGossipKey(by: string): Promise<Result<number>> {
     const [number = "0", newest] = this.#records.all("gossip").toSorted(([a], [b]) => Number(b) - Number(a))[0] ?? [];
     const nowMs = this.#nowMs();
     const previousMs = newest === undefined || number === "1" ? Number.NEGATIVE_INFINITY : newest.atMs;
@@ -306,7 +306,7 @@ export class ClusterAuthority implements AuthorityApi {
     return accepted(atMs + gossipSteps.forgetMs);
   }
 
-  async requireCertificates(by: string): Promise<Reply<void>> {
+  async requireCertificates(by: string): Promise<Result<void>> {
     if (!this.#plainAtFirst) return accepted(undefined);
     // Members would insist on TLS, which such a server never offers.
     if (await this.#isNatsOpen())
@@ -324,7 +324,7 @@ export class ClusterAuthority implements AuthorityApi {
     publicKey: string,
     lifetimeMs: number,
     natsKey: string | undefined,
-  ): Promise<Reply<string>> {
+  ): Promise<Result<string>> {
     const { certificate, recordKey, record } = await this.#sign(subject, publicKey, lifetimeMs, natsKey);
     const stored = await this.#create(recordKey, record);
     return stored.ok ? accepted(certificate) : stored;
@@ -341,7 +341,7 @@ export class ClusterAuthority implements AuthorityApi {
   }
 
   /** Resolves when the record is stored, and applied on this host. */
-  async #create(key: string, record: object): Promise<Reply<"created" | "taken">> {
+  async #create(key: string, record: object): Promise<Result<"created" | "taken">> {
     const bucket = await this.#opened();
     if (!bucket.ok) return bucket;
     const text = JSON.stringify(record);
@@ -358,7 +358,7 @@ export class ClusterAuthority implements AuthorityApi {
     }
   }
 
-  async #opened(): Promise<Reply<KvBucket>> {
+  async #opened(): Promise<Result<KvBucket>> {
     const { promise, resolve } = Promise.withResolvers<undefined>();
     const timer = setTimeout(() => resolve(undefined), storeTimeoutMs);
     const bucket = await Promise.race([this.#bucket.promise, promise]);
@@ -395,7 +395,7 @@ function newGossipKey(atMs: number): RecordOf<"gossip"> {
   return { key: randomBytes(gossipKeyBytes).toString("base64"), atMs };
 }
 
-function tooEarly(message: string): Reply<never> {
+function tooEarly(message: string): Result<never> {
   return { ok: false, error: { code: "WRONG_PHASE", message } };
 }
 

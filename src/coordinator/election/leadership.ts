@@ -4,7 +4,9 @@
  * Invariant: a leadership that has ended stays ended. A failed write ends it, because the leader then no longer knows
  * what the store holds.
  */
-import { type Answer, type Dependencies, reject, StoreFault } from "../dependencies.ts";
+
+import { type Result, reject } from "../../api/result.ts";
+import { type Dependencies, StoreFault } from "../dependencies.ts";
 
 export const noLongerLeader = {
   code: "NOT_LEADER",
@@ -64,7 +66,7 @@ export class Leadership {
   }
 
   /** Ends the leadership after a {@link StoreFault}. Throws any other error. */
-  storeFailed<T>(error: unknown): Answer<T> {
+  storeFailed<T>(error: unknown): Result<T> {
     if (!(error instanceof StoreFault)) throw error;
     this.lose(error.message);
     return reject({ code: "STORE_UNAVAILABLE", message: error.message });

@@ -3,6 +3,7 @@
  * owners of addresses in the stream of flow events.
  */
 
+import type { Remap } from "../../api/remap.ts";
 import type { ExistingStream } from "../../bus/bus.ts";
 import { serveFlowStream } from "../../bus/flow-stream.ts";
 import type { NatsBus } from "../../bus/nats.ts";
@@ -11,7 +12,6 @@ import { clusterStream } from "../../cluster/events.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { flowSubject } from "../../flow/events.ts";
 import { type Layout, shardsOf } from "../../flow/layout.ts";
-import type { Remap } from "../../remap/remap.ts";
 import { encodeFlowEventBatch } from "../../rpc/codec/flow-event-codec.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Logger } from "../../runtime/log.ts";

@@ -7,7 +7,7 @@
  * Every phase and every action is published at least once. The first message of a step, and an action that was stored
  * with a record, have the same id whichever leader publishes them.
  */
-import type { Remap } from "../../remap/remap.ts";
+import type { Remap } from "../../api/remap.ts";
 import { remapToText } from "../../remap/report.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import type { Outbox } from "./outbox.ts";

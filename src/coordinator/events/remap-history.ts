@@ -1,13 +1,14 @@
 /**
  * Reads ended remaps from the stream of remaps, newest first: the leader itself remembers only the newest of them.
  */
+
+import type { ChannelKind } from "../../api/policy.ts";
+import type { Remap } from "../../api/remap.ts";
+import { parseUdpChoice } from "../../api/udp-policy.ts";
 import type { Bus } from "../../bus/bus.ts";
 import { type RemapMessage, remapMessage } from "../../events/messages.ts";
 import { parseIpAddress } from "../../flow/address.ts";
 import { parsePort } from "../../flow/port.ts";
-import type { ChannelKind } from "../../node/state.ts";
-import type { Remap } from "../../remap/remap.ts";
-import { parseUdpChoice } from "../../remap/udp-choice.ts";
 import type { Page, RemapQuery } from "../../rpc/server/coordinator-server.ts";
 import { remapStreamName, remapSubject } from "./remap-feed.ts";
 

@@ -5,11 +5,12 @@
  * waits, or is answered with "retry". A node is neither refused, listed nor removed as disconnected before it has had its
  * time.
  */
+
+import type { DetailedError } from "../../api/error.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { instancesOf } from "../../remap/address-remaps.ts";
 import { hasEnded, isFlipped } from "../../remap/phase.ts";
 import { isUnheard } from "../../remap/world.ts";
-import type { DetailedError } from "../../rpc/codec/errors.ts";
 import type { RemapOrder } from "../../rpc/server/coordinator-server.ts";
 import { sleep } from "../../runtime/retry.ts";
 import { noLongerLeader } from "../election/leadership.ts";

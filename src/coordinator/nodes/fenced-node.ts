@@ -8,12 +8,13 @@
  * - While the node holds a state that the store can't explain, nothing is sent to it and its reports are ignored (SPEC
  *   F7).
  */
+
+import type { DetailedError } from "../../api/error.ts";
 import type { Fence } from "../../node/fence.ts";
 import type { AgentState, GatewayState } from "../../node/state.ts";
 import { emptyStatus, type NodeHello, type NodeKind, type NodeStatus } from "../../node/status.ts";
 import type { NodeFacts } from "../../remap/world.ts";
 import { agentStateBytes } from "../../rpc/codec/agent-state-bytes.ts";
-import type { DetailedError } from "../../rpc/codec/errors.ts";
 import { digestOfState } from "../../rpc/codec/fields.ts";
 import { digestOfGateway } from "../../rpc/codec/gateway-digest.ts";
 import type { DesiredState } from "../../rpc/codec/node-codec.ts";

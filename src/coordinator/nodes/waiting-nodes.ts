@@ -5,8 +5,8 @@
  * election nor learn late of its result. All are accepted or sent away in slices, in the order of their arrival.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
+import type { DetailedError } from "../../api/error.ts";
 import type { NodeHello, NodeStatus } from "../../node/status.ts";
-import type { DetailedError } from "../../rpc/codec/errors.ts";
 import type { Greeting, NodeListener, NodeStream } from "../../rpc/server/node-stream.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";

@@ -6,6 +6,7 @@
  * evaluation, and orders leave before the next remap is evaluated.
  */
 import { isDeepStrictEqual } from "node:util";
+import { accept, type Result, reject } from "../../api/result.ts";
 import type { ShardPosition } from "../../node/state.ts";
 import { stayingOf } from "../../remap/address-remaps.ts";
 import { step } from "../../remap/machine.ts";
@@ -15,12 +16,12 @@ import { ownersAfterSource } from "../../remap/switching.ts";
 import type { Bounds, Effect, RemapEvent, Step } from "../../remap/transition.ts";
 import { remapOf } from "../../remap/view.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { type Answer, type Audit, accept, type Dependencies, reject } from "../dependencies.ts";
+import type { Audit, Dependencies } from "../dependencies.ts";
 import { type Leadership, noLongerLeader } from "../election/leadership.ts";
 import { arrivalMs } from "../nodes/node-pace.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import { RemapQueries } from "./remap-queries.ts";
-import { type Outcome, RemapWrites, type Request } from "./remap-writes.ts";
+import { type CommandEffect, RemapWrites, type Request } from "./remap-writes.ts";
 import { RemapAdmission } from "./start-queue.ts";
 
 /** Time for which remaps are evaluated before other work gets its turn. */
@@ -82,8 +83,8 @@ export class RemapSteps {
     this.#progressed.clear();
   }
 
-  command(id: string, event: RemapEvent, audit: Audit): Promise<Answer<Outcome>> {
-    const { promise, resolve } = Promise.withResolvers<Answer<Outcome>>();
+  command(id: string, event: RemapEvent, audit: Audit): Promise<Result<CommandEffect>> {
+    const { promise, resolve } = Promise.withResolvers<Result<CommandEffect>>();
     const refusal = this.#writes.refusal(id);
     if (refusal !== undefined) resolve(reject(refusal));
     else this.#dispatch(id, { event, audit, answer: resolve });

@@ -3,18 +3,20 @@
  *
  * Invariant: the state machine continues with a record only when it is stored.
  */
+
+import type { BatonError } from "../../api/error.ts";
+import { type Result, reject } from "../../api/result.ts";
 import type { AddressRecord } from "../../inventory/inventory.ts";
-import type { BatonError } from "../../node/error.ts";
 import type { RemapRecord, RemapState } from "../../remap/record.ts";
 import type { RemapEvent } from "../../remap/transition.ts";
-import { type Answer, type Audit, type RemapStore, reject } from "../dependencies.ts";
+import type { Audit, RemapStore } from "../dependencies.ts";
 import { type Leadership, noLongerLeader } from "../election/leadership.ts";
 
 /** Maximum number of requests that wait for a write of the same remap. */
 const waitingCommandsMax = 64;
 
 /** Result of a command. `back`: the state machine wants a new remap that moves the address back. */
-export interface Outcome {
+export interface CommandEffect {
   readonly state: RemapState;
   readonly back: boolean;
 }
@@ -24,7 +26,7 @@ export interface Request {
   readonly event: RemapEvent;
   /** The operator's action behind the event. */
   readonly audit?: Audit;
-  readonly answer?: (answer: Answer<Outcome>) => void;
+  readonly answer?: (answer: Result<CommandEffect>) => void;
 }
 
 export class RemapWrites {

@@ -1,4 +1,9 @@
 /** The coordinator's gRPC calls. Those about members and shards also query the trackers and the event stream. */
+
+import type { DetailedError } from "../../api/error.ts";
+import { hasEnded } from "../../api/goal.ts";
+import type { Remap } from "../../api/remap.ts";
+import type { Result } from "../../api/result.ts";
 import { BusError } from "../../bus/bus.ts";
 import type { NatsBus } from "../../bus/nats.ts";
 import type { Membership } from "../../cluster/membership.ts";
@@ -7,12 +12,9 @@ import type { Assignment } from "../../placement/assignment.ts";
 import type { EpochHistory } from "../../placement/epoch-log.ts";
 import { trackersOf } from "../../placement/operator-move.ts";
 import type { PeerReport, Peers } from "../../placement/peers.ts";
-import { hasEnded } from "../../remap/goal.ts";
-import type { Remap } from "../../remap/remap.ts";
 import type { MemberView, ShardsView } from "../../rpc/codec/cluster-codec.ts";
-import type { DetailedError } from "../../rpc/codec/errors.ts";
 import type { CoordinatorApi, Page, RemapOrder, RemapQuery } from "../../rpc/server/coordinator-server.ts";
-import { Refusal, type Reply } from "../../rpc/server/handler.ts";
+import { Refusal } from "../../rpc/server/handler.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { isHistoryToken, remapHistory, remapInHistory } from "../events/remap-history.ts";
 import { BucketChanges } from "../shards/bucket-changes.ts";
@@ -77,7 +79,7 @@ export class ClusterCalls {
   }
 
   /** A remap that the leader knows, or else an older one from the stream. */
-  async #remap(id: string): Promise<Reply<Remap>> {
+  async #remap(id: string): Promise<Result<Remap>> {
     const { coordinator, bus } = this.#options;
     const known = await coordinator.getRemap(id);
     if (known.ok || known.error.code !== "UNKNOWN_REMAP") return known;
@@ -93,7 +95,7 @@ export class ClusterCalls {
   }
 
   /** A remap that only the stream has is refused like an ended one that the leader knows. */
-  async #order(id: string, order: RemapOrder, by: string): Promise<Reply<Remap>> {
+  async #order(id: string, order: RemapOrder, by: string): Promise<Result<Remap>> {
     const answer = await this.#options.coordinator.orderRemap(id, order, by);
     if (answer.ok || answer.error.code !== "UNKNOWN_REMAP") return answer;
     const old = await this.#remap(id);
@@ -112,7 +114,7 @@ export class ClusterCalls {
   }
 
   /** Remaps that the leader knows, and then, page by page, older ones from the stream. */
-  async #remaps(query: RemapQuery, signal: AbortSignal): Promise<Reply<Page<Remap>>> {
+  async #remaps(query: RemapQuery, signal: AbortSignal): Promise<Result<Page<Remap>>> {
     const { coordinator, bus } = this.#options;
     if (!isHistoryToken(query.pageToken)) return await coordinator.listRemaps(query);
     const leader = coordinator.leader;
@@ -121,14 +123,14 @@ export class ClusterCalls {
     return { ok: true, value: page };
   }
 
-  #members(): Reply<readonly MemberView[]> {
+  #members(): Result<readonly MemberView[]> {
     const { coordinator, membership } = this.#options;
     const leader = coordinator.leader;
     if (leader === undefined) return { ok: false, error: coordinator.notLeader() };
     return { ok: true, value: membersOf(membership.members(), leader) };
   }
 
-  async #shards(signal: AbortSignal): Promise<Reply<ShardsView>> {
+  async #shards(signal: AbortSignal): Promise<Result<ShardsView>> {
     const { current } = this.#options.epochs;
     if (current === undefined) return { ok: false, error: noEpoch };
     const [reports, stored] = await Promise.all([this.reports(signal), this.#storedMessages(signal)]);

@@ -1,12 +1,13 @@
 /** The leader's handlers for requests about addresses, instances and gateways. */
+
+import type { BatonError } from "../../api/error.ts";
+import { accept, type Result, reject } from "../../api/result.ts";
 import { type IpAddress, sortedIpAddresses } from "../../flow/address.ts";
 import { type AddressRequest, type NodeRecord, planAddress } from "../../inventory/inventory.ts";
-import type { BatonError } from "../../node/error.ts";
 import { holderOf, placementOf, relayOf } from "../../remap/address-remaps.ts";
 import { hasEnded, isPending } from "../../remap/phase.ts";
 import type { AddressView, GatewayView, InstanceView } from "../../rpc/codec/inventory-codec.ts";
 import type { AddressQuery, Page, PageQuery } from "../../rpc/server/coordinator-server.ts";
-import { type Answer, accept, reject } from "../dependencies.ts";
 import type { FencedNode } from "../nodes/fenced-node.ts";
 import type { Reconciler } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
@@ -38,12 +39,12 @@ export class InventoryRequests {
     return { items: views(page), nextPageToken: page.length < pageSize ? "" : (page.at(-1) ?? "") };
   }
 
-  addAddress(request: AddressRequest, by: string): Promise<Answer<AddressView>> {
+  addAddress(request: AddressRequest, by: string): Promise<Result<AddressView>> {
     return this.#turns.take(async () => {
       const { inventory, config } = this.#cluster;
       const reserved = this.#cluster.reservedAt(request.instance);
       const plan = planAddress(inventory, request, reserved, config.publicPrefixes);
-      if (!plan.ok) return reject(plan.refusal);
+      if (!plan.ok) return reject(plan.error);
       const fault = this.#cluster.claims.fault(request.instance, plan.value.private);
       if (fault !== undefined) return reject(fault);
       const audit = { action: "address-add", entry: { by, address: request.address, instance: request.instance } };
@@ -54,7 +55,7 @@ export class InventoryRequests {
     });
   }
 
-  removeAddress(address: IpAddress, by: string): Promise<Answer<void>> {
+  removeAddress(address: IpAddress, by: string): Promise<Result<void>> {
     return this.#turns.take(async () => {
       const addressRemaps = this.#cluster.addressRemaps(address);
       if (addressRemaps === undefined)
@@ -97,7 +98,7 @@ export class InventoryRequests {
     });
   }
 
-  removeInstance(name: string, by: string): Promise<Answer<void>> {
+  removeInstance(name: string, by: string): Promise<Result<void>> {
     return this.#turns.take(async () => {
       if (this.#cluster.inventory.nodes.get(name)?.kind !== "agent")
         return refuse("UNKNOWN_INSTANCE", `there is no instance ${name}`);
@@ -114,7 +115,7 @@ export class InventoryRequests {
     });
   }
 
-  removeGateway(name: string, by: string): Promise<Answer<void>> {
+  removeGateway(name: string, by: string): Promise<Result<void>> {
     return this.#turns.take(async () => {
       const gateway = this.gateways().find((candidate) => candidate.name === name);
       if (gateway === undefined) return refuse("UNKNOWN_GATEWAY", `there is no gateway ${name}`);
@@ -125,7 +126,7 @@ export class InventoryRequests {
   }
 
   /** Accepts the states of held-back nodes, so that the leader may replace them by what follows from the inventory. */
-  beginAnew(by: string): Promise<Answer<readonly string[]>> {
+  beginAnew(by: string): Promise<Result<readonly string[]>> {
     return this.#turns.take(async () => {
       const [first] = this.#cluster.unexplained();
       if (first === undefined)
@@ -138,7 +139,7 @@ export class InventoryRequests {
     });
   }
 
-  async #removeNode(name: string, action: string, by: string): Promise<Answer<void>> {
+  async #removeNode(name: string, action: string, by: string): Promise<Result<void>> {
     const changed = await this.#reconciler.change(
       { kind: "node-removed", name },
       { action, entry: { by, node: name } },
@@ -180,6 +181,6 @@ function heldBackOf(node: FencedNode | undefined): { readonly heldBack?: string 
   return node?.unexplained === undefined ? {} : { heldBack: node.unexplained };
 }
 
-function refuse(code: BatonError["code"], message: string): Answer<never> {
+function refuse(code: BatonError["code"], message: string): Result<never> {
   return reject({ code, message });
 }

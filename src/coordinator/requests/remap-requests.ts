@@ -5,17 +5,19 @@
  * Remaps of different addresses are stored together. Each reserves its private address and its links as soon as it is planned.
  */
 import { isDeepStrictEqual } from "node:util";
+import type { BatonError } from "../../api/error.ts";
+import type { RemapPolicy } from "../../api/policy.ts";
+import type { Remap } from "../../api/remap.ts";
+import { accept, type Result, reject } from "../../api/result.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { areSamePorts } from "../../flow/port.ts";
-import type { BatonError } from "../../node/error.ts";
 import { relayLinkOf } from "../../remap/entry.ts";
 import { hasEnded } from "../../remap/phase.ts";
 import { type Plan, planRemap, type RemapRequest, startRemap } from "../../remap/plan.ts";
 import type { RemapState } from "../../remap/record.ts";
-import type { Remap, RemapPolicy } from "../../remap/remap.ts";
 import { remapOf } from "../../remap/view.ts";
 import type { Page, RemapQuery } from "../../rpc/server/coordinator-server.ts";
-import { type Answer, type Audit, type AuditEntry, accept, type Dependencies, reject } from "../dependencies.ts";
+import type { Audit, AuditEntry, Dependencies } from "../dependencies.ts";
 import { historyToken } from "../events/remap-history.ts";
 import type { Reconciler, RemapCommand } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
@@ -37,7 +39,7 @@ export class RemapRequests {
     this.#turns = turns;
   }
 
-  create(request: RemapRequest): Promise<Answer<Remap>> {
+  create(request: RemapRequest): Promise<Result<Remap>> {
     return this.#turns.takeFor([request.address, request.idempotencyKey], async () => {
       const earlier = this.#cluster.remapByKey(request.idempotencyKey);
       if (earlier !== undefined) return sameRequest(earlier, request);
@@ -104,7 +106,7 @@ export class RemapRequests {
     return { code: "NODE_HELD_BACK", message: `${first.name}${more} is held back: ${first.unexplained}` };
   }
 
-  get(id: string): Answer<Remap> {
+  get(id: string): Result<Remap> {
     const state = this.#cluster.remaps.get(id);
     return state === undefined ? reject(unknown(id)) : accept(remapOf(state));
   }
@@ -131,7 +133,7 @@ export class RemapRequests {
     return { items: page.map(({ state }) => remapOf(state)), nextPageToken };
   }
 
-  async command(id: string, event: RemapCommand, by: string): Promise<Answer<Remap>> {
+  async command(id: string, event: RemapCommand, by: string): Promise<Result<Remap>> {
     const more = event.kind === "deadline" ? { deadlineMs: event.deadlineMs ?? null } : {};
     const answer = await this.#reconciler.command(id, event, auditOf(`remap-${event.kind}`, by, id, more));
     if (!answer.ok) return answer;
@@ -144,7 +146,7 @@ export class RemapRequests {
    * same new remap. It follows the target's connections, so it is refused while the target's agent is offline: breaking
    * connections takes an explicit request. It never takes an instance offline.
    */
-  async #moveBack({ record }: RemapState, by: string): Promise<Answer<Remap>> {
+  async #moveBack({ record }: RemapState, by: string): Promise<Result<Remap>> {
     const addressRemaps = this.#cluster
       .rememberedOf(record.address)
       .filter((state) => state.record.generation > record.generation);
@@ -171,7 +173,7 @@ function auditOf(action: string, by: string, remap: string, more: AuditEntry): A
   return { action, entry: { by, remap, ...more } };
 }
 
-function sameRequest(earlier: RemapState, request: RemapRequest): Answer<Remap> {
+function sameRequest(earlier: RemapState, request: RemapRequest): Result<Remap> {
   const { address, target, id, policy } = earlier.record;
   if (address === request.address && target === request.target && areSamePorts(policy.ports, request.policy.ports))
     return accept(remapOf(earlier));

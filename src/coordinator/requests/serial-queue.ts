@@ -1,12 +1,12 @@
 /** Starts requests in the order of their arrival, and keeps apart those that must not overlap. */
-import { type Answer, reject } from "../dependencies.ts";
+import { type Result, reject } from "../../api/result.ts";
 
 /** Maximum number of waiting requests. Each one takes a write to the store, so the last one is answered within seconds. */
 const waitingMax = 2_000;
 /** Maximum number of requests that overlap. */
 const overlappingMax = 16;
 
-type Work<T> = () => Promise<Answer<T>>;
+type Work<T> = () => Promise<Result<T>>;
 
 interface Turn {
   readonly subjects: readonly string[] | "all";
@@ -18,12 +18,12 @@ export class SerialQueue {
   readonly #running = new Set<Turn>();
 
   /** Runs the work while no other runs. */
-  take<T>(work: Work<T>): Promise<Answer<T>> {
+  take<T>(work: Work<T>): Promise<Result<T>> {
     return this.takeFor("all", work);
   }
 
   /** Runs the work while no other runs that has one of these subjects. */
-  async takeFor<T>(subjects: Turn["subjects"], work: Work<T>): Promise<Answer<T>> {
+  async takeFor<T>(subjects: Turn["subjects"], work: Work<T>): Promise<Result<T>> {
     if (this.#waiting.length >= waitingMax)
       return reject({ code: "LIMIT_EXCEEDED", message: `${waitingMax} requests are already waiting: retry later` });
     const { promise: started, resolve: start } = Promise.withResolvers<void>();

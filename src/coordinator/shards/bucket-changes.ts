@@ -1,5 +1,7 @@
 /** Operators' requests to change an address's number of buckets. Each creates the next epoch, or is refused. */
 
+import type { DetailedError } from "../../api/error.ts";
+import type { Result } from "../../api/result.ts";
 import type { Bus } from "../../bus/bus.ts";
 import { announceClusterEvent } from "../../bus/cluster-events.ts";
 import type { IpAddress } from "../../flow/address.ts";
@@ -7,9 +9,7 @@ import type { Layout } from "../../flow/layout.ts";
 import type { Assignment } from "../../placement/assignment.ts";
 import type { EpochLog } from "../../placement/epoch-log.ts";
 import { setBuckets } from "../../placement/operator-buckets.ts";
-import type { DetailedError } from "../../rpc/codec/errors.ts";
 import type { BucketsSet } from "../../rpc/codec/layout-codec.ts";
-import type { Reply } from "../../rpc/server/handler.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import type { Leader } from "../leader.ts";
 import { createNext, type Next } from "./next-epoch.ts";
@@ -30,7 +30,7 @@ export class BucketChanges {
     this.#options = options;
   }
 
-  async order(address: IpAddress, buckets: number, by: string, signal: AbortSignal): Promise<Reply<BucketsSet>> {
+  async order(address: IpAddress, buckets: number, by: string, signal: AbortSignal): Promise<Result<BucketsSet>> {
     const { epochs, leader, notLeader } = this.#options;
     const leading = leader();
     if (leading === undefined) return { ok: false, error: notLeader() };

@@ -1,8 +1,9 @@
 /** Creates the next epoch for an operator's request, and tries again if another epoch is created first. */
+
+import type { DetailedError } from "../../api/error.ts";
+import type { Result } from "../../api/result.ts";
 import type { Assignment } from "../../placement/assignment.ts";
 import type { EpochLog } from "../../placement/epoch-log.ts";
-import type { DetailedError } from "../../rpc/codec/errors.ts";
-import type { Reply } from "../../rpc/server/handler.ts";
 
 /** Number of attempts. After that the operator should check the new assignment first. */
 const attemptsMax = 8;
@@ -21,7 +22,7 @@ export async function createNext<T>(
   epochs: EpochLog,
   compute: (current: Assignment) => Promise<Next<T>>,
   signal: AbortSignal,
-): Promise<Reply<Stored<T>>> {
+): Promise<Result<Stored<T>>> {
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const { current } = epochs;
     if (current === undefined) return refuse("no epoch is known yet: check that a tracker is running");
@@ -52,6 +53,6 @@ async function create(
   }
 }
 
-function refuse(message: string): Reply<never> {
+function refuse(message: string): Result<never> {
   return { ok: false, error: { code: "STORE_UNAVAILABLE", message } };
 }

@@ -1,4 +1,7 @@
 /** Operators' requests to move or unpin a shard. Each creates the next epoch, or is refused. */
+
+import type { DetailedError } from "../../api/error.ts";
+import type { Result } from "../../api/result.ts";
 import type { Bus } from "../../bus/bus.ts";
 import { announceClusterEvent } from "../../bus/cluster-events.ts";
 import type { Membership } from "../../cluster/membership.ts";
@@ -7,9 +10,7 @@ import type { EpochLog } from "../../placement/epoch-log.ts";
 import { type Moved, moveShard, trackersOf, unpinShard } from "../../placement/operator-move.ts";
 import type { PeerReport } from "../../placement/peers.ts";
 import { isCaughtUp } from "../../placement/replica-phase.ts";
-import type { DetailedError } from "../../rpc/codec/errors.ts";
 import type { ShardMove } from "../../rpc/server/coordinator-server.ts";
-import type { Reply } from "../../rpc/server/handler.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import { livingTrackers } from "./candidates.ts";
 import { createNext, type Next } from "./next-epoch.ts";
@@ -30,7 +31,7 @@ export class ShardMoves {
     this.#options = options;
   }
 
-  async order(move: ShardMove, by: string, signal: AbortSignal): Promise<Reply<bigint>> {
+  async order(move: ShardMove, by: string, signal: AbortSignal): Promise<Result<bigint>> {
     const compute = (current: Assignment): Promise<Next<undefined>> => this.#next(current, move, signal);
     const stored = await createNext(this.#options.epochs, compute, signal);
     if (!stored.ok) return stored;

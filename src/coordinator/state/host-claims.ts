@@ -2,8 +2,9 @@
  * Compares what agents and gateways claim with the devices that their hosts have, with each other, and with the fabric.
  * An object is valid for one state of the world.
  */
+
+import type { BatonError } from "../../api/error.ts";
 import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../../flow/address.ts";
-import type { BatonError } from "../../node/error.ts";
 import type { World } from "../../remap/world.ts";
 import { addressesOf, type HostIndex } from "./host-index.ts";
 

@@ -8,13 +8,12 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
+import { errorCodes } from "../../api/error.ts";
+import { hookOutcomes, remapPhases } from "../../api/remap.ts";
 import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
 import { type Port, parsePort } from "../../flow/port.ts";
 import type { InventoryEntry } from "../../inventory/inventory.ts";
-import { errorCodes } from "../../node/error.ts";
-import { hookOutcomes } from "../../node/status.ts";
 import { type RemapRecord, switchStages } from "../../remap/record.ts";
-import { remapPhases } from "../../remap/remap.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import { compatibleRemap } from "./compatible-remap.ts";
 import type { StoredRemap } from "./stored-remaps.ts";

@@ -1,7 +1,9 @@
 /** Checks an agent's desired state before anything in the kernel changes. */
+
+import type { BatonError } from "../../api/error.ts";
+import type { ChannelKind } from "../../api/policy.ts";
 import { familyOf, type IpAddress, prefixContains, prefixesOf } from "../../flow/address.ts";
-import type { BatonError } from "../../node/error.ts";
-import type { AgentAddress, AgentState, ChannelKind, Link } from "../../node/state.ts";
+import type { AgentAddress, AgentState, Link } from "../../node/state.ts";
 
 export interface AgentAbilities {
   /** Addresses of this host's devices. */

@@ -8,6 +8,8 @@
  * Return traffic has the owner's source address until it has been routed at the holder. So the holder gets a copy of
  * each of its own rules that select a table by the private address, for the mark of the return traffic.
  */
+
+import { defaultUdpPolicy } from "../../api/udp-policy.ts";
 import {
   type AddressFamily,
   familyOf,
@@ -16,7 +18,7 @@ import {
   type Prefix,
   prefixContains,
 } from "../../flow/address.ts";
-import { type AgentState, defaultUdpPolicy, type Link, type LinkId, linkIdMax } from "../../node/state.ts";
+import { type AgentState, type Link, type LinkId, linkIdMax } from "../../node/state.ts";
 import { type ForwardingHost, type GuardedDevices, ipv6Forwarding, type Sysctl } from "../nft/ipv6-forwarding.ts";
 import { type MarkLayout, packetMark, type packetRoles } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";

@@ -6,15 +6,10 @@
  * datagrams of unknown flows go to the previous holder until the switch has settled, and afterwards if the holder has
  * no socket for them.
  */
+
+import { defaultUdpPolicy } from "../../api/udp-policy.ts";
 import type { IpAddress } from "../../flow/address.ts";
-import {
-  type AgentAddress,
-  defaultUdpPolicy,
-  type Follow,
-  hasSwitched,
-  type Link,
-  type LinkId,
-} from "../../node/state.ts";
+import { type AgentAddress, type Follow, hasSwitched, type Link, type LinkId } from "../../node/state.ts";
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
 import { holderBehind, relayDatagrams } from "./relay-rules.ts";

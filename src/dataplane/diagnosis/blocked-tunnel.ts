@@ -1,6 +1,8 @@
 /** Describes a tunnel through which nothing comes back, with the packets that firewalls must accept for it. */
+
+import type { ChannelKind } from "../../api/policy.ts";
 import { familyOf } from "../../flow/address.ts";
-import type { ChannelKind, Link } from "../../node/state.ts";
+import type { Link } from "../../node/state.ts";
 import { vxlanPort, wireguardPortBase } from "../agent/routing.ts";
 
 /** A direct channel has no packets of its own. OpenSSH's connection reports its failures itself. */

@@ -1,6 +1,7 @@
 /** Checks a gateway's desired state before anything in the kernel changes. */
+
+import type { BatonError } from "../../api/error.ts";
 import { familyOf, formatPrefix, type IpAddress, prefixContains } from "../../flow/address.ts";
-import type { BatonError } from "../../node/error.ts";
 import { gatewayChange } from "../../node/gateway-change.ts";
 import type { GatewayState } from "../../node/state.ts";
 import type { NodeFault } from "../../node/status.ts";

@@ -3,6 +3,7 @@
  * on all members before the next one: add the new key, move it to the front, remove the old key.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
+import type { Result } from "../../api/result.ts";
 
 export const keyBytes = 32;
 
@@ -29,14 +30,14 @@ export class Keyring {
   }
 
   /** Each key is base64 of 32 bytes. The first one encrypts. */
-  static parse(keys: readonly string[]): { ok: true; value: Keyring } | { ok: false; message: string } {
+  static parse(keys: readonly string[]): Result<Keyring, string> {
     if (keys.length === 0 || keys.length > keysMax)
-      return { ok: false, message: `expected 1 to ${keysMax} keys, found ${keys.length}` };
+      return { ok: false, error: `expected 1 to ${keysMax} keys, found ${keys.length}` };
     const bad = keys.findIndex((key) => !isKey(key));
     if (bad >= 0)
       return {
         ok: false,
-        message: `key ${bad + 1} is not base64 of ${keyBytes} bytes: make one with  openssl rand -base64 32`,
+        error: `key ${bad + 1} is not base64 of ${keyBytes} bytes: make one with  openssl rand -base64 32`,
       };
     return { ok: true, value: new Keyring(keys.map((key) => Buffer.from(key, "base64"))) };
   }

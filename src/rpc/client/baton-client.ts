@@ -5,6 +5,12 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { type Client, status } from "@grpc/grpc-js";
+import type { ErrorCode } from "../../api/error.ts";
+import { hasReached, type RemapGoal } from "../../api/goal.ts";
+import { type EndingOrder, remapBack, showsEffect } from "../../api/order-effect.ts";
+import type { RemapPolicy } from "../../api/policy.ts";
+import type { Remap } from "../../api/remap.ts";
+import type { Result } from "../../api/result.ts";
 import { Identity } from "../../authority/identity.ts";
 import { parseIpAddress, sortedIpAddresses } from "../../flow/address.ts";
 import type { Flow } from "../../flow/flow.ts";
@@ -12,10 +18,6 @@ import { ClusterServiceClient } from "../../gen/baton/v1/cluster.ts";
 import { InventoryServiceClient } from "../../gen/baton/v1/inventory.ts";
 import { RemapServiceClient } from "../../gen/baton/v1/remap.ts";
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
-import type { ErrorCode } from "../../node/error.ts";
-import { hasReached, type RemapGoal } from "../../remap/goal.ts";
-import { type EndingOrder, remapBack, showsEffect } from "../../remap/order-effect.ts";
-import type { Remap, RemapPolicy } from "../../remap/remap.ts";
 import {
   addressShardsFromProto,
   type MemberView,
@@ -24,7 +26,7 @@ import {
   type ShardView,
   shardFromProto,
 } from "../codec/cluster-codec.ts";
-import { type Decoded, decode, readList, readName, readPresent } from "../codec/fields.ts";
+import { decode, readList, readName, readPresent } from "../codec/fields.ts";
 import { readFlow } from "../codec/flow-codec.ts";
 import {
   type AddressView,
@@ -433,9 +435,9 @@ export function defaultRequester(): string {
 }
 
 /** An invalid answer is a bug of the coordinator, or comes from another version. */
-function valid<T>(decoded: Decoded<T>): T {
+function valid<T>(decoded: Result<T, string>): T {
   if (decoded.ok) return decoded.value;
   throw new Error(
-    `the coordinator's answer is not valid: ${decoded.message}; check that both sides run the same version`,
+    `the coordinator's answer is not valid: ${decoded.error}; check that both sides run the same version`,
   );
 }

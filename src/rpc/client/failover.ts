@@ -3,8 +3,8 @@
  * retries while a leader is being elected. Owns one connection for each service and endpoint that it has called.
  */
 import type { Client } from "@grpc/grpc-js";
+import type { ErrorCode } from "../../api/error.ts";
 import type { Identity } from "../../authority/identity.ts";
-import type { ErrorCode } from "../../node/error.ts";
 import { sleep } from "../../runtime/retry.ts";
 import {
   causeOf,

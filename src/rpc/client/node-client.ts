@@ -8,6 +8,7 @@
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { type ChannelInterface, type ClientDuplexStream, connectivityState } from "@grpc/grpc-js";
+import type { Result } from "../../api/result.ts";
 import {
   type DesiredState as DesiredStateMessage,
   type Fence as FenceMessage,
@@ -21,7 +22,6 @@ import { nodeFeatures } from "../../node/status.ts";
 import { sleep } from "../../runtime/retry.ts";
 import type { DesiredStateCodec, DesiredStateOf } from "../codec/desired-state.ts";
 import { fromServiceError } from "../codec/errors.ts";
-import type { Decoded } from "../codec/fields.ts";
 import { GatewayChangeReader } from "../codec/gateway-change-codec.ts";
 import { fenceFromProto } from "../codec/node-codec.ts";
 import { helloToProto, statusToProto } from "../codec/report-codec.ts";
@@ -227,7 +227,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
     return decoded.ok;
   }
 
-  #take(decoded: Decoded<DesiredStateOf<K>>, sentFence: FenceMessage | undefined, endpoint: string): void {
+  #take(decoded: Result<DesiredStateOf<K>, string>, sentFence: FenceMessage | undefined, endpoint: string): void {
     if (decoded.ok) {
       this.#waiting = decoded.value;
       this.#wake?.();
@@ -235,9 +235,9 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
       this.#unreadable = undefined;
     } else {
       const fence = sentFence === undefined ? undefined : fenceFromProto(sentFence);
-      const text = `the state can't be read: ${decoded.message}`;
+      const text = `the state can't be read: ${decoded.error}`;
       this.#unreadable = { code: "INVALID_ARGUMENT", message: text, ...(fence?.ok === true && { fence: fence.value }) };
-      this.#options.onEvent({ kind: "unreadable-state", endpoint, message: decoded.message });
+      this.#options.onEvent({ kind: "unreadable-state", endpoint, message: decoded.error });
     }
     this.#scheduleFlush();
   }

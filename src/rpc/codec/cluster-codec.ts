@@ -1,4 +1,6 @@
 /** Converts the members and shards of ClusterService to and from protobuf messages. */
+
+import type { Result } from "../../api/result.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { shardsMax } from "../../flow/events.ts";
 import { bucketsMax, type Layout } from "../../flow/layout.ts";
@@ -12,7 +14,6 @@ import { type HostingReadiness, readinessOf } from "../../placement/candidate.ts
 import { type ReplicaPhase, replicaPhases } from "../../placement/replica-phase.ts";
 import { readEnum } from "./enums.ts";
 import {
-  type Decoded,
   decode,
   FieldFault,
   readAddress,
@@ -80,7 +81,7 @@ export function memberToProto(view: MemberView): MemberMessage {
   return { ...view, roles: [...view.roles], state: memberStates[view.state], hosting: view.hosting ?? "" };
 }
 
-export function memberFromProto(message: MemberMessage): Decoded<MemberView> {
+export function memberFromProto(message: MemberMessage): Result<MemberView, string> {
   return decode(() => {
     if (!(message.load >= 0 && message.load <= 1)) throw new FieldFault("load", "a number from 0 to 1", message.load);
     return {
@@ -103,7 +104,7 @@ export function addressShardsToProto({ address, layout, shards }: AddressShardsV
   return { address, layout: layoutToProto(layout), shards: [...shards] };
 }
 
-export function addressShardsFromProto(message: AddressShardsMessage): Decoded<AddressShardsView> {
+export function addressShardsFromProto(message: AddressShardsMessage): Result<AddressShardsView, string> {
   return decode(() => ({
     address: readAddress("address", message.address),
     layout: readOptionalLayout("layout", message.layout),
@@ -113,7 +114,7 @@ export function addressShardsFromProto(message: AddressShardsMessage): Decoded<A
   }));
 }
 
-export function shardFromProto(message: ShardMessage): Decoded<ShardView> {
+export function shardFromProto(message: ShardMessage): Result<ShardView, string> {
   return decode(() => ({
     shard: message.shard,
     primary: message.primary === "" ? "" : readName("primary", message.primary),

@@ -1,7 +1,8 @@
 /** Encodes the desired states of one kind of node, for the wire and for the state file. */
+
+import type { Result } from "../../api/result.ts";
 import { DesiredState as DesiredStateMessage } from "../../gen/baton/v1/node.ts";
 import type { NodeKind } from "../../node/status.ts";
-import type { Decoded } from "./fields.ts";
 import { type DesiredState, desiredStateFromProto, desiredStateToProto } from "./node-codec.ts";
 
 export type DesiredStateOf<K extends NodeKind> = Extract<DesiredState, { readonly kind: K }>;
@@ -13,18 +14,18 @@ export type DesiredStateOf<K extends NodeKind> = Extract<DesiredState, { readonl
 export interface DesiredStateCodec<K extends NodeKind> {
   readonly kind: K;
   encode(desired: DesiredStateOf<K>): Uint8Array;
-  decode(bytes: Uint8Array): Decoded<DesiredStateOf<K>>;
-  read(message: DesiredStateMessage): Decoded<DesiredStateOf<K>>;
+  decode(bytes: Uint8Array): Result<DesiredStateOf<K>, string>;
+  read(message: DesiredStateMessage): Result<DesiredStateOf<K>, string>;
 }
 
 export function desiredStateCodec<K extends NodeKind>(kind: K): DesiredStateCodec<K> {
-  const read = (message: DesiredStateMessage): Decoded<DesiredStateOf<K>> => {
+  const read = (message: DesiredStateMessage): Result<DesiredStateOf<K>, string> => {
     const decoded = desiredStateFromProto(message);
     if (!decoded.ok) return decoded;
     if (decoded.value.kind !== kind)
       return {
         ok: false,
-        message: `state: expected a state for a node of kind ${kind}, found one for kind ${decoded.value.kind}`,
+        error: `state: expected a state for a node of kind ${kind}, found one for kind ${decoded.value.kind}`,
       };
     return { ok: true, value: decoded.value as DesiredStateOf<K> };
   };
@@ -35,7 +36,7 @@ export function desiredStateCodec<K extends NodeKind>(kind: K): DesiredStateCode
       try {
         return read(DesiredStateMessage.decode(bytes));
       } catch (error) {
-        return { ok: false, message: `it does not hold a desired state: ${String(error)}` };
+        return { ok: false, error: `it does not hold a desired state: ${String(error)}` };
       }
     },
     read,

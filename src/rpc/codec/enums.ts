@@ -1,4 +1,13 @@
 /** Maps between protobuf enums and the names that the program uses. A missing name is a compile error. */
+
+import type { ErrorCode as ErrorCodeWord } from "../../api/error.ts";
+import type {
+  ChannelKind as ChannelKindWord,
+  OnDeadline as OnDeadlineWord,
+  ReturnPath as ReturnPathWord,
+  UnknownPolicy as UnknownPolicyWord,
+} from "../../api/policy.ts";
+import type { OfflineReport, RemapOutcome as RemapOutcomeWord, RemapPhase as RemapPhaseWord } from "../../api/remap.ts";
 import { Egress, NodeKind } from "../../gen/baton/v1/node.ts";
 import {
   ChannelKind,
@@ -11,19 +20,8 @@ import {
   Steering,
   UnknownPolicy,
 } from "../../gen/baton/v1/remap.ts";
-import type { ErrorCode as ErrorCodeWord } from "../../node/error.ts";
-import type {
-  ChannelKind as ChannelKindWord,
-  Egress as EgressWord,
-  ReturnPath as ReturnPathWord,
-  UnknownPolicy as UnknownPolicyWord,
-} from "../../node/state.ts";
-import type { NodeKind as NodeKindWord, OfflineReport } from "../../node/status.ts";
-import type {
-  OnDeadline as OnDeadlineWord,
-  RemapOutcome as RemapOutcomeWord,
-  RemapPhase as RemapPhaseWord,
-} from "../../remap/remap.ts";
+import type { Egress as EgressWord } from "../../node/state.ts";
+import type { NodeKind as NodeKindWord } from "../../node/status.ts";
 import { FieldFault } from "./fields.ts";
 
 export const nodeKinds: Record<NodeKindWord, NodeKind> = { agent: NodeKind.AGENT, gateway: NodeKind.GATEWAY };

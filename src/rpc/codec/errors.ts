@@ -3,24 +3,13 @@
  * in the trailer `grpc-status-details-bin`, and vice versa. No other part of an error is sent.
  */
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
+import { type BatonError, type DetailedError, type ErrorCode, type ErrorDetails, errorCodes } from "../../api/error.ts";
 import { ErrorInfo, Status } from "../../gen/google/rpc/status.ts";
-import { type BatonError, type ErrorCode, errorCodes } from "../../node/error.ts";
 import { errorMessageCharactersMax } from "../limits.ts";
 
 const domain = "baton";
 const detailsTrailer = "grpc-status-details-bin";
 const errorInfoType = "type.googleapis.com/google.rpc.ErrorInfo";
-
-export type ErrorDetails = Readonly<Record<string, string>>;
-
-/**
- * A BatonError with details for the caller. NOT_LEADER and SHARD_MOVED have `leader`, the endpoint to ask instead, if
- * it is known. SHARD_MOVED and LAYOUT_CHANGED have `epoch`; a caller that knows only an older epoch has to fetch the
- * assignment.
- */
-export interface DetailedError extends BatonError {
-  readonly details?: ErrorDetails;
-}
 
 export interface ReceivedError extends BatonError {
   /** gRPC status code. */

@@ -3,10 +3,9 @@
  * {@link decode} converts to a result.
  */
 import { hash } from "node:crypto";
+import type { Result } from "../../api/result.ts";
 import { type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../../flow/address.ts";
 import { idCharactersMax, nameCharactersMax, textCharactersMax, troublesMax } from "../limits.ts";
-
-export type Decoded<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly message: string };
 
 /** A field has an invalid value. Callers quote received text with JSON.stringify before they pass it as `found`. */
 export class FieldFault extends Error {
@@ -22,11 +21,11 @@ function shown(found: unknown): string {
   return text.length <= shownCharactersMax ? text : `${text.slice(0, shownCharactersMax)}…`;
 }
 
-export function decode<T>(read: () => T): Decoded<T> {
+export function decode<T>(read: () => T): Result<T, string> {
   try {
     return { ok: true, value: read() };
   } catch (error) {
-    if (error instanceof FieldFault) return { ok: false, message: error.message };
+    if (error instanceof FieldFault) return { ok: false, error: error.message };
     throw error;
   }
 }

@@ -5,6 +5,7 @@
  * length, indices are in range, sizes are limited, and addresses are canonical.
  */
 import { BinaryReader } from "@bufbuild/protobuf/wire";
+import type { Result } from "../../api/result.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import {
   addressesPerMessageMax,
@@ -17,7 +18,6 @@ import {
 import type { PackedRows } from "../../flow/packed-rows.ts";
 import { type Forward as ForwardMessage, FlowEventBatch as Message } from "../../gen/baton/v1/flow.ts";
 import {
-  type Decoded,
   decode,
   FieldFault,
   hexToBytes,
@@ -49,12 +49,12 @@ export function encodeFlowEventBatch(batch: FlowEventBatch): Uint8Array {
   return Message.encode(message).finish();
 }
 
-export function decodeFlowEventBatch(data: Uint8Array): Decoded<FlowEventBatch<PackedRows>> {
+export function decodeFlowEventBatch(data: Uint8Array): Result<FlowEventBatch<PackedRows>, string> {
   let message: Message;
   try {
     message = Message.decode(data);
   } catch (error) {
-    return { ok: false, message: `not a FlowEventBatch: ${error instanceof Error ? error.message : String(error)}` };
+    return { ok: false, error: `not a FlowEventBatch: ${error instanceof Error ? error.message : String(error)}` };
   }
   return decode(() => readBatch(message));
 }

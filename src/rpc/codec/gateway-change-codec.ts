@@ -4,6 +4,8 @@
  * A long change is sent in parts, so that neither side's event loop is held by it. The first state of a stream is a change
  * of an empty one.
  */
+
+import type { Result } from "../../api/result.ts";
 import { GatewayChange as GatewayChangeMessage } from "../../gen/baton/v1/node.ts";
 import type { Fence } from "../../node/fence.ts";
 import {
@@ -16,7 +18,7 @@ import {
 } from "../../node/gateway-change.ts";
 import type { Accept, GatewayState, Mapping, ProofRequest } from "../../node/state.ts";
 import * as limits from "../limits.ts";
-import { type Decoded, decode, FieldFault, readAddress, readId, readList, readPresent } from "./fields.ts";
+import { decode, FieldFault, readAddress, readId, readList, readPresent } from "./fields.ts";
 import { type DesiredState, fenceToProto, gatewayStateToProto, readFence, readGatewayState } from "./node-codec.ts";
 
 export type DesiredGateway = Extract<DesiredState, { readonly kind: "gateway" }>;
@@ -86,7 +88,7 @@ export class GatewayChangeReader {
   }
 
   /** The state that results; undefined while parts of it are missing. */
-  read(message: GatewayChangeMessage): Decoded<DesiredGateway | undefined> {
+  read(message: GatewayChangeMessage): Result<DesiredGateway | undefined, string> {
     return decode(() => {
       const fence = readFence("fence", readPresent("fence", message.fence));
       const set = readGatewayState(readPresent("set", message.set));
@@ -97,7 +99,7 @@ export class GatewayChangeReader {
   }
 
   /** Throws if the bytes are no change. */
-  decode(bytes: Uint8Array): Decoded<DesiredGateway | undefined> {
+  decode(bytes: Uint8Array): Result<DesiredGateway | undefined, string> {
     return this.read(GatewayChangeMessage.decode(bytes));
   }
 

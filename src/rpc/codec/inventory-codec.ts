@@ -1,4 +1,6 @@
 /** Converts the addresses, instances and gateways of InventoryService to and from protobuf messages. */
+
+import type { Result } from "../../api/result.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { portsPerAddressMax } from "../../flow/port.ts";
 import type {
@@ -8,17 +10,7 @@ import type {
 } from "../../gen/baton/v1/inventory.ts";
 import type { AddressRecord } from "../../inventory/inventory.ts";
 import { addressesMax, addressesPerDeviceMax } from "../limits.ts";
-import {
-  type Decoded,
-  decode,
-  readAddress,
-  readCount,
-  readId,
-  readList,
-  readName,
-  readText,
-  readTroubles,
-} from "./fields.ts";
+import { decode, readAddress, readCount, readId, readList, readName, readText, readTroubles } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 
 export interface AddressView extends AddressRecord {
@@ -63,7 +55,7 @@ export function addressToProto(view: AddressView): AddressMessage {
   return { ...same, privateAddress, remap, relay, ports: mappings };
 }
 
-export function addressFromProto(message: AddressMessage): Decoded<AddressView> {
+export function addressFromProto(message: AddressMessage): Result<AddressView, string> {
   return decode(() => ({
     address: readAddress("address", message.address),
     instance: readName("instance", message.instance),
@@ -95,7 +87,7 @@ export function instanceToProto(view: InstanceView): InstanceMessage {
   };
 }
 
-export function instanceFromProto(message: InstanceMessage): Decoded<InstanceView> {
+export function instanceFromProto(message: InstanceMessage): Result<InstanceView, string> {
   return decode(() => ({
     name: readName("name", message.name),
     privateAddresses: readList("private_addresses", message.privateAddresses, addressesPerDeviceMax, (text, field) =>
@@ -116,7 +108,7 @@ export function gatewayToProto(view: GatewayView): GatewayMessage {
   return { ...same, lastSeenMs: BigInt(lastSeenMs), heldBack, troubles: [...troubles] };
 }
 
-export function gatewayFromProto(message: GatewayMessage): Decoded<GatewayView> {
+export function gatewayFromProto(message: GatewayMessage): Result<GatewayView, string> {
   return decode(() => ({
     name: readName("name", message.name),
     connected: message.connected,

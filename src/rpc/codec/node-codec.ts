@@ -2,6 +2,8 @@
  * Converts the states of nodes to and from the messages of NodeService. Received values are validated and limited here,
  * so the rest of the program handles only valid ones.
  */
+
+import type { Result } from "../../api/result.ts";
 import { formatPrefix } from "../../flow/address.ts";
 import type { PortSelection } from "../../flow/port.ts";
 import type {
@@ -29,7 +31,6 @@ import {
 import * as limits from "../limits.ts";
 import { channelKinds, egressKinds, readEnum, readOptionalEnum, returnPaths, unknownPolicies } from "./enums.ts";
 import {
-  type Decoded,
   decode,
   FieldFault,
   linkAddressToBytes,
@@ -70,7 +71,7 @@ export function desiredStateToProto(desired: DesiredState): DesiredStateMessage 
   }
 }
 
-export function desiredStateFromProto(message: DesiredStateMessage): Decoded<DesiredState> {
+export function desiredStateFromProto(message: DesiredStateMessage): Result<DesiredState, string> {
   return decode(() => {
     const fence = readFence("fence", readPresent("fence", message.fence));
     const state = readPresent("state", message.state);
@@ -86,7 +87,7 @@ export function fenceToProto(fence: Fence): FenceMessage {
   return { term, leader, generation, digest: bytesOf(digest), lease: bytesOf(lease ?? "") };
 }
 
-export function fenceFromProto(message: FenceMessage): Decoded<Fence> {
+export function fenceFromProto(message: FenceMessage): Result<Fence, string> {
   return decode(() => readFence("fence", message));
 }
 

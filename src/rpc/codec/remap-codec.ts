@@ -1,5 +1,17 @@
 /** Converts remaps, policies and previews to and from protobuf messages. */
 
+import type { BatonError } from "../../api/error.ts";
+import { defaultPolicy, type RemapPolicy } from "../../api/policy.ts";
+import type { OfflineReport } from "../../api/remap.ts";
+import {
+  type MtuVerdict,
+  type Remap,
+  type RemapChannel,
+  type RemapFlows,
+  type RemapPhase,
+  remapPhases,
+} from "../../api/remap.ts";
+import type { Result } from "../../api/result.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type {
   RemapChannel as RemapChannelMessage,
@@ -9,18 +21,6 @@ import type {
   RemapPolicyRequest as RemapPolicyRequestMessage,
   RemapPreview as RemapPreviewMessage,
 } from "../../gen/baton/v1/remap.ts";
-import type { BatonError } from "../../node/error.ts";
-import type { OfflineReport } from "../../node/status.ts";
-import {
-  defaultPolicy,
-  type MtuVerdict,
-  type Remap,
-  type RemapChannel,
-  type RemapFlows,
-  type RemapPhase,
-  type RemapPolicy,
-  remapPhases,
-} from "../../remap/remap.ts";
 import { waitingForMax } from "../limits.ts";
 import {
   channelChoices,
@@ -37,7 +37,6 @@ import {
   unknownPolicies,
 } from "./enums.ts";
 import {
-  type Decoded,
   decode,
   readAddress,
   readCount,
@@ -166,7 +165,7 @@ export function remapToProto(remap: Remap): RemapMessage {
   };
 }
 
-export function remapFromProto(message: RemapMessage): Decoded<Remap> {
+export function remapFromProto(message: RemapMessage): Result<Remap, string> {
   return decode(() => {
     const outcome = readOptionalEnum("outcome", outcomes, message.outcome);
     return {
@@ -223,7 +222,7 @@ export function previewToProto(preview: RemapPreview): RemapPreviewMessage {
   };
 }
 
-export function previewFromProto(message: RemapPreviewMessage): Decoded<RemapPreview> {
+export function previewFromProto(message: RemapPreviewMessage): Result<RemapPreview, string> {
   return decode(() => ({
     address: readAddress("address", message.address),
     source: readText("source", message.source),

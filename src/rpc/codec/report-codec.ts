@@ -2,6 +2,8 @@
  * Converts NodeHello and NodeStatus, the reports of nodes, to and from protobuf messages. Received values are validated
  * and limited.
  */
+
+import type { Result } from "../../api/result.ts";
 import { parseIpAddress, parsePrefix } from "../../flow/address.ts";
 import type {
   Device as DeviceMessage,
@@ -27,7 +29,6 @@ import { readinessOf } from "../../placement/candidate.ts";
 import * as limits from "../limits.ts";
 import { channelKinds, errorCodeNumbers, hookOutcomeNumbers, nodeKinds, readEnum } from "./enums.ts";
 import {
-  type Decoded,
   decode,
   FieldFault,
   hexToBytes,
@@ -81,7 +82,7 @@ export function helloToProto(hello: NodeHello): NodeHelloMessage {
   };
 }
 
-export function helloFromProto(message: NodeHelloMessage): Decoded<NodeHello> {
+export function helloFromProto(message: NodeHelloMessage): Result<NodeHello, string> {
   return decode(() => ({
     name: readName("name", message.name),
     kind: readEnum("kind", nodeKinds, message.kind),
@@ -137,7 +138,7 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
   };
 }
 
-export function statusFromProto(message: NodeStatusMessage): Decoded<NodeStatus> {
+export function statusFromProto(message: NodeStatusMessage): Result<NodeStatus, string> {
   const max = limits.requestsMax;
   return decode(() => ({
     ...(message.applied && { applied: readFence("applied", message.applied) }),

@@ -1,6 +1,7 @@
 /** Converts the policy for UDP flows, which remaps and links have in common. */
+
+import { type UdpPolicy, udpPortsMax } from "../../api/udp-policy.ts";
 import type { UdpPolicy as UdpPolicyMessage } from "../../gen/baton/v1/remap.ts";
-import { type UdpPolicy, udpPortsMax } from "../../node/state.ts";
 import { readCount, readInteger, readList } from "./fields.ts";
 
 const portMax = 65_535;

@@ -1,5 +1,6 @@
 /** AuthorityService: validates requests, calls the coordinator's authority and encodes its answers. */
 
+import type { Result } from "../../api/result.ts";
 import type { Trust } from "../../authority/identity.ts";
 import { nodeRoles, type Role, type Subject, userRoles } from "../../authority/role.ts";
 import {
@@ -10,8 +11,8 @@ import {
   type RenewRequest,
   type RevokeRequest,
 } from "../../gen/baton/v1/authority.ts";
-import { type Decoded, decode, FieldFault, readCount, readId, readName, readOneOf, readText } from "../codec/fields.ts";
-import { type CallContext, type OnBug, type Reply, unaryHandler } from "./handler.ts";
+import { decode, FieldFault, readCount, readId, readName, readOneOf, readText } from "../codec/fields.ts";
+import { type CallContext, type OnBug, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 
 export interface AdmissionRequest {
@@ -72,17 +73,17 @@ export interface UserAdded {
 }
 
 export interface AuthorityApi {
-  join(asked: AdmissionRequest): Promise<Reply<Joined>>;
-  renew(caller: Subject, publicKey: string): Promise<Reply<string>>;
-  trust(role: Role): Reply<Trust>;
-  createToken(subject: Subject, lifetimeMs: number, by: string): Promise<Reply<CreatedToken>>;
-  addUser(subject: Subject, keys: UserKeys, by: string): Promise<Reply<UserAdded>>;
-  credentials(): Promise<Reply<CredentialList>>;
+  join(asked: AdmissionRequest): Promise<Result<Joined>>;
+  renew(caller: Subject, publicKey: string): Promise<Result<string>>;
+  trust(role: Role): Result<Trust>;
+  createToken(subject: Subject, lifetimeMs: number, by: string): Promise<Result<CreatedToken>>;
+  addUser(subject: Subject, keys: UserKeys, by: string): Promise<Result<UserAdded>>;
+  credentials(): Promise<Result<CredentialList>>;
   /** Returns the number of certificates. */
-  revoke(name: string, kind: "node" | "user", by: string): Promise<Reply<number>>;
+  revoke(name: string, kind: "node" | "user", by: string): Promise<Result<number>>;
   /** Returns the time at which only the new key is in use. */
-  rotateGossipKey(by: string): Promise<Reply<number>>;
-  requireCertificates(by: string): Promise<Reply<void>>;
+  rotateGossipKey(by: string): Promise<Result<number>>;
+  requireCertificates(by: string): Promise<Result<void>>;
 }
 
 const lifetimeMsMax = 30 * 86_400_000;
@@ -207,12 +208,12 @@ function trustToProto({ plainAccepted, revoked, gossip }: Trust) {
 function answers(onBug: OnBug) {
   return <Request, Asked, Value, Response>(
     read: (request: Request) => Asked,
-    answer: (asked: Asked, context: CallContext) => Promise<Reply<Value>>,
+    answer: (asked: Asked, context: CallContext) => Promise<Result<Value>>,
     write: (value: Value) => Response,
   ) =>
-    unaryHandler(async (request: Request, context): Promise<Reply<Response>> => {
-      const asked: Decoded<Asked> = decode(() => read(request));
-      if (!asked.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: asked.message } };
+    unaryHandler(async (request: Request, context): Promise<Result<Response>> => {
+      const asked: Result<Asked, string> = decode(() => read(request));
+      if (!asked.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: asked.error } };
       const reply = await answer(asked.value, context);
       return reply.ok ? { ok: true, value: write(reply.value) } : reply;
     }, onBug);

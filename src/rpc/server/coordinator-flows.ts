@@ -1,4 +1,7 @@
 /** TrackerService of a coordinator: forwards every request to the trackers that can answer it. */
+
+import type { DetailedError } from "../../api/error.ts";
+import type { Result } from "../../api/result.ts";
 import { parseIpAddress } from "../../flow/address.ts";
 import { shardsMax } from "../../flow/events.ts";
 import {
@@ -19,12 +22,11 @@ import {
 import type { Assignment as ShardAssignment } from "../../placement/assignment.ts";
 import type { TrackerClient } from "../client/tracker-client.ts";
 import type { CallOptions } from "../client/tracker-queries.ts";
-import type { DetailedError } from "../codec/errors.ts";
 import { FieldFault, readAddress, readInteger, readList, readName } from "../codec/fields.ts";
 import { assignmentToProto, flowToProto, positionsToProto, readPositions } from "../codec/flow-codec.ts";
 import { lookupResponse } from "../codec/lookup-answers.ts";
 import { keysOf, readLookupKeys } from "../codec/lookup-keys.ts";
-import { type CallContext, type OnBug, Refusal, type Reply, streamHandler, unaryHandler } from "./handler.ts";
+import { type CallContext, type OnBug, Refusal, streamHandler, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 
 /** Longest duration of a call, so that a call without a deadline does not wait forever for an offline tracker. */
@@ -164,7 +166,7 @@ function optionsOf({ signal, deadlineMs }: CallContext): CallOptions {
   return { signal, deadlineMs: leftMs };
 }
 
-async function answered<T>(work: () => Promise<T>): Promise<Reply<T>> {
+async function answered<T>(work: () => Promise<T>): Promise<Result<T>> {
   try {
     return { ok: true, value: await work() };
   } catch (error) {

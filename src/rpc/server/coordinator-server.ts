@@ -3,6 +3,9 @@
  * NodeService is in node-stream.ts, TrackerService in coordinator-flows.ts.
  */
 
+import type { RemapPolicy } from "../../api/policy.ts";
+import type { Remap } from "../../api/remap.ts";
+import type { Result } from "../../api/result.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { shardsMax } from "../../flow/events.ts";
 import { bucketsMax } from "../../flow/layout.ts";
@@ -13,7 +16,6 @@ import {
   type ListInstancesRequest,
 } from "../../gen/baton/v1/inventory.ts";
 import { type ListRemapsRequest, type Remap as RemapMessage, RemapServiceService } from "../../gen/baton/v1/remap.ts";
-import type { Remap, RemapPolicy } from "../../remap/remap.ts";
 import {
   addressShardsToProto,
   type MemberView,
@@ -22,7 +24,6 @@ import {
   shardToProto,
 } from "../codec/cluster-codec.ts";
 import {
-  type Decoded,
   decode,
   FieldFault,
   readAddress,
@@ -44,7 +45,7 @@ import type { BucketsSet } from "../codec/layout-codec.ts";
 import { layoutToProto } from "../codec/layout-codec.ts";
 import { previewToProto, type RemapPreview, readPolicyRequest, remapToProto } from "../codec/remap-codec.ts";
 import { addressesMax, nodesMax, remapsPerPageMax } from "../limits.ts";
-import { type OnBug, type Reply, streamHandler, unaryHandler } from "./handler.ts";
+import { type OnBug, streamHandler, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 
 export interface MoveRequest {
@@ -55,27 +56,32 @@ export interface MoveRequest {
 
 /** The calls that a coordinator implements. Refusals are returned, not thrown. */
 export interface CoordinatorApi {
-  createRemap(asked: MoveRequest & { requestedBy: string; idempotencyKey: string }): Promise<Reply<Remap>>;
-  previewRemap(asked: MoveRequest, signal: AbortSignal): Promise<Reply<RemapPreview>>;
-  getRemap(id: string): Promise<Reply<Remap>>;
-  listRemaps(query: RemapQuery, signal: AbortSignal): Promise<Reply<Page<Remap>>>;
+  createRemap(asked: MoveRequest & { requestedBy: string; idempotencyKey: string }): Promise<Result<Remap>>;
+  previewRemap(asked: MoveRequest, signal: AbortSignal): Promise<Result<RemapPreview>>;
+  getRemap(id: string): Promise<Result<Remap>>;
+  listRemaps(query: RemapQuery, signal: AbortSignal): Promise<Result<Page<Remap>>>;
   /** Yields the remap now and after every change, until it has ended. Throws a {@link Refusal}. */
   watchRemap(id: string, signal: AbortSignal): AsyncIterable<Remap>;
-  orderRemap(id: string, order: RemapOrder, requestedBy: string): Promise<Reply<Remap>>;
-  listAddresses(query: AddressQuery): Promise<Reply<Page<AddressView>>>;
-  addAddress(asked: AddressRequest, requestedBy: string): Promise<Reply<AddressView>>;
-  removeAddress(address: IpAddress, requestedBy: string): Promise<Reply<void>>;
-  listInstances(query: PageQuery): Promise<Reply<Page<InstanceView>>>;
-  removeInstance(name: string, requestedBy: string): Promise<Reply<void>>;
-  listGateways(): Promise<Reply<readonly GatewayView[]>>;
-  removeGateway(name: string, requestedBy: string): Promise<Reply<void>>;
-  beginAnew(requestedBy: string): Promise<Reply<readonly string[]>>;
-  listMembers(): Promise<Reply<readonly MemberView[]>>;
-  listShards(signal: AbortSignal): Promise<Reply<ShardsView>>;
+  orderRemap(id: string, order: RemapOrder, requestedBy: string): Promise<Result<Remap>>;
+  listAddresses(query: AddressQuery): Promise<Result<Page<AddressView>>>;
+  addAddress(asked: AddressRequest, requestedBy: string): Promise<Result<AddressView>>;
+  removeAddress(address: IpAddress, requestedBy: string): Promise<Result<void>>;
+  listInstances(query: PageQuery): Promise<Result<Page<InstanceView>>>;
+  removeInstance(name: string, requestedBy: string): Promise<Result<void>>;
+  listGateways(): Promise<Result<readonly GatewayView[]>>;
+  removeGateway(name: string, requestedBy: string): Promise<Result<void>>;
+  beginAnew(requestedBy: string): Promise<Result<readonly string[]>>;
+  listMembers(): Promise<Result<readonly MemberView[]>>;
+  listShards(signal: AbortSignal): Promise<Result<ShardsView>>;
   /** Returns the epoch in which the change takes effect. */
-  moveShard(move: ShardMove, requestedBy: string, signal: AbortSignal): Promise<Reply<bigint>>;
+  moveShard(move: ShardMove, requestedBy: string, signal: AbortSignal): Promise<Result<bigint>>;
   /** Returns the epoch in which the address has this number of buckets, and its layout. */
-  setBuckets(address: IpAddress, buckets: number, requestedBy: string, signal: AbortSignal): Promise<Reply<BucketsSet>>;
+  setBuckets(
+    address: IpAddress,
+    buckets: number,
+    requestedBy: string,
+    signal: AbortSignal,
+  ): Promise<Result<BucketsSet>>;
 }
 
 export interface PageQuery {
@@ -302,12 +308,12 @@ function readMove({ shard: number, to, unpin }: MoveShardRequest): ShardMove {
 function handlers(onBug: OnBug) {
   return <Request, Asked, Value, Response>(
     read: (request: Request) => Asked,
-    answer: (asked: Asked, signal: AbortSignal) => Promise<Reply<Value>>,
+    answer: (asked: Asked, signal: AbortSignal) => Promise<Result<Value>>,
     write: (value: Value) => Response,
   ) =>
-    unaryHandler(async (request: Request, { signal }): Promise<Reply<Response>> => {
-      const asked: Decoded<Asked> = decode(() => read(request));
-      if (!asked.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: asked.message } };
+    unaryHandler(async (request: Request, { signal }): Promise<Result<Response>> => {
+      const asked: Result<Asked, string> = decode(() => read(request));
+      if (!asked.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: asked.error } };
       const reply = await answer(asked.value, signal);
       return reply.ok ? { ok: true, value: write(reply.value) } : reply;
     }, onBug);

@@ -11,8 +11,10 @@ import type {
   ServerWritableStream,
   ServiceError,
 } from "@grpc/grpc-js";
+import type { DetailedError } from "../../api/error.ts";
+import type { Result } from "../../api/result.ts";
 import { roleOf, type Subject } from "../../authority/role.ts";
-import { causeOf, type DetailedError, fromServiceError, isServiceError, toServiceError } from "../codec/errors.ts";
+import { causeOf, fromServiceError, isServiceError, toServiceError } from "../codec/errors.ts";
 
 export interface CallContext {
   /** Aborts when the caller cancels the call or its deadline passes. */
@@ -25,8 +27,6 @@ export interface CallContext {
 
 /** Metadata with which access.ts tells handlers who calls. It removes what a client has sent under this name. */
 export const callerKey = "baton-caller";
-
-export type Reply<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: DetailedError };
 
 /** A refusal that is thrown, as by the generator of a stream. */
 export class Refusal extends Error {
@@ -41,7 +41,7 @@ export class Refusal extends Error {
 export type OnBug = (error: unknown) => void;
 
 export function unaryHandler<Request, Response>(
-  answer: (request: Request, context: CallContext) => Promise<Reply<Response>>,
+  answer: (request: Request, context: CallContext) => Promise<Result<Response>>,
   onBug: OnBug,
 ): handleUnaryCall<Request, Response> {
   return (call, callback) => {

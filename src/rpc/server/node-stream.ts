@@ -3,9 +3,10 @@
  * states. An invalid message ends the stream, and the node reconnects.
  */
 import { Metadata, type ServerDuplexStream } from "@grpc/grpc-js";
+import type { DetailedError } from "../../api/error.ts";
 import { type NodeReport, NodeServiceService } from "../../gen/baton/v1/node.ts";
 import type { NodeHello, NodeStatus } from "../../node/status.ts";
-import { type DetailedError, toServiceError } from "../codec/errors.ts";
+import { toServiceError } from "../codec/errors.ts";
 import type { DesiredState } from "../codec/node-codec.ts";
 import { helloFromProto, statusFromProto } from "../codec/report-codec.ts";
 import type { Service } from "./server.ts";
@@ -86,12 +87,12 @@ function serve(call: Call, greet: Greet): void {
     if (ended || report === undefined) return;
     if (report.$case === "status") {
       const status = statusFromProto(report.value);
-      if (!status.ok) return refuse(status.message);
+      if (!status.ok) return refuse(status.error);
       if (listener === undefined) return refuse("a node must send its hello before its first status");
       return listener.status(status.value);
     }
     const hello = helloFromProto(report.value);
-    if (!hello.ok) return refuse(hello.message);
+    if (!hello.ok) return refuse(hello.error);
     if (listener !== undefined) return refuse("a node must send only one hello");
     states = new StateSender(call, hello.value.takesChanges === true);
     const greeting = greet(hello.value, stream);

@@ -3,6 +3,7 @@
  * response's columns. Without an object for each key, a look-up of thousands of keys blocks other calls only briefly.
  */
 
+import type { Result } from "../../api/result.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { keyWords } from "../../flow/flow-words.ts";
 import { slotOfWords } from "../../flow/key-digest.ts";
@@ -17,7 +18,7 @@ import { readPositions } from "../codec/flow-codec.ts";
 import { readLayoutMap } from "../codec/layout-codec.ts";
 import { AnswerRows, lookupResponse, readAnswerColumns } from "../codec/lookup-answers.ts";
 import { type AskedKeys, askedKey, keysOf, readLookupKeys } from "../codec/lookup-keys.ts";
-import type { CallContext, Reply } from "./handler.ts";
+import type { CallContext } from "./handler.ts";
 import { checkLayout, replicaFor, waitForPositions } from "./tracker-wait.ts";
 
 export async function lookUp(
@@ -25,13 +26,13 @@ export async function lookUp(
   request: LookupFlowsRequest,
   context: CallContext,
   onLookup: (keys: number) => void,
-): Promise<Reply<LookupFlowsResponse>> {
+): Promise<Result<LookupFlowsResponse>> {
   const read = decode(() => ({
     asked: readLookupKeys(request),
     atLeast: readPositions("at_least", request.atLeast),
     layouts: readLayoutMap("layouts", request.layouts, layoutsMax),
   }));
-  if (!read.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: read.message } };
+  if (!read.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: read.error } };
   const { asked, atLeast, layouts } = read.value;
   onLookup(asked.places.length);
   for (const address of asked.addresses) checkLayout(tracker, address, layoutOf(layouts, address));

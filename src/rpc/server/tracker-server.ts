@@ -5,6 +5,8 @@
  * only a timeout.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
+import type { DetailedError } from "../../api/error.ts";
+import type { Result } from "../../api/result.ts";
 import { shardsMax } from "../../flow/events.ts";
 import { belongsTo, bucketsMax, placeOf } from "../../flow/layout.ts";
 import {
@@ -23,11 +25,10 @@ import { movingLayouts } from "../../placement/operator-buckets.ts";
 import type { FlowStore } from "../../tracker/flow-store.ts";
 import type { ShardReplica } from "../../tracker/replica.ts";
 import type { Tracker } from "../../tracker/tracker.ts";
-import type { DetailedError } from "../codec/errors.ts";
 import { decode, readAddress, readInteger, readList, readName } from "../codec/fields.ts";
 import { assignmentToProto, flowToProto, positionsToProto, readPositions } from "../codec/flow-codec.ts";
 import { readOptionalLayout } from "../codec/layout-codec.ts";
-import { type CallContext, type OnBug, Refusal, type Reply, streamHandler, unaryHandler } from "./handler.ts";
+import { type CallContext, type OnBug, Refusal, streamHandler, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 import { lookUp } from "./tracker-lookup.ts";
 import { listReplicas, shardTransfers } from "./tracker-shards.ts";
@@ -74,7 +75,7 @@ export function trackerService({ tracker, store, onBug, onLookup }: TrackerServi
   ];
 }
 
-function assignment({ assignment: known }: Tracker): Reply<Assignment> {
+function assignment({ assignment: known }: Tracker): Result<Assignment> {
   return known === undefined ? { ok: false, error: unknownEpoch } : { ok: true, value: assignmentToProto(known) };
 }
 
@@ -87,7 +88,7 @@ async function* list(tracker: Tracker, request: ListFlowsRequest, context: CallC
     atLeast: readPositions("at_least", request.atLeast),
     layout: readOptionalLayout("of.layout", request.of?.layout),
   }));
-  if (!asked.ok) throw new Refusal({ code: "INVALID_ARGUMENT", message: asked.message });
+  if (!asked.ok) throw new Refusal({ code: "INVALID_ARGUMENT", message: asked.error });
   const shard = shardAsked(tracker, asked.value.address, asked.value.layout, request.of?.shard);
   const replica = await caughtUp(tracker, shard, asked.value.atLeast, context);
   checkPlace(tracker, replica, asked.value.address, asked.value.layout);
@@ -108,7 +109,7 @@ async function count(
   tracker: Tracker,
   request: CountFlowsRequest,
   context: CallContext,
-): Promise<Reply<CountFlowsResponse>> {
+): Promise<Result<CountFlowsResponse>> {
   const asked = decode(() => ({
     address: request.address === "" ? undefined : readAddress("address", request.address),
     atLeast: readPositions("at_least", request.atLeast),
@@ -118,7 +119,7 @@ async function count(
     layout: readOptionalLayout("of.layout", request.of?.layout),
     buckets: readInteger("buckets", request.buckets, 0, bucketsMax),
   }));
-  if (!asked.ok) return invalid(asked.message);
+  if (!asked.ok) return invalid(asked.error);
   const { address, atLeast, shards, layout, buckets } = asked.value;
   const named = address === undefined ? shards : [shardAsked(tracker, address, layout, request.of?.shard)];
   const replicas = named.length === 0 ? tracker.replicas() : named.map((shard) => replicaFor(tracker, shard));
@@ -155,9 +156,9 @@ async function barrier(
   tracker: Tracker,
   request: BarrierRequest,
   context: CallContext,
-): Promise<Reply<BarrierResponse>> {
+): Promise<Result<BarrierResponse>> {
   const asked = decode(() => readPositions("positions", request.positions));
-  if (!asked.ok) return invalid(asked.message);
+  if (!asked.ok) return invalid(asked.error);
   const replicas = asked.value.map(({ shard }) => replicaFor(tracker, shard));
   const behind = await waitForPositions(tracker, asked.value, context);
   if (behind.length > 0) return { ok: false, error: missedError(tracker, behind) };

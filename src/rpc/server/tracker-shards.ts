@@ -1,4 +1,6 @@
 /** Calls between trackers: the status of their copies, and the transfer of a shard's rows. */
+
+import type { Result } from "../../api/result.ts";
 import { shardsMax } from "../../flow/events.ts";
 import type {
   ListReplicasRequest,
@@ -12,12 +14,12 @@ import type { Tracker } from "../../tracker/tracker.ts";
 import { decode, readInteger, readList } from "../codec/fields.ts";
 import { reportToProto } from "../codec/replica-codec.ts";
 import { transferPartBytes, transfersMax } from "../tracker-limits.ts";
-import { type CallContext, Refusal, type Reply } from "./handler.ts";
+import { type CallContext, Refusal } from "./handler.ts";
 import { replicaFor } from "./tracker-wait.ts";
 
-export function listReplicas(tracker: Tracker, request: ListReplicasRequest): Reply<ListReplicasResponse> {
+export function listReplicas(tracker: Tracker, request: ListReplicasRequest): Result<ListReplicasResponse> {
   const asked = decode(() => readList("shards", request.shards, shardsMax, readShard));
-  if (!asked.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: asked.message } };
+  if (!asked.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: asked.error } };
   const wanted = new Set(asked.value);
   const told = tracker.status().filter(({ shard }) => wanted.size === 0 || wanted.has(shard));
   const { name, endpoint, assignment } = tracker;
@@ -34,7 +36,7 @@ export function shardTransfers(tracker: Tracker, store: Pick<FlowStore, "rows">)
   let underWay = 0;
   return async function* (request: TransferShardRequest, { signal }: CallContext): AsyncGenerator<ShardRows> {
     const asked = decode(() => readShard(request.shard, "shard"));
-    if (!asked.ok) throw new Refusal({ code: "INVALID_ARGUMENT", message: asked.message });
+    if (!asked.ok) throw new Refusal({ code: "INVALID_ARGUMENT", message: asked.error });
     replicaFor(tracker, asked.value);
     if (underWay >= transfersMax)
       throw new Refusal({

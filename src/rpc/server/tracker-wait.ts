@@ -1,10 +1,11 @@
 /** Selects the copy that answers a call, and waits until it has reached the requested positions. */
+
+import type { DetailedError } from "../../api/error.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { isNewerLayout, type Layout, layoutOf, shardsOf } from "../../flow/layout.ts";
 import type { ShardPosition } from "../../node/state.ts";
 import type { ShardReplica } from "../../tracker/replica.ts";
 import type { Tracker } from "../../tracker/tracker.ts";
-import type { DetailedError } from "../codec/errors.ts";
 import { flowsPerPage } from "../tracker-limits.ts";
 import { type CallContext, Refusal } from "./handler.ts";
 

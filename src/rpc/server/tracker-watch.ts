@@ -9,6 +9,8 @@
  * before the change.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
+import type { DetailedError } from "../../api/error.ts";
+import type { Result } from "../../api/result.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type { Flow } from "../../flow/flow.ts";
 import type { Layout } from "../../flow/layout.ts";
@@ -17,8 +19,7 @@ import type { FlowChanges } from "../../tracker/flow-changes.ts";
 import type { FlowQuery } from "../../tracker/owner-index.ts";
 import type { FlowFeed, ShardReplica } from "../../tracker/replica.ts";
 import type { Tracker } from "../../tracker/tracker.ts";
-import type { DetailedError } from "../codec/errors.ts";
-import { type Decoded, decode, readAddress, readName } from "../codec/fields.ts";
+import { decode, readAddress, readName } from "../codec/fields.ts";
 import {
   flowToProto,
   packFlows,
@@ -46,7 +47,7 @@ export async function* watchFlows(
   context: CallContext,
 ): AsyncGenerator<FlowWatchPage> {
   const asked = readRequest(request);
-  if (!asked.ok) throw new Refusal({ code: "INVALID_ARGUMENT", message: asked.message });
+  if (!asked.ok) throw new Refusal({ code: "INVALID_ARGUMENT", message: asked.error });
   const { query, after, atLeast, layout } = asked.value;
   const wanted = shardAsked(tracker, query.address, layout, request.of?.shard);
   const replica = await caughtUp(tracker, wanted, [...atLeast, ...after], context);
@@ -72,7 +73,7 @@ export async function* watchFlows(
   }
 }
 
-function readRequest(request: WatchFlowsRequest): Decoded<Asked> {
+function readRequest(request: WatchFlowsRequest): Result<Asked, string> {
   return decode(() => ({
     query: {
       address: readAddress("address", request.address),

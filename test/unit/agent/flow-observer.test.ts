@@ -319,7 +319,7 @@ describe("the agent's flow observer", () => {
       const digest = digestOfState(agentStateBytes(state));
       const fence = { term: 1n, leader: "c1", lease: "00".repeat(12), generation: 1n, digest };
       const decoded = codec.decode(codec.encode({ kind: "agent", state, fence }));
-      if (!decoded.ok) throw new Error(decoded.message);
+      if (!decoded.ok) throw new Error(decoded.error);
       return decoded.value.state;
     };
     await rig.start(stored({ buckets: 2, generation: 1, before: 1 }));

@@ -24,7 +24,7 @@ const bytes = (value: unknown): Uint8Array => Buffer.from(typeof value === "stri
 const read = (value: unknown, epoch = 2n, shards = 2) => decodeEpoch(epoch, bytes(value), shards);
 const message = (value: unknown, epoch = 2n, shards = 2): string => {
   const decoded = read(value, epoch, shards);
-  return decoded.ok ? "" : decoded.message;
+  return decoded.ok ? "" : decoded.error;
 };
 
 describe("an epoch record", () => {

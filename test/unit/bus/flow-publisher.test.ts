@@ -54,7 +54,7 @@ describe("the flow publisher", () => {
     for await (const messages of bus.consume(wanted)) {
       for (const { data } of messages) {
         const batch = decodeFlowEventBatch(data);
-        if (!batch.ok) throw new Error(batch.message);
+        if (!batch.ok) throw new Error(batch.error);
         found.push(unpacked(batch.value));
       }
       if (found.length >= count) break;

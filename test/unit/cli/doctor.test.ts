@@ -2,11 +2,12 @@ import { describe, expect, test } from "vitest";
 import { checkNodes } from "../../../services/cli/doctor/cluster.ts";
 import { judgeAgent, judgeCoordinator, judgeGateway, readNetwork } from "../../../services/cli/doctor/network.ts";
 import type { AgentConfig } from "../../../src/agent/config.ts";
+import type { Result } from "../../../src/api/result.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
 import { parsePrefix } from "../../../src/flow/address.ts";
 import type { GatewayConfig } from "../../../src/gateway/config.ts";
 import { InventoryServiceService } from "../../../src/gen/baton/v1/inventory.ts";
-import { type Reply, unaryHandler } from "../../../src/rpc/server/handler.ts";
+import { unaryHandler } from "../../../src/rpc/server/handler.ts";
 import { serveGrpc } from "../../../src/rpc/server/server.ts";
 import { socketDirectory } from "../rpc/fake-remaps.ts";
 import { ip } from "../rpc/remap-samples.ts";
@@ -72,9 +73,9 @@ test("a coordinator's fabric that does not contain its host is named", () => {
 
 describe("the nodes of a cluster", () => {
   /** The coordinator lists no instances, and gives this answer about gateways. */
-  async function checked(gateways: Reply<unknown>) {
+  async function checked(gateways: Result<unknown>) {
     const { signal } = new AbortController();
-    const answer = (reply: Reply<unknown>) =>
+    const answer = (reply: Result<unknown>) =>
       unaryHandler(
         async () => reply,
         (bug) => expect.unreachable(String(bug)),

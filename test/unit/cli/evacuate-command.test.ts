@@ -1,8 +1,8 @@
 /** `baton evacuate` as a process. It reads the lists of a real leader, which has simulated nodes. */
 import { expect, test } from "vitest";
+import type { RemapPolicy } from "../../../src/api/policy.ts";
 import { InventoryServiceService } from "../../../src/gen/baton/v1/inventory.ts";
 import { RemapServiceService } from "../../../src/gen/baton/v1/remap.ts";
-import type { RemapPolicy } from "../../../src/remap/remap.ts";
 import { addressToProto, instanceToProto } from "../../../src/rpc/codec/inventory-codec.ts";
 import { remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
 import type { AddressQuery, RemapQuery } from "../../../src/rpc/server/coordinator-server.ts";

@@ -1,13 +1,15 @@
 /** A coordinator in the test's process that returns the values of a test and records all requests. */
+
+import type { DetailedError } from "../../../src/api/error.ts";
+import type { Remap } from "../../../src/api/remap.ts";
+import type { Result } from "../../../src/api/result.ts";
 import { parseIpAddress } from "../../../src/flow/address.ts";
 import type { Flow } from "../../../src/flow/flow.ts";
 import { ClusterServiceService, type MoveShardRequest } from "../../../src/gen/baton/v1/cluster.ts";
 import { InventoryServiceService } from "../../../src/gen/baton/v1/inventory.ts";
 import { type CreateRemapRequest, RemapServiceService } from "../../../src/gen/baton/v1/remap.ts";
 import { type ListFlowsRequest, TrackerServiceService } from "../../../src/gen/baton/v1/tracker.ts";
-import type { Remap } from "../../../src/remap/remap.ts";
 import { addressShardsToProto, memberToProto, shardToProto } from "../../../src/rpc/codec/cluster-codec.ts";
-import type { DetailedError } from "../../../src/rpc/codec/errors.ts";
 import { flowToProto } from "../../../src/rpc/codec/flow-codec.ts";
 import {
   addressToProto,
@@ -16,7 +18,7 @@ import {
   instanceToProto,
 } from "../../../src/rpc/codec/inventory-codec.ts";
 import { previewToProto, type RemapPreview, remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
-import { type CallContext, Refusal, type Reply, streamHandler, unaryHandler } from "../../../src/rpc/server/handler.ts";
+import { type CallContext, Refusal, streamHandler, unaryHandler } from "../../../src/rpc/server/handler.ts";
 import { type GrpcServer, serveGrpc } from "../../../src/rpc/server/server.ts";
 import { freshRemap, ip, startMs } from "../rpc/remap-samples.ts";
 
@@ -70,7 +72,7 @@ export async function serveCluster(endpoint: string, fake: FakeCluster = {}): Pr
   const bugs: unknown[] = [];
   const unary = <Request, Response>(method: string, answer: (request: Request) => Response) =>
     unaryHandler(
-      async (request: Request): Promise<Reply<Response>> => {
+      async (request: Request): Promise<Result<Response>> => {
         asked.push({ method, request });
         const error = fake.refuse?.[method];
         return error === undefined ? { ok: true, value: answer(request) } : { ok: false, error };
@@ -160,7 +162,7 @@ function trackerMethods(fake: FakeCluster, asked: Asked[], bugs: unknown[]) {
     (error) => bugs.push(error),
   );
   const missing = unaryHandler(
-    async (): Promise<Reply<never>> => ({ ok: false, error: { code: "UNSUPPORTED", message: "not in this test" } }),
+    async (): Promise<Result<never>> => ({ ok: false, error: { code: "UNSUPPORTED", message: "not in this test" } }),
     (error) => bugs.push(error),
   );
   return {

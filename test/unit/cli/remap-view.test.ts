@@ -2,8 +2,9 @@ import { describe, expect, it } from "vitest";
 import { advanceView, type LiveView, liveFrame, phaseChangeLine } from "../../../services/cli/render/live.ts";
 import { previewDetails, previewJson, remapDetails, remapTable } from "../../../services/cli/render/remap.ts";
 import { type Line, renderLines } from "../../../services/cli/render/text.ts";
-import { hasReached } from "../../../src/remap/goal.ts";
-import { defaultPolicy, type Remap } from "../../../src/remap/remap.ts";
+import { hasReached } from "../../../src/api/goal.ts";
+import { defaultPolicy } from "../../../src/api/policy.ts";
+import type { Remap } from "../../../src/api/remap.ts";
 import type { RemapPreview } from "../../../src/rpc/codec/remap-codec.ts";
 import { abortedRemap, cutRemap, drainingRemap, freshRemap, ip, startMs } from "../rpc/remap-samples.ts";
 

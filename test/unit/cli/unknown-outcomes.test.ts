@@ -1,10 +1,11 @@
 /** What the command line says after a change that the store did not confirm. */
 import { expect, test } from "vitest";
+import type { ErrorCode } from "../../../src/api/error.ts";
+import type { Remap } from "../../../src/api/remap.ts";
+import type { Result } from "../../../src/api/result.ts";
 import { RemapServiceService } from "../../../src/gen/baton/v1/remap.ts";
-import type { ErrorCode } from "../../../src/node/error.ts";
-import type { Remap } from "../../../src/remap/remap.ts";
 import { remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
-import { type Reply, unaryHandler } from "../../../src/rpc/server/handler.ts";
+import { unaryHandler } from "../../../src/rpc/server/handler.ts";
 import { serveGrpc } from "../../../src/rpc/server/server.ts";
 import { fakeRemapService, socketDirectory } from "../rpc/fake-remaps.ts";
 import { freshRemap } from "../rpc/remap-samples.ts";
@@ -16,7 +17,7 @@ const { id, address, source, target, generation, policy } = freshRemap;
 const lost: readonly Answer[] = ["STORE_UNAVAILABLE", "WRONG_PHASE"];
 const completed: Remap = { ...freshRemap, phase: "completed", outcome: "completed" };
 
-function replyOf(answer: Answer): Reply<unknown> {
+function replyOf(answer: Answer): Result<unknown> {
   if (typeof answer === "string") return { ok: false, error: { code: answer, message: "cause" } };
   return {
     ok: true,
@@ -29,7 +30,7 @@ async function run(line: string, answers: Record<string, readonly Answer[]>, ask
   using directory = socketDirectory();
   const methods = Object.entries(answers).map(([method, list]) => {
     let calls = 0;
-    const answer = async (request: unknown): Promise<Reply<unknown>> => {
+    const answer = async (request: unknown): Promise<Result<unknown>> => {
       asked.push(request);
       return replyOf(list[Math.min(calls++, list.length - 1)] ?? "INTERNAL");
     };

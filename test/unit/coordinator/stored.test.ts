@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import type { ReturnPath } from "../../../src/api/policy.ts";
 import {
   acceptedKey,
   encodeEntry,
@@ -10,7 +11,6 @@ import {
 } from "../../../src/coordinator/store/stored.ts";
 import { type Recovered, StoredCluster } from "../../../src/coordinator/store/stored-cluster.ts";
 import { endedRemapsMax } from "../../../src/coordinator/store/stored-remaps.ts";
-import type { ReturnPath } from "../../../src/node/state.ts";
 import type { RemapRecord } from "../../../src/remap/record.ts";
 import { FakeCluster, ip, publicA, publicB } from "../../support/fake-cluster.ts";
 

@@ -1,8 +1,9 @@
 import { describe, expect, test } from "vitest";
+import type { UnknownPolicy } from "../../../src/api/policy.ts";
 import { renderAgentRuleset } from "../../../src/dataplane/agent/agent-ruleset.ts";
 import type { AgentHost } from "../../../src/dataplane/agent/rule-scope.ts";
 import { noObjects } from "../../../src/dataplane/nft/table-update.ts";
-import type { AgentAddress, Link, UnknownPolicy } from "../../../src/node/state.ts";
+import type { AgentAddress, Link } from "../../../src/node/state.ts";
 import { agentState, follow, host, ip, plain, sourceLink, states, targetLink } from "./agent-states.ts";
 
 function rulesOf(text: string, chain: string): string[] {

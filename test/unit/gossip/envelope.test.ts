@@ -8,7 +8,7 @@ const newKey = Buffer.alloc(32, 2).toString("base64");
 
 function keyring(...keys: string[]): Keyring {
   const parsed = Keyring.parse(keys);
-  if (!parsed.ok) throw new Error(parsed.message);
+  if (!parsed.ok) throw new Error(parsed.error);
   return parsed.value;
 }
 
@@ -96,6 +96,6 @@ describe("an envelope", () => {
 
   it("can't have a key of another size", () => {
     const parsed = Keyring.parse([oldKey, "c2hvcnQ="]);
-    expect(parsed).toEqual({ ok: false, message: expect.stringContaining("key 2 is not base64 of 32 bytes") });
+    expect(parsed).toEqual({ ok: false, error: expect.stringContaining("key 2 is not base64 of 32 bytes") });
   });
 });

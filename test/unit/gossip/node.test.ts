@@ -129,7 +129,7 @@ describe("a rollout of encryption", () => {
     const network = new MemoryNetwork();
     const ring = (...keys: string[]): Keyring => {
       const parsed = Keyring.parse(keys);
-      if (!parsed.ok) throw new Error(parsed.message);
+      if (!parsed.ok) throw new Error(parsed.error);
       return parsed.value;
     };
     const rounds: EnvelopeOptions[] = [

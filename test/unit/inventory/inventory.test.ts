@@ -38,12 +38,12 @@ describe("the private address chosen for a public address", () => {
 
   it("is never in use by another public address, even if it is requested", () => {
     const others = [reservation(publicB, "10.77.0.11"), reservation(ip("203.0.113.12"), "10.77.0.111")];
-    expect(choosePrivate(instance, publicA, others)).toMatchObject({ refusal: { code: "NO_FREE_PRIVATE" } });
+    expect(choosePrivate(instance, publicA, others)).toMatchObject({ error: { code: "NO_FREE_PRIVATE" } });
     expect(choosePrivate(instance, publicA, others, ip("10.77.0.11"))).toMatchObject({
-      refusal: { code: "PRIVATE_IN_USE" },
+      error: { code: "PRIVATE_IN_USE" },
     });
     expect(choosePrivate(instance, publicA, [], ip("10.9.9.9"))).toMatchObject({
-      refusal: { code: "UNKNOWN_PRIVATE" },
+      error: { code: "UNKNOWN_PRIVATE" },
     });
   });
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
+import type { ChannelKind } from "../../../src/api/policy.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
-import type { ChannelKind } from "../../../src/node/state.ts";
 import type { NodeHello } from "../../../src/node/status.ts";
 import { chooseChannel, freeLinks } from "../../../src/remap/channel.ts";
 import { ip, prefix } from "../../support/fake-cluster.ts";
@@ -41,7 +41,7 @@ const far = (options = {}) => ({ hello: hello("c", "10.77.9.13", options), priva
 
 function refusal(choice: ReturnType<typeof chooseChannel>) {
   if (choice.ok) throw new Error(`not refused: ${choice.channel.kind}`);
-  return choice.refusal;
+  return choice.error;
 }
 
 describe("the channel", () => {
@@ -121,7 +121,7 @@ describe("the automatic choice between tunnels", () => {
   const choose = (mtu: number, channels: ChannelKind[], more = {}) => {
     const options = { mtu, channels, ...more };
     const choice = chooseChannel("auto", owner(options), far(options), [gateway(mtu, 1500)], fabric);
-    if (!choice.ok) throw new Error(choice.refusal.message);
+    if (!choice.ok) throw new Error(choice.error.message);
     return choice.channel;
   };
 
@@ -156,7 +156,7 @@ describe("a channel of kind ssh", () => {
   const choose = (wanted: ChannelKind | "auto", mtu: number, atOwner?: IpAddress, atTarget?: IpAddress) => {
     const options = (tunnelAddress?: IpAddress) => ({ mtu, channels: ["vxlan", "ssh"], tunnelAddress });
     const choice = chooseChannel(wanted, owner(options(atOwner)), far(options(atTarget)), [gateway(mtu, 1500)], fabric);
-    if (!choice.ok) throw new Error(choice.refusal.message);
+    if (!choice.ok) throw new Error(choice.error.message);
     return choice.channel;
   };
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
+import { remapPhases } from "../../../src/api/remap.ts";
 import { transitions } from "../../../src/remap/machine.ts";
-import { remapPhases } from "../../../src/remap/remap.ts";
 
 const kinds = ["observed", "committed", "barrier", "counted", "owned", "abort", "cut", "release", "deadline"];
 

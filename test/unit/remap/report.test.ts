@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
+import { defaultPolicy } from "../../../src/api/policy.ts";
+import type { Remap } from "../../../src/api/remap.ts";
 import { parseIpAddress } from "../../../src/flow/address.ts";
-import { defaultPolicy, type Remap } from "../../../src/remap/remap.ts";
 import { remapToText } from "../../../src/remap/report.ts";
 
 const ip = (text: string) => parseIpAddress(text) ?? expect.fail(text);

@@ -1,9 +1,10 @@
 /** Remaps from request to end, on simulated nodes without a kernel. */
 import { describe, expect, it } from "vitest";
+import type { RemapPolicy } from "../../../src/api/policy.ts";
+import type { Remap } from "../../../src/api/remap.ts";
 import type { AgentState } from "../../../src/node/state.ts";
 import type { HostingReport } from "../../../src/node/status.ts";
 import type { RemapRecord } from "../../../src/remap/record.ts";
-import type { Remap, RemapPolicy } from "../../../src/remap/remap.ts";
 import { bigintText, FakeCluster, ip, publicA, publicB, sourceLostMs } from "../../support/fake-cluster.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import { openWatched } from "../../support/watched-cluster.ts";

@@ -1,12 +1,12 @@
 /** Relays and port mappings on simulated nodes without a kernel. */
 import { describe, expect, it } from "vitest";
 import { planEvacuation } from "../../../services/cli/evacuation/plan.ts";
+import type { RemapPolicy } from "../../../src/api/policy.ts";
 import { encodeEntry, inventoryKey, remapKey } from "../../../src/coordinator/store/stored.ts";
 import { StoredCluster } from "../../../src/coordinator/store/stored-cluster.ts";
 import { endedRemapsMax } from "../../../src/coordinator/store/stored-remaps.ts";
 import { type Port, parsePort, portsPerAddressMax, sortedPorts } from "../../../src/flow/port.ts";
 import type { RemapRecord } from "../../../src/remap/record.ts";
-import type { RemapPolicy } from "../../../src/remap/remap.ts";
 import { type FakeCluster, publicA, publicB } from "../../support/fake-cluster.ts";
 import { openWatched } from "../../support/watched-cluster.ts";
 

@@ -5,7 +5,8 @@
  */
 
 import { parse } from "yaml";
-import type { Remap, RemapPolicy } from "../../../src/remap/remap.ts";
+import type { RemapPolicy } from "../../../src/api/policy.ts";
+import type { Remap } from "../../../src/api/remap.ts";
 import { FakeCluster, ip } from "../../support/fake-cluster.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 

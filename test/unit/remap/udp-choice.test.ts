@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { parseUdpChoice, udpText } from "../../../src/remap/udp-choice.ts";
+import { parseUdpChoice, udpText } from "../../../src/api/udp-policy.ts";
 
 describe("the choice of --udp", () => {
   it.each([

@@ -1,6 +1,6 @@
 import { Metadata, status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
-import { errorCodes } from "../../../src/node/error.ts";
+import { errorCodes } from "../../../src/api/error.ts";
 import {
   causeOf,
   fromServiceError,

@@ -2,18 +2,19 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { Result } from "../../../src/api/result.ts";
 import { type Remap, RemapServiceService } from "../../../src/gen/baton/v1/remap.ts";
-import { type CallContext, type Reply, streamHandler, unaryHandler } from "../../../src/rpc/server/handler.ts";
+import { type CallContext, streamHandler, unaryHandler } from "../../../src/rpc/server/handler.ts";
 import { type GrpcServer, type Service, serveGrpc } from "../../../src/rpc/server/server.ts";
 
-type Unary = (request: unknown, context: CallContext) => Promise<Reply<Remap>>;
+type Unary = (request: unknown, context: CallContext) => Promise<Result<Remap>>;
 
 export interface FakeRemaps {
   readonly get?: Unary;
   readonly watch?: (request: { readonly id: string }, context: CallContext) => AsyncIterable<Remap>;
 }
 
-const unsupported = async (): Promise<Reply<never>> => ({
+const unsupported = async (): Promise<Result<never>> => ({
   ok: false,
   error: { code: "UNSUPPORTED", message: "not in this test" },
 });

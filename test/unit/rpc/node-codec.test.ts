@@ -208,7 +208,7 @@ describe("an invalid state", () => {
       'marks[0].id: expected 1 to 128 printable characters, found "a\\nb"',
     ],
   ])("is refused for %s, with the name of the field", (_what, path, value, expected) => {
-    expect(agentFromProto(damaged(message, path, value))).toEqual({ ok: false, message: expected });
+    expect(agentFromProto(damaged(message, path, value))).toEqual({ ok: false, error: expected });
   });
 
   it("is refused without a fence, without a state, and with a digest of the wrong length", () => {
@@ -217,7 +217,7 @@ describe("an invalid state", () => {
     expect(desiredStateFromProto({ ...desired, state: undefined })).toMatchObject({ ok: false });
     expect(fenceFromProto({ ...fenceToProto(fence), digest: Buffer.alloc(31) })).toEqual({
       ok: false,
-      message: "fence.digest: expected 32 bytes, found 31 bytes",
+      error: "fence.digest: expected 32 bytes, found 31 bytes",
     });
   });
 });

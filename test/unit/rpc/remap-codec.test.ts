@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
+import { errorCodes } from "../../../src/api/error.ts";
+import { defaultPolicy, type RemapPolicy } from "../../../src/api/policy.ts";
 import { Remap as RemapMessage } from "../../../src/gen/baton/v1/remap.ts";
-import { errorCodes } from "../../../src/node/error.ts";
-import { defaultPolicy, type RemapPolicy } from "../../../src/remap/remap.ts";
 import { decode } from "../../../src/rpc/codec/fields.ts";
 import {
   policyRequestToProto,

@@ -1,6 +1,8 @@
 /** Remaps for tests: a new one, one that is draining, and ended ones. Together they use every field. */
+
+import { defaultPolicy } from "../../../src/api/policy.ts";
+import type { Remap } from "../../../src/api/remap.ts";
 import { parseIpAddress } from "../../../src/flow/address.ts";
-import { defaultPolicy, type Remap } from "../../../src/remap/remap.ts";
 
 export function ip(text: string) {
   const address = parseIpAddress(text);

@@ -2,13 +2,14 @@
 import { once } from "node:events";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import type { Result } from "../../../src/api/result.ts";
 import { type BarrierRequest, type BarrierResponse, TrackerServiceService } from "../../../src/gen/baton/v1/tracker.ts";
 import type { Assignment } from "../../../src/placement/assignment.ts";
 import { unary } from "../../../src/rpc/client/client.ts";
 import { TrackerDirectory } from "../../../src/rpc/client/tracker-directory.ts";
 import { fromServiceError } from "../../../src/rpc/codec/errors.ts";
 import { assignmentToProto } from "../../../src/rpc/codec/flow-codec.ts";
-import { type Reply, streamHandler, unaryHandler } from "../../../src/rpc/server/handler.ts";
+import { streamHandler, unaryHandler } from "../../../src/rpc/server/handler.ts";
 import { type GrpcServer, serveGrpc } from "../../../src/rpc/server/server.ts";
 import { type TestDirectory, temporaryDirectory } from "../../support/tracker.ts";
 
@@ -67,7 +68,7 @@ class FakeTracker implements AsyncDisposable {
     this.#server = undefined;
   }
 
-  async #barrier(signal: AbortSignal): Promise<Reply<BarrierResponse>> {
+  async #barrier(signal: AbortSignal): Promise<Result<BarrierResponse>> {
     this.barriers++;
     if (this.isSilent) await once(signal, "abort");
     const { epoch, holders } = this.assignment;

@@ -8,7 +8,7 @@ const text: FileCodec<string> = {
   encode: (value) => new TextEncoder().encode(value),
   decode: (bytes) =>
     bytes.length === 0
-      ? { ok: false, message: "the value is empty" }
+      ? { ok: false, error: "the value is empty" }
       : { ok: true, value: new TextDecoder().decode(bytes) },
 };
 

@@ -1,5 +1,22 @@
-/** The text form of a UDP policy, as in `--udp follow`, `--udp move` or `--udp follow,move:123`. */
-import { defaultUdpPolicy, type UdpPolicy, udpPortsMax } from "../node/state.ts";
+/** The policy for UDP flows, and its text form, as in `--udp follow`, `--udp move` or `--udp follow,move:123`. */
+
+/**
+ * What happens to the owner's UDP flows. A flow exists once the owner has answered, and ends when the owner has sent
+ * nothing for `idleMs`.
+ */
+export interface UdpPolicy {
+  readonly idleMs: number;
+  /** `follow`: flows stay with their owner. `move`: all datagrams go to the holder at once. */
+  readonly flows: "follow" | "move";
+  /** Ports at the owner for which the other of the two applies. */
+  readonly exceptPorts: readonly number[];
+}
+
+/** DNS moves at once, because each question stands alone. */
+export const defaultUdpPolicy: UdpPolicy = { idleMs: 120_000, flows: "follow", exceptPorts: [53] };
+
+/** Maximum number of ports in {@link UdpPolicy.exceptPorts}. */
+export const udpPortsMax = 64;
 
 type Choice = Pick<UdpPolicy, "flows" | "exceptPorts">;
 

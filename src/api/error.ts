@@ -47,3 +47,14 @@ export interface BatonError {
   readonly code: ErrorCode;
   readonly message: string;
 }
+
+export type ErrorDetails = Readonly<Record<string, string>>;
+
+/**
+ * A BatonError with details for the caller. NOT_LEADER and SHARD_MOVED have `leader`, the endpoint to ask instead, if
+ * it is known. SHARD_MOVED and LAYOUT_CHANGED have `epoch`; a caller that knows only an older epoch has to fetch the
+ * assignment.
+ */
+export interface DetailedError extends BatonError {
+  readonly details?: ErrorDetails;
+}

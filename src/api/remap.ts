@@ -1,9 +1,7 @@
 /** The public form of a remap. The coordinator's own record is in record.ts. */
 import type { IpAddress } from "../flow/address.ts";
-import type { Port } from "../flow/port.ts";
-import type { BatonError } from "../node/error.ts";
-import type { ChannelKind, ReturnPath, UdpPolicy, UnknownPolicy } from "../node/state.ts";
-import type { OfflineReport } from "../node/status.ts";
+import type { BatonError } from "./error.ts";
+import type { ChannelKind, RemapPolicy } from "./policy.ts";
 
 export const remapPhases = [
   "preparing",
@@ -18,44 +16,6 @@ export const remapPhases = [
 export type RemapPhase = (typeof remapPhases)[number];
 
 export type RemapOutcome = "completed" | "cut" | "source-lost" | "target-lost" | "aborted";
-export type OnDeadline = "cut" | "wait" | "keep";
-
-export interface RemapPolicy {
-  /** Milliseconds from the start of draining. */
-  readonly deadlineMs?: number;
-  readonly onDeadline: OnDeadline;
-  /** How long all counts must stay at zero before the drain is complete, milliseconds. */
-  readonly lingerMs: number;
-  readonly unknown: UnknownPolicy;
-  readonly returnPath: ReturnPath;
-  readonly channel: ChannelKind | "auto";
-  readonly follow: boolean;
-  readonly offlineSource: boolean;
-  /** Default: `defaultUdpPolicy`. */
-  readonly udp?: UdpPolicy;
-  /**
-   * New connections of a client go to the source as long as it has one there, and this long after its last one has
-   * ended. Absent: all new connections go to the target.
-   */
-  readonly clientAffinityMs?: number;
-  /**
-   * The gateways keep their translation, and the instance to which they send the address passes new connections to the
-   * target. Absent: the gateways send the address to the target.
-   */
-  readonly steer?: "source";
-  /** Only these ports move. Absent: the address moves, except for ports with a mapping of their own. */
-  readonly ports?: readonly Port[];
-}
-
-export const defaultPolicy: RemapPolicy = {
-  onDeadline: "wait",
-  lingerMs: 10_000,
-  unknown: "follow",
-  returnPath: "channel",
-  channel: "auto",
-  follow: true,
-  offlineSource: false,
-};
 
 export interface RemapFlows {
   readonly atSwitch: number;
@@ -89,6 +49,17 @@ export interface WaitingFor {
   readonly node: string;
   readonly sinceMs: number;
   readonly what: string;
+}
+
+export const hookOutcomes = ["done", "failed", "timed-out", "unheard", "not-run"] as const;
+
+/**
+ * Result of the command that takes an instance offline. `unheard` means that the command was started but its result is
+ * unknown.
+ */
+export interface OfflineReport {
+  readonly outcome: (typeof hookOutcomes)[number];
+  readonly message: string;
 }
 
 export interface Remap {
