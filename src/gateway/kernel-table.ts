@@ -16,7 +16,7 @@ import {
 import { gateTableName, removeGate } from "../dataplane/nft/boot-gate.ts";
 import { removeFence, renderFence } from "../dataplane/nft/fence-table.ts";
 import { tableName } from "../dataplane/nft/names.ts";
-import { nameIn } from "../dataplane/nft/rule-family.ts";
+import { familyWords } from "../dataplane/nft/rule-family.ts";
 import { addressFamilies, type IpAddress, parseIpAddress } from "../flow/address.ts";
 import { NetlinkSocket, netlinkFamily } from "../kernel/netlink/netlink.ts";
 import { hasTable, readFence, standsUnder } from "../kernel/nftables/fence-table.ts";
@@ -138,7 +138,7 @@ export class KernelTable implements Disposable {
   /** Elements of the sets, or pairs of the maps, of both families; undefined if one is missing. */
   #elements(kind: "map" | "set", name: string): readonly unknown[] | undefined {
     const listings = addressFamilies.map((family) =>
-      this.#nftables.list(`list ${kind} ${tableName} ${nameIn(family, name)}`),
+      this.#nftables.list(`list ${kind} ${tableName} ${familyWords[family].named(name)}`),
     );
     if (!listings.every((listing) => listing.ok)) return undefined;
     return listings.flatMap(({ objects }) => objects.flatMap((object) => objectAt(object, kind)?.elem ?? []));

@@ -17,13 +17,14 @@ import {
   channelDeviceName,
   counterKinds,
   counterName,
+  definitionOf,
   followSets,
   ownerSets,
   setName,
   tableName,
 } from "../nft/names.ts";
 import { stayingEgress } from "../nft/port-rules.ts";
-import { inIpv6, stateOfFamily, withIpv6Chains } from "../nft/rule-family.ts";
+import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
 import {
   answersToOwners,
@@ -47,7 +48,7 @@ import {
 } from "./owner-rules.ts";
 import { relayOthers } from "./relay-rules.ts";
 import { vxlanPort } from "./routing.ts";
-import { type AgentHost, type Chain, pureSyn, RuleScope } from "./rule-scope.ts";
+import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
 import {
   answerAsAsked,
   datagramChains,
@@ -65,10 +66,11 @@ export interface Ruleset {
 }
 
 export function renderAgentRuleset(state: AgentState, host: AgentHost, present: TableObjects): Ruleset {
-  const ipv6 = stateOfFamily(state, 6);
-  const ipv4Chains = allChains(new RuleScope(stateOfFamily(state, 4) ?? state, host));
-  const chains = ipv6 === undefined ? ipv4Chains : withIpv6Chains(ipv4Chains, allChains(new RuleScope(ipv6, host)));
-  const sets = wantedSets(state);
+  const ipv4 = new RuleScope(stateOfFamily(state, 4) ?? state, host);
+  const ipv6State = stateOfFamily(state, 6);
+  const ipv6 = ipv6State && new RuleScope(ipv6State, host);
+  const chains = withIpv6Chains(allChains(ipv4), ipv6 ? allChains(ipv6) : []);
+  const sets = new Map([...setsOf(ipv4), ...(ipv6 ? setsOf(ipv6) : [])]);
   const counters = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
   const content = { chains: [...chains, ...guardSshServers(state.links)], sets, counters };
   return { text: renderUpdate(tableName, content, present), objects: objectsOf(content) };
@@ -82,28 +84,21 @@ function allChains(scope: RuleScope): Chain[] {
   ];
 }
 
-function wantedSets(state: AgentState): Map<string, string> {
-  const ipv6 = stateOfFamily(state, 6);
-  const ipv4Sets = setsOf(stateOfFamily(state, 4) ?? state);
-  if (ipv6 === undefined) return ipv4Sets;
-  return new Map([...ipv4Sets, ...[...setsOf(ipv6)].map(([name, type]) => [name, inIpv6(type)] as const)]);
-}
-
-function setsOf(state: AgentState): Map<string, string> {
+function setsOf({ state, words }: RuleScope): Map<string, string> {
   const sets = new Map<string, string>();
   for (const address of state.addresses) {
-    for (const kind of addressSets) sets.set(setName.ofAddress(kind.name, address.private), kind.definition);
+    for (const kind of addressSets) sets.set(setName.ofAddress(kind.name, address.private), definitionOf(kind, words));
     for (const follow of address.follows)
-      for (const kind of followSets) sets.set(setName.ofLink(kind.name, follow.link), kind.definition);
+      for (const kind of followSets) sets.set(setName.ofLink(kind.name, follow.link), definitionOf(kind, words));
     for (const follow of address.follows)
       if (follow.clientAffinityMs !== undefined)
-        for (const kind of affinitySets) sets.set(setName.ofLink(kind.name, follow.link), kind.definition);
+        for (const kind of affinitySets) sets.set(setName.ofLink(kind.name, follow.link), definitionOf(kind, words));
     if (hasSwitched(address.egress) || address.egress.kind === "relayed")
-      for (const kind of ownerSets) sets.set(setName.ofLink(kind.name, address.egress.link), kind.definition);
+      for (const kind of ownerSets) sets.set(setName.ofLink(kind.name, address.egress.link), definitionOf(kind, words));
   }
   for (const link of state.links) {
     if (!link.ownerEnd || link.returnPath !== "direct") continue;
-    for (const kind of answeringOwnerSets) sets.set(setName.ofLink(kind.name, link.id), kind.definition);
+    for (const kind of answeringOwnerSets) sets.set(setName.ofLink(kind.name, link.id), definitionOf(kind, words));
   }
   return sets;
 }
@@ -154,53 +149,60 @@ function baseChains(scope: RuleScope): Chain[] {
 }
 
 function trackScope(scope: RuleScope): string[] {
+  const { saddr, daddr, loopback } = scope.words;
   if (!scope.host.trackExternalOnly || scope.state.fabric.length === 0) return [];
   // Only this address: containers reach Docker's DNS server at 127.0.0.11 through address translation.
-  return ["ip saddr 127.0.0.1 ip daddr 127.0.0.1 notrack", `ip saddr ${scope.fabric} ip daddr ${scope.fabric} notrack`];
+  return [
+    `${saddr} ${loopback} ${daddr} ${loopback} notrack`,
+    `${saddr} ${scope.fabric} ${daddr} ${scope.fabric} notrack`,
+  ];
 }
 
 function outputRaw(scope: RuleScope): string[] {
+  const { saddr, daddr, icmp } = scope.words;
   const { links, probeSource } = scope.state;
-  const proofs = links.some((link) => link.ownerEnd) ? [`ip daddr ${probeSource} notrack`] : [];
-  const probes = links.some((link) => !link.ownerEnd) ? [`ip saddr ${probeSource} notrack`] : [];
+  const proofs = links.some((link) => link.ownerEnd) ? [`${daddr} ${probeSource} notrack`] : [];
+  const probes = links.some((link) => !link.ownerEnd) ? [`${saddr} ${probeSource} notrack`] : [];
   // The holder sends packets out of the device on which they arrived. No sysctl keeps IPv6 from redirecting their senders.
-  const redirects = scope.family === 6 && probes.length > 0 ? ["icmp type nd-redirect drop"] : [];
+  const redirects = scope.family === 6 && probes.length > 0 ? [`${icmp} type nd-redirect drop`] : [];
   return [...redirects, ...proofs, ...probes, ...trackScope(scope)];
 }
 
 function prerouting(scope: RuleScope): string[] {
+  const { saddr, daddr } = scope.words;
   const { state } = scope;
-  const external = `ip saddr != ${scope.fabric}`;
+  const external = `${saddr} != ${scope.fabric}`;
   const deciding = state.addresses.filter((address) => address.follows.length > 0);
   return [
-    ...vxlanGuard(state.links),
+    ...vxlanGuard(scope),
     ...state.links
       .filter((link) => link.ownerEnd)
       .map(
-        (link) => `${scope.fromPeer(link)} ip daddr ${link.localPrivate} ${external} goto ${chainFor.arrival(link.id)}`,
+        (link) => `${scope.fromPeer(link)} ${daddr} ${link.localPrivate} ${external} goto ${chainFor.arrival(link.id)}`,
       ),
     ...state.links
       .filter((link) => !link.ownerEnd)
       .flatMap((link) => [
-        `${scope.fromPeer(link)} ip saddr ${link.peerPrivate} ip daddr != ${scope.fabric} goto ${chainFor.returned(link.id)}`,
-        `ip saddr ${state.probeSource} ip daddr ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
+        `${scope.fromPeer(link)} ${saddr} ${link.peerPrivate} ${daddr} != ${scope.fabric} goto ${chainFor.returned(link.id)}`,
+        `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
       ]),
     ...trackScope(scope),
     ...deciding.flatMap((address) => keepStaying(scope, address)),
-    ...deciding.map((a) => `ip daddr ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`),
+    ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`),
     ...deciding.flatMap(decideErrors),
     ...deciding.flatMap((address) => answersToOwners(scope, address)),
-    ...deciding.map((a) => `ip daddr ${a.private} ${external} meta l4proto udp goto ${chainFor.datagram(a.private)}`),
+    ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto udp goto ${chainFor.datagram(a.private)}`),
   ];
 }
 
 /** Accepts the packets of a tunnel only from its peer, because VXLAN itself does not check the outer source address. */
-function vxlanGuard(links: readonly Link[]): string[] {
-  const vxlan = links.filter((link) => link.kind === "vxlan");
+function vxlanGuard(scope: RuleScope): string[] {
+  const { saddr, daddr } = scope.words;
+  const vxlan = scope.state.links.filter((link) => link.kind === "vxlan");
   if (vxlan.length === 0) return [];
   const known = vxlan.map(
     (link) =>
-      `udp dport ${vxlanPort} ip saddr ${link.peerPrivate} ip daddr ${link.localPrivate} @th,96,24 ${link.id} notrack accept`,
+      `udp dport ${vxlanPort} ${saddr} ${link.peerPrivate} ${daddr} ${link.localPrivate} @th,96,24 ${link.id} notrack accept`,
   );
   return [...known, `udp dport ${vxlanPort} drop`];
 }
@@ -216,10 +218,11 @@ function tunnelsUnmarked(scope: RuleScope): string[] {
 }
 
 function linkChains(scope: RuleScope, link: Link): Chain[] {
+  const { saddr } = scope.words;
   if (link.ownerEnd) {
     const rules = [
       scope.setMark(arrivedMark(scope.host.marks)),
-      `ip saddr ${scope.state.probeSource} notrack accept`,
+      `${saddr} ${scope.state.probeSource} notrack accept`,
       `counter name ${counterName("followed", link.id)} accept`,
     ];
     return [{ name: chainFor.arrival(link.id), rules }];
@@ -246,6 +249,7 @@ function egressChains(scope: RuleScope, address: AgentAddress): Chain[] {
 }
 
 function tracked(scope: RuleScope): string[] {
+  const { saddr, daddr } = scope.words;
   const { state } = scope;
   const owners = state.links.filter((link) => link.ownerEnd);
   const noOpen = owners.map((link) => link.localPrivate).filter((address, i, all) => all.indexOf(address) === i);
@@ -264,8 +268,8 @@ function tracked(scope: RuleScope): string[] {
       ...(address.follows.length === 0
         ? []
         : [
-            `ip daddr ${address.private} ip saddr != ${scope.fabric} meta l4proto tcp goto ${chainFor.unknown(address.private)}`,
-            `ip daddr ${address.private} ip saddr != ${scope.fabric} meta l4proto udp goto ${chainFor.unknownDatagram(address.private)}`,
+            `${daddr} ${address.private} ${saddr} != ${scope.fabric} meta l4proto tcp goto ${chainFor.unknown(address.private)}`,
+            `${daddr} ${address.private} ${saddr} != ${scope.fabric} meta l4proto udp goto ${chainFor.unknownDatagram(address.private)}`,
           ]),
       ...relayOthers(scope, address),
       ...forwardedEgress(scope, address),
@@ -274,8 +278,9 @@ function tracked(scope: RuleScope): string[] {
 }
 
 function outputRoute(scope: RuleScope): string[] {
+  const { saddr, daddr, icmp } = scope.words;
   const { state } = scope;
-  const external = ({ private: own }: AgentAddress) => `ip saddr ${own} ip daddr != ${scope.fabric}`;
+  const external = ({ private: own }: AgentAddress) => `${saddr} ${own} ${daddr} != ${scope.fabric}`;
   const toEgress = ({ private: own }: AgentAddress) => `goto ${chainFor.egress(own)}`;
   return [
     // Nearly all packets of old connections. None of the next rules concerns them.
@@ -286,11 +291,11 @@ function outputRoute(scope: RuleScope): string[] {
       .filter((link) => link.ownerEnd)
       .flatMap((link) => {
         const mark = scope.setMark(packetMark(scope.host.marks, "egress", link.id));
-        const answer = `ip saddr ${link.localPrivate} ip daddr ${state.probeSource}`;
+        const answer = `${saddr} ${link.localPrivate} ${daddr} ${state.probeSource}`;
         const proof = `${answer} tcp sport ${link.id}`;
         return [
           link.returnPath === "direct" ? `${proof} accept` : `${proof} ${mark} accept`,
-          `${answer} icmp type echo-reply icmp id ${link.id} ${mark} accept`,
+          `${answer} ${icmp} type echo-reply ${icmp} id ${link.id} ${mark} accept`,
         ];
       }),
     ...reportRefused(scope),
@@ -301,9 +306,11 @@ function outputRoute(scope: RuleScope): string[] {
   ];
 }
 
-function forward({ family, host }: RuleScope): string[] {
+function forward(scope: RuleScope): string[] {
+  const { isFamily } = scope.words;
+  const { family, host } = scope;
   const guarded = family === 4 ? host.guardedDevices : (host.guardedIpv6 ?? []);
-  const foreign = `meta nfproto ipv4 meta mark & ${formatMark(host.marks.mask)} == 0 drop`;
+  const foreign = `${isFamily} meta mark & ${formatMark(host.marks.mask)} == 0 drop`;
   if (guarded === "all") return [foreign];
   return guarded.length === 0 ? [] : [`iifname { ${guarded.map((device) => `"${device}"`).join(", ")} } ${foreign}`];
 }

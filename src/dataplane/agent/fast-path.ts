@@ -21,9 +21,9 @@ import type { Protocol } from "../../flow/flow.ts";
 import type { AgentState, Link, LinkId } from "../../node/state.ts";
 import { counterName, setName } from "../nft/names.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
-import { inIpv6 } from "../nft/rule-family.ts";
+import { type FamilyWords, wordsOf } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
-import { inbound, inboundDatagram, outbound, outboundDatagram, type RuleScope } from "./rule-scope.ts";
+import type { RuleScope } from "./rule-scope.ts";
 import { followedPorts } from "./udp-rules.ts";
 
 export const fastTableName = "netdev baton";
@@ -60,17 +60,17 @@ const priority = -300;
  * With a size the kernel would allocate all buckets at once, and with the flag `dynamic` it would visit all elements every
  * second. The set of the same name in the main table limits the size.
  */
-const flowSet = "type ipv4_addr . inet_service . inet_service";
+const flowSet = ({ addressType }: FamilyWords): string => `type ${addressType} . inet_service . inet_service`;
 
 /** `isSimple` matches packets for which `fwd` does everything that the normal way does. */
 const families = {
-  4: { ip: "ip", carries: "ip protocol", isSimple: "ip hdrlength 5 ip frag-off & 0x3fff == 0 ip ttl > 1" },
-  6: { ip: "ip6", carries: "ip6 nexthdr", isSimple: "ip6 hoplimit > 1" },
+  4: { carries: "ip protocol", isSimple: "ip hdrlength 5 ip frag-off & 0x3fff == 0 ip ttl > 1" },
+  6: { carries: "ip6 nexthdr", isSimple: "ip6 hoplimit > 1" },
 } as const;
 
 const protocols = {
-  tcp: { set: "follow", inbound, outbound, isWithinFlow: " tcp flags & syn == 0" },
-  udp: { set: "udp", inbound: inboundDatagram, outbound: outboundDatagram, isWithinFlow: "" },
+  tcp: { set: "follow", inbound: "inbound", outbound: "outbound", isWithinFlow: " tcp flags & syn == 0" },
+  udp: { set: "udp", inbound: "inboundDatagram", outbound: "outboundDatagram", isWithinFlow: "" },
 } as const satisfies Record<Protocol, object>;
 
 /** The links whose packets may take the fast path, if the host allows it. */
@@ -123,7 +123,7 @@ export function fastPathTable(scope: RuleScope, host: FastPathHost): TableConten
     ),
     sets: new Map(
       links.flatMap((link) =>
-        Object.values(protocols).map(({ set }) => [setName.ofLink(set, link.id), inFamilyOf(link, flowSet)]),
+        Object.values(protocols).map(({ set }) => [setName.ofLink(set, link.id), flowSet(wordsOf(link.localPrivate))]),
       ),
     ),
     counters: links.flatMap(({ id }) => [counterName("followed", id), counterName("returned", id)]),
@@ -134,16 +134,11 @@ function followedLinks({ addresses, links }: AgentState): Link[] {
   return addresses.flatMap(({ follows }) => follows.flatMap(({ link }) => links.find(({ id }) => id === link) ?? []));
 }
 
-function inFamilyOf({ localPrivate }: Link, text: string): string {
-  return familyOf(localPrivate) === 6 ? inIpv6(text) : text;
-}
-
 /** The sets may have flows of ports that stay with the holder, because trackers list the flows of the whole address. */
 function keepStaying({ state }: RuleScope, link: Link): string[] {
   return state.addresses
     .filter((address) => address.private === link.localPrivate)
-    .flatMap((address) => forStayingPorts(address, `ip daddr ${address.private}`, "accept"))
-    .map((rule) => inFamilyOf(link, rule));
+    .flatMap((address) => forStayingPorts(address, `${wordsOf(address.private).daddr} ${address.private}`, "accept"));
 }
 
 /** With direct return only the owner's datagrams come back through the channel. */
@@ -156,41 +151,45 @@ function rulesOf(scope: RuleScope, link: Link, host: FastPathHost): string[] {
     ...(hasWay && link.returnPath !== "direct" ? [fromOwner(scope, link, "tcp", way)] : []),
     ...(ports === undefined ? [] : [toOwner(scope, link, "udp", ports)]),
     ...(hasWay ? [fromOwner(scope, link, "udp", way)] : []),
-  ].map((rule) => inFamilyOf(link, rule));
+  ];
 }
 
 function toOwner(scope: RuleScope, link: Link, protocol: Protocol, ports: string): string {
   const { id, localPrivate, peerPrivate } = link;
-  const { ip, carries, isSimple } = families[familyOf(localPrivate)];
+  const words = wordsOf(localPrivate);
+  const { ip, daddr } = words;
+  const { carries, isSimple } = families[words.family];
   const { set, inbound: key, isWithinFlow } = protocols[protocol];
   return [
-    `ip daddr ${localPrivate} ${carries} ${protocol} ${isSimple}${isWithinFlow}`,
-    `${ports}${key} @${setName.ofLink(set, id)} counter name ${counterName("followed", id)}`,
-    `ip daddr set ${peerPrivate} fwd ${ip} to ${peerPrivate} device "${scope.deviceOf(localPrivate)}"`,
+    `${daddr} ${localPrivate} ${carries} ${protocol} ${isSimple}${isWithinFlow}`,
+    `${ports}${words[key]} @${setName.ofLink(set, id)} counter name ${counterName("followed", id)}`,
+    `${daddr} set ${peerPrivate} fwd ${ip} to ${peerPrivate} device "${scope.deviceOf(localPrivate)}"`,
   ].join(" ");
 }
 
 /** The cheapest comparisons come first, because all other packets of the host pass this rule, too. */
 function fromOwner(scope: RuleScope, link: Link, protocol: Protocol, { device, gateways, exceptions }: WayOut): string {
   const { id, localPrivate, peerPrivate, peerLinkAddress } = link;
-  const family = familyOf(localPrivate);
-  const { ip, carries, isSimple } = families[family];
+  const words = wordsOf(localPrivate);
+  const { family, ip, saddr, daddr } = words;
+  const { carries, isSimple } = families[family];
   const { set, outbound: key, isWithinFlow } = protocols[protocol];
   const fabric = prefixesOf(family, scope.state.fabric);
   const inside = outermost([...fabric, ...exceptions]).map(formatPrefix);
   return [
-    `ip saddr ${peerPrivate} ${carries} ${protocol} ${isSimple}${isWithinFlow} ether saddr ${peerLinkAddress}`,
-    `ip daddr != ${inside.length === 1 ? inside[0] : `{ ${inside.join(", ")} }`}`,
-    `${key} @${setName.ofLink(set, id)} counter name ${counterName("returned", id)}`,
-    `ip saddr set ${localPrivate} fwd ${ip} to ${nextHop(gateways, protocol)} device "${device}"`,
+    `${saddr} ${peerPrivate} ${carries} ${protocol} ${isSimple}${isWithinFlow} ether saddr ${peerLinkAddress}`,
+    `${daddr} != ${inside.length === 1 ? inside[0] : `{ ${inside.join(", ")} }`}`,
+    `${words[key]} @${setName.ofLink(set, id)} counter name ${counterName("returned", id)}`,
+    `${saddr} set ${localPrivate} fwd ${ip} to ${nextHop(words, gateways, protocol)} device "${device}"`,
   ].join(" ");
 }
 
 /** With several gateways, each flow stays with one of them, as with the kernel's own routing. */
-function nextHop(gateways: readonly IpAddress[], protocol: Protocol): string {
+function nextHop(words: FamilyWords, gateways: readonly IpAddress[], protocol: Protocol): string {
+  const { daddr } = words;
   if (gateways.length === 1) return `${gateways[0]}`;
   const choices = gateways.map((gateway, index) => `${index} : ${gateway}`).join(", ");
-  return `jhash ip daddr . ${protocol} dport mod ${gateways.length} seed 0x1 map { ${choices} }`;
+  return `jhash ${daddr} . ${protocol} dport mod ${gateways.length} seed 0x1 map { ${choices} }`;
 }
 
 /** Leaves out prefixes that others contain, because nft refuses overlapping ones. */

@@ -9,17 +9,7 @@ import { connectionMark, formatMark, keptMark, packetMark } from "../nft/mark.ts
 import { chainFor, counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { fromHolder, holderBehind, relaySegments } from "./relay-rules.ts";
-import {
-  type Chain,
-  ephemeralPorts,
-  inbound,
-  openedPorts,
-  openingTtl,
-  outbound,
-  pureSyn,
-  type RuleScope,
-  synAck,
-} from "./rule-scope.ts";
+import { type Chain, ephemeralPorts, openedPorts, openingTtl, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
 import { datagramsFromOwner } from "./udp-rules.ts";
 
 /**
@@ -27,9 +17,6 @@ import { datagramsFromOwner } from "./udp-rules.ts";
  * Longer than the interval of TCP's keep-alive packets (two hours).
  */
 const openedSeconds = 10_800;
-/** Keys of the set `asked`, in UDP packets from the outside and to the outside. */
-const answer = "ip saddr . udp sport . udp dport";
-const question = "ip daddr . udp dport . udp sport";
 
 /** Unknown packets above this rate are dropped. Real connections retransmit theirs, and those of scans don't matter. */
 const unknownLimit = "limit rate over 20000/second burst 5000 packets";
@@ -42,11 +29,12 @@ const lookupLimit = "limit rate 2000/second burst 2000 packets";
  * count the packet if it has to be counted.
  */
 export function toOwner(scope: RuleScope, link: Link): string[] {
+  const { daddr } = scope.words;
   return [
     "notrack",
     scope.setMark(packetMark(scope.host.marks, "followed", link.id)),
     `counter name ${counterName("entered", link.id)}`,
-    `ip daddr set ${link.peerPrivate} accept`,
+    `${daddr} set ${link.peerPrivate} accept`,
   ];
 }
 
@@ -59,23 +47,24 @@ export function toOwner(scope: RuleScope, link: Link): string[] {
  * the owner opens during its drain are recognised by their source ports; they must not prolong the drain.
  */
 export function fromOwner(scope: RuleScope, link: Link): string[] {
+  const { daddr, icmp, outbound, outboundDatagram } = scope.words;
   const set = (kind: FollowSet) => `@${setName.ofLink(kind, link.id)}`;
   const pass = ["notrack", scope.setMark(packetMark(scope.host.marks, "returned", link.id))];
   const count = `counter name ${counterName("returned", link.id)}`;
-  const toProber = `ip daddr ${scope.state.probeSource}`;
-  const answered = `${toProber} icmp type echo-reply icmp id ${link.id} counter name ${counterName("answered", link.id)} drop`;
-  if (!scope.follows(link)) return [answered, `ip daddr != ${scope.state.probeSource} accept`, ...pass];
+  const toProber = `${daddr} ${scope.state.probeSource}`;
+  const answered = `${toProber} ${icmp} type echo-reply ${icmp} id ${link.id} counter name ${counterName("answered", link.id)} drop`;
+  if (!scope.follows(link)) return [answered, `${daddr} != ${scope.state.probeSource} accept`, ...pass];
   const known = [
     ...pass,
     `${outbound} ${set("follow")} ${count} accept`,
     answered,
     `${toProber} accept`,
-    `udp sport ${openedPorts.udp} ${question} != ${set("udp")} update ${set("asked")} { ${question} } accept`,
-    ...datagramsFromOwner(link),
+    `udp sport ${openedPorts.udp} ${outboundDatagram} != ${set("udp")} update ${set("asked")} { ${outboundDatagram} } accept`,
+    ...datagramsFromOwner(scope, link),
     "meta l4proto != tcp accept",
   ];
   const holder = scope.state.addresses.map(holderBehind).find((follow) => follow?.link === link.id);
-  if (holder !== undefined) return [...known, ...fromHolder(holder)];
+  if (holder !== undefined) return [...known, ...fromHolder(scope, holder)];
   return [
     ...known,
     `${outbound} ${set("own_syn")} counter name ${counterName("refused", link.id)} drop`,
@@ -103,6 +92,7 @@ export function decisionChains(scope: RuleScope, address: AgentAddress): Chain[]
  * the holder, even if the tracker later reports a half-open connection of the owner with the same tuple.
  */
 function decide(scope: RuleScope, address: AgentAddress): string[] {
+  const { inbound } = scope.words;
   const to = (kind: FollowSet) =>
     address.follows.map(({ link }) => {
       const count = kind === "closing" ? "" : `counter name ${counterName("followed", link)} `;
@@ -124,13 +114,15 @@ function decide(scope: RuleScope, address: AgentAddress): string[] {
 
 /** Sends answers to the owner's UDP questions to the owner. */
 export function answersToOwners(scope: RuleScope, address: AgentAddress): string[] {
-  const outside = `ip daddr ${address.private} ip saddr != ${scope.fabric} udp dport ${openedPorts.udp}`;
+  const { saddr, daddr, inboundDatagram } = scope.words;
+  const outside = `${daddr} ${address.private} ${saddr} != ${scope.fabric} udp dport ${openedPorts.udp}`;
   return address.follows.map(
-    ({ link }) => `${outside} ${answer} @${setName.ofLink("asked", link)} goto ${chainFor.follow(link)}`,
+    ({ link }) => `${outside} ${inboundDatagram} @${setName.ofLink("asked", link)} goto ${chainFor.follow(link)}`,
   );
 }
 
 function decideSyn(scope: RuleScope, address: AgentAddress): string[] {
+  const { saddr, ttl, inbound } = scope.words;
   const set = (kind: FollowSet, link: LinkId) => `@${setName.ofLink(kind, link)}`;
   return [
     ...taken(scope, address),
@@ -146,7 +138,7 @@ function decideSyn(scope: RuleScope, address: AgentAddress): string[] {
       .filter(({ clientAffinityMs }) => clientAffinityMs !== undefined)
       .map(
         ({ link }) =>
-          `ip saddr @${setName.ofLink("clients", link)} ip ttl set ${openingTtl} goto ${chainFor.follow(link)}`,
+          `${saddr} @${setName.ofLink("clients", link)} ${ttl} set ${openingTtl} goto ${chainFor.follow(link)}`,
       ),
     ...address.follows.map(({ link }) =>
       address.egress.kind === "relay"
@@ -163,26 +155,28 @@ function decideSyn(scope: RuleScope, address: AgentAddress): string[] {
  * With several owners nobody knows which one listens.
  */
 export function unservedPorts(scope: RuleScope, address: AgentAddress): string[] {
+  const { saddr, daddr, ttl, inbound } = scope.words;
   const [only, ...others] = address.follows;
   if (only === undefined || others.length > 0 || address.egress.kind === "relay") return [];
   if (address.holdOpens && !only.settled) return [];
-  const opening = `ip daddr ${address.private} ip saddr != ${scope.fabric} ${pureSyn}`;
+  const opening = `${daddr} ${address.private} ${saddr} != ${scope.fabric} ${pureSyn}`;
   const forget = `delete @${setName.ofLink("own_syn", only.link)} { ${inbound} }`;
   const { marks } = scope.host;
   // Connection tracking has an entry for the SYN and sees no other packet. The mark keeps it out of the address's flows.
   const elsewhere = scope.setConnectionMark(connectionMark(marks, "new", address.generation));
   const mark = `${elsewhere} ${scope.setMark(packetMark(marks, "followed", only.link))}`;
   return [
-    ...forStayingPorts(address, `ip daddr ${address.private}`, "accept"),
+    ...forStayingPorts(address, `${daddr} ${address.private}`, "accept"),
     // Unlike `wildcard`, this also matches sockets in TIME_WAIT.
     `${opening} socket transparent { 0, 1 } accept`,
     `${opening} ${unservedLimit} accept`,
-    `${opening} ${forget} ${mark} ip ttl set ${openingTtl} ip daddr set ${only.ownerPrivate} accept`,
+    `${opening} ${forget} ${mark} ${ttl} set ${openingTtl} ${daddr} set ${only.ownerPrivate} accept`,
   ];
 }
 
 /** Accepts packets of handshakes that the holder has accepted itself. A relay accepts none. */
 function taken(scope: RuleScope, address: AgentAddress): string[] {
+  const { inbound } = scope.words;
   if (address.egress.kind === "relay") return [];
   return address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own_syn", link)} ${keep(scope)}`);
 }
@@ -194,11 +188,13 @@ function keep(scope: RuleScope): string {
 
 /** Keeps packets for the part of the address that does not move. */
 export function keepStaying(scope: RuleScope, address: AgentAddress): string[] {
-  return forStayingPorts(address, `ip daddr ${address.private} ip saddr != ${scope.fabric}`, keep(scope));
+  const { saddr, daddr } = scope.words;
+  return forStayingPorts(address, `${daddr} ${address.private} ${saddr} != ${scope.fabric}`, keep(scope));
 }
 
 /** Rules 6 and 7, which run after connection tracking. */
 function decideUnknown(scope: RuleScope, address: AgentAddress): string[] {
+  const { inbound } = scope.words;
   const holder = holderBehind(address);
   if (holder !== undefined) return relaySegments(scope, address, holder);
   const known = [
@@ -233,13 +229,14 @@ function decideUnknown(scope: RuleScope, address: AgentAddress): string[] {
  * routing, the kernel would drop packets with the host's own source address as martians.
  */
 export function returnSources(scope: RuleScope): string[] {
+  const { saddr } = scope.words;
   return scope.state.links
     .filter((link) => !link.ownerEnd)
     .flatMap((link) => {
       const returned = scope.hasMark(packetMark(scope.host.marks, "returned", link.id));
       const followed = scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
       return [
-        `${returned} ip saddr ${link.peerPrivate} ip saddr set ${link.localPrivate}`,
+        `${returned} ${saddr} ${link.peerPrivate} ${saddr} set ${link.localPrivate}`,
         `${followed} counter name ${counterName("left", link.id)}`,
       ];
     });
@@ -250,14 +247,15 @@ export function returnSources(scope: RuleScope): string[] {
  * port is reserved for the owners' new connections.
  */
 export function ownPorts(scope: RuleScope): string[] {
+  const { saddr, daddr, outbound, snatTo } = scope.words;
   return scope.state.addresses.flatMap((address) => {
     if (address.follows.length === 0 || address.egress.kind === "relay") return [];
-    const renamed = `snat ip to ${address.private}:${ephemeralPorts} fully-random`;
-    const opens = `ip saddr ${address.private} ip daddr != ${scope.fabric}`;
+    const renamed = `${snatTo(address.private, ephemeralPorts)} fully-random`;
+    const opens = `${saddr} ${address.private} ${daddr} != ${scope.fabric}`;
     return [
       ...address.follows.flatMap(({ link }) =>
         (["follow", "learnt", "half"] as const).map(
-          (kind) => `ip saddr ${address.private} ${pureSyn} ${outbound} @${setName.ofLink(kind, link)} ${renamed}`,
+          (kind) => `${saddr} ${address.private} ${pureSyn} ${outbound} @${setName.ofLink(kind, link)} ${renamed}`,
         ),
       ),
       `${opens} tcp sport ${openedPorts.tcp} ${renamed}`,

@@ -9,16 +9,19 @@
 import { familyOf } from "../../flow/address.ts";
 import type { Link } from "../../node/state.ts";
 import { sshPort } from "../nft/names.ts";
+import { wordsOf } from "../nft/rule-family.ts";
 import { type Chain, pureSyn, type RuleScope } from "./rule-scope.ts";
 
 /** Returns no rules while the fabric's prefixes are unknown, because external packets can't be recognized then. */
-export function guardHosted({ state, host, fabric, family }: RuleScope): string[] {
+export function guardHosted(scope: RuleScope): string[] {
+  const { saddr, daddr } = scope.words;
+  const { state, host, fabric, family } = scope;
   if (state.fabric.length === 0) return [];
   const ports = host.hostedPorts.filter(({ address }) => address === undefined || familyOf(address) === family);
   return ports.map(({ protocol, address, port }) => {
-    const destination = address === undefined ? "" : ` ip daddr ${address}`;
+    const destination = address === undefined ? "" : ` ${daddr} ${address}`;
     // Packets that the host sends to itself may have any source address.
-    return `iifname != "lo" ip saddr != ${fabric}${destination} ${protocol} dport ${port} counter drop`;
+    return `iifname != "lo" ${saddr} != ${fabric}${destination} ${protocol} dport ${port} counter drop`;
   });
 }
 
@@ -31,7 +34,7 @@ export function guardSshServers(links: readonly Link[]): Chain[] {
     .filter(({ kind, ownerEnd }) => kind === "ssh" && ownerEnd)
     .flatMap(({ id, peerPrivate, peerEndpoint }) => [
       ...[peerPrivate, ...(peerEndpoint === undefined ? [] : [peerEndpoint])].map(
-        (peer) => `tcp dport ${sshPort(id)} ${familyOf(peer) === 6 ? "ip6" : "ip"} saddr ${peer} accept`,
+        (peer) => `tcp dport ${sshPort(id)} ${wordsOf(peer).saddr} ${peer} accept`,
       ),
       `tcp dport ${sshPort(id)} ${pureSyn} counter drop`,
     ]);

@@ -7,10 +7,8 @@ import {
   type Chain,
   clientPortMin,
   ephemeralPorts,
-  inbound,
   openedPorts,
   openingTtl,
-  outbound,
   pureSyn,
   type RuleScope,
   synAck,
@@ -29,12 +27,13 @@ function asks(link: LinkId, port: "udp sport" | "ct original proto-src" = "udp s
  * may open one. A holder behind a relay gets all its connections this way.
  */
 export function neverOpen(scope: RuleScope, address: IpAddress): string[] {
+  const { daddr, ttl } = scope.words;
   if (scope.state.addresses.some((own) => own.private === address && own.egress.kind === "relayed")) return [];
-  const arrived = `${pureSyn} ${scope.hasMark(arrivedMark(scope.host.marks))} ip daddr ${address}`;
+  const arrived = `${pureSyn} ${scope.hasMark(arrivedMark(scope.host.marks))} ${daddr} ${address}`;
   const owned = scope.state.addresses.some((candidate) => candidate.private === address);
   const bound = owned ? `tcp dport != @${setName.ofAddress("bound", address)} ` : "";
   return [
-    `${arrived} ip ttl ${openingTtl - 1} accept`,
+    `${arrived} ${ttl} ${openingTtl - 1} accept`,
     `${arrived} ct state established,related accept`,
     `${arrived} ${bound}socket wildcard 0 accept`,
     `${arrived} drop`,
@@ -57,9 +56,10 @@ const resetEntrySeconds = 10;
  * see that from the short timeout of the entry. Each connection is counted once, even if the reset is repeated.
  */
 export function countSuperseded(scope: RuleScope, address: AgentAddress): string[] {
+  const { daddr, inbound } = scope.words;
   if (!hasSwitched(address.egress)) return [];
   const { link } = address.egress;
-  const arrived = `${scope.hasMark(arrivedMark(scope.host.marks))} ip daddr ${address.private}`;
+  const arrived = `${scope.hasMark(arrivedMark(scope.host.marks))} ${daddr} ${address.private}`;
   const reopening = `@${setName.ofLink("reopening", link)}`;
   const ended = `tcp flags & rst == rst ${arrived} ${inbound} ${reopening} ct expiration <= ${resetEntrySeconds}s`;
   return [
@@ -70,21 +70,23 @@ export function countSuperseded(scope: RuleScope, address: AgentAddress): string
 
 /** Connections of containers behind this host's NAT also belong to the host. Their packets arrive on other devices. */
 export function forwardedEgress(scope: RuleScope, address: AgentAddress): string[] {
+  const { daddr } = scope.words;
   if (address.egress.kind === "normal") return [];
   const elsewhere = `iifname != "${scope.deviceOf(address.private)}"`;
-  const target = `ip daddr != ${scope.fabric} goto ${chainFor.egress(address.private)}`;
+  const target = `${daddr} != ${scope.fabric} goto ${chainFor.egress(address.private)}`;
   return [
-    `${elsewhere} ct direction reply ct original ip daddr ${address.private} ${target}`,
-    `${elsewhere} ct direction original ct reply ip daddr ${address.private} ${target}`,
+    `${elsewhere} ct direction reply ct original ${daddr} ${address.private} ${target}`,
+    `${elsewhere} ct direction original ct reply ${daddr} ${address.private} ${target}`,
   ];
 }
 
 /** Catches proof packets, which arrive and are routed like followed packets. The agent gets a copy and answers it. */
 export function catchProofs(scope: RuleScope): string[] {
+  const { saddr, daddr } = scope.words;
   return scope.state.links
     .filter((link) => link.ownerEnd)
     .map((link) => {
-      const proof = `ip saddr ${scope.state.probeSource} ip daddr ${link.localPrivate} tcp dport ${link.id}`;
+      const proof = `${saddr} ${scope.state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id}`;
       return `${scope.hasMark(arrivedMark(scope.host.marks))} ${proof} log group ${logGroups.proofAtOwner} drop`;
     });
 }
@@ -97,6 +99,7 @@ export function catchProofs(scope: RuleScope): string[] {
  * holder. They are not counted, so that they don't prolong the drain.
  */
 export function egress(scope: RuleScope, address: AgentAddress): string[] {
+  const { outbound } = scope.words;
   const { marks } = scope.host;
   const old = connectionMark(marks, "old", address.generation);
   const datagrams = `meta l4proto udp goto ${chainFor.ownerDatagram(address.private)}`;
@@ -146,13 +149,14 @@ function ownOpens(scope: RuleScope, address: AgentAddress, link: LinkId): string
  * stay, because a program has chosen them.
  */
 export function openedSources(scope: RuleScope): string[] {
+  const { saddr, daddr, snatTo } = scope.words;
   return scope.state.addresses.flatMap((address) => {
     if (!hasSwitched(address.egress)) return [];
     const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", address.generation));
-    const opened = `ip saddr ${address.private} ip daddr != ${scope.fabric} ${fresh}`;
+    const opened = `${saddr} ${address.private} ${daddr} != ${scope.fabric} ${fresh}`;
     return [
-      `${opened} tcp sport 1024-65535 tcp sport != ${openedPorts.tcp} snat ip to ${address.private}:${openedPorts.tcp}`,
-      `${opened} udp sport != ${openedPorts.udp} snat ip to ${address.private}:${openedPorts.udp}`,
+      `${opened} tcp sport 1024-65535 tcp sport != ${openedPorts.tcp} ${snatTo(address.private, openedPorts.tcp)}`,
+      `${opened} udp sport != ${openedPorts.udp} ${snatTo(address.private, openedPorts.udp)}`,
     ];
   });
 }
@@ -208,12 +212,13 @@ function except(packets: string, rules: readonly string[]): readonly string[] {
 }
 
 function learnTranslated(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {
+  const { saddr, daddr } = scope.words;
   if (egress.kind === "normal") return [];
   const { marks } = scope.host;
   const old = connectionMark(marks, "old", generation);
-  const astray = `ip saddr ${own} ip daddr != ${scope.fabric} meta mark & ${formatMark(marks.mask)} == 0`;
+  const astray = `${saddr} ${own} ${daddr} != ${scope.fabric} meta mark & ${formatMark(marks.mask)} == 0`;
   if (egress.kind === "armed") return [`${astray} ${opens} ${scope.setConnectionMark(old)}`];
-  const remember = `update @${setName.ofLink("translated", egress.link)} { ct original ip saddr . ip daddr }`;
+  const remember = `update @${setName.ofLink("translated", egress.link)} { ct original ${saddr} . ${daddr} }`;
   return [opens, asks(egress.link, "ct original proto-src")].flatMap((first) => {
     const opening = `${astray} ${first} ${scope.connectionHas("!=", old)}`;
     return [`${opening} ${remember}`, `${opening} counter name ${counterName("refused", egress.link)} drop`];
@@ -221,26 +226,30 @@ function learnTranslated(scope: RuleScope, { private: own, generation, egress }:
 }
 
 function divertTranslated(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {
+  const { daddr } = scope.words;
   if (egress.kind === "normal" || egress.kind === "armed") return [];
   const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", generation));
-  const known = isTranslated(egress.link);
+  const known = isTranslated(scope, egress.link);
   return [
     `${opens} ${known}`,
     `${asks(egress.link)} ${known}`,
-    `${fresh} ct direction original ct reply ip daddr ${own}`,
+    `${fresh} ct direction original ct reply ${daddr} ${own}`,
   ].map((packet) => `${packet} goto ${chainFor.egress(own)}`);
 }
 
 function translateKnown(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {
+  const { snatTo } = scope.words;
   if (egress.kind === "relayed")
-    return [`${isTranslated(egress.link)} meta l4proto { tcp, udp } snat ip to ${own}:${ephemeralPorts}`];
+    return [`${isTranslated(scope, egress.link)} meta l4proto { tcp, udp } ${snatTo(own, ephemeralPorts)}`];
   if (!hasSwitched(egress)) return [];
   const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", generation));
   return Object.entries(openedPorts).map(
-    ([protocol, ports]) => `${isTranslated(egress.link)} ${fresh} meta l4proto ${protocol} snat ip to ${own}:${ports}`,
+    ([protocol, ports]) =>
+      `${isTranslated(scope, egress.link)} ${fresh} meta l4proto ${protocol} ${snatTo(own, ports)}`,
   );
 }
 
-function isTranslated(link: LinkId): string {
-  return `ip saddr . ip daddr @${setName.ofLink("translated", link)}`;
+function isTranslated(scope: RuleScope, link: LinkId): string {
+  const { saddr, daddr } = scope.words;
+  return `${saddr} . ${daddr} @${setName.ofLink("translated", link)}`;
 }

@@ -7,7 +7,7 @@
 import type { AgentAddress, Follow, LinkId } from "../../node/state.ts";
 import { formatMark, keptMark, relayedMark } from "../nft/mark.ts";
 import { chainFor, counterName, setName } from "../nft/names.ts";
-import { inbound, openingTtl, outbound, pureSyn, type RuleScope } from "./rule-scope.ts";
+import { openingTtl, pureSyn, type RuleScope } from "./rule-scope.ts";
 
 /** How long the relay remembers a connection of the holder that the trackers have not reported yet. */
 const unreportedSeconds = 3;
@@ -19,6 +19,7 @@ export function holderBehind({ egress, follows }: AgentAddress): Follow | undefi
 
 /** Decides about TCP packets that are in no owner's sets, after connection tracking. */
 export function relaySegments(scope: RuleScope, address: AgentAddress, { link, settled }: Follow): string[] {
+  const { ttl, inbound } = scope.words;
   const keep = `${scope.setMark(keptMark(scope.host.marks))} accept`;
   const own = `${inbound} @${setName.ofLink("own", link)}`;
   // A SYN that gets here reuses the ports of a connection that has ended.
@@ -29,7 +30,7 @@ export function relaySegments(scope: RuleScope, address: AgentAddress, { link, s
     `tcp dport != @${setName.ofAddress("bound", address.private)} socket wildcard 0 ${keep}`,
     ...(address.watchDrain ? [reused, `${pureSyn.replace("==", "!=")} ${own} ${keep}`] : []),
     // A holder that was draining until the flip accepts only a SYN with this time to live.
-    ...(settled ? [] : [`${pureSyn} ip ttl set ${openingTtl}`]),
+    ...(settled ? [] : [`${pureSyn} ${ttl} set ${openingTtl}`]),
     ...passOn(scope, link),
   ];
 }
@@ -47,11 +48,12 @@ export function relayDatagrams(
 
 /** Passes on other protocols, except answers and errors for this host. */
 export function relayOthers(scope: RuleScope, { private: own, egress }: AgentAddress): string[] {
+  const { saddr, daddr, icmp } = scope.words;
   if (egress.kind !== "relay") return [];
   const undecided = `meta mark & ${formatMark(scope.host.marks.mask)} == 0`;
-  const other = `ip daddr ${own} ip saddr != ${scope.fabric} ${undecided}`;
+  const other = `${daddr} ${own} ${saddr} != ${scope.fabric} ${undecided}`;
   const pass = `goto ${chainFor.follow(egress.link)}`;
-  return [`${other} ct state new ${pass}`, `${other} ct state invalid icmp type echo-reply ${pass}`];
+  return [`${other} ct state new ${pass}`, `${other} ct state invalid ${icmp} type echo-reply ${pass}`];
 }
 
 /**
@@ -60,7 +62,8 @@ export function relayOthers(scope: RuleScope, { private: own, egress }: AgentAdd
  *
  * Until the switch has settled, the holder may get packets of other owners. Its resets for them are dropped.
  */
-export function fromHolder({ link, settled }: Follow): string[] {
+export function fromHolder(scope: RuleScope, { link, settled }: Follow): string[] {
+  const { outbound } = scope.words;
   return [
     ...(settled ? [] : [`tcp flags & (rst | ack) == rst counter name ${counterName("refused", link)} drop`]),
     "tcp flags & rst == rst accept",

@@ -7,11 +7,14 @@ import {
   isIpv4Prefix,
   isLinkScoped,
   linkScopes,
+  prefixesOf,
 } from "../../flow/address.ts";
 import type { AgentState, Link, LinkId } from "../../node/state.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
 import { formatMark, type MarkLayout } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
+import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
+import { probeSourceOf } from "../packets/probe-source.ts";
 
 export type { Chain } from "../nft/table-update.ts";
 
@@ -65,12 +68,21 @@ export const openingTtl = 255;
 export const pureSyn = "tcp flags & (fin | syn | rst | ack) == syn";
 /** Matches the answer to a SYN. */
 export const synAck = "tcp flags & (syn | ack) == (syn | ack)";
-/** Key of the flow sets, in packets from the client (`inbound`) and to the client (`outbound`). */
-export const inbound = "ip saddr . tcp sport . tcp dport";
-export const outbound = "ip daddr . tcp dport . tcp sport";
-/** The same for UDP. */
-export const inboundDatagram = "ip saddr . udp sport . udp dport";
-export const outboundDatagram = "ip daddr . udp dport . udp sport";
+
+/** The part of the state whose private addresses, links and prefixes are of one family. Undefined for IPv6 if the fabric has none. */
+export function stateOfFamily(state: AgentState, family: AddressFamily): AgentState | undefined {
+  const addresses = state.addresses.filter((address) => familyOf(address.private) === family);
+  const links = state.links.filter((link) => familyOf(link.localPrivate) === family);
+  const fabric = prefixesOf(family, state.fabric);
+  if (family === 6 && fabric.length === 0) return undefined;
+  return {
+    ...state,
+    addresses,
+    links,
+    fabric,
+    probeSource: probeSourceOf(family, state.probeSource) ?? state.probeSource,
+  };
+}
 
 /** The part of a desired state with addresses of one family, indexed for rendering. */
 export class RuleScope {
@@ -82,12 +94,14 @@ export class RuleScope {
    */
   readonly fabric: string;
   readonly family: AddressFamily;
+  readonly words: FamilyWords;
   readonly #followed: ReadonlySet<LinkId>;
 
   constructor(state: AgentState, host: AgentHost) {
     this.state = state;
     this.host = host;
     this.family = state.fabric.some((prefix) => !isIpv4Prefix(prefix)) ? 6 : 4;
+    this.words = familyWords[this.family];
     const prefixes = [...state.fabric, ...(this.family === 6 ? linkScopes : [])].map(formatPrefix);
     this.fabric = prefixes.length === 1 ? `${prefixes[0]}` : `{ ${prefixes.join(", ")} }`;
     this.#followed = new Set(state.addresses.flatMap((address) => address.follows.map((follow) => follow.link)));
@@ -133,7 +147,7 @@ export class RuleScope {
   /** A condition that excludes the agent's own connections to other services of the cluster; may be empty. */
   get exceptControl(): string {
     const peers = (this.host.controlPeers ?? []).filter((address) => familyOf(address) === this.family);
-    return peers.length === 0 ? "" : ` ip daddr != { ${peers.join(", ")} }`;
+    return peers.length === 0 ? "" : ` ${this.words.daddr} != { ${peers.join(", ")} }`;
   }
 
   /** Matches packets from the link's peer, identified by the tunnel device or the link-layer source address. */

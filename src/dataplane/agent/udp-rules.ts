@@ -13,7 +13,7 @@ import { type AgentAddress, type Follow, hasSwitched, type Link, type LinkId } f
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
 import { holderBehind, relayDatagrams } from "./relay-rules.ts";
-import { type Chain, ephemeralPorts, inboundDatagram, outboundDatagram, type RuleScope } from "./rule-scope.ts";
+import { type Chain, ephemeralPorts, type RuleScope } from "./rule-scope.ts";
 
 /** Datagrams for ports without a socket. Those of scans would otherwise all be forwarded. */
 const unheardLimit = "limit rate 20000/second burst 5000 packets";
@@ -48,6 +48,7 @@ export function datagramChains(scope: RuleScope, address: AgentAddress): Chain[]
 
 /** Decides before connection tracking, so that followed datagrams leave no entry there. */
 function followed(scope: RuleScope, link: LinkId): string[] {
+  const { inboundDatagram } = scope.words;
   const ports = followedPorts(scope, link);
   if (ports === undefined) return [];
   const set = (kind: "udp" | "udp_learnt") => `${ports}${inboundDatagram} @${setName.ofLink(kind, link)}`;
@@ -70,7 +71,9 @@ function unknown(scope: RuleScope, address: AgentAddress): string[] {
   const settling = settled ? `meta l4proto @${setName.ofLink("udp_settling", link)} ` : "";
   return [
     ...known,
-    ...(ports === undefined ? [] : [`${ports}${settling}${forward}`, ...movedPeers(`${ports}${quic}`, link, forward)]),
+    ...(ports === undefined
+      ? []
+      : [`${ports}${settling}${forward}`, ...movedPeers(scope, `${ports}${quic}`, link, forward)]),
     "socket wildcard <= 1 accept",
     `${unheardLimit} ${forward}`,
   ];
@@ -81,7 +84,8 @@ function unknown(scope: RuleScope, address: AgentAddress): string[] {
  * the client then. So its packets go to the previous holder first. If that answers, the flow is learnt; if not, the
  * holder gets the next packets.
  */
-function movedPeers(match: string, link: LinkId, forward: string): string[] {
+function movedPeers(scope: RuleScope, match: string, link: LinkId, forward: string): string[] {
+  const { inboundDatagram } = scope.words;
   const [trying, tried] = [`@${setName.ofLink("quic_trying", link)}`, `@${setName.ofLink("quic_tried", link)}`];
   const first = `add ${trying} { ${inboundDatagram} timeout ${tryingMs}ms } add ${tried} { ${inboundDatagram} timeout ${triedSeconds}s }`;
   return [
@@ -106,7 +110,8 @@ export function followedPorts(scope: RuleScope, link: LinkId, field: "dport" | "
  * The holder's rules for datagrams from the owner. The kernel learns every flow in which the owner sends, so no event
  * has to arrive in time. Flows of the holder are the exception.
  */
-export function datagramsFromOwner(link: Link): string[] {
+export function datagramsFromOwner(scope: RuleScope, link: Link): string[] {
+  const { outboundDatagram } = scope.words;
   const set = (kind: FollowSet) => `@${setName.ofLink(kind, link.id)}`;
   return [
     `${outboundDatagram} ${set("udp")} counter name ${counterName("returned", link.id)}`,
@@ -119,29 +124,31 @@ export function datagramsFromOwner(link: Link): string[] {
  * the owner's datagrams.
  */
 export function noteOwnDatagrams(scope: RuleScope): string[] {
+  const { daddr, outboundDatagram } = scope.words;
   return sentFromFollowedPorts(scope).map(({ sent, link }) => {
     const timeoutMs = Math.max(defaultUdpPolicy.idleMs, scope.linkOf(link)?.udp?.idleMs ?? 0);
     const note = `update @${setName.ofLink("udp_own", link)} { ${outboundDatagram} timeout ${timeoutMs}ms }`;
-    return `${sent}ip daddr != ${scope.fabric} ct state new,established ${note}`;
+    return `${sent}${daddr} != ${scope.fabric} ct state new,established ${note}`;
   });
 }
 
 /** Changes the source port of a new flow of the holder if its key would equal that of a followed one. */
 export function ownDatagramPorts(scope: RuleScope): string[] {
+  const { outboundDatagram, snatTo } = scope.words;
   return sentFromFollowedPorts(scope).flatMap(({ sent, own, link }) =>
     (["udp", "udp_learnt"] as const).map(
-      (kind) =>
-        `${sent}${outboundDatagram} @${setName.ofLink(kind, link)} snat ip to ${own}:${ephemeralPorts} fully-random`,
+      (kind) => `${sent}${outboundDatagram} @${setName.ofLink(kind, link)} ${snatTo(own, ephemeralPorts)} fully-random`,
     ),
   );
 }
 
 /** For each owner, a match of the holder's datagrams from ports that do not move. */
 function sentFromFollowedPorts(scope: RuleScope): { sent: string; own: IpAddress; link: LinkId }[] {
+  const { saddr } = scope.words;
   return scope.state.addresses.flatMap(({ private: own, follows }) =>
     follows.flatMap(({ link }) => {
       const ports = followedPorts(scope, link, "sport");
-      return ports === undefined ? [] : [{ sent: `meta l4proto udp ip saddr ${own} ${ports}`, own, link }];
+      return ports === undefined ? [] : [{ sent: `meta l4proto udp ${saddr} ${own} ${ports}`, own, link }];
     }),
   );
 }
@@ -152,6 +159,7 @@ function sentFromFollowedPorts(scope: RuleScope): { sent: string; own: IpAddress
  * relay only notes the flow.
  */
 export function ownerDatagramChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  const { outboundDatagram } = scope.words;
   const { egress } = address;
   if (!hasSwitched(egress)) return [];
   const link = scope.linkOf(egress.link);
@@ -164,11 +172,12 @@ export function ownerDatagramChains(scope: RuleScope, address: AgentAddress): Ch
 
 /** Gives the agent a copy when the owner's kernel refuses a datagram because no socket has the port any more. */
 export function reportRefused(scope: RuleScope): string[] {
+  const { saddr, icmp } = scope.words;
   return scope.state.addresses
     .filter(({ egress }) => hasSwitched(egress))
     .map(
       ({ private: own }) =>
-        `ip saddr ${own} icmp type destination-unreachable icmp code port-unreachable ${refusalLimit} log group ${logGroups.refused} snaplen 128`,
+        `${saddr} ${own} ${icmp} type destination-unreachable ${icmp} code port-unreachable ${refusalLimit} log group ${logGroups.refused} snaplen 128`,
     );
 }
 
@@ -177,23 +186,25 @@ export function reportRefused(scope: RuleScope): string[] {
  * one than the client has asked. These rules remember who has asked this host, and correct the source of the answer.
  */
 export function rememberAsked(scope: RuleScope): string[] {
+  const { saddr, daddr, inboundDatagram } = scope.words;
   return ambiguous(scope).flatMap(({ own, contacted }) => {
-    const external = `ip saddr != ${scope.fabric}`;
+    const external = `${saddr} != ${scope.fabric}`;
     const remember = `update ${contacted} { ${inboundDatagram} timeout ${answerSeconds}s }`;
     return [
-      `ip daddr ${own} ${external} ct direction original ${remember}`,
+      `${daddr} ${own} ${external} ct direction original ${remember}`,
       // The server has sent first after connection tracking had lost the flow.
-      `ip daddr ${own} ${external} meta l4proto udp ct direction reply ${inboundDatagram} ${contacted} ${remember}`,
-      `ip daddr != ${own} ${external} ${inboundDatagram} ${contacted} delete ${contacted} { ${inboundDatagram} }`,
+      `${daddr} ${own} ${external} meta l4proto udp ct direction reply ${inboundDatagram} ${contacted} ${remember}`,
+      `${daddr} != ${own} ${external} ${inboundDatagram} ${contacted} delete ${contacted} { ${inboundDatagram} }`,
     ];
   });
 }
 
 /** Runs before connection tracking, which then recognises the answer, and routes the packet again. */
 export function answerAsAsked(scope: RuleScope): string[] {
+  const { saddr, daddr, outboundDatagram } = scope.words;
   return ambiguous(scope).map(({ own, contacted }) => {
-    const answer = `ip saddr != ${own} ip daddr != ${scope.fabric} ${outboundDatagram} ${contacted} socket wildcard 1`;
-    return `${answer} ip saddr set ${own} update ${contacted} { ${outboundDatagram} timeout ${answerSeconds}s }`;
+    const answer = `${saddr} != ${own} ${daddr} != ${scope.fabric} ${outboundDatagram} ${contacted} socket wildcard 1`;
+    return `${answer} ${saddr} set ${own} update ${contacted} { ${outboundDatagram} timeout ${answerSeconds}s }`;
   });
 }
 

@@ -7,7 +7,7 @@
  * transaction, and neither replaces a base chain: between an old and a new chain at the same hook, a packet could be
  * translated by one chain and then dropped by the other because it is already translated.
  *
- * Rules and collections are written for IPv4. Those for IPv6 are translations of them, with names that end in `_ipv6`.
+ * Each family has its own rules and collections. The names of those for IPv6 end in `_ipv6`.
  */
 import {
   type AddressFamily,
@@ -31,7 +31,7 @@ import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
 import { defaultMarkMask, formatMark, hairpinMark } from "../nft/mark.ts";
 import { logGroups, tableName } from "../nft/names.ts";
 import { portsToPrivate, portTranslations } from "../nft/port-rules.ts";
-import { inIpv6, nameIn } from "../nft/rule-family.ts";
+import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
 import { proofSnapBytes } from "../packets/proof.ts";
 import { type MapChange, type Translations, translationChange } from "./gateway-translations.ts";
@@ -128,7 +128,7 @@ export function renderTable(table: GatewayTable): string {
     definitions,
     table.rules,
     ...addressFamilies.flatMap((family) =>
-      collections.map(({ kind, name }) => `flush ${kind} ${tableName} ${nameIn(family, name)}`),
+      collections.map(({ kind, name }) => `flush ${kind} ${tableName} ${familyWords[family].named(name)}`),
     ),
     ...addElements("to_private", [...table.toPrivate]),
     ...addElements("to_public", [...table.toPublic]),
@@ -179,31 +179,27 @@ const hooks: Readonly<Partial<Record<ChainName, string>>> = {
 };
 
 const collections = [
-  { kind: "map", name: "to_private", definition: `type ipv4_addr : ipv4_addr; size ${mappingsMax}` },
-  { kind: "map", name: "to_public", definition: `type ipv4_addr : ipv4_addr; size ${mappingsMax}` },
+  { kind: "map", name: "to_private", options: `size ${mappingsMax}` },
+  { kind: "map", name: "to_public", options: `size ${mappingsMax}` },
   // The keys of to_public. Kernels before 6.5 refuse rules that look up a map as if it were a set.
-  { kind: "set", name: "translated", definition: `type ipv4_addr; size ${mappingsMax}` },
-  { kind: "set", name: "retiring", definition: `type ipv4_addr; size ${retiringMax}; counter` },
+  { kind: "set", name: "translated", options: `size ${mappingsMax}` },
+  { kind: "set", name: "retiring", options: `size ${retiringMax}; counter` },
 ] as const;
 
 const definitions = [
   `add table ${tableName}`,
-  ...collections.flatMap(({ kind, name, definition }) => [
-    `add ${kind} ${tableName} ${name} { ${definition}; }`,
-    `add ${kind} ${tableName} ${nameIn(6, name)} { ${inIpv6(definition)}; }`,
-  ]),
+  ...collections.flatMap(({ kind, name, options }) =>
+    Object.values(familyWords).map(({ named, addressType }) => {
+      const type = kind === "map" ? `${addressType} : ${addressType}` : addressType;
+      return `add ${kind} ${tableName} ${named(name)} { type ${type}; ${options}; }`;
+    }),
+  ),
   ...Object.keys(gatewayCounters).map((name) => `add counter ${tableName} ${name}`),
   ...chains.flatMap((chain) => [
     `add chain ${tableName} ${chain}${chain in hooks ? ` { type filter hook ${hooks[chain]}; policy accept; }` : ""}`,
-    `add chain ${tableName} ${nameIn(6, chain)}`,
+    `add chain ${tableName} ${familyWords[6].named(chain)}`,
   ]),
 ].join("\n");
-
-/** The name of a collection or chain within a rule. */
-const reference = new RegExp(
-  `(?<=@|goto |jump )(?:${[...collections.map(({ name }) => name), ...chains].join("|")})\\b`,
-  "g",
-);
 
 const clearMark = `meta mark set meta mark & ${formatMark(~defaultMarkMask)}`;
 const isHairpin = `meta mark & ${formatMark(defaultMarkMask)} == ${formatMark(hairpinMark)}`;
@@ -214,71 +210,73 @@ type RuleInput = { readonly open: boolean; readonly probeSource: IpAddress | und
 >;
 
 function renderRules(devices: GatewayDevices, input: RuleInput): string {
-  const ipv4 = rulesOf(4, devices, input);
-  const ipv6 = translatedFamilies(input.publicPrefixes).includes(6) ? rulesOf(6, devices, input) : undefined;
+  const ipv4 = rulesOf(familyWords[4], devices, input);
+  const ipv6 = translatedFamilies(input.publicPrefixes).includes(6)
+    ? rulesOf(familyWords[6], devices, input)
+    : undefined;
   const write = (chain: string, rules: readonly string[]) => [
     `flush chain ${tableName} ${chain}`,
     ...rules.map((rule) => `add rule ${tableName} ${chain} ${rule}`),
   ];
   return chains
     .flatMap((chain) => {
-      const dispatch = ipv6 !== undefined && chain in hooks ? [`meta nfproto ipv6 goto ${nameIn(6, chain)}`] : [];
-      const translated = ipv6?.[chain].map((rule) => inIpv6(rule).replace(reference, (name) => nameIn(6, name)));
-      return [...write(chain, [...dispatch, ...ipv4[chain]]), ...write(nameIn(6, chain), translated ?? [])];
+      const dispatch =
+        ipv6 !== undefined && chain in hooks ? [`meta nfproto ipv6 goto ${familyWords[6].named(chain)}`] : [];
+      return [
+        ...write(chain, [...dispatch, ...ipv4[chain]]),
+        ...write(familyWords[6].named(chain), ipv6?.[chain] ?? []),
+      ];
     })
     .join("\n");
 }
 
-function rulesOf(
-  family: AddressFamily,
-  devices: GatewayDevices,
-  input: RuleInput,
-): Record<ChainName, readonly string[]> {
+function rulesOf(words: FamilyWords, devices: GatewayDevices, input: RuleInput): Record<ChainName, readonly string[]> {
+  const { saddr, daddr, named, family } = words;
   const fabric = prefixesOf(family, input.fabric).map(formatPrefix);
   const publicPrefixes = prefixesOf(family, input.publicPrefixes).map(formatPrefix);
   const probe = input.probeSource === undefined ? undefined : probeSourceOf(family, input.probeSource);
   const inside = probe === undefined ? fabric : [...fabric, probe];
   const ports = portTranslations(family, input.accepts);
   const toInstance = [
-    `${quotesPacket(family)} jump errors_from_public`,
-    ...portsToPrivate(ports, "notrack counter name translated_in accept"),
+    `${quotesPacket(family)} jump ${named("errors_from_public")}`,
+    ...portsToPrivate(words, ports, "notrack counter name translated_in accept"),
     // If the map has no entry, the rule ends here and its other statements are not executed.
-    "ip daddr set ip daddr map @to_private notrack counter name translated_in accept",
+    `${daddr} set ${daddr} map @${named("to_private")} notrack counter name translated_in accept`,
   ];
   return {
     prerouting: [
-      `iifname "${devices.publicDevice}" goto from_public`,
-      `iifname "${devices.fabricDevice}" goto from_fabric`,
+      `iifname "${devices.publicDevice}" goto ${named("from_public")}`,
+      `iifname "${devices.fabricDevice}" goto ${named("from_fabric")}`,
     ],
     from_public: [
-      ...when(inside, (set) => `ip saddr ${set} ${drop("dropped_spoofed")}`),
+      ...when(inside, (set) => `${saddr} ${set} ${drop("dropped_spoofed")}`),
       ...toInstance,
-      ...when(publicPrefixes, (set) => `ip daddr ${set} fib daddr type != local ${drop("dropped_unmapped")}`),
-      ...when(inside, (set) => `ip daddr ${set} fib daddr type != local ${drop("dropped_bypass")}`),
+      ...when(publicPrefixes, (set) => `${daddr} ${set} fib daddr type != local ${drop("dropped_unmapped")}`),
+      ...when(inside, (set) => `${daddr} ${set} fib daddr type != local ${drop("dropped_bypass")}`),
     ],
     errors_from_public: [
       ...ports.map((port) => errorToPort(port, "counter name translated_in")),
       ...errorsFromPublic(family, "counter name translated_in"),
     ],
     from_fabric: [
-      ...(probe === undefined ? [] : proofRules(probe)),
-      "ip saddr @translated notrack",
+      ...(probe === undefined ? [] : proofRules(words, probe)),
+      `${saddr} @${named("translated")} notrack`,
       errorFromFabric(family),
-      ...when(publicPrefixes, (set) => `ip daddr ${set} ip saddr @translated goto hairpin`),
+      ...when(publicPrefixes, (set) => `${daddr} ${set} ${saddr} @${named("translated")} goto ${named("hairpin")}`),
     ],
     // An instance sends to a public address. The source changes after routing, where no reverse-path filter sees it.
     hairpin: [`${clearMark} | ${formatMark(hairpinMark)}`, ...toInstance, clearMark],
-    forward: input.open ? guardRules(family, devices, fabric) : closedRules(devices),
+    forward: input.open ? guardRules(words, devices, fabric) : closedRules(words, devices),
     postrouting: [
-      `oifname "${devices.publicDevice}" goto to_public_side`,
+      `oifname "${devices.publicDevice}" goto ${named("to_public_side")}`,
       `iifname "${devices.publicDevice}" counter name forwarded_in accept`,
-      `iifname "${devices.fabricDevice}" ${isHairpin} counter name forwarded_in goto to_public_side`,
+      `iifname "${devices.fabricDevice}" ${isHairpin} counter name forwarded_in goto ${named("to_public_side")}`,
     ],
     to_public_side: [
-      "ip saddr @retiring",
-      `${quotesPacket(family)} jump errors_to_public`,
-      "ip saddr set ip saddr map @to_public counter name translated_out accept",
-      ...when(inside, (set) => `ip saddr ${set} ${drop("dropped_leak")}`),
+      `${saddr} @${named("retiring")}`,
+      `${quotesPacket(family)} jump ${named("errors_to_public")}`,
+      `${saddr} set ${saddr} map @${named("to_public")} counter name translated_out accept`,
+      ...when(inside, (set) => `${saddr} ${set} ${drop("dropped_leak")}`),
     ],
     errors_to_public: errorsToPublic(
       family,
@@ -288,44 +286,48 @@ function rulesOf(
   };
 }
 
-function proofRules(probe: IpAddress): readonly string[] {
+function proofRules(words: FamilyWords, probe: IpAddress): readonly string[] {
+  const { daddr } = words;
   const limit = `limit rate ${proofsPerSecond}/second burst ${proofsBurst} packets`;
   return [
-    `ip daddr ${probe} ${limit} log group ${logGroups.proofAtGateway} snaplen ${proofSnapBytes}`,
-    `ip daddr ${probe} ${drop("proofs_returned")}`,
+    `${daddr} ${probe} ${limit} log group ${logGroups.proofAtGateway} snaplen ${proofSnapBytes}`,
+    `${daddr} ${probe} ${drop("proofs_returned")}`,
   ];
 }
 
-function closedRules(devices: GatewayDevices): readonly string[] {
+function closedRules(words: FamilyWords, devices: GatewayDevices): readonly string[] {
+  const { isFamily } = words;
   return [
-    `iifname "${devices.publicDevice}" oifname "${devices.fabricDevice}" meta nfproto ipv4 ${drop("dropped_closed")}`,
-    `iifname "${devices.fabricDevice}" oifname "${devices.publicDevice}" meta nfproto ipv4 ${drop("dropped_closed")}`,
+    `iifname "${devices.publicDevice}" oifname "${devices.fabricDevice}" ${isFamily} ${drop("dropped_closed")}`,
+    `iifname "${devices.fabricDevice}" oifname "${devices.publicDevice}" ${isFamily} ${drop("dropped_closed")}`,
   ];
 }
 
 /**
  * Forwarding was disabled on these devices before baton enabled it, so these rules drop all other forwarded packets.
  */
-function guardRules(family: AddressFamily, devices: GatewayDevices, fabric: readonly string[]): readonly string[] {
+function guardRules(words: FamilyWords, devices: GatewayDevices, fabric: readonly string[]): readonly string[] {
+  const { saddr, daddr, named, family } = words;
   const guarded = family === 4 ? devices.guardedDevices : (devices.guardedIpv6 ?? []);
   const rules = (guarded === "all" ? [devices.publicDevice, devices.fabricDevice] : guarded).flatMap((device) => {
     if (device === devices.fabricDevice)
       return [
-        `iifname "${device}" oifname "${devices.publicDevice}" ip saddr @translated accept`,
+        `iifname "${device}" oifname "${devices.publicDevice}" ${saddr} @${named("translated")} accept`,
         ...when(fabric, (set) => `iifname "${device}" oifname "${devices.publicDevice}" ${errorMayLeave(family, set)}`),
         `iifname "${device}" ${isHairpin} accept`,
-        foreign(device),
+        foreign(words, device),
       ];
     return [
-      ...when(fabric, (set) => `iifname "${device}" oifname "${devices.fabricDevice}" ip daddr ${set} accept`),
-      foreign(device),
+      ...when(fabric, (set) => `iifname "${device}" oifname "${devices.fabricDevice}" ${daddr} ${set} accept`),
+      foreign(words, device),
     ];
   });
   return guarded === "all" ? [...rules, drop("dropped_foreign")] : rules;
 }
 
-function foreign(device: string): string {
-  return `iifname "${device}" meta nfproto ipv4 ${drop("dropped_foreign")}`;
+function foreign(words: FamilyWords, device: string): string {
+  const { isFamily } = words;
+  return `iifname "${device}" ${isFamily} ${drop("dropped_foreign")}`;
 }
 
 function changeMap(map: string, { deleted, added }: MapChange): readonly string[] {
@@ -357,7 +359,7 @@ function elementCommands(verb: "add" | "delete", name: string, elements: readonl
     if (typeof element === "string") texts[familyOf(element)].push(element);
     else texts[familyOf(element[0])].push(element.join(" : "));
   return addressFamilies.flatMap((family) =>
-    when(texts[family], (set) => `${verb} element ${tableName} ${nameIn(family, name)} ${set}`),
+    when(texts[family], (set) => `${verb} element ${tableName} ${familyWords[family].named(name)} ${set}`),
   );
 }
 

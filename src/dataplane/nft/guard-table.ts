@@ -16,7 +16,7 @@ import type { AgentState } from "../../node/state.ts";
 import { pureSyn } from "../agent/rule-scope.ts";
 import { translatedFamilies } from "../gateway/gateway-ruleset.ts";
 import { arrivedMark, formatMark, keptMark, type MarkLayout } from "./mark.ts";
-import { inIpv6 } from "./rule-family.ts";
+import { type FamilyWords, familyWords } from "./rule-family.ts";
 
 const guardTableName = "inet baton_guard";
 
@@ -40,8 +40,8 @@ export function agentGuard(state: AgentState, marks: MarkLayout): string | undef
       {
         chain: "input { type filter hook input priority filter + 10; policy accept; }",
         prefixes: state.fabric,
-        rule: (fabric, family) =>
-          `ip daddr { ${heldOf(family).join(", ")} } ip saddr != ${fabric} ${pureSyn.replace("==", "!=")} ` +
+        rule: (fabric, { family, saddr, daddr }) =>
+          `${daddr} { ${heldOf(family).join(", ")} } ${saddr} != ${fabric} ${pureSyn.replace("==", "!=")} ` +
           `ct state { invalid, untracked } meta mark & ${formatMark(marks.mask)} != { ${known} } drop`,
       },
     ],
@@ -65,12 +65,12 @@ export function gatewayGuard({ publicDevice, fabric, publicPrefixes }: GuardedGa
     {
       chain: "prerouting { type filter hook prerouting priority raw + 10; policy accept; }",
       prefixes: publicPrefixes,
-      rule: (set) => `iifname "${publicDevice}" ip daddr ${set} fib daddr type != local drop`,
+      rule: (set, { daddr }) => `iifname "${publicDevice}" ${daddr} ${set} fib daddr type != local drop`,
     },
     {
       chain: "postrouting { type filter hook postrouting priority srcnat + 110; policy accept; }",
       prefixes: fabric,
-      rule: (set) => `oifname "${publicDevice}" ip saddr ${set} drop`,
+      rule: (set, { saddr }) => `oifname "${publicDevice}" ${saddr} ${set} drop`,
     },
   ]);
 }
@@ -78,8 +78,7 @@ export function gatewayGuard({ publicDevice, fabric, publicPrefixes }: GuardedGa
 interface GuardChain {
   readonly chain: string;
   readonly prefixes: readonly Prefix[];
-  /** Written with the words for IPv4. */
-  rule(prefixes: string, family: AddressFamily): string;
+  rule(prefixes: string, words: FamilyWords): string;
 }
 
 /** Omits chains without prefixes, because nft does not accept an empty set. */
@@ -88,8 +87,8 @@ function render(families: readonly AddressFamily[], chains: readonly GuardChain[
     const rules = families.flatMap((family) => {
       const own = prefixesOf(family, prefixes).map(formatPrefix);
       if (own.length === 0) return [];
-      const text = rule(`{ ${own.join(", ")} }`, family);
-      return [`add rule ${guardTableName} ${chain.split(" ")[0]} ${family === 4 ? text : inIpv6(text)}`];
+      const text = rule(`{ ${own.join(", ")} }`, familyWords[family]);
+      return [`add rule ${guardTableName} ${chain.split(" ")[0]} ${text}`];
     });
     return rules.length === 0 ? [] : [`add chain ${guardTableName} ${chain}`, ...rules];
   });

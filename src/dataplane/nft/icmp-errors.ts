@@ -14,7 +14,7 @@
  * the next host drops it.
  *
  * IPv6 headers have no checksum, but that of ICMPv6 covers the outer addresses as well as the quoted ones, and nft
- * corrects it. So the same steps work without the exchange. rule-family.ts translates the words of the rules.
+ * corrects it. So the same steps work without the exchange.
  */
 import { type AddressFamily, familyOf, type IpAddress, ipAddressToBytes } from "../../flow/address.ts";
 import type { AgentAddress, LinkId } from "../../node/state.ts";
@@ -22,6 +22,7 @@ import type { Chain, RuleScope } from "../agent/rule-scope.ts";
 import { packetMark } from "./mark.ts";
 import { chainFor, type FollowSet, setName } from "./names.ts";
 import type { PortTranslation } from "./port-rules.ts";
+import { familyWords, wordsOf } from "./rule-family.ts";
 
 /** Fields as nft's raw payload expressions: base, offset and length in bits. Writes to them correct no checksum. */
 const icmpStart = "@th,0,32";
@@ -41,7 +42,7 @@ const formats = {
     exchangeChecksums: `${spareHalf} set ${outerChecksum} ${outerChecksum} set ${quotedChecksum} ${quotedChecksum} set ${spareHalf} `,
   },
   6: {
-    isError: "icmp type { destination-unreachable, packet-too-big, time-exceeded, parameter-problem }",
+    isError: "icmpv6 type { destination-unreachable, packet-too-big, time-exceeded, parameter-problem }",
     outer: { source: "@nh,64,128", destination: "@nh,192,128", destinationStart: "@nh,192,32" },
     quoted: {
       hasPlainHeader: "@th,64,8 & 0xf0 == 0x60",
@@ -67,8 +68,9 @@ export function quotesPacket(family: AddressFamily): string {
 
 /** Gateway: translates errors about packets that an instance has sent. Returns if there is no mapping. */
 export function errorsFromPublic(family: AddressFamily, counter: string): readonly string[] {
+  const { daddr, named } = familyWords[family];
   const { outer, quoted, exchangeChecksums } = formats[family];
-  const translate = "ip daddr set ip daddr map @to_private";
+  const translate = `${daddr} set ${daddr} map @${named("to_private")}`;
   return [
     `${exchangeChecksums}${outer.destination} set ${quoted.source}`,
     translate,
@@ -79,10 +81,11 @@ export function errorsFromPublic(family: AddressFamily, counter: string): readon
 
 /** Gateway: the same for errors about packets from a port with a mapping of its own. */
 export function errorToPort({ address, protocol, number, private: own }: PortTranslation, counter: string): string {
+  const { daddr } = wordsOf(address);
   const { outer, quoted, exchangeChecksums } = formats[familyOf(address)];
-  const translate = `${exchangeChecksums}${outer.destination} set ${quoted.source} ip daddr set ${own}`;
+  const translate = `${exchangeChecksums}${outer.destination} set ${quoted.source} ${daddr} set ${own}`;
   return [
-    `ip daddr ${address} ${quoted.hasPlainHeader} ${quoted.protocol} ${protocolNumbers[protocol]} ${quoted.sourcePort} ${number}`,
+    `${daddr} ${address} ${quoted.hasPlainHeader} ${quoted.protocol} ${protocolNumbers[protocol]} ${quoted.sourcePort} ${number}`,
     `${translate} ${translate} ${quoted.source} set ${outer.destination} notrack ${counter} accept`,
   ].join(" ");
 }
@@ -94,7 +97,8 @@ export function errorFromFabric(family: AddressFamily): string {
 
 /** Gateway, forward: errors that may pass, because {@link errorsToPublic} translates them or they are dropped. */
 export function errorMayLeave(family: AddressFamily, inside: string): string {
-  return `${formats[family].isError} ip saddr ${inside} accept`;
+  const { saddr } = familyWords[family];
+  return `${formats[family].isError} ${saddr} ${inside} accept`;
 }
 
 /**
@@ -102,23 +106,26 @@ export function errorMayLeave(family: AddressFamily, inside: string): string {
  * of the fabric; the latter has no public address, so its errors get the address that the client has sent to.
  */
 export function errorsToPublic(family: AddressFamily, inside: string | undefined, counter: string): readonly string[] {
+  const { saddr, daddr, named } = familyWords[family];
   const { outer, quoted, exchangeChecksums } = formats[family];
-  const setSource = inside === undefined ? [] : [`ip saddr ${inside} ip saddr set ip daddr map @to_public ${counter}`];
+  const setSource =
+    inside === undefined ? [] : [`${saddr} ${inside} ${saddr} set ${daddr} map @${named("to_public")} ${counter}`];
   return [
     `${outer.destination} set ${quoted.destination}`,
     ...setSource,
     `${exchangeChecksums}${outer.destination} set ${quoted.destination}`,
-    "ip daddr set ip daddr map @to_public",
+    `${daddr} set ${daddr} map @${named("to_public")}`,
     `${quoted.destination} set ${outer.destination} ${exchangeChecksums}${outer.destination} set ${quoted.source}`,
   ];
 }
 
 /** Holder, prerouting: sends errors about packets of followed connections to {@link errorsToOwners}. */
 export function decideErrors(address: AgentAddress): readonly string[] {
+  const { daddr } = wordsOf(address.private);
   const { isError, quoted } = formats[familyOf(address.private)];
   const own = rawAddress(address.private);
   const quotesFlow = `${quoted.hasPlainHeader} ${quoted.source} ${own} ${quoted.ports} != 0`;
-  return [`ip daddr ${address.private} ${isError} ${quotesFlow} jump ${chainFor.errors(address.private)}`];
+  return [`${daddr} ${address.private} ${isError} ${quotesFlow} jump ${chainFor.errors(address.private)}`];
 }
 
 /**
@@ -128,13 +135,14 @@ export function decideErrors(address: AgentAddress): readonly string[] {
  * client's is the destination port: nft 1.1 gives a single port a type, and refuses a raw value for it.
  */
 export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonly Chain[] {
+  const { saddr, daddr } = scope.words;
   const { outer, quoted, exchangeChecksums } = formats[scope.family];
   const own = rawAddress(address.private);
   const ofOwner = (link: LinkId) => packetMark(scope.host.marks, "followed", link);
   const mark = (protocol: keyof typeof protocolNumbers, kind: FollowSet, markOf: (link: LinkId) => number) =>
     address.follows.map(
       ({ link }) =>
-        `${quoted.protocol} ${protocolNumbers[protocol]} ip saddr . th dport . th sport @${setName.ofLink(kind, link)} ${scope.setMark(markOf(link))}`,
+        `${quoted.protocol} ${protocolNumbers[protocol]} ${saddr} . th dport . th sport @${setName.ofLink(kind, link)} ${scope.setMark(markOf(link))}`,
     );
   const rules = [
     [
@@ -165,7 +173,7 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
         [
           scope.hasMark(ofOwner(link.id)),
           `${exchangeChecksums}${outer.destination} set ${own}`,
-          `ip daddr set ${link.peerPrivate}`,
+          `${daddr} set ${link.peerPrivate}`,
           `${exchangeChecksums}${outer.destination} set ${own}`,
           `${quoted.source} set ${rawAddress(link.peerPrivate)}`,
           `goto ${chainFor.follow(link.id)}`,
@@ -180,15 +188,16 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
  * from this host, for example if a packet is too large for the channel.
  */
 export function errorsToClients(scope: RuleScope): string[] {
+  const { daddr } = scope.words;
   const { isError, outer, quoted, exchangeChecksums } = formats[scope.family];
   return scope.state.links
     .filter((link) => !link.ownerEnd)
     .map((link) => {
       const owner = rawAddress(link.peerPrivate);
       return [
-        `${isError} ${quoted.destination} ${owner} ip daddr != ${scope.fabric}`,
+        `${isError} ${quoted.destination} ${owner} ${daddr} != ${scope.fabric}`,
         `${exchangeChecksums}${outer.destination} set ${owner}`,
-        `ip daddr set ${link.localPrivate}`,
+        `${daddr} set ${link.localPrivate}`,
         `${quoted.destination} set ${outer.destination}`,
         `${exchangeChecksums}${outer.destination} set ${quoted.source}`,
       ].join(" ");
@@ -201,10 +210,11 @@ export function errorsToClients(scope: RuleScope): string[] {
  * an error, which without a mark corrects the route that the socket sees.
  */
 export function smallerPaths(scope: RuleScope): string[] {
+  const { daddr, icmp } = scope.words;
   if (scope.family === 4) return [];
   return scope.state.addresses.flatMap(({ private: own, egress }) => {
     if (egress.kind !== "channel" && egress.kind !== "direct" && egress.kind !== "relayed") return [];
-    const tooBig = `ip daddr ${own} icmp type packet-too-big ${formats[6].quoted.protocol} ${protocolNumbers.udp}`;
+    const tooBig = `${daddr} ${own} ${icmp} type packet-too-big ${formats[6].quoted.protocol} ${protocolNumbers.udp}`;
     const mark = scope.setMark(packetMark(scope.host.marks, "egress", egress.link));
     return [`${tooBig} iifname != "lo" ${mark}`, `${tooBig} iifname "lo" ${scope.setMark(0)}`];
   });

@@ -1,6 +1,7 @@
 /** Names of everything that baton creates in the kernel. baton finds and removes its objects by these names. */
 import type { IpAddress } from "../../flow/address.ts";
 import type { Link, LinkId } from "../../node/state.ts";
+import type { FamilyWords } from "./rule-family.ts";
 
 export const tableName = "inet baton";
 
@@ -27,61 +28,76 @@ export const halfSeconds = 64;
  */
 export const ownSynSeconds = 128;
 
-const tuple = "type ipv4_addr . inet_service . inet_service";
+/** Fields of a set's key. `address` has the type of the set's family. */
+type KeyField = "address" | "inet_service" | "inet_proto";
+
+interface SetKind {
+  readonly key: readonly KeyField[];
+  readonly options: string;
+}
+
+const tuple = ["address", "inet_service", "inet_service"] as const;
+
+export function definitionOf({ key, options }: SetKind, { addressType }: FamilyWords): string {
+  return `type ${key.map((field) => (field === "address" ? addressType : field)).join(" . ")}; ${options}`;
+}
 
 /**
  * Sets of (peer's address, peer's port, local port) at the holder. Each link, and so each owner, has one of each kind.
  */
 export const followSets = [
   /** Flows that the tracker knows. Only the agent changes this set. */
-  { name: "follow", definition: `${tuple}; size ${followEntriesMax}; flags dynamic` },
+  { name: "follow", key: tuple, options: `size ${followEntriesMax}; flags dynamic` },
   /** Flows that the kernel has learnt from the owner's packets. */
   {
     name: "learnt",
-    definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout; timeout ${learntSeconds}s`,
+    key: tuple,
+    options: `size ${followEntriesMax}; flags dynamic,timeout; timeout ${learntSeconds}s`,
   },
   /** Handshakes that the owner has answered. */
-  { name: "half", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  { name: "half", key: tuple, options: `size ${handshakeEntriesMax}; flags dynamic,timeout` },
   /** Flows whose end the owner has confirmed. */
   {
     name: "closing",
-    definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout; timeout ${closingSeconds}s`,
+    key: tuple,
+    options: `size ${followEntriesMax}; flags dynamic,timeout; timeout ${closingSeconds}s`,
   },
   /** Handshakes that the holder has accepted itself. */
-  { name: "own_syn", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  { name: "own_syn", key: tuple, options: `size ${handshakeEntriesMax}; flags dynamic,timeout` },
   /** Addresses that the owner has sent UDP questions to during its drain. Their answers go to the owner. */
-  { name: "asked", definition: `${tuple}; size ${askedEntriesMax}; flags dynamic,timeout; timeout ${askedSeconds}s` },
+  { name: "asked", key: tuple, options: `size ${askedEntriesMax}; flags dynamic,timeout; timeout ${askedSeconds}s` },
   /** Connections that the holder had when it started to follow. Only the agent changes this set. */
-  { name: "own", definition: `${tuple}; size ${followEntriesMax}` },
+  { name: "own", key: tuple, options: `size ${followEntriesMax}` },
   /** UDP flows that the tracker knows. Only the agent changes this set. */
-  { name: "udp", definition: `${tuple}; size ${followEntriesMax}; flags dynamic` },
+  { name: "udp", key: tuple, options: `size ${followEntriesMax}; flags dynamic` },
   /** UDP flows that the kernel has learnt from the owner's packets. */
-  { name: "udp_learnt", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
+  { name: "udp_learnt", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
   /** UDP flows in which the holder itself has sent. They are not learnt. */
-  { name: "udp_own", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
+  { name: "udp_own", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
   /** QUIC packets of unknown peers that are shown to the owner now, and those that were shown to it. */
-  { name: "quic_trying", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
-  { name: "quic_tried", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  { name: "quic_trying", key: tuple, options: `size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  { name: "quic_tried", key: tuple, options: `size ${handshakeEntriesMax}; flags dynamic,timeout` },
   /**
    * Contains the protocol UDP for a short time after the switch has settled. It has no size, because the kernel counts an
    * expired element until it collects it, and a link can settle again before that.
    */
-  { name: "udp_settling", definition: "type inet_proto; flags timeout" },
+  { name: "udp_settling", key: ["inet_proto"], options: "flags timeout" },
 ] as const;
 
 /** Sets of one link at the owner's end. */
 export const ownerSets = [
   /** Flows whose client has recently sent a new SYN with the same ports. */
-  { name: "reopening", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  { name: "reopening", key: tuple, options: `size ${handshakeEntriesMax}; flags dynamic,timeout` },
   /** Containers, each with a destination for which the host's NAT gives it the private address. */
   {
     name: "translated",
-    definition: `type ipv4_addr . ipv4_addr; size ${clientEntriesMax}; flags dynamic,timeout; timeout ${learntSeconds}s`,
+    key: ["address", "address"],
+    options: `size ${clientEntriesMax}; flags dynamic,timeout; timeout ${learntSeconds}s`,
   },
   /** UDP flows in which the owner has sent within the idle time. */
-  { name: "udp_sent", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
+  { name: "udp_sent", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
   /** Ports in the range of clients at which the owner has had UDP flows. Only the agent changes this set. */
-  { name: "udp_served", definition: `type inet_service; size ${portEntriesMax}` },
+  { name: "udp_served", key: ["inet_service"], options: `size ${portEntriesMax}` },
 ] as const;
 
 /** Further sets at the owner's end of a link with direct return. */
@@ -90,22 +106,22 @@ export const answeringOwnerSets = [
    * Flows whose client has opened a new connection with the same ports at the holder. The owner's packets for them are
    * dropped.
    */
-  { name: "muted", definition: `${tuple}; size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  { name: "muted", key: tuple, options: `size ${handshakeEntriesMax}; flags dynamic,timeout` },
 ] as const;
 
 /** Further sets at the holder for owners whose clients' new connections go to the owner, too. */
 export const affinitySets = [
   /** Clients that have connections at the owner. */
-  { name: "clients", definition: `type ipv4_addr; size ${clientEntriesMax}; flags timeout` },
+  { name: "clients", key: ["address"], options: `size ${clientEntriesMax}; flags timeout` },
 ] as const;
 
 export const addressSets = [
   /**
    * Ports that have a listener bound to exactly this address. For them, a matching socket does not prove a connection.
    */
-  { name: "bound", definition: `type inet_service; size ${portEntriesMax}` },
+  { name: "bound", key: ["inet_service"], options: `size ${portEntriesMax}` },
   /** UDP peers that have sent to this address and may expect an answer from it. */
-  { name: "contacted", definition: `${tuple}; size ${followEntriesMax}; flags dynamic,timeout` },
+  { name: "contacted", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
 ] as const;
 
 export type FollowSet = (typeof followSets)[number]["name"];

@@ -5,6 +5,7 @@ import { type Port, partsOfPort } from "../../flow/port.ts";
 import type { Accept, AgentAddress } from "../../node/state.ts";
 import type { Chain } from "../agent/rule-scope.ts";
 import { chainFor } from "./names.ts";
+import type { FamilyWords } from "./rule-family.ts";
 
 export interface PortTranslation {
   readonly address: IpAddress;
@@ -25,10 +26,11 @@ export function portTranslations(family: AddressFamily, accepts: readonly Accept
  * Gateway: translates packets for the ports. Only the first fragment of a packet has the port. A rule that mentions `ct`
  * makes the kernel reassemble fragments before this hook; the condition itself holds for every packet here.
  */
-export function portsToPrivate(translations: readonly PortTranslation[], ending: string): string[] {
+export function portsToPrivate(words: FamilyWords, translations: readonly PortTranslation[], ending: string): string[] {
+  const { daddr } = words;
   if (translations.length === 0) return [];
   const entries = translations.map((each) => `${each.address} . ${each.protocol} . ${each.number} : ${each.private}`);
-  return [`ct state != new ip daddr set ip daddr . meta l4proto . th dport map { ${entries.join(", ")} } ${ending}`];
+  return [`ct state != new ${daddr} set ${daddr} . meta l4proto . th dport map { ${entries.join(", ")} } ${ending}`];
 }
 
 /** Instance: applies `verdict` to incoming packets for the part of the address that stays. */

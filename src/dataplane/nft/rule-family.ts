@@ -1,58 +1,84 @@
-/**
- * Rules for both address families from one description. The rules are written for IPv4. The part of the state that uses
- * IPv6 addresses is rendered by the same code, and its text is translated: `ip saddr` becomes `ip6 saddr`.
- */
-import { type AddressFamily, familyOf, prefixesOf } from "../../flow/address.ts";
-import type { AgentState } from "../../node/state.ts";
-import type { Chain } from "../agent/rule-scope.ts";
-import { probeSourceOf } from "../packets/probe-source.ts";
+/** The words of nftables that differ between IPv4 and IPv6. Every rule is written once, with these words as parameters. */
+import { type AddressFamily, familyOf, type IpAddress } from "../../flow/address.ts";
+import type { Chain } from "./table-update.ts";
 
-/** The part of the state whose private addresses, links and prefixes are of one family. Undefined for IPv6 if the fabric has none. */
-export function stateOfFamily(state: AgentState, family: AddressFamily): AgentState | undefined {
-  const addresses = state.addresses.filter((address) => familyOf(address.private) === family);
-  const links = state.links.filter((link) => familyOf(link.localPrivate) === family);
-  const fabric = prefixesOf(family, state.fabric);
-  if (family === 6 && fabric.length === 0) return undefined;
+export interface FamilyWords {
+  readonly family: AddressFamily;
+  /** Name of the header, and of the family in statements such as `fwd` and `dup`. */
+  readonly ip: string;
+  readonly saddr: string;
+  readonly daddr: string;
+  readonly ttl: string;
+  readonly icmp: string;
+  /** Matches every packet of the family. */
+  readonly isFamily: string;
+  readonly addressType: string;
+  readonly loopback: string;
+  /** Key of the sets of TCP flows, in packets from the client (`inbound`) and to the client (`outbound`). */
+  readonly inbound: string;
+  readonly outbound: string;
+  /** The same for UDP. */
+  readonly inboundDatagram: string;
+  readonly outboundDatagram: string;
+  /** Translates the source to this address and a range of ports. */
+  readonly snatTo: (address: IpAddress, ports: string) => string;
+  /** Name of a chain or set of which each family has one. */
+  readonly named: (name: string) => string;
+}
+
+function headerWords(ip: string) {
   return {
-    ...state,
-    addresses,
-    links,
-    fabric,
-    probeSource: probeSourceOf(family, state.probeSource) ?? state.probeSource,
+    ip,
+    saddr: `${ip} saddr`,
+    daddr: `${ip} daddr`,
+    inbound: `${ip} saddr . tcp sport . tcp dport`,
+    outbound: `${ip} daddr . tcp dport . tcp sport`,
+    inboundDatagram: `${ip} saddr . udp sport . udp dport`,
+    outboundDatagram: `${ip} daddr . udp dport . udp sport`,
   };
 }
 
-/** Words of nftables that differ between the families, for rules and for the types of sets. */
-const ipv6Words: readonly (readonly [RegExp, string])[] = [
-  [/\bip (saddr|daddr)\b/g, "ip6 $1"],
-  [/\bnfproto ipv4\b/g, "nfproto ipv6"],
-  [/\bip ttl\b/g, "ip6 hoplimit"],
-  [/\bicmp (type|code|id|sequence)\b/g, "icmpv6 $1"],
-  [/\bipv4_addr\b/g, "ipv6_addr"],
-  [/\b127\.0\.0\.1\b/g, "::1"],
-  [/\b([sd]nat) ip to (\S+):(?=\d+-)/g, "$1 ip6 to [$2]:"],
-];
+export const familyWords: Readonly<Record<AddressFamily, FamilyWords>> = {
+  4: {
+    family: 4,
+    ...headerWords("ip"),
+    ttl: "ip ttl",
+    icmp: "icmp",
+    isFamily: "meta nfproto ipv4",
+    addressType: "ipv4_addr",
+    loopback: "127.0.0.1",
+    snatTo: (address, ports) => `snat ip to ${address}:${ports}`,
+    named: (name) => name,
+  },
+  6: {
+    family: 6,
+    ...headerWords("ip6"),
+    ttl: "ip6 hoplimit",
+    icmp: "icmpv6",
+    isFamily: "meta nfproto ipv6",
+    addressType: "ipv6_addr",
+    loopback: "::1",
+    snatTo: (address, ports) => `snat ip6 to [${address}]:${ports}`,
+    named: (name) => `${name}_ipv6`,
+  },
+};
 
-/** Name of a chain or set of which each family has one. */
-export function nameIn(family: AddressFamily, name: string): string {
-  return family === 4 ? name : `${name}_ipv6`;
-}
-
-export function inIpv6(text: string): string {
-  return ipv6Words.reduce((result, [pattern, word]) => result.replace(pattern, word), text);
+export function wordsOf(address: IpAddress): FamilyWords {
+  return familyWords[familyOf(address)];
 }
 
 /**
- * Adds the chains of the IPv6 part to those of the IPv4 part. Rules of a base chain move to a chain of their own, so that
- * IPv4 packets pass only one more rule. Other chains have names that contain a link or address of their family.
+ * Adds the chains for IPv6 to those for IPv4. Rules of a base chain move to a chain of their own, so that IPv4 packets
+ * pass only one more rule. Other chains have names that contain a link or address of their family.
  */
 export function withIpv6Chains(ipv4: readonly Chain[], ipv6: readonly Chain[]): Chain[] {
+  const { named, isFamily } = familyWords[6];
   const merged = [...ipv4];
   for (const { name, hook, rules } of ipv6) {
-    const own = hook === undefined ? name : nameIn(6, name);
-    merged.push({ name: own, rules: rules.map(inIpv6) });
+    const own = hook === undefined ? name : named(name);
+    merged.push({ name: own, rules });
     if (hook === undefined) continue;
-    const dispatch = `meta nfproto ipv6 goto ${own}`;
+    const dispatch = `${isFamily} goto ${own}`;
     const at = merged.findIndex((chain) => chain.name === name);
     const base = merged[at];
     if (base === undefined) merged.unshift({ name, hook, rules: [dispatch] });
