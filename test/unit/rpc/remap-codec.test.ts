@@ -47,7 +47,7 @@ describe("a remap on the wire", () => {
     const message = remapToProto(drainingRemap);
     expect(remapFromProto({ ...message, phase: 0 })).toMatchObject({
       ok: false,
-      message: expect.stringMatching(/^phase: /),
+      error: expect.stringMatching(/^phase: /),
     });
     expect(remapFromProto({ ...message, policy: undefined })).toMatchObject({ ok: false });
     expect(remapFromProto({ ...message, switchMs: Number.NaN })).toMatchObject({ ok: false });
@@ -82,7 +82,7 @@ describe("a policy on the wire", () => {
     const message = { ...policyRequestToProto({}), deadlineMs: 400n * 86_400_000n };
     expect(decodePolicyRequest(message)).toMatchObject({
       ok: false,
-      message: expect.stringContaining("policy.deadline_ms"),
+      error: expect.stringContaining("policy.deadline_ms"),
     });
   });
 });

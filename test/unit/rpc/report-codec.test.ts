@@ -86,7 +86,7 @@ describe("a node's report", () => {
   it("is refused with the name of the invalid field", () => {
     expect(helloFromProto({ ...helloToProto(hello), boot: Buffer.alloc(15) })).toEqual({
       ok: false,
-      message: "boot: expected 16 bytes, found 15 bytes",
+      error: "boot: expected 16 bytes, found 15 bytes",
     });
     expect(helloFromProto({ ...helloToProto(hello), name: "" })).toMatchObject({ ok: false });
     expect(helloFromProto({ ...helloToProto(hello), kind: 0 })).toEqual({
