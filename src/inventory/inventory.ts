@@ -6,6 +6,7 @@
  * of an address never decreases, even if the address is removed and added again.
  */
 
+import type { BatonError } from "../api/error.ts";
 import { type Result, refuse } from "../api/result.ts";
 import { familyOf, type IpAddress, type Prefix, prefixContains } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
@@ -133,7 +134,7 @@ export function planAddress(
       `address ${request.address} is in none of the public prefixes: use another address, or add its prefix to publicPrefixes of the coordinators and gateways`,
     );
   const instance = inventory.nodes.get(request.instance);
-  if (instance?.kind !== "agent") return unknownInstance(inventory, request.instance);
+  if (instance?.kind !== "agent") return { ok: false, error: unknownInstance(inventory, request.instance) };
   const chosen = choosePrivate(instance, request.address, reserved, request.private);
   if (!chosen.ok) return chosen;
   const generation = (inventory.retiredGenerations.get(request.address) ?? 0n) + 1n;
@@ -194,16 +195,19 @@ export function choosePrivate(
   );
 }
 
-export function unknownInstance<T>(inventory: Inventory, name: string): Result<T> {
+export function unknownInstance(inventory: Inventory, name: string): BatonError {
   const names = [...inventory.nodes.values()].filter((node) => node.kind === "agent").map((node) => node.name);
   const known = names.sort().join(", ") || "none";
-  return refuse("UNKNOWN_INSTANCE", `unknown instance ${name}: no agent with this name has connected; known: ${known}`);
+  return {
+    code: "UNKNOWN_INSTANCE",
+    message: `unknown instance ${name}: no agent with this name has connected; known: ${known}`,
+  };
 }
 
-export function unknownAddress<T>(inventory: Inventory, address: IpAddress): Result<T> {
+export function unknownAddress(inventory: Inventory, address: IpAddress): BatonError {
   const known = inventory.addresses.size;
-  return refuse(
-    "UNKNOWN_ADDRESS",
-    `${address} is not mapped to an instance (${known} other addresses are): map it first with baton addresses add`,
-  );
+  return {
+    code: "UNKNOWN_ADDRESS",
+    message: `${address} is not mapped to an instance (${known} other addresses are): map it first with baton addresses add`,
+  };
 }

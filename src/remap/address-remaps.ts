@@ -81,6 +81,12 @@ export function mappedPrivate(remaps: AddressRemaps): Place["private"] {
   return (relayOf(remaps) ?? placementOf(remaps)).private;
 }
 
+/** Those of the ports that have no mapping of their own yet. */
+export function addedPorts(remaps: AddressRemaps, ports: readonly Port[] = []): readonly Port[] {
+  const mapped = placementOf(remaps).ports ?? [];
+  return ports.filter((port) => !mapped.some((mapping) => mapping.port === port));
+}
+
 export function stayingOf({ split }: AddressRemaps): readonly Place[] {
   return split === undefined ? [] : stayingPlaces(split.whole, split.ports);
 }

@@ -8,8 +8,9 @@ import { areSamePorts } from "../flow/port.ts";
 import { activeOwners, drainingOwners, holderOf } from "./address-remaps.ts";
 import { withNextChannels } from "./channel-fallback.ts";
 import {
-  acceptRemovalWaits,
   armingWaits,
+  edgeWaits,
+  faultOf,
   linkWaits,
   markPositions,
   preparingWaits,
@@ -24,7 +25,6 @@ import {
   type Effect,
   type EventOf,
   enter,
-  faultOf,
   type StateIn,
   type Step,
   stay,
@@ -43,7 +43,7 @@ export function observePreparing(state: StateIn<"preparing">, _event: EventOf<"o
   const { preparingMs, trackersMs = Number.POSITIVE_INFINITY } = context.bounds;
   const failure = failureOf(waiting, context, areTrackersAlone(waiting) ? trackersMs : preparingMs);
   const isUnproven = failure?.code === "CHANNEL_UNPROVEN" || failure?.code === "MTU_TOO_SMALL";
-  const others = isUnproven && faultOf(waiting, context) === undefined ? withNextChannels(waiting, view) : undefined;
+  const others = isUnproven && faultOf(waiting, view) === undefined ? withNextChannels(waiting, view) : undefined;
   if (others !== undefined)
     return enter(amend(waiting, { linksUp: false }), { kind: "preparing" }, context, { owners: others });
   if (failure !== undefined) return giveUp(waiting, failure, context);
@@ -97,7 +97,7 @@ export function observeArming(state: StateIn<"arming">, _event: EventOf<"observe
  * Does not wait for disconnected nodes: when a node reconnects, the first state that it gets is one without this remap.
  */
 export function observeAborting(state: StateIn<"aborting">, _event: EventOf<"observed">, context: Context): Step {
-  const waits = [...removalWaits(state, context.view, "connected"), ...acceptRemovalWaits(state, context.view)];
+  const waits = [...removalWaits(state, context.view, "connected"), ...edgeWaits("abort", state, context.view)];
   const waiting = awaiting(state, waits, context);
   if (waits.length > 0) return stay(waiting);
   return enter(waiting, { kind: "aborted", why: state.record.phase.why }, context);
@@ -112,7 +112,7 @@ function giveUp(state: RemapState, why: BatonError, context: Context): Step {
 }
 
 function failureOf(state: RemapState, context: Context, boundMs: number): BatonError | undefined {
-  const fault = overtakenError(state, context) ?? faultOf(state, context);
+  const fault = overtakenError(state, context) ?? faultOf(state, context.view);
   if (fault !== undefined) return fault;
   const { waits } = state.live;
   if (waits.length === 0 || waitedMs(state, context) < boundMs) return undefined;

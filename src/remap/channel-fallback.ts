@@ -4,9 +4,11 @@
  */
 import { activeOwners, remapsInForce } from "./address-remaps.ts";
 import { chooseChannel, kindsAfter } from "./channel.ts";
-import { provenSize, type View } from "./checklist.ts";
+import { provenSize } from "./checklist.ts";
+import { edgeOf } from "./edges/edges.ts";
 import { entryOf } from "./entry.ts";
 import type { OwnerLink, RemapState } from "./record.ts";
+import type { View } from "./waits.ts";
 
 /** The remap's owners with other channels in place of the unproven ones; undefined if one of them has no replacement. */
 export function withNextChannels(state: RemapState, view: View): readonly OwnerLink[] | undefined {
@@ -28,11 +30,11 @@ function nextChannel({ record }: RemapState, { remaps, world }: View, failed: Ow
     { hello: owner.hello, private: failed.ownerPrivate },
     { hello: follower.hello, private: entry.private },
   ] as const;
-  const gateways = [...world.gateways.values()].flatMap(({ hello }) => hello ?? []);
+  const clientMtu = edgeOf(record).clientMtu(world, owner.applied?.fabric ?? []);
   for (const kind of kindsAfter(failed.kind)) {
     // A kernel supports only one ipip tunnel between two addresses.
     if (kind === "ipip" && inUse.some((link) => link.kind === kind)) continue;
-    const choice = chooseChannel(kind, ...ends, gateways, owner.applied?.fabric ?? []);
+    const choice = chooseChannel(kind, ...ends, clientMtu);
     const reason = `test packets of ${failed.packetSize} bytes did not pass a channel of kind ${failed.kind}`;
     if (choice.ok) return { ...failed, ...choice.channel, reason };
   }

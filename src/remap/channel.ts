@@ -73,18 +73,13 @@ export function kindsAfter(kind: ChannelKind): readonly ChannelKind[] {
   return kind === "direct" ? automaticTunnels : automaticTunnels.slice(automaticTunnels.indexOf(kind) + 1);
 }
 
-export function chooseChannel(
-  wanted: ChannelKind | "auto",
-  owner: End,
-  target: End,
-  gateways: readonly NodeHello[],
-  fabric: readonly Prefix[],
-): ChannelChoice {
+/** `clientMtu`: size of the largest packet that the edge delivers. */
+export function chooseChannel(wanted: ChannelKind | "auto", owner: End, target: End, clientMtu: number): ChannelChoice {
   const ownerDevice = deviceOf(owner);
   const targetDevice = deviceOf(target);
   if (ownerDevice === undefined) return unavailable(noDevice(owner));
   if (targetDevice === undefined) return unavailable(noDevice(target));
-  const packetSize = requiredPacketSize(ownerDevice, gateways, fabric);
+  const packetSize = Math.min(ownerDevice.mtu, clientMtu);
   const room = Math.min(ownerDevice.mtu, targetDevice.mtu);
   const result = (kind: ChannelKind, reason?: string): ChannelChoice => {
     const mtu = carriedBy(kind, room, packetSize, familyOf(owner.private));
@@ -162,19 +157,6 @@ function tunnelEnds(kind: ChannelKind, owner: NodeHello, target: NodeHello): Par
     ...(ownerEndpoint !== undefined && { ownerEndpoint }),
     ...(target.tunnelAddress !== undefined && { targetEndpoint: target.tunnelAddress }),
   };
-}
-
-/**
- * Size of the largest packet that the channel must carry, bytes. It is the minimum over the owner's device and all
- * gateways, because every gateway has to prove the channel with packets of this size.
- */
-function requiredPacketSize(owner: Device, gateways: readonly NodeHello[], fabric: readonly Prefix[]): number {
-  const onFabric = (device: Device) =>
-    device.addresses.some(({ address }) => fabric.some((prefix) => prefixContains(prefix, address)));
-  const path = gateways.map((gateway) =>
-    Math.min(gateway.publicMtu, ...gateway.devices.filter(onFabric).map((device) => device.mtu)),
-  );
-  return Math.min(owner.mtu, ...path);
 }
 
 /** Returns free link ids. Those in `recent` are reused only if no others are left, the oldest first. */

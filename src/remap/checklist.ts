@@ -6,19 +6,12 @@
  * for.
  */
 
-import type { IpAddress } from "../flow/address.ts";
-import { mappingIn } from "../node/gateway-change.ts";
-import { type AgentState, type GatewayState, hasSwitched, type ShardPosition } from "../node/state.ts";
-import {
-  type AddressRemaps,
-  activeOwners,
-  drainingOwners,
-  type Later,
-  relayOf,
-  remapsInForce,
-  stayingAt,
-} from "./address-remaps.ts";
-import { entryOf, keepsEntry, onlyEndsRelay, relayLinkOf } from "./entry.ts";
+import type { BatonError } from "../api/error.ts";
+import { type AgentState, hasSwitched, type ShardPosition } from "../node/state.ts";
+import { activeOwners, drainingOwners, relayOf, remapsInForce, stayingAt } from "./address-remaps.ts";
+import type { EdgeStep } from "./edge.ts";
+import { edgeOf } from "./edges/edges.ts";
+import { entryOf, onlyEndsRelay } from "./entry.ts";
 import { isFlipped, isSourceLost } from "./phase.ts";
 import {
   loadId,
@@ -29,15 +22,9 @@ import {
   switchBarrierId,
   type Wait,
 } from "./record.ts";
-import { acceptsOf, answersDirectly, returnPathOf } from "./return-path.ts";
-import type { AgentFacts, NodeFacts, World } from "./world.ts";
-
-/** The facts on which decisions about a remap are based. */
-export interface View {
-  readonly world: World;
-  readonly remaps: AddressRemaps;
-  readonly later: Later;
-}
+import { returnPathOf } from "./return-path.ts";
+import { addressOf, agentWait, type View } from "./waits.ts";
+import type { NodeFacts } from "./world.ts";
 
 /** Node name that stands for the trackers in a list of waits. */
 export const trackerNode = "tracker";
@@ -68,7 +55,7 @@ export function preparingWaits(state: RemapState, view: View): Wait[] {
     "to publish a snapshot of its connections",
   );
   const proofs = proofWaits(state, view);
-  const nodes = [...gatewaysPresent(view), ...links, ...barriers];
+  const nodes = [...edgeWaits("prepare", state, view), ...links, ...barriers];
   const id = snapshotBarrierId(state.record.id);
   const missing = barriers.length > 0 || state.live.barriersPassed.includes(id);
   const barrier =
@@ -79,11 +66,8 @@ export function preparingWaits(state: RemapState, view: View): Wait[] {
 export function armingWaits(state: RemapState, view: View): Wait[] {
   const { record } = state;
   const { address } = record;
-  const { instance: follower, private: targetPrivate } = entryOf(record);
+  const { instance: follower } = entryOf(record);
   const owners = drainingOwners(view.remaps, state);
-  const gateways = gatewayWaits(view, `to translate replies from ${targetPrivate} to ${address}`, ({ applied }) =>
-    applied === undefined ? false : translates(applied, record, targetPrivate),
-  );
   const ready = [...new Set([record.target, follower])].flatMap((name) =>
     agentWait(view, name, `to be ready to follow connections of ${address}`, ({ applied }) => {
       const entry = addressOf(applied, record);
@@ -105,25 +89,12 @@ export function armingWaits(state: RemapState, view: View): Wait[] {
         return egress?.kind === "armed" && egress.link === link;
       }),
     );
-  return [...gateways, ...ready, ...loads, ...source];
+  return [...edgeWaits("arm", state, view), ...ready, ...loads, ...source];
 }
 
-/** A mapping has the generation of the newest flip, whichever part of the address has moved. */
-export function flipWaits({ record }: RemapState, view: View): Wait[] {
-  const { address, generation, target } = record;
-  const { instance } = entryOf(record);
-  const gateways = gatewayWaits(
-    view,
-    `to send packets for ${address} to ${instance}`,
-    ({ applied }) => applied && mappingIn(applied, address)?.generation === generation,
-  );
-  if (!keepsEntry(record)) return gateways;
-  const relay = agentWait(view, instance, `to give new connections of ${address} to ${target}`, ({ applied }) => {
-    const entry = addressOf(applied, record);
-    if (instance === target) return entry?.generation === generation;
-    return entry?.egress.kind === "relay" && entry.egress.link === relayLinkOf(record)?.link;
-  });
-  return [...gateways, ...relay];
+/** What the remap's edge has to do in a step. */
+export function edgeWaits(step: EdgeStep, state: RemapState, view: View): Wait[] {
+  return edgeOf(state.record).waits[step](state, view);
 }
 
 /** Waits for the source only. Its acknowledgement ends the measured switch time. */
@@ -191,33 +162,6 @@ export function settleWaits(state: RemapState, view: View): Wait[] {
   );
 }
 
-/** Waits at the end of a switch. A source with direct return stays translated until its drain is complete. */
-export function retireWaits(state: RemapState, view: View): Wait[] {
-  if (state.record.relay !== undefined) return translationWaits(state, view, state.record.relay.private);
-  return answersDirectly(state.record) ? [] : translationWaits(state, view);
-}
-
-/**
- * Waits until every gateway has stopped translating the source's private address, unless the address or one of its
- * ports is mapped to it.
- */
-export function translationWaits(
-  state: RemapState,
-  view: View,
-  sourcePrivate: IpAddress = state.record.sourcePrivate,
-): Wait[] {
-  const { address } = state.record;
-  const wanted = `to stop translating ${sourcePrivate} to ${address}`;
-  return gatewayWaits(view, wanted, ({ applied, status }) => {
-    if (applied === undefined) return false;
-    if (mappingIn(applied, address)?.private === sourcePrivate) return true;
-    const accept = applied.accepts.find((entry) => entry.private === sourcePrivate && entry.address === address);
-    return (
-      accept === undefined || accept.ports !== undefined || (accept.retiring && status.retired.includes(sourcePrivate))
-    );
-  });
-}
-
 /**
  * Waits until neither end has anything left of the remap's channel. A source that is lost gets its new state when it
  * comes back.
@@ -248,27 +192,6 @@ export function removalWaits(state: RemapState, view: View, nodes: "all" | "conn
   });
 }
 
-/**
- * Waits until the gateways have stopped translating a source with direct return that was lost or released during its
- * drain. Only then is its private address free.
- */
-export function sourceRemovalWaits(state: RemapState, view: View): Wait[] {
-  const { record } = state;
-  const stillTranslated = acceptsOf(view.remaps).some((accept) => accept.private === record.sourcePrivate);
-  return answersDirectly(record) && !stillTranslated ? translationWaits(state, view) : [];
-}
-
-export function acceptRemovalWaits(state: RemapState, view: View): Wait[] {
-  const { address, targetPrivate } = state.record;
-  return gatewayWaits(view, `to stop translating ${targetPrivate} to ${address}`, ({ connected, applied }) => {
-    if (!connected) return true;
-    return (
-      applied !== undefined &&
-      !applied.accepts.some((entry) => entry.private === targetPrivate && entry.ports === undefined)
-    );
-  });
-}
-
 /** Positions that the owners have reported for a barrier, by owner. Owners without a report are missing. */
 export function markPositions(
   state: RemapState,
@@ -283,19 +206,21 @@ export function markPositions(
   return positions;
 }
 
-/** Packet size that every gateway has proven through a link; 0 if a gateway has no proof yet. */
+/** Packet size that every sender has proven through a link; 0 if one has no proof yet, or if there is no sender. */
 export function provenSize(state: RemapState, view: View, owner: OwnerLink): number {
   const id = proofId(state.record.id, owner);
-  const sizes = [...view.world.gateways.keys()].map((sender) => proofOf(view.world, id, sender));
+  const senders = edgeOf(state.record).proofSenders(view.world, state.record);
+  const sizes = senders.map(({ name }) => proofOf(senders, id, name));
   return sizes.length === 0 ? 0 : Math.min(...sizes);
 }
 
 function proofWaits(state: RemapState, view: View): Wait[] {
   const { record } = state;
   const { instance } = entryOf(record);
+  const senders = edgeOf(record).proofSenders(view.world, record);
   return activeOwners(view.remaps, state).flatMap((owner) =>
-    [...view.world.gateways.keys()].flatMap((sender): Wait[] => {
-      const size = proofOf(view.world, proofId(record.id, owner), sender);
+    senders.flatMap(({ name: sender }): Wait[] => {
+      const size = proofOf(senders, proofId(record.id, owner), sender);
       if (size >= owner.packetSize) return [];
       const back = returnPathOf(view.remaps, state, owner) === "direct" ? "" : ` → ${instance}`;
       const path = `${sender} → ${instance} → ${owner.owner}${back} → a gateway`;
@@ -306,37 +231,27 @@ function proofWaits(state: RemapState, view: View): Wait[] {
   );
 }
 
-/** Checks the reports of all gateways, because a proof may come back to another gateway than its sender. */
-function proofOf(world: World, id: string, sender: string): number {
-  const reports = [...world.gateways.values()].flatMap(({ status }) => status.proofs);
+/** Checks the reports of all senders, because a proof may come back to another node than its sender. */
+function proofOf(senders: readonly NodeFacts<unknown>[], id: string, sender: string): number {
+  const reports = senders.flatMap(({ status }) => status.proofs);
   return Math.max(0, ...reports.filter((proof) => proof.id === id && proof.sender === sender).map(({ mtu }) => mtu));
+}
+
+/** Returns the first fault that a participating node reports for the whole node or for this address. */
+export function faultOf({ record }: RemapState, { world }: View): BatonError | undefined {
+  const agents = [record.target, ...record.owners.map(({ owner }) => owner), record.source, entryOf(record).instance];
+  const nodes = [...new Set(agents)].flatMap((name) => world.agents.get(name) ?? []);
+  for (const { name, faults } of [...nodes, ...edgeOf(record).nodes(world)]) {
+    const fault = faults.find(({ address }) => address === undefined || address === record.address);
+    if (fault !== undefined) return { code: fault.code, message: `${name}: ${fault.message}` };
+  }
+  return undefined;
 }
 
 function publishedWaits(state: RemapState, view: View, id: string, what: string): Wait[] {
   return drainingOwners(view.remaps, state).flatMap(({ owner }) =>
     agentWait(view, owner, what, ({ status }) => status.barriers.some((barrier) => barrier.id === id)),
   );
-}
-
-function gatewaysPresent(view: View): Wait[] {
-  const missing = [...view.world.gateways.values()].filter(({ connected }) => !connected);
-  return missing.map(({ name }) => ({ node: name, what: "to connect", kind: "node" }));
-}
-
-type Test<Facts> = (facts: Facts) => boolean | undefined;
-
-function agentWait(view: View, name: string, what: string, done: Test<AgentFacts>): Wait[] {
-  const agent = view.world.agents.get(name);
-  return agent === undefined ? [] : nodeWait(agent, what, done);
-}
-
-function gatewayWaits(view: View, what: string, done: Test<NodeFacts<GatewayState>>): Wait[] {
-  return [...view.world.gateways.values()].flatMap((gateway) => nodeWait(gateway, what, done));
-}
-
-function nodeWait<State>(node: NodeFacts<State>, what: string, done: Test<NodeFacts<State>>): Wait[] {
-  if (done(node) === true) return [];
-  return [{ node: node.name, what: node.connected ? what : `${what}; it is not connected`, kind: "node" }];
 }
 
 /** Lists the shards in which the barrier has positions. */
@@ -347,15 +262,6 @@ function trackerWait(what: string, state: RemapState, view: View, id: string): W
   const where = `${shards.length === 1 ? "shard" : "shards"} ${shards.join(", ")}`;
   const trouble = barrierTrouble === undefined ? "" : `: ${barrierTrouble}`;
   return { node: trackerNode, what: `to apply ${what} in ${where}${trouble}`, kind: "tracker" };
-}
-
-function addressOf(applied: AgentState | undefined, { address }: { readonly address: string }) {
-  return applied?.addresses.find((entry) => entry.address === address);
-}
-
-function translates(applied: GatewayState, { address }: { readonly address: string }, own: string): boolean {
-  if (mappingIn(applied, address)?.private === own) return true;
-  return applied.accepts.some((entry) => entry.address === address && entry.private === own);
 }
 
 function mentions(applied: AgentState, link: number): boolean {

@@ -10,7 +10,7 @@
 
 import type { DrainReport } from "../node/status.ts";
 import { stayingAt } from "./address-remaps.ts";
-import { trackerNode, translationWaits } from "./checklist.ts";
+import { edgeWaits, trackerNode } from "./checklist.ts";
 import { drainReportOf, followingLink, linkReportOf, measure, ownerReportOf, withClosed } from "./figures.ts";
 import { deadlineRefusal } from "./policy.ts";
 import type { RemapState, Wait } from "./record.ts";
@@ -89,7 +89,7 @@ function observeRetiring(state: Draining, context: Context): Step {
   const { cut } = state.record.phase;
   if ((openOf(drainReportOf(state, context), cut) ?? 0) > 0) return enter(state, { kind: "draining", cut }, context);
   const troubled = noteTrouble(measure(state, context), context);
-  const waiting = awaiting(troubled, translationWaits(state, context.view), context);
+  const waiting = awaiting(troubled, edgeWaits("drained", state, context.view), context);
   return waiting.live.waits.length > 0 ? stay(waiting) : finish(waiting, context);
 }
 

@@ -8,7 +8,7 @@
 import type { OfflineReport } from "../api/remap.ts";
 import type { HostingReport } from "../node/status.ts";
 import { placementOf, predecessors } from "./address-remaps.ts";
-import { removalWaits, sourceRemovalWaits, trackerNode } from "./checklist.ts";
+import { edgeWaits, removalWaits, trackerNode } from "./checklist.ts";
 import type { RemapState, Wait } from "./record.ts";
 import { noteTrouble } from "./switching.ts";
 import { awaiting, type Context, type EventOf, enter, type StateIn, type Step, stay } from "./transition.ts";
@@ -28,7 +28,7 @@ export function observeFinalizing(state: Finalizing, _event: EventOf<"observed">
 
 function removeAll(state: Finalizing, context: Context): Step {
   const { record } = state;
-  const waits: Wait[] = [...removalWaits(state, context.view, "all"), ...sourceRemovalWaits(state, context.view)];
+  const waits: Wait[] = [...removalWaits(state, context.view, "all"), ...edgeWaits("finalize", state, context.view)];
   const alone =
     !context.view.later.exists &&
     placementOf(context.view.remaps).ports === undefined &&

@@ -2,7 +2,7 @@
  * The switch. It is make-before-break: each path is complete before packets use it, and is removed only when no packet
  * needs it any more (SPEC.md, O1 to O6).
  *
- * From here on nothing is rolled back and nothing times out: the remap waits for what is missing, and reports it. There
+ * Once the edge has flipped, nothing is rolled back and nothing times out: the remap waits for what is missing, and reports it. There
  * is no store write between the gateways' acknowledgements and the order to the source: the stages `return` and `barrier`
  * are stored only if they last. A leader that finds stage `flip` in the store therefore can't know whether the source
  * already has its orders. Until all gateways have answered, it sends nothing to the source, the target and the other owners
@@ -11,15 +11,16 @@
 import { type AddressRemaps, placementOf, remapsInForce } from "./address-remaps.ts";
 import {
   barrierWaits,
-  flipWaits,
+  edgeWaits,
+  faultOf,
   markPositions,
-  retireWaits,
   returnWaits,
   settleWaits,
   sourceReturnWaits,
 } from "./checklist.ts";
 import { keepsEntry, onlyEndsRelay } from "./entry.ts";
 import { measure } from "./figures.ts";
+import { observeFlip } from "./flip.ts";
 import { hasReached } from "./phase.ts";
 import { type RemapState, type SwitchStage, switchBarrierId, type Wait } from "./record.ts";
 import {
@@ -29,7 +30,6 @@ import {
   type Effect,
   type EventOf,
   enter,
-  faultOf,
   passTo,
   type StateIn,
   type Step,
@@ -52,6 +52,7 @@ export function observeSwitching(state: Switching, _event: EventOf<"observed">, 
   if (later.exists)
     return stay(awaiting(troubled, [{ node: later.holder, what: "to take over the address", kind: "node" }], context));
   const { stage } = state.record.phase;
+  if (stage === "flip") return observeFlip(troubled, context);
   const measured = stage === "return" ? measureSwitch(troubled, context) : troubled;
   const waiting = awaiting(measured, stageWaits[stage](measured, context.view), context);
   if (waiting.live.waits.length === 0) return nextStage(waiting, stage, context);
@@ -59,20 +60,17 @@ export function observeSwitching(state: Switching, _event: EventOf<"observed">, 
   return stay(waiting, stage === "barrier" ? switchBarrier(waiting, context) : []);
 }
 
-const stageWaits: Readonly<Record<SwitchStage, (state: RemapState, view: Context["view"]) => readonly Wait[]>> = {
-  flip: flipWaits,
+type AfterFlip = Exclude<SwitchStage, "flip">;
+
+const stageWaits: Readonly<Record<AfterFlip, (state: RemapState, view: Context["view"]) => readonly Wait[]>> = {
   return: returnWaits,
   barrier: barrierWaits,
   settle: settleWaits,
-  retire: retireWaits,
+  retire: (state, view) => edgeWaits("retire", state, view),
 };
 
-function nextStage(state: RemapState, stage: SwitchStage, context: Context): Step {
+function nextStage(state: RemapState, stage: AfterFlip, context: Context): Step {
   switch (stage) {
-    case "flip":
-      // An entry that makes the flip can't be held back, so a new leader must find this stage in the store.
-      if (keepsEntry(state.record)) return enter(state, { kind: "switching", stage: "return" }, context);
-      return passTo(state, "return");
     case "return":
       return passTo(state, "barrier");
     case "barrier":
@@ -126,7 +124,7 @@ export function commitSwitching(state: Switching, _event: EventOf<"committed">, 
 
 export function noteTrouble(state: RemapState, context: Context): RemapState {
   const { trouble: _before, ...live } = state.live;
-  const trouble = faultOf(state, context);
+  const trouble = faultOf(state, context.view);
   return { ...state, live: trouble === undefined ? live : { ...live, trouble } };
 }
 

@@ -4,9 +4,8 @@ import type { BatonError, ErrorCode } from "../api/error.ts";
 import type { RemapPhase } from "../api/remap.ts";
 import type { AddressRecord } from "../inventory/inventory.ts";
 import type { ShardPosition } from "../node/state.ts";
-import type { View } from "./checklist.ts";
-import { entryOf } from "./entry.ts";
 import type { PhaseState, RemapLive, RemapRecord, RemapState, SwitchStage, Wait } from "./record.ts";
+import type { View } from "./waits.ts";
 
 export type RemapEvent =
   /** A node reported a change, or time has passed. */
@@ -152,16 +151,4 @@ function keyOf(wait: Wait): string {
 
 export function waitedMs(state: RemapState, { now }: Context): number {
   return now.monotonicMs - (state.live.enteredMs ?? now.monotonicMs);
-}
-
-/** Returns the first fault that a participating node reports for the whole node or for this address. */
-export function faultOf(state: RemapState, { view }: Context): BatonError | undefined {
-  const { record } = state;
-  const agents = [record.target, ...record.owners.map(({ owner }) => owner), record.source, entryOf(record).instance];
-  const nodes = [...new Set(agents)].flatMap((name) => view.world.agents.get(name) ?? []);
-  for (const { name, faults } of [...nodes, ...view.world.gateways.values()]) {
-    const fault = faults.find(({ address }) => address === undefined || address === record.address);
-    if (fault !== undefined) return { code: fault.code, message: `${name}: ${fault.message}` };
-  }
-  return undefined;
 }

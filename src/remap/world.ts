@@ -1,6 +1,7 @@
 /** What the coordinator knows about the nodes. Projections and checklists are computed from it. */
+import type { BatonError } from "../api/error.ts";
 import type { AgentState, GatewayState } from "../node/state.ts";
-import type { NodeFault, NodeHello, NodeStatus } from "../node/status.ts";
+import type { NodeFault, NodeFeature, NodeHello, NodeStatus } from "../node/status.ts";
 
 export interface NodeFacts<State> {
   readonly name: string;
@@ -23,8 +24,24 @@ export interface World {
   readonly gateways: ReadonlyMap<string, GatewayFacts>;
 }
 
+function nodeOf({ agents, gateways }: World, name: string): NodeFacts<unknown> | undefined {
+  return agents.get(name) ?? gateways.get(name);
+}
+
 /** The node is known, and has not connected since this coordinator became the leader. */
-export function isUnheard({ agents, gateways }: World, name: string): boolean {
-  const facts = agents.get(name) ?? gateways.get(name);
+export function isUnheard(world: World, name: string): boolean {
+  const facts = nodeOf(world, name);
   return facts !== undefined && facts.hello === undefined;
+}
+
+const featureTexts: Readonly<Record<NodeFeature, string>> = { relay: "--steer source", ports: "port mappings" };
+
+/** A refusal for each of the nodes whose version lacks the feature. */
+export function lackOf(feature: NodeFeature, names: readonly string[], world: World): BatonError[] {
+  return [...new Set(names)].flatMap((name): BatonError[] => {
+    const hello = nodeOf(world, name)?.hello;
+    if (hello === undefined || hello.features?.includes(feature)) return [];
+    const message = `the version of baton at ${name} does not support ${featureTexts[feature]}: upgrade it`;
+    return [{ code: "UNSUPPORTED", message }];
+  });
 }

@@ -79,6 +79,10 @@ interface Import {
   readonly line: number;
 }
 
+/** What only an edge may know. `world.ts` finds a node of any kind by its name. */
+const edgePattern = /\b(?:world\.gateways|policy\.steer)\b/g;
+const isOutsideEdges = (path: string): boolean => /^src\/remap\/(?!edges\/|world\.ts$)/.test(path);
+
 export function findViolations(files: readonly SourceFile[]): readonly Violation[] {
   const own = files.filter((file) => !file.path.startsWith(generated));
   const imports = new Map(own.map((file) => [file.path, importsOf(file)]));
@@ -87,6 +91,7 @@ export function findViolations(files: readonly SourceFile[]): readonly Violation
       const message = importFault(file.path, specifier);
       return message === undefined ? [] : [{ path: file.path, line, message }];
     }),
+    ...(isOutsideEdges(file.path) ? edgeNames(file) : []),
     ...(isPure(file.path) ? impureNames(file) : []),
   ]);
   return [...faults, ...importCycles(imports)];
@@ -132,6 +137,14 @@ function impureNames(file: SourceFile): readonly Violation[] {
     path: file.path,
     line: lineAt(file, match.index),
     message: `${match[0]}: ${folderOf(file.path)} is pure: pass time and randomness as arguments`,
+  }));
+}
+
+function edgeNames(file: SourceFile): readonly Violation[] {
+  return [...file.text.matchAll(edgePattern)].map((match) => ({
+    path: file.path,
+    line: lineAt(file, match.index),
+    message: `${match[0]}: ask the remap's edge instead (src/remap/edge.ts)`,
   }));
 }
 

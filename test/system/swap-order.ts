@@ -16,8 +16,8 @@ const swaps: readonly Swap[] = [
     swapped: at("swapped-projection.ts"),
   },
   {
-    importer: at("../../src/coordinator/state/gateway-projection.ts"),
-    right: at("../../src/remap/gateway-part.ts"),
+    importer: at("../../src/remap/edges/gateways.ts"),
+    right: at("../../src/remap/edges/gateway-orders.ts"),
     swapped: at("swapped-projection.ts"),
   },
   {

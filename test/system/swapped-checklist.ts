@@ -4,10 +4,11 @@
  */
 import * as right from "../../src/remap/checklist.ts";
 import type { RemapState, Wait } from "../../src/remap/record.ts";
+import type { View } from "../../src/remap/waits.ts";
 
 // biome-ignore lint/performance/noBarrelFile: replaces the whole module
 export * from "../../src/remap/checklist.ts";
 
-export function armingWaits(state: RemapState, view: right.View): Wait[] {
+export function armingWaits(state: RemapState, view: View): Wait[] {
   return right.armingWaits(state, view).filter(({ node }) => node === state.record.target);
 }

@@ -5,7 +5,7 @@
 import type { GatewayTables } from "../../src/node/gateway-change.ts";
 import type { AgentState } from "../../src/node/state.ts";
 import type { AddressRemaps } from "../../src/remap/address-remaps.ts";
-import { gatewayPart as rightGatewayPart } from "../../src/remap/gateway-part.ts";
+import { gatewayOrders as rightOrders } from "../../src/remap/edges/gateway-orders.ts";
 import * as right from "../../src/remap/projection.ts";
 
 // biome-ignore lint/performance/noBarrelFile: replaces the whole module
@@ -24,8 +24,8 @@ export function projectAgent(
   return { ...state, addresses };
 }
 
-export function gatewayPart(remaps: AddressRemaps): GatewayTables {
-  const part = rightGatewayPart(remaps);
+export function gatewayOrders(remaps: AddressRemaps): GatewayTables {
+  const part = rightOrders(remaps);
   const early = remaps.pending?.record.phase.kind === "arming" ? remaps.pending.record.targetPrivate : undefined;
   return { ...part, accepts: part.accepts.filter((accept) => accept.private !== early) };
 }

@@ -18,7 +18,7 @@ import {
 } from "../../node/gateway-change.ts";
 import type { Accept, GatewayState, Mapping, ProofRequest } from "../../node/state.ts";
 import type { AddressRemaps } from "../../remap/address-remaps.ts";
-import { gatewayPart } from "../../remap/gateway-part.ts";
+import { edgeOrders } from "../../remap/edges/edges.ts";
 import type { ProjectionConfig } from "../../remap/projection.ts";
 import { digestOfGateway } from "../../rpc/codec/gateway-digest.ts";
 
@@ -110,7 +110,7 @@ export class GatewayProjection {
       this.#parts.delete(address);
       return noPart;
     }
-    const all = gatewayPart(addressRemaps);
+    const all = edgeOrders(addressRemaps).gateways;
     const { proofs } = all;
     const hasRoom = this.#repeated + repeatedIn(all) <= repeatedProofsMax;
     if (!hasRoom) this.#unrepeated.add(address);

@@ -3,6 +3,8 @@ import type { ChannelKind } from "../../../src/api/policy.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import type { NodeHello } from "../../../src/node/status.ts";
 import { chooseChannel, freeLinks } from "../../../src/remap/channel.ts";
+import { gateways } from "../../../src/remap/edges/gateways.ts";
+import type { World } from "../../../src/remap/world.ts";
 import { ip, prefix } from "../../support/fake-cluster.ts";
 
 const fabric = [prefix("10.77.0.0/16")];
@@ -35,6 +37,11 @@ function gateway(fabricMtu: number, publicMtu: number): NodeHello {
   return { ...hello("gw", "10.77.0.1", { mtu: fabricMtu }), kind: "gateway", publicMtu };
 }
 
+function clientMtu(...hellos: NodeHello[]): number {
+  const facts = hellos.map((each, index) => [`gw${index}`, { hello: each }] as const);
+  return gateways.clientMtu({ agents: new Map(), gateways: new Map(facts) } as unknown as World, fabric);
+}
+
 const owner = (options = {}) => ({ hello: hello("a", "10.77.0.11", options), private: ip("10.77.0.11") });
 const near = (options = {}) => ({ hello: hello("b", "10.77.0.12", options), private: ip("10.77.0.12") });
 const far = (options = {}) => ({ hello: hello("c", "10.77.9.13", options), private: ip("10.77.9.13") });
@@ -46,29 +53,29 @@ function refusal(choice: ReturnType<typeof chooseChannel>) {
 
 describe("the channel", () => {
   it("is direct between neighbours, with the MTU of their devices", () => {
-    const choice = chooseChannel("auto", owner(), near(), [gateway(1500, 1500)], fabric);
+    const choice = chooseChannel("auto", owner(), near(), clientMtu(gateway(1500, 1500)));
     expect(choice).toMatchObject({ ok: true, channel: { kind: "direct", mtu: 1500, packetSize: 1500 } });
   });
 
   it("is vxlan between other instances if the fabric has room for its headers", () => {
-    const choice = chooseChannel("auto", owner({ mtu: 9000 }), far({ mtu: 9000 }), [gateway(9000, 1500)], fabric);
+    const choice = chooseChannel("auto", owner({ mtu: 9000 }), far({ mtu: 9000 }), clientMtu(gateway(9000, 1500)));
     expect(choice).toMatchObject({ ok: true, channel: { kind: "vxlan", mtu: 8950, packetSize: 1500 } });
   });
 
   it("is refused, with the sizes, if packets of existing connections would not fit", () => {
-    const choice = chooseChannel("auto", owner(), far(), [gateway(1500, 1500)], fabric);
+    const choice = chooseChannel("auto", owner(), far(), clientMtu(gateway(1500, 1500)));
     expect(refusal(choice)).toMatchObject({ code: "MTU_TOO_SMALL" });
     expect(refusal(choice).message).toMatch(/up to 1500 bytes.*carries 1450.*1550/);
-    expect(refusal(chooseChannel("auto", owner(), near({ mtu: 1400 }), [gateway(1500, 1500)], fabric)).code).toBe(
+    expect(refusal(chooseChannel("auto", owner(), near({ mtu: 1400 }), clientMtu(gateway(1500, 1500)))).code).toBe(
       "MTU_TOO_SMALL",
     );
   });
 
   it("has to carry only packets that fit through the owner's device and every gateway", () => {
     const sizes = [gateway(1500, 1500), gateway(1500, 1400), gateway(1440, 1500)];
-    const choice = chooseChannel("vxlan", owner(), near(), sizes, fabric);
+    const choice = chooseChannel("vxlan", owner(), near(), clientMtu(...sizes));
     expect(choice).toMatchObject({ ok: true, channel: { mtu: 1450, packetSize: 1400 } });
-    expect(chooseChannel("direct", owner({ mtu: 1300 }), near(), sizes, fabric)).toMatchObject({
+    expect(chooseChannel("direct", owner({ mtu: 1300 }), near(), clientMtu(...sizes))).toMatchObject({
       channel: { packetSize: 1300 },
     });
   });
@@ -76,37 +83,37 @@ describe("the channel", () => {
   it.each([
     [
       "direct between instances that are not neighbours",
-      chooseChannel("direct", owner(), far(), [], fabric),
+      chooseChannel("direct", owner(), far(), clientMtu()),
       "CHANNEL_UNAVAILABLE",
       "not neighbours",
     ],
     [
       "direct if only one end has the other one in its subnet",
-      chooseChannel("direct", owner({ length: 16 }), far(), [], fabric),
+      chooseChannel("direct", owner({ length: 16 }), far(), clientMtu()),
       "CHANNEL_UNAVAILABLE",
       "not neighbours",
     ],
     [
       "direct without a link-layer address",
-      chooseChannel("direct", owner(), near({ mac: "" }), [], fabric),
+      chooseChannel("direct", owner(), near({ mac: "" }), clientMtu()),
       "CHANNEL_UNAVAILABLE",
       "no link-layer address",
     ],
     [
       "vxlan if a kernel does not support it",
-      chooseChannel("vxlan", owner(), far({ channels: [] }), [], fabric),
+      chooseChannel("vxlan", owner(), far({ channels: [] }), clientMtu()),
       "CHANNEL_UNAVAILABLE",
       "kernel of c does not support vxlan",
     ],
     [
       "any kind that a kernel does not support",
-      chooseChannel("wireguard", owner(), near(), [], fabric),
+      chooseChannel("wireguard", owner(), near(), clientMtu()),
       "CHANNEL_UNAVAILABLE",
       "kernel of a does not support wireguard: run modprobe wireguard",
     ],
     [
       "an address that no device has",
-      chooseChannel("auto", { ...owner(), private: ip("10.77.0.99") }, near(), [], fabric),
+      chooseChannel("auto", { ...owner(), private: ip("10.77.0.99") }, near(), clientMtu()),
       "CHANNEL_UNAVAILABLE",
       "no device",
     ],
@@ -120,7 +127,7 @@ describe("the automatic choice between tunnels", () => {
   const all: ChannelKind[] = ["direct", "vxlan", "ipip", "gre", "wireguard"];
   const choose = (mtu: number, channels: ChannelKind[], more = {}) => {
     const options = { mtu, channels, ...more };
-    const choice = chooseChannel("auto", owner(options), far(options), [gateway(mtu, 1500)], fabric);
+    const choice = chooseChannel("auto", owner(options), far(options), clientMtu(gateway(mtu, 1500)));
     if (!choice.ok) throw new Error(choice.error.message);
     return choice.channel;
   };
@@ -155,7 +162,12 @@ describe("a channel of kind ssh", () => {
   const [ofOwner, ofTarget] = [ip("192.0.2.7"), ip("192.0.2.8")];
   const choose = (wanted: ChannelKind | "auto", mtu: number, atOwner?: IpAddress, atTarget?: IpAddress) => {
     const options = (tunnelAddress?: IpAddress) => ({ mtu, channels: ["vxlan", "ssh"], tunnelAddress });
-    const choice = chooseChannel(wanted, owner(options(atOwner)), far(options(atTarget)), [gateway(mtu, 1500)], fabric);
+    const choice = chooseChannel(
+      wanted,
+      owner(options(atOwner)),
+      far(options(atTarget)),
+      clientMtu(gateway(mtu, 1500)),
+    );
     if (!choice.ok) throw new Error(choice.error.message);
     return choice.channel;
   };

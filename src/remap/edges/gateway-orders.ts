@@ -1,0 +1,89 @@
+/** Computes what one address contributes to the desired state of the gateways. It is pure, as projection.ts is. */
+
+import type { IpAddress } from "../../flow/address.ts";
+import { acceptKey, compareText, type GatewayTables, proofKey } from "../../node/gateway-change.ts";
+import type { Accept, Mapping, ProofRequest } from "../../node/state.ts";
+import {
+  type AddressRemaps,
+  activeOwners,
+  hasReturnedTo,
+  holderOf,
+  mappedPrivate,
+  placementOf,
+  remapsInForce,
+} from "../address-remaps.ts";
+import { entryOf } from "../entry.ts";
+import { stillHolds } from "../phase.ts";
+import { proofId, type RemapState } from "../record.ts";
+import { answersDirectly, returnPathOf } from "../return-path.ts";
+
+export function gatewayOrders(remaps: AddressRemaps): GatewayTables {
+  return {
+    mappings: [mappingOf(remaps)],
+    accepts: acceptsOf(remaps).sort((a, b) => compareText(acceptKey(a), acceptKey(b))),
+    proofs: [...proofsOf(remaps), ...repeatedProofs(remaps)].sort((a, b) => compareText(proofKey(a), proofKey(b))),
+  };
+}
+
+function mappingOf(remaps: AddressRemaps): Mapping {
+  return { address: remaps.base.address, private: mappedPrivate(remaps), generation: holderOf(remaps).generation };
+}
+
+/**
+ * Private addresses that the gateways translate to the public one, in addition to the address's mapping. A source keeps
+ * its return path even if the address moves on. So a translation that was removed is never needed again.
+ */
+export function acceptsOf(remaps: AddressRemaps): Accept[] {
+  const { address } = remaps.base;
+  const mapped = mappedPrivate(remaps);
+  const accepts = new Map<IpAddress, Accept>();
+  const add = (own: IpAddress, retiring: boolean) => {
+    if (own === mapped) return;
+    const kept = accepts.get(own)?.retiring === false;
+    accepts.set(own, { address, private: own, retiring: retiring && !kept });
+  };
+  for (const { record } of remapsInForce(remaps)) {
+    if (record.phase.kind !== "switching") continue;
+    const retires = record.phase.stage === "retire";
+    if (record.relay === undefined) add(record.sourcePrivate, retires && !answersDirectly(record));
+    else add(record.relay.private, retires);
+  }
+  for (const { record } of remaps.flipped) {
+    if (!answersDirectly(record) || !stillHolds(record) || hasReturnedTo(remaps, record.source, record.generation))
+      continue;
+    add(record.sourcePrivate, record.phase.kind === "draining" && record.phase.retiring === true);
+  }
+  if (remaps.pending?.record.phase.kind === "arming") add(entryOf(remaps.pending.record).private, false);
+  for (const { port, private: own } of placementOf(remaps).ports ?? []) {
+    const ports = [...(accepts.get(own)?.ports ?? []), port];
+    if (own !== mapped) accepts.set(own, { address, private: own, retiring: false, ports });
+  }
+  return [...accepts.values()];
+}
+
+function proofsOf(remaps: AddressRemaps): ProofRequest[] {
+  const pending = remaps.pending;
+  if (pending?.record.phase.kind !== "preparing" || !pending.live.linksUp) return [];
+  return proofsThrough(remaps, pending);
+}
+
+function proofsThrough(remaps: AddressRemaps, state: RemapState): ProofRequest[] {
+  const entry = entryOf(state.record).private;
+  return activeOwners(remaps, state).map((owner) => ({
+    id: proofId(state.record.id, owner),
+    link: owner.link,
+    targetPrivate: entry,
+    mtu: owner.packetSize,
+    answerPrivate: returnPathOf(remaps, state, owner) === "direct" ? owner.ownerPrivate : entry,
+  }));
+}
+
+/**
+ * While connections are followed, the gateways send proofs all the time. By them the target notices that its host has
+ * stopped forwarding.
+ */
+function repeatedProofs(remaps: AddressRemaps): ProofRequest[] {
+  const [current] = remapsInForce(remaps);
+  if (current === undefined || current.record.phase.kind === "switching") return [];
+  return proofsThrough(remaps, current).map((proof) => ({ ...proof, repeat: true }));
+}

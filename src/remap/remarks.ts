@@ -1,0 +1,42 @@
+/** Consequences of a remap that the operator should know before it starts, but that are no reason to refuse it. */
+import type { RemapPolicy } from "../api/policy.ts";
+import { placementOf } from "./address-remaps.ts";
+import type { Edge } from "./edge.ts";
+import type { Proposal } from "./proposal.ts";
+
+export function remarksOf(proposal: Proposal, edge: Edge): string[] {
+  const { policy, remaps } = proposal;
+  const staying = policy.ports === undefined ? (placementOf(remaps).ports ?? []) : [];
+  return [
+    ...edge.remarks(proposal),
+    ...staying.map(({ port, instance }) => `${port} has a mapping of its own, and stays at ${instance}`),
+    ...directRemarks(policy),
+    ...sourceRemarks(proposal),
+  ];
+}
+
+function sourceRemarks({ address, source, policy, world, holdings }: Proposal): string[] {
+  const hello = world.agents.get(source)?.hello;
+  const resets = !policy.follow || (policy.deadlineMs !== undefined && policy.onDeadline === "cut");
+  const remarks: string[] = [];
+  if (resets && hello !== undefined && hello.resetsConnections !== true)
+    remarks.push(
+      `the kernel of ${source} can't reset connections: connections that are cut are reset at their next packet instead`,
+    );
+  if (!policy.offlineSource) return remarks;
+  const others = holdings.heldBy(source).filter((held) => held !== address);
+  if (others.length > 0)
+    remarks.push(`${source} also holds ${others.join(", ")}: it is taken offline only after they have moved`);
+  const shards = world.agents.get(source)?.status.hosting?.shards.length ?? 0;
+  if (shards > 0)
+    remarks.push(
+      `${source} hosts ${shards} shards of the flow table: it is taken offline only after other trackers have taken them over`,
+    );
+  return remarks;
+}
+
+/** Consequences of direct return for the target. */
+function directRemarks(policy: RemapPolicy): string[] {
+  if (!policy.follow || policy.returnPath !== "direct" || policy.unknown !== "reset") return [];
+  return ["the target sees no replies of old connections, so a connection that the trackers don't know is reset"];
+}
