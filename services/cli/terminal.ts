@@ -1,6 +1,6 @@
 /** Output of a command, and questions to its user. */
 import { createInterface } from "node:readline/promises";
-import type { Json } from "../../src/remap/report.ts";
+import type { Json } from "../../src/api/json.ts";
 import { type Line, renderLines, type TextStyle } from "./render/text.ts";
 
 export interface Terminal {

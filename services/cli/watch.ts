@@ -5,9 +5,9 @@
 
 import { hasReached, type RemapGoal } from "../../src/api/goal.ts";
 import type { Remap } from "../../src/api/remap.ts";
+import { remapToJson } from "../../src/api/remap-json.ts";
 import { placeOfPort } from "../../src/inventory/port-mappings.ts";
 import { onlyEndsRelay } from "../../src/remap/entry.ts";
-import { remapToJson } from "../../src/remap/report.ts";
 import type { BatonClient } from "../../src/rpc/client/baton-client.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { CommandFailed } from "./failure.ts";

@@ -88,3 +88,24 @@ export interface Remap {
   /** Further information for the operator. */
   readonly remarks?: readonly string[];
 }
+
+/** The expected effect of a remap. */
+export interface RemapPreview {
+  readonly address: IpAddress;
+  readonly source: string;
+  readonly target: string;
+  /** Absent if the target has no free private address. */
+  readonly targetPrivate?: IpAddress;
+  readonly policy: RemapPolicy;
+  /** Absent if no channel is possible. */
+  readonly channel?: RemapChannel;
+  readonly flows: number;
+  readonly medianAgeMs?: number;
+  readonly oldestAgeMs?: number;
+  /** All reasons for which the remap would be refused; empty if it would start. */
+  readonly refusals: readonly BatonError[];
+  /** Absent if no path between the two instances is known. */
+  readonly mtu?: MtuVerdict;
+  /** Further remarks for the operator. */
+  readonly remarks?: readonly string[];
+}

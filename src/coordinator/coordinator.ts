@@ -7,17 +7,7 @@
  */
 
 import type { DetailedError } from "../api/error.ts";
-import type { Remap } from "../api/remap.ts";
-import type { Result } from "../api/result.ts";
-import type { KvBucket } from "../bus/kv.ts";
-import { replicationVersionMin } from "../bus/nats-version.ts";
-import type { IpAddress } from "../flow/address.ts";
-import type { PortSelection } from "../flow/port.ts";
-import type { NodeHello } from "../node/status.ts";
-import { hasEnded } from "../remap/phase.ts";
-import { remapOf } from "../remap/view.ts";
-import type { AddressView, GatewayView, InstanceView } from "../rpc/codec/inventory-codec.ts";
-import type { RemapPreview } from "../rpc/codec/remap-codec.ts";
+import type { Remap, RemapPreview } from "../api/remap.ts";
 import type {
   AddressQuery,
   AddressRequest,
@@ -26,7 +16,16 @@ import type {
   PageQuery,
   RemapOrder,
   RemapQuery,
-} from "../rpc/server/coordinator-server.ts";
+} from "../api/requests.ts";
+import type { Result } from "../api/result.ts";
+import type { AddressView, GatewayView, InstanceView } from "../api/views.ts";
+import type { KvBucket } from "../bus/kv.ts";
+import { replicationVersionMin } from "../bus/nats-version.ts";
+import type { IpAddress } from "../flow/address.ts";
+import type { PortSelection } from "../flow/port.ts";
+import type { NodeHello } from "../node/status.ts";
+import { hasEnded } from "../remap/phase.ts";
+import { remapOf } from "../remap/view.ts";
 import { Refusal } from "../rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";

@@ -3,79 +3,8 @@
  * cluster events, which subscribers skip.
  */
 import { z } from "zod";
-import { errorCodes } from "../api/error.ts";
-import { hookOutcomes, remapPhases } from "../api/remap.ts";
-
-const count = z.int().min(0);
-const time = z.iso.datetime().describe("RFC 3339 in UTC, with milliseconds");
-const byteCount = z.number().min(0);
-
-/** One message on `baton.remaps.ID`, in the stream BATON_REMAPS. */
-export const remapMessage = z
-  .object({
-    id: z.string(),
-    address: z.string().describe("public address"),
-    source: z.string(),
-    sourcePrivate: z.string(),
-    target: z.string(),
-    targetPrivate: z.string(),
-    generation: count,
-    phase: z.enum(remapPhases),
-    outcome: z
-      .enum(["completed", "cut", "source-lost", "target-lost", "aborted"])
-      .optional()
-      .describe("present once the remap has ended"),
-    requestedBy: z.string(),
-    phaseAt: z.partialRecord(z.enum(remapPhases), time).describe("when each phase was entered"),
-    policy: z.object({
-      deadline: count.optional().describe("milliseconds"),
-      onDeadline: z.enum(["cut", "wait", "keep"]),
-      linger: count.describe("milliseconds"),
-      unknown: z.enum(["follow", "drop", "reset"]),
-      return: z.enum(["channel", "direct"]),
-      channel: z.string(),
-      follow: z.boolean(),
-      offlineSource: z.boolean(),
-      udp: z.string().optional().describe("what happens to flows of UDP; absent in messages of version 0.1.0"),
-      udpIdle: count.optional().describe("milliseconds"),
-      affinity: z.literal("client").optional().describe("absent: new connections go to the target"),
-      affinityGrace: count.optional().describe("milliseconds"),
-      steer: z.literal("source").optional().describe("absent: the gateways send the address to the target"),
-      ports: z.array(z.string()).optional().describe("the ports that move, such as tcp/443; absent: the address"),
-    }),
-    channel: z
-      .object({
-        kind: z.string(),
-        mtu: count,
-        provenMtu: count,
-        reason: z.string().optional().describe("why this kind was chosen; absent if the request has named it"),
-        fastPath: z.boolean().optional().describe("whether the target forwards old connections by its fast path"),
-        fastPathObstacle: z.string().optional().describe("why it does not"),
-      })
-      .optional()
-      .describe("absent until a channel is chosen"),
-    flows: z.object({
-      atSwitch: count,
-      remaining: count,
-      closed: count,
-      superseded: count,
-      cut: count,
-      lost: count,
-      newAtTarget: count,
-    }),
-    followed: z.object({ packets: byteCount, bytes: byteCount }),
-    switchMs: z.number().optional(),
-    longestSilenceMs: z.number().optional(),
-    waitingFor: z.array(z.object({ node: z.string(), since: time, what: z.string() })),
-    error: z
-      .object({ code: z.enum(errorCodes), message: z.string() })
-      .optional()
-      .describe("why the remap was aborted, or what blocks it now"),
-    offline: z.object({ outcome: z.enum(hookOutcomes), message: z.string() }).optional(),
-    remarks: z.array(z.string()).optional(),
-  })
-  .describe("State of a remap after a change; the newest message of a remap is valid");
-export type RemapMessage = z.infer<typeof remapMessage>;
+import { jsonCount as count, jsonTime as time } from "../api/json.ts";
+import { remapMessage } from "../api/remap-json.ts";
 
 /** One message on `baton.audit.ACTION`, in the stream BATON_AUDIT. */
 export const auditMessage = z

@@ -9,6 +9,7 @@ import {
   type OrderedConsumerOptions,
 } from "nats";
 import type { z } from "zod";
+import { type RemapMessage, remapMessage } from "../api/remap-json.ts";
 import { Identity } from "../authority/identity.ts";
 import { credentialsOf } from "../bus/nats-credentials.ts";
 import { type FlowEventBatch, flowStreamName, flowSubject, flowSubjects } from "../flow/events.ts";
@@ -20,8 +21,6 @@ import {
   type ClusterMessage,
   clusterMessage,
   isKnownClusterEvent,
-  type RemapMessage,
-  remapMessage,
 } from "./messages.ts";
 
 export interface EventsOptions extends Omit<ConnectionOptions, "servers"> {

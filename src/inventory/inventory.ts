@@ -7,6 +7,8 @@
  */
 
 import type { BatonError } from "../api/error.ts";
+
+import type { AddressRequest } from "../api/requests.ts";
 import { type Result, refuse } from "../api/result.ts";
 import { familyOf, type IpAddress, type Prefix, prefixContains } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
@@ -107,12 +109,6 @@ export function subjectOf(entry: InventoryEntry): string {
     default:
       return entry satisfies never;
   }
-}
-
-export interface AddressRequest {
-  readonly address: IpAddress;
-  readonly instance: string;
-  readonly private?: IpAddress;
 }
 
 /** Determines where a new address would be mapped, or why it cannot be mapped. */

@@ -8,11 +8,11 @@
  * packets are counted at the source.
  */
 
+import { policyRefusals } from "../api/policy.ts";
 import type { DrainReport } from "../node/status.ts";
 import { stayingAt } from "./address-remaps.ts";
 import { edgeWaits, trackerNode } from "./checklist.ts";
 import { drainReportOf, followingLink, linkReportOf, measure, ownerReportOf, withClosed } from "./figures.ts";
-import { deadlineRefusal } from "./policy.ts";
 import type { RemapState, Wait } from "./record.ts";
 import { answersDirectly } from "./return-path.ts";
 import { absenceText, lossOf, noteSilence } from "./source-loss.ts";
@@ -229,7 +229,7 @@ function observeReleased(state: Draining, context: Context): Step {
 }
 
 export function moveDeadline(state: Draining, event: EventOf<"deadline">, context: Context): Step {
-  const refusal = deadlineRefusal(event.deadlineMs);
+  const [refusal] = policyRefusals(event.deadlineMs === undefined ? {} : { deadlineMs: event.deadlineMs });
   if (refusal !== undefined) return refused(state, refusal.code, refusal.message);
   if (state.record.phase.cut) return refused(state, "WRONG_PHASE", "the remaining connections are already being reset");
   const { deadlineMs: _before, ...policy } = state.record.policy;

@@ -3,13 +3,13 @@
  * own, and channel.ts says why no channel is possible.
  */
 import type { BatonError, ErrorCode } from "../api/error.ts";
+import { policyRefusals } from "../api/policy.ts";
 import { areSamePorts, type Port, portsPerAddressMax } from "../flow/port.ts";
 import { type Inventory, unknownAddress, unknownInstance } from "../inventory/inventory.ts";
 import { placeOfPort } from "../inventory/port-mappings.ts";
 import { type AddressRemaps, addedPorts, placementOf, relayOf, stayingAt } from "./address-remaps.ts";
 import type { Edge } from "./edge.ts";
 import { hasEnded } from "./phase.ts";
-import { policyRefusals } from "./policy.ts";
 import type { Proposal } from "./proposal.ts";
 import { lackOf } from "./world.ts";
 

@@ -59,7 +59,10 @@ const pureFolders: readonly Folder[] = [
 ];
 
 /** Packages without side effects. */
-const purePackages = ["hashring"];
+const purePackages = ["hashring", "zod"];
+
+/** Packages that src/api may load. */
+const browserPackages = ["zod"];
 
 /** Node modules that single files of pure folders may import, because they use only functions that parse text. */
 const pureExceptions: Readonly<Record<string, readonly string[]>> = { "src/flow/address.ts": ["node:net"] };
@@ -77,6 +80,8 @@ const impurePattern =
 interface Import {
   readonly specifier: string;
   readonly line: number;
+  /** `import type` and `export type` load nothing at run time. */
+  readonly isTypeOnly: boolean;
 }
 
 /** What only an edge may know. `world.ts` finds a node of any kind by its name. */
@@ -94,13 +99,14 @@ export function findViolations(files: readonly SourceFile[]): readonly Violation
     ...(isOutsideEdges(file.path) ? edgeNames(file) : []),
     ...(isPure(file.path) ? impureNames(file) : []),
   ]);
-  return [...faults, ...importCycles(imports)];
+  return [...faults, ...importCycles(imports), ...browserFaults(imports)];
 }
 
 function importsOf(file: SourceFile): readonly Import[] {
   return [...file.text.matchAll(importPattern)].map((match) => {
     const specifier = match[1] ?? match[2] ?? "";
-    return { specifier, line: lineAt(file, match.index + match[0].indexOf(specifier)) };
+    const isTypeOnly = /^\s*(?:import|export) type /.test(match[0]);
+    return { specifier, line: lineAt(file, match.index + match[0].indexOf(specifier)), isTypeOnly };
   });
 }
 
@@ -146,6 +152,20 @@ function edgeNames(file: SourceFile): readonly Violation[] {
     line: lineAt(file, match.index),
     message: `${match[0]}: ask the remap's edge instead (src/remap/edge.ts)`,
   }));
+}
+
+/** Reports modules of Node.js that src/api loads at run time, also through other files. */
+function browserFaults(imports: ReadonlyMap<string, readonly Import[]>): readonly Violation[] {
+  const loaded = new Set([...imports.keys()].filter((path) => folderOf(path) === "src/api"));
+  const faults: Violation[] = [];
+  for (const path of loaded)
+    for (const { specifier, line, isTypeOnly } of imports.get(path) ?? []) {
+      if (isTypeOnly) continue;
+      if (specifier.startsWith(".")) loaded.add(resolve(path, specifier));
+      else if (!browserPackages.includes(specifier))
+        faults.push({ path, line, message: `${specifier}: src/api loads this file, so a browser must be able to` });
+    }
+  return faults;
 }
 
 /** Reports each import cycle once, including cycles of type-only imports. */

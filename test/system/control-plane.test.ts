@@ -1,9 +1,9 @@
 /** What operators are told by real coordinators on a real NATS server, with simulated nodes. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Remap } from "../../src/api/remap.ts";
+import { remapToText } from "../../src/api/remap-json.ts";
 import { InventoryServiceClient } from "../../src/gen/baton/v1/inventory.ts";
 import { RemapServiceClient } from "../../src/gen/baton/v1/remap.ts";
-import { remapToText } from "../../src/remap/report.ts";
 import { Failover } from "../../src/rpc/client/failover.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { ScaleCluster } from "../bench/scale/cluster.ts";

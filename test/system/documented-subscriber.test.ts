@@ -1,8 +1,8 @@
 /** The NATS subscriber of docs/clients.md, on a server and a stream like the coordinators'. */
 import { expect, it } from "vitest";
+import { remapToText } from "../../src/api/remap-json.ts";
 import { connectBus } from "../../src/bus/nats.ts";
 import { remapStreamName, remapSubject } from "../../src/coordinator/events/remap-feed.ts";
-import { remapToText } from "../../src/remap/report.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { DocumentedProgram } from "../support/documented-program.ts";
 import { startNatsServer } from "../support/nats-server.ts";

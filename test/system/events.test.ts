@@ -1,11 +1,11 @@
 /** `baton/events` on a real NATS server, with streams like the coordinators'. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { RemapPhase } from "../../src/api/remap.ts";
+import { remapToText } from "../../src/api/remap-json.ts";
 import { connectBus, type NatsBus } from "../../src/bus/nats.ts";
 import { clusterStream } from "../../src/cluster/events.ts";
 import { remapStreamName, remapSubject } from "../../src/coordinator/events/remap-feed.ts";
 import { BatonEvents } from "../../src/events/events.ts";
-import { remapToText } from "../../src/remap/report.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { startNatsServer, type TestNatsServer } from "../support/nats-server.ts";
 import { freshRemap } from "../unit/rpc/remap-samples.ts";

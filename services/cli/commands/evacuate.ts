@@ -1,7 +1,7 @@
 /** `baton evacuate`: moves every address of an instance. */
 import type { Command } from "commander";
 import type { RemapGoal } from "../../../src/api/goal.ts";
-import { remapToJson } from "../../../src/remap/report.ts";
+import { remapToJson } from "../../../src/api/remap-json.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { action, addCommand, type Host, integerArgument } from "../command.ts";
 import { type Evacuation, type Move, planEvacuation } from "../evacuation/plan.ts";

@@ -1,6 +1,6 @@
 /** `baton instances` and `baton gateways`: list the nodes and remove dead ones. */
 import type { Command } from "commander";
-import type { Json } from "../../../src/remap/report.ts";
+import type { Json } from "../../../src/api/json.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { action, addCommand, addGroup, type Host, removeAliases } from "../command.ts";
 import { exitCodes } from "../exit-code.ts";

@@ -2,9 +2,10 @@
 import type { Command } from "commander";
 import type { RemapGoal } from "../../../src/api/goal.ts";
 import type { Remap } from "../../../src/api/remap.ts";
+import { remapToJson } from "../../../src/api/remap-json.ts";
+import type { RemapRequest } from "../../../src/api/requests.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
-import { remapToJson } from "../../../src/remap/report.ts";
-import type { BatonClient, RemapRequest } from "../../../src/rpc/client/baton-client.ts";
+import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/rpc/client/failover.ts";
 import { action, addCommand, addressArgument, type Example, type Host } from "../command.ts";
 import { type ExitCode, exitCodeOf, exitCodes } from "../exit-code.ts";

@@ -1,8 +1,8 @@
 /** `baton remaps`: lists, watches and changes remaps. */
 import { type Command, InvalidArgumentError } from "commander";
 import type { Remap } from "../../../src/api/remap.ts";
+import { remapToJson } from "../../../src/api/remap-json.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
-import { remapToJson } from "../../../src/remap/report.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import {
   action,

@@ -1,8 +1,8 @@
 /** Plans which instance receives each address of an instance that is evacuated. Pure. */
 
 import type { Remap } from "../../../src/api/remap.ts";
+import type { AddressView, InstanceView } from "../../../src/api/views.ts";
 import { type AddressFamily, familyOf, type IpAddress } from "../../../src/flow/address.ts";
-import type { AddressView, InstanceView } from "../../../src/rpc/codec/inventory-codec.ts";
 
 export interface Move {
   readonly address: IpAddress;

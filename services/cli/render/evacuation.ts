@@ -1,6 +1,7 @@
 /** Renders the plan and the progress of an evacuation. */
+
+import type { Json } from "../../../src/api/json.ts";
 import type { RemapPhase } from "../../../src/api/remap.ts";
-import type { Json } from "../../../src/remap/report.ts";
 import type { PlannedEvacuation } from "../evacuation/plan.ts";
 import type { Progress } from "../evacuation/run.ts";
 import { labelled, phasePiece } from "./remap.ts";

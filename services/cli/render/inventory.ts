@@ -1,7 +1,7 @@
 /** Renders addresses, instances and gateways as tables and as JSON. */
-import type { Json } from "../../../src/remap/report.ts";
-import { timeText } from "../../../src/remap/report.ts";
-import type { AddressView, GatewayView, InstanceView } from "../../../src/rpc/codec/inventory-codec.ts";
+import type { Json } from "../../../src/api/json.ts";
+import { timeText } from "../../../src/api/json.ts";
+import type { AddressView, GatewayView, InstanceView } from "../../../src/api/views.ts";
 import { formatDuration } from "../duration.ts";
 import { table } from "./table.ts";
 import { type Line, paint, type Span } from "./text.ts";

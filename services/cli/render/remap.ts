@@ -1,6 +1,9 @@
 /** Renders remaps as a table, in detail and as a preview. The live view is in live.ts. */
 import type { BatonError } from "../../../src/api/error.ts";
+import type { Json } from "../../../src/api/json.ts";
 import type { RemapPolicy } from "../../../src/api/policy.ts";
+import { policyToJson } from "../../../src/api/policy.ts";
+import type { RemapPreview } from "../../../src/api/remap.ts";
 import {
   type MtuVerdict,
   type Remap,
@@ -8,9 +11,8 @@ import {
   type RemapPhase,
   remapPhases,
 } from "../../../src/api/remap.ts";
+import { channelToJson } from "../../../src/api/remap-json.ts";
 import { udpText } from "../../../src/api/udp-policy.ts";
-import { channelToJson, type Json, policyToJson } from "../../../src/remap/report.ts";
-import type { RemapPreview } from "../../../src/rpc/codec/remap-codec.ts";
 import { formatDuration } from "../duration.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, type Piece, paint, type Span } from "./text.ts";

@@ -8,7 +8,7 @@
  * with a record, have the same id whichever leader publishes them.
  */
 import type { Remap } from "../../api/remap.ts";
-import { remapToText } from "../../remap/report.ts";
+import { remapToText } from "../../api/remap-json.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import type { Outbox } from "./outbox.ts";
 

@@ -2,14 +2,11 @@
  * Reads ended remaps from the stream of remaps, newest first: the leader itself remembers only the newest of them.
  */
 
-import type { ChannelKind } from "../../api/policy.ts";
 import type { Remap } from "../../api/remap.ts";
-import { parseUdpChoice } from "../../api/udp-policy.ts";
+import { remapMessage, remapOfMessage } from "../../api/remap-json.ts";
+import type { Page, RemapQuery } from "../../api/requests.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { type RemapMessage, remapMessage } from "../../events/messages.ts";
 import { parseIpAddress } from "../../flow/address.ts";
-import { parsePort } from "../../flow/port.ts";
-import type { Page, RemapQuery } from "../../rpc/server/coordinator-server.ts";
 import { remapStreamName, remapSubject } from "./remap-feed.ts";
 
 const tokenForm = /^history(?:\.(\d{1,19}))?$/;
@@ -73,54 +70,8 @@ function endedRemap(data: Uint8Array): Remap | undefined {
   if (!/"phase":"(?:completed|aborted)"/.test(text)) return undefined;
   try {
     const parsed = remapMessage.safeParse(JSON.parse(text));
-    return parsed.success ? remapOfMessage(parsed.data) : undefined;
+    return parsed.success ? remapOfMessage(parsed.data, parseIpAddress) : undefined;
   } catch {
     return undefined;
   }
-}
-
-function remapOfMessage(message: RemapMessage): Remap | undefined {
-  const [address, sourcePrivate, targetPrivate] = [message.address, message.sourcePrivate, message.targetPrivate].map(
-    parseIpAddress,
-  );
-  if (address === undefined || sourcePrivate === undefined || targetPrivate === undefined) return undefined;
-  const { id, source, target, phase, requestedBy, flows, policy, channel, error, offline, remarks } = message;
-  const times = Object.entries(message.phaseAt).map(([name, at]) => [name, Date.parse(at)] as const);
-  const udp = policy.udp === undefined ? undefined : parseUdpChoice(policy.udp);
-  return {
-    ...{ id, address, source, sourcePrivate, target, targetPrivate, phase, requestedBy, flows },
-    generation: BigInt(message.generation),
-    phaseAtMs: Object.fromEntries(times),
-    policy: {
-      ...(policy.deadline !== undefined && { deadlineMs: policy.deadline }),
-      onDeadline: policy.onDeadline,
-      lingerMs: policy.linger,
-      unknown: policy.unknown,
-      returnPath: policy.return,
-      channel: policy.channel as ChannelKind | "auto",
-      follow: policy.follow,
-      offlineSource: policy.offlineSource,
-      ...(udp !== undefined && policy.udpIdle !== undefined && { udp: { ...udp, idleMs: policy.udpIdle } }),
-      ...(policy.affinityGrace !== undefined && { clientAffinityMs: policy.affinityGrace }),
-      ...(policy.steer && { steer: policy.steer }),
-      ...(policy.ports && { ports: policy.ports.flatMap((text) => parsePort(text) ?? []) }),
-    },
-    followed: { packets: BigInt(message.followed.packets), bytes: BigInt(message.followed.bytes) },
-    waitingFor: [],
-    ...(message.outcome !== undefined && { outcome: message.outcome }),
-    ...(channel !== undefined && {
-      channel: {
-        kind: channel.kind as ChannelKind,
-        mtu: channel.mtu,
-        provenMtu: channel.provenMtu,
-        ...(channel.reason !== undefined && { reason: channel.reason }),
-        ...(channel.fastPath !== undefined && { fastPathObstacle: channel.fastPathObstacle ?? "" }),
-      },
-    }),
-    ...(message.switchMs !== undefined && { switchMs: message.switchMs }),
-    ...(message.longestSilenceMs !== undefined && { longestSilenceMs: message.longestSilenceMs }),
-    ...(error !== undefined && { error }),
-    ...(offline !== undefined && { offline }),
-    ...(remarks !== undefined && { remarks }),
-  };
 }

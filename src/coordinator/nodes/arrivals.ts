@@ -7,11 +7,11 @@
  */
 
 import type { DetailedError } from "../../api/error.ts";
+import type { RemapOrder } from "../../api/requests.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { instancesOf } from "../../remap/address-remaps.ts";
 import { hasEnded, isFlipped } from "../../remap/phase.ts";
 import { isUnheard } from "../../remap/world.ts";
-import type { RemapOrder } from "../../rpc/server/coordinator-server.ts";
 import { sleep } from "../../runtime/retry.ts";
 import { noLongerLeader } from "../election/leadership.ts";
 import type { Leader } from "../leader.ts";

@@ -1,13 +1,13 @@
 /** The leader's handlers for requests about addresses, instances and gateways. */
 
 import type { BatonError } from "../../api/error.ts";
+import type { AddressQuery, AddressRequest, Page, PageQuery } from "../../api/requests.ts";
 import { accept, type Result, reject } from "../../api/result.ts";
+import type { AddressView, GatewayView, InstanceView } from "../../api/views.ts";
 import { type IpAddress, sortedIpAddresses } from "../../flow/address.ts";
-import { type AddressRequest, type NodeRecord, planAddress } from "../../inventory/inventory.ts";
+import { type NodeRecord, planAddress } from "../../inventory/inventory.ts";
 import { holderOf, placementOf, relayOf } from "../../remap/address-remaps.ts";
 import { hasEnded, isPending } from "../../remap/phase.ts";
-import type { AddressView, GatewayView, InstanceView } from "../../rpc/codec/inventory-codec.ts";
-import type { AddressQuery, Page, PageQuery } from "../../rpc/server/coordinator-server.ts";
 import type { FencedNode } from "../nodes/fenced-node.ts";
 import type { Reconciler } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";

@@ -2,6 +2,7 @@
 
 import type { DetailedError } from "../../api/error.ts";
 import type { Result } from "../../api/result.ts";
+import type { BucketsSet } from "../../api/views.ts";
 import type { Bus } from "../../bus/bus.ts";
 import { announceClusterEvent } from "../../bus/cluster-events.ts";
 import type { IpAddress } from "../../flow/address.ts";
@@ -9,7 +10,6 @@ import type { Layout } from "../../flow/layout.ts";
 import type { Assignment } from "../../placement/assignment.ts";
 import type { EpochLog } from "../../placement/epoch-log.ts";
 import { setBuckets } from "../../placement/operator-buckets.ts";
-import type { BucketsSet } from "../../rpc/codec/layout-codec.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import type { Leader } from "../leader.ts";
 import { createNext, type Next } from "./next-epoch.ts";

@@ -1,6 +1,7 @@
 /** Operators' requests to move or unpin a shard. Each creates the next epoch, or is refused. */
 
 import type { DetailedError } from "../../api/error.ts";
+import type { ShardMove } from "../../api/requests.ts";
 import type { Result } from "../../api/result.ts";
 import type { Bus } from "../../bus/bus.ts";
 import { announceClusterEvent } from "../../bus/cluster-events.ts";
@@ -10,7 +11,6 @@ import type { EpochLog } from "../../placement/epoch-log.ts";
 import { type Moved, moveShard, trackersOf, unpinShard } from "../../placement/operator-move.ts";
 import type { PeerReport } from "../../placement/peers.ts";
 import { isCaughtUp } from "../../placement/replica-phase.ts";
-import type { ShardMove } from "../../rpc/server/coordinator-server.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import { livingTrackers } from "./candidates.ts";
 import { createNext, type Next } from "./next-epoch.ts";

@@ -9,9 +9,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { errorCodes } from "../../api/error.ts";
+import { storedPort } from "../../api/option.ts";
+import { channelKindWords, storedPolicy } from "../../api/policy.ts";
 import { hookOutcomes, remapPhases } from "../../api/remap.ts";
 import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
-import { type Port, parsePort } from "../../flow/port.ts";
 import type { InventoryEntry } from "../../inventory/inventory.ts";
 import { type RemapRecord, switchStages } from "../../remap/record.ts";
 import type { StoredAudit } from "../dependencies.ts";
@@ -30,9 +31,8 @@ const big = z
   .transform(BigInt);
 const count = z.int().min(0);
 const text = z.string().max(4_096);
-const port = z.custom<Port>((value) => typeof value === "string" && parsePort(value) === value, "expected a port");
 const place = { instance: text, private: address };
-const channelKind = z.enum(["direct", "vxlan", "ipip", "gre", "wireguard", "ssh"]);
+const channelKind = z.enum(channelKindWords);
 const endOutcome = z.enum(["completed", "cut", "source-lost", "target-lost"]);
 const error = z.strictObject({ code: z.enum(errorCodes), message: text });
 
@@ -56,27 +56,6 @@ const phase = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("aborting"), why: error }),
   z.strictObject({ kind: z.literal("aborted"), why: error }),
 ]);
-
-const policy = z.strictObject({
-  deadlineMs: z.exactOptional(count),
-  onDeadline: z.enum(["cut", "wait", "keep"]),
-  lingerMs: count,
-  unknown: z.enum(["follow", "drop", "reset"]),
-  returnPath: z.enum(["channel", "direct"]),
-  channel: z.enum(["auto", ...channelKind.options]),
-  follow: z.boolean(),
-  offlineSource: z.boolean(),
-  udp: z.exactOptional(
-    z.strictObject({
-      idleMs: count,
-      flows: z.enum(["follow", "move"]),
-      exceptPorts: z.array(z.int().min(1).max(65_535)),
-    }),
-  ),
-  clientAffinityMs: z.exactOptional(count),
-  steer: z.exactOptional(z.literal("source")),
-  ports: z.exactOptional(z.array(port).min(1)),
-});
 
 const ownerLink = z.strictObject({
   remap: text,
@@ -110,7 +89,7 @@ const remapRecord: z.ZodType<RemapRecord> = z.strictObject({
   generation: big,
   relay: z.exactOptional(z.strictObject({ ...place, generation: big })),
   requestedBy: text,
-  policy,
+  policy: storedPolicy,
   owners: z.array(ownerLink),
   phase,
   phaseAtMs: z.partialRecord(z.enum(remapPhases), z.number()),
@@ -139,7 +118,7 @@ const inventoryEntry: z.ZodType<InventoryEntry> = z.discriminatedUnion("kind", [
       address,
       ...place,
       generation: big,
-      ports: z.exactOptional(z.array(z.strictObject({ port, ...place })).min(1)),
+      ports: z.exactOptional(z.array(z.strictObject({ port: storedPort, ...place })).min(1)),
     }),
   }),
   z.strictObject({ kind: z.literal("address-removed"), address, generation: big }),

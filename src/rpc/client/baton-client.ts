@@ -9,8 +9,19 @@ import type { ErrorCode } from "../../api/error.ts";
 import { hasReached, type RemapGoal } from "../../api/goal.ts";
 import { type EndingOrder, remapBack, showsEffect } from "../../api/order-effect.ts";
 import type { RemapPolicy } from "../../api/policy.ts";
-import type { Remap } from "../../api/remap.ts";
+import { optionsToConfirm } from "../../api/policy.ts";
+import type { Remap, RemapPreview } from "../../api/remap.ts";
+import type { CreateRemapRequest, FlowFilter, RemapFilter, RemapRequest } from "../../api/requests.ts";
 import type { Result } from "../../api/result.ts";
+import type {
+  AddressView,
+  BucketsSet,
+  GatewayView,
+  InstanceView,
+  MemberView,
+  ShardsView,
+  ShardView,
+} from "../../api/views.ts";
 import { Identity } from "../../authority/identity.ts";
 import { parseIpAddress, sortedIpAddresses } from "../../flow/address.ts";
 import type { Flow } from "../../flow/flow.ts";
@@ -18,27 +29,13 @@ import { ClusterServiceClient } from "../../gen/baton/v1/cluster.ts";
 import { InventoryServiceClient } from "../../gen/baton/v1/inventory.ts";
 import { RemapServiceClient } from "../../gen/baton/v1/remap.ts";
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
-import {
-  addressShardsFromProto,
-  type MemberView,
-  memberFromProto,
-  type ShardsView,
-  type ShardView,
-  shardFromProto,
-} from "../codec/cluster-codec.ts";
+import { addressShardsFromProto, memberFromProto, shardFromProto } from "../codec/cluster-codec.ts";
 import { decode, readList, readName, readPresent } from "../codec/fields.ts";
 import { readFlow } from "../codec/flow-codec.ts";
-import {
-  type AddressView,
-  addressFromProto,
-  type GatewayView,
-  gatewayFromProto,
-  type InstanceView,
-  instanceFromProto,
-} from "../codec/inventory-codec.ts";
-import type { BucketsSet } from "../codec/layout-codec.ts";
+import { addressFromProto, gatewayFromProto, instanceFromProto } from "../codec/inventory-codec.ts";
 import { readLayout } from "../codec/layout-codec.ts";
-import { policyRequestToProto, previewFromProto, type RemapPreview, remapFromProto } from "../codec/remap-codec.ts";
+import { policyRequestToProto } from "../codec/policy-codec.ts";
+import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
 import { nodesMax, remapsPerPageMax } from "../limits.ts";
 import type { ClientConstructor, TlsOptions, UnaryMethodName, UnaryTypes } from "./client.ts";
 import { CallFailed, Failover, withUnknownOutcome } from "./failover.ts";
@@ -66,35 +63,6 @@ export interface CallOptions {
    * but a client gives up when no coordinator can be reached, and after 45 s without a leader.
    */
   readonly timeoutMs?: number;
-}
-
-export interface RemapRequest {
-  /** Public address. */
-  readonly address: string;
-  /** Name of the instance that receives it. */
-  readonly target: string;
-  /** The coordinator replaces omitted fields by its defaults. */
-  readonly policy?: Partial<RemapPolicy>;
-}
-
-export interface CreateRemapRequest extends RemapRequest {
-  /** A request with the key of an earlier one returns the remap of that one. Default: a random key. */
-  readonly idempotencyKey?: string;
-}
-
-export interface RemapFilter {
-  readonly address?: string;
-  readonly openOnly?: boolean;
-  /** Maximum number of remaps. Default: 1000. With a higher one, the cluster also reads its history. */
-  readonly limit?: number;
-}
-
-export interface FlowFilter {
-  readonly address: string;
-  readonly owner?: string;
-  readonly peer?: string;
-  /** Maximum number of flows. Default: no limit. */
-  readonly limit?: number;
 }
 
 /** Addresses or instances that one call asks for. */
@@ -136,7 +104,7 @@ export class BatonClient implements Disposable {
   }
 
   async createRemap(request: CreateRemapRequest, options?: CallOptions): Promise<Remap> {
-    if (changesRoute(request.policy)) await this.previewRemap(request, options);
+    if (optionsToConfirm(request.policy ?? {}).length > 0) await this.previewRemap(request, options);
     const idempotencyKey = request.idempotencyKey ?? randomUUID();
     const message = { ...this.#messageOf(request), idempotencyKey, requestedBy: this.#requestedBy };
     return valid(remapFromProto(await this.#change(RemapServiceClient, "createRemap", message, options)));
@@ -146,9 +114,8 @@ export class BatonClient implements Disposable {
   async previewRemap(request: RemapRequest, options?: CallOptions): Promise<RemapPreview> {
     const answer = await this.#ask(RemapServiceClient, "previewRemap", this.#messageOf(request), options);
     const preview = valid(previewFromProto(answer));
-    if (changesRoute(preview.policy) || !changesRoute(request.policy)) return preview;
-    const message = "the leading coordinator's version supports neither --steer source nor --port: upgrade it";
-    throw new CallFailed({ code: "UNSUPPORTED", message, grpcCode: status.UNIMPLEMENTED, details: {}, stated: false });
+    expectKnownOptions(request.policy, preview.policy);
+    return preview;
   }
 
   async getRemap(id: string, options?: CallOptions): Promise<Remap> {
@@ -424,9 +391,12 @@ async function removed(removal: Promise<unknown>, gone: ErrorCode): Promise<void
   }
 }
 
-/** A coordinator of version 0.1.0 would ignore these options, and move the whole address at the gateways. */
-function changesRoute(policy: Partial<RemapPolicy> | undefined): boolean {
-  return policy?.steer === "source" || (policy?.ports ?? []).length > 0;
+/** `understood`: the policy in the coordinator's answer. */
+function expectKnownOptions(requested: Partial<RemapPolicy> | undefined, understood: RemapPolicy): void {
+  const lacking = optionsToConfirm(requested ?? {}).filter((name) => understood[name] === undefined);
+  if (lacking.length === 0) return;
+  const message = `the leading coordinator's version does not support the option ${lacking.join(" or ")}: upgrade it`;
+  throw new CallFailed({ code: "UNSUPPORTED", message, grpcCode: status.UNIMPLEMENTED, details: {}, stated: false });
 }
 
 export function defaultRequester(): string {

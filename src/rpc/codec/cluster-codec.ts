@@ -1,17 +1,17 @@
 /** Converts the members and shards of ClusterService to and from protobuf messages. */
 
 import type { Result } from "../../api/result.ts";
-import type { IpAddress } from "../../flow/address.ts";
+import type { AddressShardsView, MemberView, ShardView } from "../../api/views.ts";
 import { shardsMax } from "../../flow/events.ts";
-import { bucketsMax, type Layout } from "../../flow/layout.ts";
+import { bucketsMax } from "../../flow/layout.ts";
 import {
   type AddressShards as AddressShardsMessage,
   type Member as MemberMessage,
   MemberState,
   type Shard as ShardMessage,
 } from "../../gen/baton/v1/cluster.ts";
-import { type HostingReadiness, readinessOf } from "../../placement/candidate.ts";
-import { type ReplicaPhase, replicaPhases } from "../../placement/replica-phase.ts";
+import { readinessOf } from "../../placement/candidate.ts";
+import { replicaPhases } from "../../placement/replica-phase.ts";
 import { readEnum } from "./enums.ts";
 import {
   decode,
@@ -35,45 +35,6 @@ const memberStates = {
   dead: MemberState.DEAD,
   left: MemberState.LEFT,
 } as const;
-
-export interface MemberView {
-  readonly name: string;
-  readonly roles: readonly string[];
-  readonly address: string;
-  readonly state: keyof typeof memberStates;
-  /** 0 to 1. */
-  readonly load: number;
-  /** Absent: the member can't hold shards. */
-  readonly hosting?: HostingReadiness;
-}
-
-export interface ShardView {
-  readonly shard: number;
-  readonly primary: string;
-  /** Absent: the shard has one copy. */
-  readonly standby?: string;
-  readonly epoch: bigint;
-  /** Messages that the primary has not applied yet. */
-  readonly lag: number;
-  /** Flows of the copy that answers. */
-  readonly flows: number;
-  readonly complete: boolean;
-  /** Phase of the primary's copy; "away" if its tracker does not answer. */
-  readonly state: ReplicaPhase | "away";
-  readonly pinned: boolean;
-}
-
-/** An address with more than one bucket, or whose flows are moving to other buckets. */
-export interface AddressShardsView {
-  readonly address: IpAddress;
-  readonly layout: Layout;
-  readonly shards: readonly number[];
-}
-
-export interface ShardsView {
-  readonly shards: readonly ShardView[];
-  readonly addresses: readonly AddressShardsView[];
-}
 
 const shardStates: readonly ShardView["state"][] = [...replicaPhases, "away"];
 

@@ -3,7 +3,6 @@
 import type { ErrorCode as ErrorCodeWord } from "../../api/error.ts";
 import type {
   ChannelKind as ChannelKindWord,
-  OnDeadline as OnDeadlineWord,
   ReturnPath as ReturnPathWord,
   UnknownPolicy as UnknownPolicyWord,
 } from "../../api/policy.ts";
@@ -13,11 +12,9 @@ import {
   ChannelKind,
   ErrorCode,
   HookOutcome,
-  OnDeadline,
   RemapOutcome,
   RemapPhase,
   ReturnPath,
-  Steering,
   UnknownPolicy,
 } from "../../gen/baton/v1/remap.ts";
 import type { Egress as EgressWord } from "../../node/state.ts";
@@ -35,8 +32,6 @@ export const egressKinds: Record<EgressWord["kind"], Egress> = {
   relayed: Egress.RELAYED,
 };
 
-export const steerings: Record<"gateway" | "source", Steering> = { gateway: Steering.GATEWAY, source: Steering.SOURCE };
-
 export const unknownPolicies: Record<UnknownPolicyWord, UnknownPolicy> = {
   follow: UnknownPolicy.FOLLOW,
   drop: UnknownPolicy.DROP,
@@ -50,11 +45,6 @@ export const channelKinds: Record<ChannelKindWord, ChannelKind> = {
   gre: ChannelKind.GRE,
   wireguard: ChannelKind.WIREGUARD,
   ssh: ChannelKind.SSH,
-};
-
-export const channelChoices: Record<ChannelKindWord | "auto", ChannelKind> = {
-  ...channelKinds,
-  auto: ChannelKind.AUTO,
 };
 
 export const phases: Record<RemapPhaseWord, RemapPhase> = {
@@ -74,12 +64,6 @@ export const outcomes: Record<RemapOutcomeWord, RemapOutcome> = {
   "source-lost": RemapOutcome.SOURCE_LOST,
   "target-lost": RemapOutcome.TARGET_LOST,
   aborted: RemapOutcome.ABORTED,
-};
-
-export const onDeadlines: Record<OnDeadlineWord, OnDeadline> = {
-  cut: OnDeadline.CUT,
-  wait: OnDeadline.WAIT,
-  keep: OnDeadline.KEEP,
 };
 
 export const returnPaths: Record<ReturnPathWord, ReturnPath> = {

@@ -1,53 +1,16 @@
 /** Converts the addresses, instances and gateways of InventoryService to and from protobuf messages. */
 
 import type { Result } from "../../api/result.ts";
-import type { IpAddress } from "../../flow/address.ts";
+import type { AddressView, GatewayView, InstanceView } from "../../api/views.ts";
 import { portsPerAddressMax } from "../../flow/port.ts";
 import type {
   Address as AddressMessage,
   Gateway as GatewayMessage,
   Instance as InstanceMessage,
 } from "../../gen/baton/v1/inventory.ts";
-import type { AddressRecord } from "../../inventory/inventory.ts";
 import { addressesMax, addressesPerDeviceMax } from "../limits.ts";
 import { decode, readAddress, readCount, readId, readList, readName, readText, readTroubles } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
-
-export interface AddressView extends AddressRecord {
-  /** Instance to which the gateways send the address, and which passes it on. */
-  readonly relay?: string;
-  /** Id of the remap in progress. */
-  readonly remap?: string;
-}
-
-export interface InstanceView {
-  readonly name: string;
-  readonly privateAddresses: readonly IpAddress[];
-  /** Public addresses mapped to it. */
-  readonly addresses: readonly IpAddress[];
-  readonly connected: boolean;
-  /** Milliseconds since the Unix epoch; absent if it was never connected. */
-  readonly lastSeenMs?: number;
-  readonly version: string;
-  /** Why the coordinator sends it no states; absent if it does. */
-  readonly heldBack?: string;
-  /** Conditions that an operator should mend, in words. */
-  readonly troubles?: readonly string[];
-  /** Trackers may not know all connections of the instance. */
-  readonly flowsUnknown?: boolean;
-}
-
-export interface GatewayView {
-  readonly name: string;
-  readonly connected: boolean;
-  readonly lastSeenMs?: number;
-  readonly version: string;
-  /** The gateway has applied the newest address table. */
-  readonly current: boolean;
-  /** Why the coordinator sends it no states; absent if it does. */
-  readonly heldBack?: string;
-  readonly troubles?: readonly string[];
-}
 
 export function addressToProto(view: AddressView): AddressMessage {
   const { private: privateAddress, remap = "", relay = "", ports = [], ...same } = view;

@@ -17,11 +17,6 @@ import type {
 import type { AddressShard } from "../../gen/baton/v1/tracker.ts";
 import { FieldFault, readAddress, readInteger, readList, readPresent } from "./fields.ts";
 
-export interface BucketsSet {
-  readonly epoch: bigint;
-  readonly layout: Layout;
-}
-
 export function layoutToProto({ buckets, generation, before = 0 }: Layout): BucketLayoutMessage {
   return { buckets, generation, before };
 }

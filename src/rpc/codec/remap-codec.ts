@@ -1,7 +1,6 @@
 /** Converts remaps, policies and previews to and from protobuf messages. */
 
 import type { BatonError } from "../../api/error.ts";
-import { defaultPolicy, type RemapPolicy } from "../../api/policy.ts";
 import type { OfflineReport } from "../../api/remap.ts";
 import {
   type MtuVerdict,
@@ -9,39 +8,31 @@ import {
   type RemapChannel,
   type RemapFlows,
   type RemapPhase,
+  type RemapPreview,
   remapPhases,
 } from "../../api/remap.ts";
 import type { Result } from "../../api/result.ts";
-import type { IpAddress } from "../../flow/address.ts";
 import type {
   RemapChannel as RemapChannelMessage,
   RemapError as RemapErrorMessage,
   Remap as RemapMessage,
-  RemapPolicy as RemapPolicyMessage,
-  RemapPolicyRequest as RemapPolicyRequestMessage,
   RemapPreview as RemapPreviewMessage,
 } from "../../gen/baton/v1/remap.ts";
 import { waitingForMax } from "../limits.ts";
 import {
-  channelChoices,
   channelKinds,
   errorCodeNumbers,
   hookOutcomeNumbers,
-  onDeadlines,
   outcomes,
   phases,
   readEnum,
   readOptionalEnum,
-  returnPaths,
-  steerings,
-  unknownPolicies,
 } from "./enums.ts";
 import {
   decode,
   readAddress,
   readCount,
   readDecimal,
-  readDuration,
   readId,
   readInteger,
   readList,
@@ -50,85 +41,11 @@ import {
   readText,
 } from "./fields.ts";
 import { readMtu } from "./node-codec.ts";
-import { readPorts } from "./port-codec.ts";
-import { readUdpPolicy, udpPolicyToProto } from "./udp-policy.ts";
+import { policyToProto, readPolicy } from "./policy-codec.ts";
 
 const refusalsMax = 100;
 const remarksMax = 100;
 const packetBytesMax = 65_535;
-
-/** The expected effect of a remap. */
-export interface RemapPreview {
-  readonly address: IpAddress;
-  readonly source: string;
-  readonly target: string;
-  /** Absent if the target has no free private address. */
-  readonly targetPrivate?: IpAddress;
-  readonly policy: RemapPolicy;
-  /** Absent if no channel is possible. */
-  readonly channel?: RemapChannel;
-  readonly flows: number;
-  readonly medianAgeMs?: number;
-  readonly oldestAgeMs?: number;
-  /** All reasons for which the remap would be refused; empty if it would start. */
-  readonly refusals: readonly BatonError[];
-  /** Absent if no path between the two instances is known. */
-  readonly mtu?: MtuVerdict;
-  /** Further remarks for the operator. */
-  readonly remarks?: readonly string[];
-}
-
-function policyToProto(policy: RemapPolicy): RemapPolicyMessage {
-  return {
-    deadlineMs: policy.deadlineMs === undefined ? undefined : BigInt(policy.deadlineMs),
-    onDeadline: onDeadlines[policy.onDeadline],
-    lingerMs: BigInt(policy.lingerMs),
-    unknown: unknownPolicies[policy.unknown],
-    returnPath: returnPaths[policy.returnPath],
-    channel: channelChoices[policy.channel],
-    follow: policy.follow,
-    offlineSource: policy.offlineSource,
-    udp: policy.udp && udpPolicyToProto(policy.udp),
-    clientAffinityMs: policy.clientAffinityMs === undefined ? undefined : BigInt(policy.clientAffinityMs),
-    ...routeToProto(policy),
-  };
-}
-
-/** The coordinator replaces omitted fields by its defaults. */
-export function policyRequestToProto(policy: Partial<RemapPolicy>): RemapPolicyRequestMessage {
-  return {
-    deadlineMs: policy.deadlineMs === undefined ? undefined : BigInt(policy.deadlineMs),
-    onDeadline: policy.onDeadline === undefined ? 0 : onDeadlines[policy.onDeadline],
-    lingerMs: policy.lingerMs === undefined ? undefined : BigInt(policy.lingerMs),
-    unknown: policy.unknown === undefined ? 0 : unknownPolicies[policy.unknown],
-    returnPath: policy.returnPath === undefined ? 0 : returnPaths[policy.returnPath],
-    channel: policy.channel === undefined ? 0 : channelChoices[policy.channel],
-    follow: policy.follow,
-    offlineSource: policy.offlineSource ?? false,
-    udp: policy.udp && udpPolicyToProto(policy.udp),
-    clientAffinityMs: policy.clientAffinityMs === undefined ? undefined : BigInt(policy.clientAffinityMs),
-    ...routeToProto(policy),
-  };
-}
-
-/** The requested policy, completed by defaults. Throws a {@link FieldFault}. */
-export function readPolicyRequest(message: RemapPolicyRequestMessage | undefined): RemapPolicy {
-  if (message === undefined) return defaultPolicy;
-  return {
-    ...readDeadline(message.deadlineMs),
-    onDeadline: readOptionalEnum("policy.on_deadline", onDeadlines, message.onDeadline) ?? defaultPolicy.onDeadline,
-    lingerMs:
-      message.lingerMs === undefined ? defaultPolicy.lingerMs : readDuration("policy.linger_ms", message.lingerMs),
-    unknown: readOptionalEnum("policy.unknown", unknownPolicies, message.unknown) ?? defaultPolicy.unknown,
-    returnPath: readOptionalEnum("policy.return_path", returnPaths, message.returnPath) ?? defaultPolicy.returnPath,
-    channel: readOptionalEnum("policy.channel", channelChoices, message.channel) ?? defaultPolicy.channel,
-    follow: message.follow ?? defaultPolicy.follow,
-    offlineSource: message.offlineSource,
-    ...(message.udp !== undefined && { udp: readUdpPolicy("policy.udp", message.udp) }),
-    ...readAffinity(message.clientAffinityMs),
-    ...readRoute(message),
-  };
-}
 
 export function remapToProto(remap: Remap): RemapMessage {
   const { flows } = remap;
@@ -253,44 +170,6 @@ function channelToProto(channel: RemapChannel): RemapChannelMessage {
 
 function errorToProto({ code, message }: BatonError): RemapErrorMessage {
   return { code: errorCodeNumbers[code], message };
-}
-
-function readPolicy(message: RemapPolicyMessage): RemapPolicy {
-  return {
-    ...readDeadline(message.deadlineMs),
-    onDeadline: readEnum("policy.on_deadline", onDeadlines, message.onDeadline),
-    lingerMs: readDuration("policy.linger_ms", message.lingerMs),
-    unknown: readEnum("policy.unknown", unknownPolicies, message.unknown),
-    returnPath: readEnum("policy.return_path", returnPaths, message.returnPath),
-    channel: readEnum("policy.channel", channelChoices, message.channel),
-    follow: message.follow,
-    offlineSource: message.offlineSource,
-    ...(message.udp !== undefined && { udp: readUdpPolicy("policy.udp", message.udp) }),
-    ...readAffinity(message.clientAffinityMs),
-    ...readRoute(message),
-  };
-}
-
-function routeToProto({ steer, ports = [] }: Partial<RemapPolicy>): Pick<RemapPolicyMessage, "steer" | "ports"> {
-  return { steer: steer === undefined ? 0 : steerings[steer], ports: [...ports] };
-}
-
-function readRoute({
-  steer,
-  ports,
-}: Pick<RemapPolicyMessage, "steer" | "ports">): Pick<RemapPolicy, "steer" | "ports"> {
-  return {
-    ...(readOptionalEnum("policy.steer", steerings, steer) === "source" && { steer: "source" }),
-    ...(ports.length > 0 && { ports: readPorts("policy.ports", ports) }),
-  };
-}
-
-function readDeadline(deadlineMs: bigint | undefined): Pick<RemapPolicy, "deadlineMs"> {
-  return deadlineMs === undefined ? {} : { deadlineMs: readDuration("policy.deadline_ms", deadlineMs) };
-}
-
-function readAffinity(ms: bigint | undefined): Pick<RemapPolicy, "clientAffinityMs"> {
-  return ms === undefined ? {} : { clientAffinityMs: readDuration("policy.client_affinity_ms", ms) };
 }
 
 function readChannel(field: string, message: RemapChannelMessage): RemapChannel {

@@ -3,9 +3,19 @@
  * NodeService is in node-stream.ts, TrackerService in coordinator-flows.ts.
  */
 
-import type { RemapPolicy } from "../../api/policy.ts";
-import type { Remap } from "../../api/remap.ts";
+import type { Remap, RemapPreview } from "../../api/remap.ts";
+import type {
+  AddressQuery,
+  AddressRequest,
+  MoveRequest,
+  Page,
+  PageQuery,
+  RemapOrder,
+  RemapQuery,
+  ShardMove,
+} from "../../api/requests.ts";
 import type { Result } from "../../api/result.ts";
+import type { AddressView, BucketsSet, GatewayView, InstanceView, MemberView, ShardsView } from "../../api/views.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { shardsMax } from "../../flow/events.ts";
 import { bucketsMax } from "../../flow/layout.ts";
@@ -16,13 +26,7 @@ import {
   type ListInstancesRequest,
 } from "../../gen/baton/v1/inventory.ts";
 import { type ListRemapsRequest, type Remap as RemapMessage, RemapServiceService } from "../../gen/baton/v1/remap.ts";
-import {
-  addressShardsToProto,
-  type MemberView,
-  memberToProto,
-  type ShardsView,
-  shardToProto,
-} from "../codec/cluster-codec.ts";
+import { addressShardsToProto, memberToProto, shardToProto } from "../codec/cluster-codec.ts";
 import {
   decode,
   FieldFault,
@@ -33,26 +37,13 @@ import {
   readName,
   readText,
 } from "../codec/fields.ts";
-import {
-  type AddressView,
-  addressToProto,
-  type GatewayView,
-  gatewayToProto,
-  type InstanceView,
-  instanceToProto,
-} from "../codec/inventory-codec.ts";
-import type { BucketsSet } from "../codec/layout-codec.ts";
+import { addressToProto, gatewayToProto, instanceToProto } from "../codec/inventory-codec.ts";
 import { layoutToProto } from "../codec/layout-codec.ts";
-import { previewToProto, type RemapPreview, readPolicyRequest, remapToProto } from "../codec/remap-codec.ts";
+import { readPolicy } from "../codec/policy-codec.ts";
+import { previewToProto, remapToProto } from "../codec/remap-codec.ts";
 import { addressesMax, nodesMax, remapsPerPageMax } from "../limits.ts";
 import { type OnBug, streamHandler, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
-
-export interface MoveRequest {
-  readonly address: IpAddress;
-  readonly target: string;
-  readonly policy: RemapPolicy;
-}
 
 /** The calls that a coordinator implements. Refusals are returned, not thrown. */
 export interface CoordinatorApi {
@@ -82,44 +73,6 @@ export interface CoordinatorApi {
     requestedBy: string,
     signal: AbortSignal,
   ): Promise<Result<BucketsSet>>;
-}
-
-export interface PageQuery {
-  /** 0: everything at once. */
-  readonly pageSize: number;
-  /** {@link Page.nextPageToken} of the previous page; empty: the first page. */
-  readonly pageToken: string;
-}
-
-export interface Page<T> {
-  readonly items: readonly T[];
-  /** Empty: this is the last page. */
-  readonly nextPageToken: string;
-}
-
-export interface AddressQuery extends PageQuery {
-  /** Empty: addresses of all instances. */
-  readonly instance: string;
-}
-
-export interface RemapQuery extends PageQuery {
-  readonly address: IpAddress | undefined;
-  readonly openOnly: boolean;
-}
-
-export type ShardMove =
-  | { readonly kind: "move"; readonly shard: number; readonly to: string }
-  | { readonly kind: "unpin"; readonly shard: number };
-
-export type RemapOrder =
-  | { readonly kind: "abort" | "cut" | "release" }
-  /** Milliseconds from now; absent: no deadline. */
-  | { readonly kind: "deadline"; readonly deadlineMs?: number };
-
-export interface AddressRequest {
-  readonly address: IpAddress;
-  readonly instance: string;
-  readonly private?: IpAddress;
 }
 
 export function coordinatorServices(api: CoordinatorApi, onBug: OnBug): readonly Service[] {
@@ -322,14 +275,14 @@ function handlers(onBug: OnBug) {
 type RequestMessage = {
   readonly address: string;
   readonly target: string;
-  readonly policy?: Parameters<typeof readPolicyRequest>[0];
+  readonly policy?: Parameters<typeof readPolicy>[0];
 };
 
 function readRequest(request: RequestMessage): MoveRequest {
   return {
     address: readAddress("address", request.address),
     target: readName("target", request.target),
-    policy: readPolicyRequest(request.policy),
+    policy: readPolicy(request.policy),
   };
 }
 

@@ -18,6 +18,15 @@ describe("the check of imports", () => {
     expect(faults("src/remap/machine.ts", text)).toHaveLength(1);
   });
 
+  it.each([
+    ['import { familyOf } from "../flow/address.ts";', 1],
+    ['import { type IpAddress } from "../flow/address.ts";', 1],
+    ['import type { IpAddress } from "../flow/address.ts";', 0],
+  ])("forbids src/api to load a module of Node.js through another file: %s", (text, count) => {
+    const address = { path: "src/flow/address.ts", text: 'import { isIPv4 } from "node:net";' };
+    expect(findViolations([{ path: "src/api/views.ts", text }, address])).toHaveLength(count);
+  });
+
   it("reports the line of a violation", () => {
     const text = 'import { a } from "./a.ts";\nimport { readFileSync } from "node:fs";\n';
     expect(faults("src/flow/flow.ts", text)).toEqual([

@@ -1,7 +1,7 @@
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { remapToText } from "../../../src/remap/report.ts";
+import { remapToText } from "../../../src/api/remap-json.ts";
 import { freePort } from "../../support/nats-server.ts";
 import { socketDirectory } from "../rpc/fake-remaps.ts";
 import { abortedRemap, cutRemap, drainingRemap, freshRemap, ip } from "../rpc/remap-samples.ts";

@@ -1,11 +1,11 @@
 /** `baton evacuate` as a process. It reads the lists of a real leader, which has simulated nodes. */
 import { expect, test } from "vitest";
 import type { RemapPolicy } from "../../../src/api/policy.ts";
+import type { AddressQuery, RemapQuery } from "../../../src/api/requests.ts";
 import { InventoryServiceService } from "../../../src/gen/baton/v1/inventory.ts";
 import { RemapServiceService } from "../../../src/gen/baton/v1/remap.ts";
 import { addressToProto, instanceToProto } from "../../../src/rpc/codec/inventory-codec.ts";
 import { remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
-import type { AddressQuery, RemapQuery } from "../../../src/rpc/server/coordinator-server.ts";
 import { streamHandler, unaryHandler } from "../../../src/rpc/server/handler.ts";
 import { serveGrpc } from "../../../src/rpc/server/server.ts";
 import { type FakeCluster, publicA } from "../../support/fake-cluster.ts";

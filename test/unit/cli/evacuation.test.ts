@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { planEvacuation } from "../../../services/cli/evacuation/plan.ts";
 import { progressLines } from "../../../services/cli/render/evacuation.ts";
-import type { InstanceView } from "../../../src/rpc/codec/inventory-codec.ts";
+import type { InstanceView } from "../../../src/api/views.ts";
 import { ip } from "../dataplane/gateway-states.ts";
 import { drainingRemap, freshRemap } from "../rpc/remap-samples.ts";
 

@@ -1,8 +1,9 @@
 /** A coordinator in the test's process that returns the values of a test and records all requests. */
 
 import type { DetailedError } from "../../../src/api/error.ts";
-import type { Remap } from "../../../src/api/remap.ts";
+import type { Remap, RemapPreview } from "../../../src/api/remap.ts";
 import type { Result } from "../../../src/api/result.ts";
+import type { InstanceView } from "../../../src/api/views.ts";
 import { parseIpAddress } from "../../../src/flow/address.ts";
 import type { Flow } from "../../../src/flow/flow.ts";
 import { ClusterServiceService, type MoveShardRequest } from "../../../src/gen/baton/v1/cluster.ts";
@@ -11,13 +12,8 @@ import { type CreateRemapRequest, RemapServiceService } from "../../../src/gen/b
 import { type ListFlowsRequest, TrackerServiceService } from "../../../src/gen/baton/v1/tracker.ts";
 import { addressShardsToProto, memberToProto, shardToProto } from "../../../src/rpc/codec/cluster-codec.ts";
 import { flowToProto } from "../../../src/rpc/codec/flow-codec.ts";
-import {
-  addressToProto,
-  gatewayToProto,
-  type InstanceView,
-  instanceToProto,
-} from "../../../src/rpc/codec/inventory-codec.ts";
-import { previewToProto, type RemapPreview, remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
+import { addressToProto, gatewayToProto, instanceToProto } from "../../../src/rpc/codec/inventory-codec.ts";
+import { previewToProto, remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
 import { type CallContext, Refusal, streamHandler, unaryHandler } from "../../../src/rpc/server/handler.ts";
 import { type GrpcServer, serveGrpc } from "../../../src/rpc/server/server.ts";
 import { freshRemap, ip, startMs } from "../rpc/remap-samples.ts";

@@ -4,8 +4,7 @@ import { previewDetails, previewJson, remapDetails, remapTable } from "../../../
 import { type Line, renderLines } from "../../../services/cli/render/text.ts";
 import { hasReached } from "../../../src/api/goal.ts";
 import { defaultPolicy } from "../../../src/api/policy.ts";
-import type { Remap } from "../../../src/api/remap.ts";
-import type { RemapPreview } from "../../../src/rpc/codec/remap-codec.ts";
+import type { Remap, RemapPreview } from "../../../src/api/remap.ts";
 import { abortedRemap, cutRemap, drainingRemap, freshRemap, ip, startMs } from "../rpc/remap-samples.ts";
 
 const plainText = { colours: false, width: 0 };

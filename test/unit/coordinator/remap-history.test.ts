@@ -1,9 +1,9 @@
 /** Remaps that the leader has forgotten, and that only the stream has. */
 import { beforeEach, expect, test } from "vitest";
 import type { Remap } from "../../../src/api/remap.ts";
+import { remapToText } from "../../../src/api/remap-json.ts";
 import { remapStreamName, remapSubject } from "../../../src/coordinator/events/remap-feed.ts";
 import { ClusterCalls, type ClusterCallsOptions } from "../../../src/coordinator/requests/cluster-calls.ts";
-import { remapToText } from "../../../src/remap/report.ts";
 import type { CoordinatorApi } from "../../../src/rpc/server/coordinator-server.ts";
 import { Refusal } from "../../../src/rpc/server/handler.ts";
 import { MemoryBus } from "../../support/memory-bus.ts";

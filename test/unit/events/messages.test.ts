@@ -1,15 +1,14 @@
 /** The published schemas describe the messages that the coordinators write. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { remapMessage, remapToJson } from "../../../src/api/remap-json.ts";
 import {
   auditMessage,
   clusterMessage,
   isKnownClusterEvent,
   jsonSchemaOf,
   publishedSchemas,
-  remapMessage,
 } from "../../../src/events/messages.ts";
-import { remapToJson } from "../../../src/remap/report.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { abortedRemap, cutRemap, drainingRemap, freshRemap } from "../rpc/remap-samples.ts";
 

@@ -1,21 +1,14 @@
 import { describe, expect, it } from "vitest";
 import { errorCodes } from "../../../src/api/error.ts";
 import { defaultPolicy, type RemapPolicy } from "../../../src/api/policy.ts";
+import type { RemapPreview } from "../../../src/api/remap.ts";
 import { Remap as RemapMessage } from "../../../src/gen/baton/v1/remap.ts";
 import { decode } from "../../../src/rpc/codec/fields.ts";
-import {
-  policyRequestToProto,
-  previewFromProto,
-  previewToProto,
-  type RemapPreview,
-  readPolicyRequest,
-  remapFromProto,
-  remapToProto,
-} from "../../../src/rpc/codec/remap-codec.ts";
+import { policyRequestToProto, readPolicy } from "../../../src/rpc/codec/policy-codec.ts";
+import { previewFromProto, previewToProto, remapFromProto, remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
 import { abortedRemap, cutRemap, drainingRemap, freshRemap, ip } from "./remap-samples.ts";
 
-const decodePolicyRequest = (message: Parameters<typeof readPolicyRequest>[0]) =>
-  decode(() => readPolicyRequest(message));
+const decodePolicyRequest = (message: Parameters<typeof readPolicy>[0]) => decode(() => readPolicy(message));
 
 const unusual: RemapPolicy = {
   deadlineMs: 0,

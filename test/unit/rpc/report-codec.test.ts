@@ -91,19 +91,19 @@ describe("a node's report", () => {
     expect(helloFromProto({ ...helloToProto(hello), name: "" })).toMatchObject({ ok: false });
     expect(helloFromProto({ ...helloToProto(hello), kind: 0 })).toEqual({
       ok: false,
-      message: "kind: expected one of agent, gateway, found 0",
+      error: "kind: expected one of agent, gateway, found 0",
     });
     const device = { name: "eth0", linkAddress: Buffer.alloc(0), mtu: 1500, addresses: ["10.77.0.11"] };
     expect(helloFromProto({ ...helloToProto(hello), devices: [device] })).toMatchObject({
       ok: false,
-      message: expect.stringContaining("devices[0].addresses[0]"),
+      error: expect.stringContaining("devices[0].addresses[0]"),
     });
     expect(statusFromProto({ ...statusToProto(status), retired: ["x"] })).toMatchObject({ ok: false });
     const [drain] = statusToProto(status).drains;
     const huge = drain === undefined ? [] : [{ ...drain, open: 2n ** 60n }];
     expect(statusFromProto({ ...statusToProto(status), drains: huge })).toMatchObject({
       ok: false,
-      message: expect.stringContaining("drains[0].open"),
+      error: expect.stringContaining("drains[0].open"),
     });
   });
 

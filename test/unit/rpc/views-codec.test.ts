@@ -1,20 +1,11 @@
 import { describe, expect, it } from "vitest";
+import type { AddressView, GatewayView, InstanceView, MemberView, ShardView } from "../../../src/api/views.ts";
+import { memberFromProto, memberToProto, shardFromProto, shardToProto } from "../../../src/rpc/codec/cluster-codec.ts";
 import {
-  type MemberView,
-  memberFromProto,
-  memberToProto,
-  type ShardView,
-  shardFromProto,
-  shardToProto,
-} from "../../../src/rpc/codec/cluster-codec.ts";
-import {
-  type AddressView,
   addressFromProto,
   addressToProto,
-  type GatewayView,
   gatewayFromProto,
   gatewayToProto,
-  type InstanceView,
   instanceFromProto,
   instanceToProto,
 } from "../../../src/rpc/codec/inventory-codec.ts";

@@ -1,8 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { defaultPolicy } from "../../../src/api/policy.ts";
 import type { Remap } from "../../../src/api/remap.ts";
+import { remapMessage, remapOfMessage, remapToText } from "../../../src/api/remap-json.ts";
+import { defaultUdpPolicy } from "../../../src/api/udp-policy.ts";
 import { parseIpAddress } from "../../../src/flow/address.ts";
-import { remapToText } from "../../../src/remap/report.ts";
+import { abortedRemap, cutRemap, drainingRemap, freshRemap } from "../rpc/remap-samples.ts";
 
 const ip = (text: string) => parseIpAddress(text) ?? expect.fail(text);
 const startMs = Date.UTC(2030, 0, 2, 3, 4, 5, 6);
@@ -25,6 +27,20 @@ const fresh: Remap = {
 };
 
 describe("the JSON of a remap", () => {
+  it.each([freshRemap, drainingRemap, cutRemap, abortedRemap])("is read back as the same remap ($phase)", (sample) => {
+    const channel = {
+      kind: "gre",
+      mtu: 1_476,
+      provenMtu: 0,
+      reason: "no route",
+      fastPathObstacle: "a bridge",
+    } as const;
+    for (const remap of [sample, { ...sample, channel }]) {
+      const read = remapOfMessage(remapMessage.parse(JSON.parse(remapToText(remap))), parseIpAddress);
+      expect(read).toEqual({ ...remap, policy: { ...remap.policy, udp: defaultUdpPolicy } });
+    }
+  });
+
   it("is one line that includes zeros and omits what was not measured", () => {
     expect(remapToText(fresh)).toBe(
       '{"id":"r1","address":"203.0.113.10","source":"vm-a","sourcePrivate":"10.77.0.11","target":"vm-b",' +

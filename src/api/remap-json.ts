@@ -1,0 +1,167 @@
+/**
+ * The JSON form of a remap, for the CLI and for NATS, where each change is one message on `baton.remaps.<id>`.
+ *
+ * Times are in RFC 3339 and durations in milliseconds. Zeros are included. A field is absent only if it was not
+ * measured or does not apply.
+ */
+
+import { z } from "zod";
+import type { IpAddress } from "../flow/address.ts";
+import { errorCodes } from "./error.ts";
+import { jsonCount as count, type JsonObject, jsonTime as time, timeText } from "./json.ts";
+import { type ChannelKind, policyMessage, policyOfMessage, policyToJson } from "./policy.ts";
+import { hookOutcomes, type Remap, type RemapChannel, remapPhases } from "./remap.ts";
+
+const byteCount = z.number().min(0);
+
+/** One message on `baton.remaps.ID`, in the stream BATON_REMAPS. */
+export const remapMessage = z
+  .object({
+    id: z.string(),
+    address: z.string().describe("public address"),
+    source: z.string(),
+    sourcePrivate: z.string(),
+    target: z.string(),
+    targetPrivate: z.string(),
+    generation: count,
+    phase: z.enum(remapPhases),
+    outcome: z
+      .enum(["completed", "cut", "source-lost", "target-lost", "aborted"])
+      .optional()
+      .describe("present once the remap has ended"),
+    requestedBy: z.string(),
+    phaseAt: z.partialRecord(z.enum(remapPhases), time).describe("when each phase was entered"),
+    policy: policyMessage,
+    channel: z
+      .object({
+        kind: z.string(),
+        mtu: count,
+        provenMtu: count,
+        reason: z.string().optional().describe("why this kind was chosen; absent if the request has named it"),
+        fastPath: z.boolean().optional().describe("whether the target forwards old connections by its fast path"),
+        fastPathObstacle: z.string().optional().describe("why it does not"),
+      })
+      .optional()
+      .describe("absent until a channel is chosen"),
+    flows: z.object({
+      atSwitch: count,
+      remaining: count,
+      closed: count,
+      superseded: count,
+      cut: count,
+      lost: count,
+      newAtTarget: count,
+    }),
+    followed: z.object({ packets: byteCount, bytes: byteCount }),
+    switchMs: z.number().optional(),
+    longestSilenceMs: z.number().optional(),
+    waitingFor: z.array(z.object({ node: z.string(), since: time, what: z.string() })),
+    error: z
+      .object({ code: z.enum(errorCodes), message: z.string() })
+      .optional()
+      .describe("why the remap was aborted, or what blocks it now"),
+    offline: z.object({ outcome: z.enum(hookOutcomes), message: z.string() }).optional(),
+    remarks: z.array(z.string()).optional(),
+  })
+  .describe("State of a remap after a change; the newest message of a remap is valid");
+export type RemapMessage = z.infer<typeof remapMessage>;
+
+export function remapToJson(remap: Remap): JsonObject {
+  const { channel, error } = remap;
+  return {
+    id: remap.id,
+    address: remap.address,
+    source: remap.source,
+    sourcePrivate: remap.sourcePrivate,
+    target: remap.target,
+    targetPrivate: remap.targetPrivate,
+    generation: Number(remap.generation),
+    phase: remap.phase,
+    ...(remap.outcome !== undefined && { outcome: remap.outcome }),
+    requestedBy: remap.requestedBy,
+    phaseAt: phaseTimes(remap),
+    policy: policyToJson(remap.policy),
+    ...(channel && { channel: channelToJson(channel) }),
+    flows: {
+      atSwitch: remap.flows.atSwitch,
+      remaining: remap.flows.remaining,
+      closed: remap.flows.closed,
+      superseded: remap.flows.superseded,
+      cut: remap.flows.cut,
+      lost: remap.flows.lost,
+      newAtTarget: remap.flows.newAtTarget,
+    },
+    followed: { packets: Number(remap.followed.packets), bytes: Number(remap.followed.bytes) },
+    ...(remap.switchMs !== undefined && { switchMs: remap.switchMs }),
+    ...(remap.longestSilenceMs !== undefined && { longestSilenceMs: remap.longestSilenceMs }),
+    waitingFor: remap.waitingFor.map(({ node, sinceMs, what }) => ({ node, since: timeText(sinceMs), what })),
+    ...(error && { error: { code: error.code, message: error.message } }),
+    ...(remap.offline && { offline: { outcome: remap.offline.outcome, message: remap.offline.message } }),
+    ...(remap.remarks !== undefined && remap.remarks.length > 0 && { remarks: remap.remarks }),
+  };
+}
+
+/** One line of JSON, without a newline at the end. */
+export function remapToText(remap: Remap): string {
+  return JSON.stringify(remapToJson(remap));
+}
+
+export function channelToJson({ kind, mtu, provenMtu, reason, fastPathObstacle }: RemapChannel): JsonObject {
+  const fastPath = fastPathObstacle === "";
+  return {
+    kind,
+    mtu,
+    provenMtu,
+    ...(reason && { reason }),
+    ...(fastPathObstacle !== undefined && { fastPath }),
+    ...(fastPathObstacle && { fastPathObstacle }),
+  };
+}
+
+/**
+ * The inverse of {@link remapToJson}; undefined if an address is invalid. The parser of addresses is an argument, because
+ * `parseIpAddress` needs Node.js.
+ */
+export function remapOfMessage(
+  message: RemapMessage,
+  parseAddress: (text: string) => IpAddress | undefined,
+): Remap | undefined {
+  const [address, sourcePrivate, targetPrivate] = [message.address, message.sourcePrivate, message.targetPrivate].map(
+    parseAddress,
+  );
+  if (address === undefined || sourcePrivate === undefined || targetPrivate === undefined) return undefined;
+  const { id, source, target, phase, requestedBy, flows, policy, channel, error, offline, remarks } = message;
+  const times = Object.entries(message.phaseAt).map(([name, at]) => [name, Date.parse(at)] as const);
+  return {
+    ...{ id, address, source, sourcePrivate, target, targetPrivate, phase, requestedBy, flows },
+    generation: BigInt(message.generation),
+    phaseAtMs: Object.fromEntries(times),
+    policy: policyOfMessage(policy),
+    followed: { packets: BigInt(message.followed.packets), bytes: BigInt(message.followed.bytes) },
+    waitingFor: message.waitingFor.map(({ node, since, what }) => ({ node, sinceMs: Date.parse(since), what })),
+    ...(message.outcome !== undefined && { outcome: message.outcome }),
+    ...(channel !== undefined && {
+      channel: {
+        kind: channel.kind as ChannelKind,
+        mtu: channel.mtu,
+        provenMtu: channel.provenMtu,
+        ...(channel.reason !== undefined && { reason: channel.reason }),
+        ...(channel.fastPath !== undefined && { fastPathObstacle: channel.fastPathObstacle ?? "" }),
+      },
+    }),
+    ...(message.switchMs !== undefined && { switchMs: message.switchMs }),
+    ...(message.longestSilenceMs !== undefined && { longestSilenceMs: message.longestSilenceMs }),
+    ...(error !== undefined && { error }),
+    ...(offline !== undefined && { offline }),
+    ...(remarks !== undefined && { remarks }),
+  };
+}
+
+function phaseTimes(remap: Remap): JsonObject {
+  const entered = remapPhases.flatMap((phase): [string, number][] => {
+    const atMs = remap.phaseAtMs[phase];
+    return atMs === undefined ? [] : [[phase, atMs]];
+  });
+  entered.sort(([, a], [, b]) => a - b);
+  return Object.fromEntries(entered.map(([phase, atMs]) => [phase, timeText(atMs)]));
+}

@@ -1,0 +1,77 @@
+/** What callers ask of the coordinators. Addresses are text where a program passes them, and typed once they are validated. */
+import type { IpAddress } from "../flow/address.ts";
+import type { RemapPolicy } from "./policy.ts";
+
+export interface RemapRequest {
+  /** Public address. */
+  readonly address: string;
+  /** Name of the instance that receives it. */
+  readonly target: string;
+  /** The coordinator replaces omitted fields by its defaults. */
+  readonly policy?: Partial<RemapPolicy>;
+}
+
+export interface CreateRemapRequest extends RemapRequest {
+  /** A request with the key of an earlier one returns the remap of that one. Default: a random key. */
+  readonly idempotencyKey?: string;
+}
+
+export interface RemapFilter {
+  readonly address?: string;
+  readonly openOnly?: boolean;
+  /** Maximum number of remaps. Default: 1000. With a higher one, the cluster also reads its history. */
+  readonly limit?: number;
+}
+
+export interface FlowFilter {
+  readonly address: string;
+  readonly owner?: string;
+  readonly peer?: string;
+  /** Maximum number of flows. Default: no limit. */
+  readonly limit?: number;
+}
+
+/** A {@link RemapRequest} that was validated and completed by defaults. */
+export interface MoveRequest {
+  readonly address: IpAddress;
+  readonly target: string;
+  readonly policy: RemapPolicy;
+}
+
+export interface PageQuery {
+  /** 0: everything at once. */
+  readonly pageSize: number;
+  /** {@link Page.nextPageToken} of the previous page; empty: the first page. */
+  readonly pageToken: string;
+}
+
+export interface Page<T> {
+  readonly items: readonly T[];
+  /** Empty: this is the last page. */
+  readonly nextPageToken: string;
+}
+
+export interface AddressQuery extends PageQuery {
+  /** Empty: addresses of all instances. */
+  readonly instance: string;
+}
+
+export interface RemapQuery extends PageQuery {
+  readonly address: IpAddress | undefined;
+  readonly openOnly: boolean;
+}
+
+export type ShardMove =
+  | { readonly kind: "move"; readonly shard: number; readonly to: string }
+  | { readonly kind: "unpin"; readonly shard: number };
+
+export type RemapOrder =
+  | { readonly kind: "abort" | "cut" | "release" }
+  /** Milliseconds from now; absent: no deadline. */
+  | { readonly kind: "deadline"; readonly deadlineMs?: number };
+
+export interface AddressRequest {
+  readonly address: IpAddress;
+  readonly instance: string;
+  readonly private?: IpAddress;
+}

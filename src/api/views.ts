@@ -1,0 +1,92 @@
+/** What the coordinators answer about addresses, nodes, members and shards. */
+import type { IpAddress } from "../flow/address.ts";
+import type { Layout } from "../flow/layout.ts";
+import type { Port } from "../flow/port.ts";
+import type { HostingReadiness } from "../placement/candidate.ts";
+import type { ReplicaPhase } from "../placement/replica-phase.ts";
+
+export interface AddressView {
+  readonly address: IpAddress;
+  readonly instance: string;
+  readonly private: IpAddress;
+  readonly generation: bigint;
+  /** Ports with a mapping of their own, sorted; absent if there are none. */
+  readonly ports?: readonly { readonly port: Port; readonly instance: string; readonly private: IpAddress }[];
+  /** Instance to which the gateways send the address, and which passes it on. */
+  readonly relay?: string;
+  /** Id of the remap in progress. */
+  readonly remap?: string;
+}
+
+export interface InstanceView {
+  readonly name: string;
+  readonly privateAddresses: readonly IpAddress[];
+  /** Public addresses mapped to it. */
+  readonly addresses: readonly IpAddress[];
+  readonly connected: boolean;
+  /** Milliseconds since the Unix epoch; absent if it was never connected. */
+  readonly lastSeenMs?: number;
+  readonly version: string;
+  /** Why the coordinator sends it no states; absent if it does. */
+  readonly heldBack?: string;
+  /** Conditions that an operator should mend, in words. */
+  readonly troubles?: readonly string[];
+  /** Trackers may not know all connections of the instance. */
+  readonly flowsUnknown?: boolean;
+}
+
+export interface GatewayView {
+  readonly name: string;
+  readonly connected: boolean;
+  readonly lastSeenMs?: number;
+  readonly version: string;
+  /** The gateway has applied the newest address table. */
+  readonly current: boolean;
+  /** Why the coordinator sends it no states; absent if it does. */
+  readonly heldBack?: string;
+  readonly troubles?: readonly string[];
+}
+
+export interface MemberView {
+  readonly name: string;
+  readonly roles: readonly string[];
+  readonly address: string;
+  readonly state: "alive" | "suspect" | "dead" | "left";
+  /** 0 to 1. */
+  readonly load: number;
+  /** Absent: the member can't hold shards. */
+  readonly hosting?: HostingReadiness;
+}
+
+export interface ShardView {
+  readonly shard: number;
+  readonly primary: string;
+  /** Absent: the shard has one copy. */
+  readonly standby?: string;
+  readonly epoch: bigint;
+  /** Messages that the primary has not applied yet. */
+  readonly lag: number;
+  /** Flows of the copy that answers. */
+  readonly flows: number;
+  readonly complete: boolean;
+  /** Phase of the primary's copy; "away" if its tracker does not answer. */
+  readonly state: ReplicaPhase | "away";
+  readonly pinned: boolean;
+}
+
+/** An address with more than one bucket, or whose flows are moving to other buckets. */
+export interface AddressShardsView {
+  readonly address: IpAddress;
+  readonly layout: Layout;
+  readonly shards: readonly number[];
+}
+
+export interface ShardsView {
+  readonly shards: readonly ShardView[];
+  readonly addresses: readonly AddressShardsView[];
+}
+
+export interface BucketsSet {
+  readonly epoch: bigint;
+  readonly layout: Layout;
+}
