@@ -6,8 +6,8 @@ import { dirname, join } from "node:path";
 import { z } from "zod";
 import { readSecretFile, writeSecretFile } from "../../src/authority/identity.ts";
 import { ownIdentity } from "../../src/authority/own-identity.ts";
-import { KvBucket } from "../../src/bus/kv.ts";
 import type { NatsBus } from "../../src/bus/nats.ts";
+import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { isInStoreAccount } from "../../src/bus/store-account.ts";
 import type { Membership } from "../../src/cluster/membership.ts";
 import {
@@ -66,7 +66,7 @@ export async function openAuthority(parts: AuthorityParts): Promise<ClusterAutho
     natsChecksKeys: (signal) => bus.checksKeys(signal),
     natsHasAccounts: () => isInStoreAccount(bus),
     openBucket: async (signal) =>
-      await KvBucket.open(await bus.connection(signal), config.store.replicas, accessBucketName),
+      await NatsKvBucket.open(await bus.connection(signal), config.store.replicas, accessBucketName),
     settings: () => settingsOf(parts),
     audit,
     clock: systemClock,

@@ -7,7 +7,7 @@ import { ClusterMembership } from "../../src/cluster/membership.ts";
 import { type CoordinatorConfig, coordinatorConfigSchema } from "../../src/coordinator/config.ts";
 import { Coordinator } from "../../src/coordinator/coordinator.ts";
 import { renewShare, stopShare } from "../../src/coordinator/election/election.ts";
-import { LeaseRenewal } from "../../src/coordinator/election/lease-renewal.ts";
+import { LeaseThread } from "../../src/coordinator/election/lease-thread.ts";
 import { Publishing } from "../../src/coordinator/events/publishing.ts";
 import { ClusterCalls } from "../../src/coordinator/requests/cluster-calls.ts";
 import { placeShards } from "../../src/coordinator/shards/placing.ts";
@@ -25,7 +25,7 @@ import { LeaderProxy } from "../../src/rpc/server/leader-proxy.ts";
 import { nodeService } from "../../src/rpc/server/node-stream.ts";
 import { serveGrpc } from "../../src/rpc/server/server.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
-import { systemClock } from "../../src/runtime/clock.ts";
+import { type Clock, systemClock } from "../../src/runtime/clock.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { version } from "../../src/runtime/version.ts";
@@ -45,6 +45,8 @@ const secureBeginMs = 1_000;
 const processIdBytes = 8;
 const leaseIdBytes = 12;
 const remapIdBytes = 5;
+const clock: Clock = systemClock;
+const random: () => number = Math.random;
 
 /** Returns the process's exit code. */
 export async function run(options: RunOptions): Promise<number> {
@@ -65,7 +67,7 @@ export async function run(options: RunOptions): Promise<number> {
 async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal): Promise<void> {
   adoptIdentity({ file: config.identity, listen: config.listen, log });
   await using bus = connectBus({ servers: config.nats.servers, name: `coordinator ${config.name}`, log });
-  await using renewal = new LeaseRenewal({
+  await using renewal = new LeaseThread({
     bus: { servers: config.nats.servers, name: `lease of ${config.name}` },
     identityFile: config.identity,
     intervalMs: config.leaseMs * renewShare,
@@ -89,7 +91,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     epoch: () => epochs.current?.epoch,
   });
   const layout = (address: IpAddress): Layout => layoutOf(coordinator.leader?.cluster.layouts, address);
-  const publishing = new Publishing({ config, bus, layout, processId, metrics, log });
+  const publishing = new Publishing({ config, bus, layout, processId, metrics, clock, random, log });
   const store = new Store(config, bus, log);
   const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, log };
   const coordinator = assemble(parts);
@@ -103,9 +105,9 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     log,
   });
   membership.register(metrics.registry);
-  const audit: Audit = (action, entry) => publishing.feed.audit({ action, entry, atMs: systemClock.nowMs() });
+  const audit: Audit = (action, entry) => publishing.feed.audit({ action, entry, atMs: clock.nowMs() });
   const trackerEndpoints = config.trackers;
-  const calls = new ClusterCalls({ coordinator, epochs, peers, trackerEndpoints, bus, membership, audit });
+  const calls = new ClusterCalls({ coordinator, epochs, peers, trackerEndpoints, bus, membership, audit, clock });
   const authority = await openAuthority({ config, bus, membership, endpoint, audit, log });
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
   const ready = (): string[] => reasonsNotReady(store, coordinator);
@@ -125,7 +127,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   await using _admin = config.admin && (await serveAdmin({ ...config.admin, ready, registry: metrics.registry }));
   log.info({ version, endpoint }, "started");
   const term = (): bigint | undefined => coordinator.leader?.term;
-  const published = publishing.run([new ClusterEvents({ membership, term, bus, clock: systemClock, log })]);
+  const published = publishing.run([new ClusterEvents({ membership, term, bus, clock, log })]);
   const following = [
     epochs.run(signal),
     authority?.run(signal),
@@ -155,13 +157,13 @@ interface PlaceParts {
 async function place(parts: PlaceParts, signal: AbortSignal): Promise<void> {
   const { config, coordinator, calls, epochs, membership, peers, bus, metrics, log } = parts;
   const { name, shards } = config;
-  const [clock, random, onMove] = [systemClock, Math.random, metrics.noteMove];
+  const onMove = metrics.noteMove;
   const leader = () => coordinator.leader;
   const begin = config.identity === undefined ? {} : { beginMs: secureBeginMs };
   const reports = (stop: AbortSignal) => calls.reports(stop);
   await Promise.all([
     placeShards({ name, shards, epochs, membership, peers, bus, log, clock, random, onMove, ...begin }, signal),
-    settleLayouts({ name, epochs, bus, leader, reports, log }, signal),
+    settleLayouts({ name, epochs, bus, leader, reports, clock, log }, signal),
   ]);
 }
 
@@ -169,7 +171,7 @@ interface CoreParts {
   readonly config: CoordinatorConfig;
   readonly bus: NatsBus;
   readonly store: Store;
-  readonly renewal: LeaseRenewal;
+  readonly renewal: LeaseThread;
   readonly trackers: TrackerClient;
   readonly processId: string;
   readonly endpoint: string;
@@ -197,13 +199,13 @@ function assemble(parts: CoreParts): Coordinator {
     tracker: trackerQueries(trackers),
     events: publishing.port,
     feed: publishing.feed,
-    flowAges: (address, owner, stop, part) => flowAges(trackers, address, owner, systemClock.nowMs(), stop, part),
+    flowAges: (address, owner, stop, part) => flowAges(trackers, address, owner, clock.nowMs(), stop, part),
     openBucket: (stop) => store.open(stop),
     storeTrouble: () => store.trouble,
     onStoreLost: (listener) => bus.onStatus((connected) => !connected && listener()),
-    clock: systemClock,
-    random: Math.random,
-    newId: () => `r${systemClock.nowMs().toString(36)}-${randomBytes(remapIdBytes).toString("hex")}`,
+    clock,
+    random,
+    newId: () => `r${clock.nowMs().toString(36)}-${randomBytes(remapIdBytes).toString("hex")}`,
     newLease: () => randomBytes(leaseIdBytes).toString("hex"),
     onWrite: metrics.noteWrite,
     log,

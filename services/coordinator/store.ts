@@ -1,6 +1,7 @@
 /** Opens the key-value bucket of the cluster, and knows why it can't be used. */
-import { KvBucket } from "../../src/bus/kv.ts";
+import type { KvBucket } from "../../src/bus/kv.ts";
 import type { NatsBus } from "../../src/bus/nats.ts";
+import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { keepsCopiesEqual, replicationVersionMin } from "../../src/bus/nats-version.ts";
 import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
 import type { Logger } from "../../src/runtime/log.ts";
@@ -34,7 +35,7 @@ export class Store {
       async () => {
         const connection = await this.#bus.connection(signal);
         this.#checkVersion(connection.info?.version ?? "unknown");
-        return await KvBucket.open(connection, this.#config.store.replicas);
+        return await NatsKvBucket.open(connection, this.#config.store.replicas);
       },
       { signal, initialMs: retryInitialMs, maxMs: retryMaxMs, onError: (error) => this.#noteFault(error) },
     );

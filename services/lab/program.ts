@@ -1,7 +1,9 @@
 /** `baton lab COMMAND`: runs a baton cluster and its clients in network namespaces on this machine. */
+
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { Command, CommanderError, Option } from "commander";
+import { systemClock } from "../../src/runtime/clock.ts";
 import { outsideEndpoints } from "./config-files.ts";
 import { createLab, hostOf, openLab, rebootHost, removeLab, serviceOf, setCut, untilReady } from "./lab.ts";
 import { LabError, labCommand as launcher } from "./lab-error.ts";
@@ -167,7 +169,7 @@ async function bringUp({ secure = false, ...flags }: UpFlags, signal: AbortSigna
       `lab ${flags.name} is up after ${seconds} s with ${plan.hosts.length} hosts and ${plan.services.length} services`,
     );
   } catch (error) {
-    if (signal.aborted) await removeLab(flags.name, AbortSignal.timeout(cleanUpTimeoutMs));
+    if (signal.aborted) await removeLab(flags.name, systemClock.timeout(cleanUpTimeoutMs));
     throw error;
   }
 }

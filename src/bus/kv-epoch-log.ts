@@ -13,8 +13,9 @@ import type { Logger } from "../runtime/log.ts";
 import { sleep } from "../runtime/retry.ts";
 import { EpochMirror, type EpochMirrorOptions } from "./epoch-mirror.ts";
 import { decodeEpoch, encodeEpoch, epochKey, epochKeys, epochOfKey } from "./epoch-record.ts";
-import { KvBucket } from "./kv.ts";
+import type { KvBucket } from "./kv.ts";
 import type { NatsBus } from "./nats.ts";
+import { NatsKvBucket } from "./nats-kv.ts";
 
 export interface KvEpochLogOptions extends EpochMirrorOptions {
   readonly bus: NatsBus;
@@ -102,7 +103,9 @@ export class KvEpochLog implements EpochHistory {
   async #follow(stop: AbortSignal): Promise<void> {
     const { bus, replicas } = this.#options;
     const connection = await bus.connection(stop);
-    const bucket = await (replicas === undefined ? KvBucket.bind(connection) : KvBucket.open(connection, replicas));
+    const bucket = await (replicas === undefined
+      ? NatsKvBucket.bind(connection)
+      : NatsKvBucket.open(connection, replicas));
     let stored = 0n;
     const watch = new AbortController();
     let completing: Promise<void> | undefined;

@@ -1,6 +1,8 @@
 /** Asks nats-server which account a coordinator's connection is in. */
+
 import { z } from "zod";
 import { storeAccount } from "../authority/nats-accounts.ts";
+import { systemClock } from "../runtime/clock.ts";
 import type { NatsBus } from "./nats.ts";
 
 const timeoutMs = 1_000;
@@ -11,7 +13,7 @@ const answerSchema = z.object({
 /** False also if the server does not answer. */
 export async function isInStoreAccount(bus: NatsBus): Promise<boolean> {
   try {
-    const connection = await bus.connection(AbortSignal.timeout(timeoutMs));
+    const connection = await bus.connection(systemClock.timeout(timeoutMs));
     // Servers without a connection of this account answer too.
     const answer = await connection.request("$SYS.REQ.ACCOUNT.PING.STATZ", '{"include_unused":true}', {
       timeout: timeoutMs,

@@ -11,7 +11,7 @@ import type { Bus, StreamConfig } from "../bus/bus.ts";
 import { newStreamBytesMax } from "../bus/stream-sizes.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
-import { isAbort, sleep } from "../runtime/retry.ts";
+import { isAbort } from "../runtime/retry.ts";
 import type { ClusterMember, Membership } from "./membership.ts";
 
 const dayMs = 86_400_000;
@@ -95,7 +95,7 @@ export class ClusterEvents {
     const { term, clock, log } = this.#options;
     try {
       for (;;) {
-        await sleep(pollMs, signal);
+        await clock.sleep(pollMs, signal);
         const current = term();
         try {
           if (current === undefined) this.#forget(clock.nowMs() - waitingMaxMs);

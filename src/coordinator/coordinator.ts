@@ -28,7 +28,7 @@ import { hasEnded } from "../remap/phase.ts";
 import { remapOf } from "../remap/view.ts";
 import { Refusal } from "../rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
-import { isAbort, sleep } from "../runtime/retry.ts";
+import { isAbort } from "../runtime/retry.ts";
 import { Election, type ElectionOptions } from "./election/election.ts";
 import type { RemapFeed } from "./events/remap-feed.ts";
 import { type Leader, type LeaderOptions, lead, takeOver } from "./leader.ts";
@@ -68,10 +68,7 @@ const catchUpMs = 1_000;
 
 export class Coordinator {
   readonly #options: CoordinatorOptions;
-  readonly #waiting = new WaitingNodes({
-    leader: () => this.#leader?.reconciler,
-    refusal: () => ({ error: this.notLeader(), final: this.#leader === undefined && this.otherLeader() !== undefined }),
-  });
+  readonly #waiting: WaitingNodes;
   #election: Election | undefined;
   #leader: Leader | undefined;
   /**
@@ -81,6 +78,14 @@ export class Coordinator {
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
+    this.#waiting = new WaitingNodes({
+      leader: () => this.#leader?.reconciler,
+      refusal: () => ({
+        error: this.notLeader(),
+        final: this.#leader === undefined && this.otherLeader() !== undefined,
+      }),
+      clock: options.clock,
+    });
   }
 
   get leader(): Leader | undefined {
@@ -98,7 +103,7 @@ export class Coordinator {
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
-    const { log } = this.#options;
+    const { clock, log } = this.#options;
     while (!signal.aborted) {
       try {
         await this.#serve(signal);
@@ -106,7 +111,7 @@ export class Coordinator {
         if (isAbort(error, signal)) return;
         log.error({ error }, "could not follow the store; retrying");
       }
-      await sleep(rereadPauseMs, signal).catch(() => undefined);
+      await clock.sleep(rereadPauseMs, signal).catch(() => undefined);
     }
   }
 
@@ -116,7 +121,7 @@ export class Coordinator {
     const end = new AbortController();
     using _lost = this.#options.onStoreLost(() => end.abort(new Error("the connection to the store was lost")));
     const signal = AbortSignal.any([outer, end.signal]);
-    const mirror = new Mirror();
+    const mirror = new Mirror(this.#options.clock);
     const election = new Election({ ...this.#options, bucket, mirror, highestNodeTerm: () => this.#highestNodeTerm });
     this.#election = election;
     const watching = bucket
@@ -146,7 +151,7 @@ export class Coordinator {
     await mirror.reached(0, signal);
     const extent = await bucket.extent().catch(() => undefined);
     if (extent === undefined) return;
-    const stop = AbortSignal.any([signal, AbortSignal.timeout(catchUpMs)]);
+    const stop = this.#options.clock.timeout(catchUpMs, signal);
     await mirror.reached(extent.revision, stop).catch(() => signal.throwIfAborted());
     if (mirror.lacksKeys(extent) !== true) return;
     throw new Error(
@@ -295,7 +300,7 @@ export class Coordinator {
   /** For requests whose answer depends on whether these nodes are connected. */
   #ledWith<T>(nodes: AwaitedNodes, work: (leader: Leader) => Promise<Result<T>>): Promise<Result<T>> {
     return this.#led(async (leader) => {
-      const error = await arrivalsOf(nodes, leader);
+      const error = await arrivalsOf(nodes, leader, this.#options.clock);
       return error === undefined ? await work(leader) : { ok: false, error };
     });
   }

@@ -77,8 +77,6 @@ export interface Dependencies {
   readonly tracker: TrackerQueries;
   readonly events: EventPublisher;
   readonly clock: Clock;
-  /** Calls back after the messages that have arrived are read, and those that were written are sent. */
-  readonly later: (work: () => void) => void;
   /** Returns an id that is never used again: letters, digits and "-". */
   readonly newId: () => string;
   /** Whether the lease is still valid by the clock. If not, nothing may be sent or stored. */

@@ -13,7 +13,7 @@ import type { Bounds } from "../remap/transition.ts";
 import { remapOf } from "../remap/view.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
-import { isAbort, sleep } from "../runtime/retry.ts";
+import { isAbort } from "../runtime/retry.ts";
 import { inSlices } from "../runtime/slices.ts";
 import type { Dependencies, EndedRemap, EventPublisher, TrackerQueries } from "./dependencies.ts";
 import type { Term } from "./election/election.ts";
@@ -76,13 +76,13 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
     if (value !== undefined && by !== undefined && by !== writer)
       term.resign(`${key} was written by an earlier leader; reading the store again`);
   }, signal);
-  const { inventory, remaps, lastEntry, terms, acceptedTerm } = await inSlices(mirror.stored.recover(), signal);
+  const { inventory, remaps, lastEntry, terms, acceptedTerm } = await inSlices(mirror.stored.recover(), clock, signal);
   const states = remaps.map((record) => takeUp(record, true));
   const history = new TermHistory(terms, acceptedTerm);
   const leadership = { term: term.term, name: options.name, lease: term.lease, history };
   const cluster = new ClusterState(options.projection, leadership);
-  await inSlices(cluster.load(inventory, states), signal);
-  const ended = await inSlices(endedOf(states), signal);
+  await inSlices(cluster.load(inventory, states), clock, signal);
+  const ended = await inSlices(endedOf(states), clock, signal);
   const store = new LeaderStore({
     bucket,
     writer,
@@ -97,7 +97,6 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
     tracker: options.tracker,
     events,
     clock,
-    later: setImmediate,
     newId: options.newId,
     leads: term.held,
     lost(reason, nodeTerm) {
@@ -161,11 +160,11 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
   try {
     const delayMs = 2 * paceOf(leader.cluster.nodes.size).reconnectWithinMs;
     void removeObsoleteKeys({ ...options, delayMs, signal });
-    void paceNodes(leader.cluster, signal);
+    void paceNodes(leader.cluster, options.clock, signal);
     for (;;) {
       await addFirstAddresses(options.firstAddresses, leader.cluster, leader.inventory);
       leader.reconciler.observeAll();
-      await sleep(tickMs, signal);
+      await options.clock.sleep(tickMs, signal);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;

@@ -81,7 +81,7 @@ export class Reconciler {
   /** Evaluates every open remap. The leader also calls this at intervals, so that deadlines are noticed. */
   observeAll(): void {
     this.#steps.observe(this.#cluster.openRemaps().map(({ record }) => record.id));
-    this.#dependencies.later(() => this.#steps.publishProgress());
+    this.#dependencies.clock.defer(() => this.#steps.publishProgress());
   }
 
   /**

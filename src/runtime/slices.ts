@@ -1,11 +1,12 @@
 /** Long loops in slices, so that other work of the event loop runs in between. */
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { type Clock, nextTurn, systemClock } from "./clock.ts";
 
 export interface SliceOptions {
   /** Length of a slice. The item that exceeds it is still processed. */
   readonly sliceMs: number;
   /** Number of items between two checks of the time. */
   readonly itemsPerLook?: number;
+  readonly clock?: Clock;
   readonly signal?: AbortSignal;
 }
 
@@ -13,19 +14,19 @@ export interface SliceOptions {
 export async function eachInSlices<T>(
   items: Iterable<T>,
   visit: (item: T) => void,
-  { sliceMs, itemsPerLook = 1, signal }: SliceOptions,
+  { sliceMs, itemsPerLook = 1, clock = systemClock, signal }: SliceOptions,
 ): Promise<void> {
   let untilLook = itemsPerLook;
-  let endMs = performance.now() + sliceMs;
+  let endMs = clock.monotonicMs() + sliceMs;
   for (const item of items) {
     visit(item);
     untilLook--;
     if (untilLook > 0) continue;
     untilLook = itemsPerLook;
-    if (performance.now() < endMs) continue;
-    await nextTurn();
+    if (clock.monotonicMs() < endMs) continue;
+    await nextTurn(clock);
     signal?.throwIfAborted();
-    endMs = performance.now() + sliceMs;
+    endMs = clock.monotonicMs() + sliceMs;
   }
 }
 
@@ -36,24 +37,14 @@ const sliceMs = 10;
  * Runs work that yields between its steps, and returns its result. The first slice begins in the next turn, so that it does
  * not prolong the caller's. Throws the abort reason.
  */
-export async function inSlices<T>(work: Iterator<void, T>, signal: AbortSignal): Promise<T> {
+export async function inSlices<T>(work: Iterator<void, T>, clock: Clock, signal: AbortSignal): Promise<T> {
   for (;;) {
-    await nextTurn();
+    await nextTurn(clock);
     signal.throwIfAborted();
-    const endMs = performance.now() + sliceMs;
+    const endMs = clock.monotonicMs() + sliceMs;
     do {
       const step = work.next();
       if (step.done === true) return step.value;
-    } while (performance.now() < endMs);
+    } while (clock.monotonicMs() < endMs);
   }
-}
-
-let turnEnd: Promise<void> | undefined;
-
-/** Resolves for all callers of this turn of the event loop together, so that what they then send takes one system call. */
-export function endOfTurn(): Promise<void> {
-  turnEnd ??= nextTurn().then(() => {
-    turnEnd = undefined;
-  });
-  return turnEnd;
 }

@@ -1,6 +1,8 @@
 /** Waits until a cluster in containers is ready, and says why if it does not become so. */
+
 import type { BatonClient } from "../rpc/client/baton-client.ts";
 import { CallFailed } from "../rpc/client/failover.ts";
+import { systemClock } from "../runtime/clock.ts";
 import { sleep } from "../runtime/retry.ts";
 import type { HostContainer, MachineContainers } from "./machine.ts";
 import { ports } from "./plan.ts";
@@ -18,7 +20,7 @@ const pollMs = 300;
 
 /** Waits for one check after the other. All together have `timeoutMs`. */
 export async function untilPassed(checks: readonly Check[], { timeoutMs, signal }: WaitTerms): Promise<void> {
-  const bounded = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+  const bounded = systemClock.timeout(timeoutMs, signal);
   let faults: readonly string[] = [];
   try {
     for (const check of checks) {

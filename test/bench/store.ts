@@ -6,8 +6,9 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { KvBucket } from "../../src/bus/kv.ts";
+import type { KvBucket } from "../../src/bus/kv.ts";
 import { connectBus } from "../../src/bus/nats.ts";
+import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { sleep, waitFor } from "../../src/runtime/retry.ts";
 import { killed } from "../support/killed.ts";
 import { type NatsServerPlan, planNatsServers } from "./scale/nats-servers.ts";
@@ -51,7 +52,7 @@ export async function benchStore({ faults, say, signal }: StoreOptions): Promise
   const connection = await bus.connection(signal);
   const until = <T>(what: string, attempt: () => Promise<T>) =>
     waitFor(() => attempt().catch(() => undefined), { signal, timeoutMs, what, intervalMs: 500 });
-  const bucket = await until("the store", () => KvBucket.open(connection, replicas));
+  const bucket = await until("the store", () => NatsKvBucket.open(connection, replicas));
 
   const end = cleanUp.adopt(new AbortController(), (own) => own.abort());
   const writing = write(bucket, end.signal);

@@ -1,6 +1,6 @@
 /**
- * Rules for imports: which folders may import which, as in ARCHITECTURE.md, and no import cycles. Pure: check.ts passes
- * the files.
+ * Rules for imports: which folders may import which, as in ARCHITECTURE.md, and no import cycles. Also which folders may
+ * read the time themselves. Pure: check.ts passes the files.
  */
 
 export interface SourceFile {
@@ -77,6 +77,21 @@ const importPattern = /(?:^|\n)\s*(?:import|export)\s(?:[^;]*?\sfrom\s)?\s*"([^"
 const impurePattern =
   /\bnew Date\(\)|\bfetch\(|\b(?:Date\.now|Math\.random|performance\.now|process\.|setTimeout|setInterval)\b/g;
 
+/** The lease is renewed in a thread of its own, which has its own timers and shares a clock with the main thread. */
+const leaseThread = /^src\/coordinator\/election\/lease-(?:thread|worker|protocol)\.ts$/;
+
+/** Expressions that read the time or wait without a `Clock` that was passed in. */
+const ownTimePatterns = [
+  /\bnew Date\b(?!\([^)])/g,
+  /\b(?:Date\.now|performance\.now|process\.(?:hrtime|uptime)|set(?:Timeout|Interval|Immediate))\b/g,
+  /\b(?:systemClock|sharedNowMs)\b/g,
+  /(?<![.#])\b(?:sleep|waitFor)(?=[(,]| as | \})/g,
+];
+const timeModules = /^(?:node:)?(?:timers|perf_hooks)\b/;
+
+/** Calls of helpers that use the system's clock unless they get another one. */
+const defaultClockPattern = /(?<![.#])\b(?:retry|eachInSlices)\(/g;
+
 interface Import {
   readonly specifier: string;
   readonly line: number;
@@ -98,6 +113,8 @@ export function findViolations(files: readonly SourceFile[]): readonly Violation
     }),
     ...(isOutsideEdges(file.path) ? edgeNames(file) : []),
     ...(isPure(file.path) ? impureNames(file) : []),
+    ...(takesClock(file.path) ? ownTime(file) : []),
+    ...(file.path.startsWith("test/") ? [] : collectableTimeouts(file)),
   ]);
   return [...faults, ...importCycles(imports), ...browserFaults(imports)];
 }
@@ -130,20 +147,55 @@ function importFault(from: string, specifier: string): string | undefined {
 }
 
 function packageFault(from: string, specifier: string): string | undefined {
+  if (takesClock(from) && timeModules.test(specifier)) return ownTimeMessage(specifier);
   if (!isPure(from) || purePackages.includes(specifier)) return undefined;
   if (pureExceptions[from]?.includes(specifier) === true) return undefined;
   return `${specifier}: ${folderOf(from)} is pure and must not import modules with side effects`;
 }
 
 function impureNames(file: SourceFile): readonly Violation[] {
-  const code = file.text.replace(/\/\*[\s\S]*?\*\/|\/\/[^\n]*|"(?:[^"\\\n]|\\.)*"/g, (text) =>
-    text.replace(/[^\n]/g, " "),
+  return [...codeOf(file).matchAll(impurePattern)].map((match) =>
+    violationAt(file, match, `${match[0]}: ${folderOf(file.path)} is pure: pass time and randomness as arguments`),
   );
-  return [...code.matchAll(impurePattern)].map((match) => ({
-    path: file.path,
-    line: lineAt(file, match.index),
-    message: `${match[0]}: ${folderOf(file.path)} is pure: pass time and randomness as arguments`,
-  }));
+}
+
+function ownTime(file: SourceFile): readonly Violation[] {
+  const code = codeOf(file);
+  const direct = ownTimePatterns.flatMap((pattern) => [...code.matchAll(pattern)]);
+  const byDefault = [...code.matchAll(defaultClockPattern)].filter(
+    (match) => !/\bclock\s*[,:}]/.test(argumentsAt(code, match.index + match[0].length)),
+  );
+  return [...direct, ...byDefault].map((match) => violationAt(file, match, ownTimeMessage(match[0])));
+}
+
+function ownTimeMessage(name: string): string {
+  return `${name}: src/coordinator must also run in simulated time: use the Clock that is passed in`;
+}
+
+/** Any function that gets such a signal may pass it to `AbortSignal.any`. */
+function collectableTimeouts(file: SourceFile): readonly Violation[] {
+  return [...codeOf(file).matchAll(/\bAbortSignal\.timeout\b/g)].map((match) =>
+    violationAt(file, match, `${match[0]}: inside AbortSignal.any it may never abort on Node.js 20: use Clock.timeout`),
+  );
+}
+
+/** The file's text, with spaces in place of comments and strings. */
+function codeOf({ text }: SourceFile): string {
+  return text.replace(/\/\*[\s\S]*?\*\/|\/\/[^\n]*|"(?:[^"\\\n]|\\.)*"/g, (part) => part.replace(/[^\n]/g, " "));
+}
+
+/** The text from `start`, which follows an opening parenthesis, up to the closing one. */
+function argumentsAt(code: string, start: number): string {
+  let end = start;
+  for (let depth = 1; depth > 0 && end < code.length; end++) {
+    if (code[end] === "(") depth++;
+    if (code[end] === ")") depth--;
+  }
+  return code.slice(start, end);
+}
+
+function violationAt(file: SourceFile, { index }: RegExpExecArray, message: string): Violation {
+  return { path: file.path, line: lineAt(file, index), message };
 }
 
 function edgeNames(file: SourceFile): readonly Violation[] {
@@ -202,6 +254,10 @@ function serviceOf(path: string): string {
 /** The command line may import every service, because it starts them. */
 function startsServices(from: string): boolean {
   return from.startsWith("services/cli/");
+}
+
+function takesClock(path: string): boolean {
+  return folderOf(path) === "src/coordinator" && !leaseThread.test(path);
 }
 
 function isPure(path: string): boolean {

@@ -381,8 +381,12 @@ export class FakeCluster {
         audit: note,
         takenOver: () => undefined,
       },
-      clock: { ...systemClock, nowMs: () => this.nowMs, monotonicMs: () => this.nowMs },
-      later: (work) => (this.slowEvaluation ? void this.#evaluations.push(work) : work()),
+      clock: {
+        ...systemClock,
+        nowMs: () => this.nowMs,
+        monotonicMs: () => this.nowMs,
+        defer: (work) => (this.slowEvaluation ? void this.#evaluations.push(work) : work()),
+      },
       newId: () => `r${++this.#ids}`,
       leads: () => this.lost === undefined,
       lost: (reason, heard) => {

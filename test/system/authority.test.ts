@@ -7,8 +7,9 @@ import { createKeyPair } from "../../src/authority/key-pair.ts";
 import { createNatsKey } from "../../src/authority/nats-key.ts";
 import { gossipRoles, nodeRoles, type Role, userRoles } from "../../src/authority/role.ts";
 import { parseToken, type Token } from "../../src/authority/token.ts";
-import { KvBucket } from "../../src/bus/kv.ts";
+import type { KvBucket } from "../../src/bus/kv.ts";
 import { connectBus, type NatsBus } from "../../src/bus/nats.ts";
+import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
 import { Enrolment } from "../../src/coordinator/authority/enrolment.ts";
 import { gossipSteps } from "../../src/coordinator/authority/records.ts";
@@ -56,7 +57,7 @@ describe("the authority", () => {
     const coordinators = ["127.0.0.1:1"];
     const enrolment = await Enrolment.begin({ cluster: "test", plainAccepted: false, coordinators, nowMs });
     own = new Identity(await enrolment.enrol({ role: "coordinator", name: "c1" }));
-    bucket = await KvBucket.open(await bus.connection(stop.signal), 1, randomUUID());
+    bucket = await NatsKvBucket.open(await bus.connection(stop.signal), 1, randomUUID());
     authority = new ClusterAuthority({
       keys: enrolment.keys,
       known: enrolment.records,

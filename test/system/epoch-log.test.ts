@@ -2,9 +2,9 @@
 
 import { expect, test } from "vitest";
 import { encodeEpoch, epochKey } from "../../src/bus/epoch-record.ts";
-import { KvBucket } from "../../src/bus/kv.ts";
 import { KvEpochLog } from "../../src/bus/kv-epoch-log.ts";
 import { connectBus } from "../../src/bus/nats.ts";
+import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { assignShards } from "../../src/placement/next-assignment.ts";
 import { startNatsServer } from "../support/nats-server.ts";
 import { quietLog } from "../support/tracker.ts";
@@ -19,7 +19,7 @@ test("no epoch is created before all stored ones are read, so that removed numbe
   await using cleanUp = new AsyncDisposableStack();
   const nats = cleanUp.use(await startNatsServer());
   const bus = cleanUp.use(connectBus({ servers: nats.servers, name: "test" }));
-  const bucket = await KvBucket.open(await bus.connection(signal), 1);
+  const bucket = await NatsKvBucket.open(await bus.connection(signal), 1);
   for (const epoch of [firstKept, newest])
     await bucket.create(epochKey(epoch), encodeEpoch(assignShards(epoch, shards, trackers), "another"), signal);
 

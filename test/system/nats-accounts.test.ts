@@ -9,7 +9,7 @@ import { natsConfiguration } from "../../src/authority/nats-configuration.ts";
 import { inboxOf } from "../../src/authority/nats-permissions.ts";
 import type { Role } from "../../src/authority/role.ts";
 import { type FlowStreamLimits, requestFlowStream, serveFlowStream } from "../../src/bus/flow-stream.ts";
-import { KvBucket } from "../../src/bus/kv.ts";
+import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { isInStoreAccount } from "../../src/bus/store-account.ts";
 import { NatsUsersFile } from "../../src/coordinator/authority/nats-users-file.ts";
 import { nameOf, natsRoles, type SecureNats, startSecureNats } from "../support/secure-nats.ts";
@@ -29,7 +29,7 @@ const guarded = {
 async function createStreams(nats: SecureNats): Promise<void> {
   const connection = await nats.connection("coordinator");
   const { streams } = await connection.jetstreamManager();
-  for (const bucket of ["baton", "baton_access"]) await KvBucket.open(connection, 1, bucket);
+  for (const bucket of ["baton", "baton_access"]) await NatsKvBucket.open(connection, 1, bucket);
   for (const name of ["remaps", "audit", "flows"])
     await streams.add({ name: `BATON_${name.toUpperCase()}`, subjects: [`baton.${name}.*`] });
   await connection.jetstream().publish("baton.flows.1", "an event");

@@ -1,10 +1,11 @@
 /** The cluster's key-value bucket on a real NATS server: a key is written by one writer, once (SPEC F4). */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { KvBucket } from "../../src/bus/kv.ts";
+import type { KvBucket } from "../../src/bus/kv.ts";
 import { pulledAtOnce, pulledMessages } from "../../src/bus/kv-pull.ts";
 import { connectBus } from "../../src/bus/nats.ts";
+import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { sharedNowMs } from "../../src/coordinator/election/lease-protocol.ts";
-import { LeaseRenewal } from "../../src/coordinator/election/lease-renewal.ts";
+import { LeaseThread } from "../../src/coordinator/election/lease-thread.ts";
 import { encodeEntry } from "../../src/coordinator/store/stored.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { startNatsServer } from "../support/nats-server.ts";
@@ -27,7 +28,7 @@ describe("the keys of the store", () => {
     buckets = await Promise.all(
       Array.from({ length: writers }, async (_, index) => {
         const bus = cleanUp.use(connectBus({ servers: nats.servers, name: `writer ${index}` }));
-        return await KvBucket.open(await bus.connection(signal), 1);
+        return await NatsKvBucket.open(await bus.connection(signal), 1);
       }),
     );
   });
@@ -87,7 +88,7 @@ describe("the keys of the store", () => {
 
   test("of a lease are renewed while the main thread is busy (F9)", async () => {
     const failures: unknown[] = [];
-    await using renewal = new LeaseRenewal({
+    await using renewal = new LeaseThread({
       bus: { servers, name: "lease" },
       intervalMs: 50,
       onError: (error) => failures.push(error),
@@ -112,7 +113,7 @@ describe("the keys of the store", () => {
   test("of a lease are not written into a store that has lost the lease (F7)", async () => {
     const others = encodeEntry({ ...lease, process: "cd".repeat(12) }, "another writer");
     await buckets[0]?.create("lease.9", others, signal);
-    const renewal = new LeaseRenewal({
+    const renewal = new LeaseThread({
       bus: { servers, name: "lease" },
       intervalMs: 50,
       onError: (error) => expect.unreachable(String(error)),
@@ -151,7 +152,7 @@ test("a watcher that lags behind misses no key while others are removed", async 
   const stop = AbortSignal.timeout(50_000);
   await using nats = await startNatsServer();
   await using bus = connectBus({ servers: nats.servers, name: "watcher" });
-  const bucket = await KvBucket.open(await bus.connection(stop), 1);
+  const bucket = await NatsKvBucket.open(await bus.connection(stop), 1);
   // More than the server sends before it waits for the watcher.
   const keys = Array.from({ length: 200 }, (_, index) => `remap.r${index}.1`);
   await bucket.remove(["older"], stop);
@@ -178,7 +179,7 @@ test("a watcher that lags behind misses no key while others are removed", async 
 async function filledStore(stack: AsyncDisposableStack, stop: AbortSignal) {
   const nats = stack.use(await startNatsServer());
   const connection = await stack.use(connectBus({ servers: nats.servers, name: "watcher" })).connection(stop);
-  const bucket = await KvBucket.open(connection, 1);
+  const bucket = await NatsKvBucket.open(connection, 1);
   const manager = await connection.jetstreamManager();
   const all = Array.from({ length: 4 * pulledAtOnce }, (_, index) => `remap.r${index}.1`);
   for (const key of all) await bucket.create(key, Buffer.alloc(10_000), stop);
@@ -231,6 +232,6 @@ test("a watch ends if the store is deleted and created again", async () => {
   const watching = bucket.watchAll(() => undefined, complete.resolve, stop).catch(String);
   await complete.promise;
   await manager.streams.delete("KV_baton");
-  await KvBucket.open(connection, 1);
+  await NatsKvBucket.open(connection, 1);
   expect(await watching).toMatch(/created again|stream not found/);
 });

@@ -1,8 +1,10 @@
 /** Checks whether this host can reach coordinators and NATS servers. */
+
 import { connect } from "node:net";
 import { keepsCopiesEqual, replicationVersionMin } from "../../../src/bus/nats-version.ts";
 import { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { checkHealth } from "../../../src/rpc/client/health-client.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import type { CheckResult } from "./check.ts";
 
 const reachTimeoutMs = 3_000;
@@ -29,7 +31,7 @@ export async function checkCoordinator(endpoint: string, signal: AbortSignal): P
 /** Problems of instances and gateways that the leader reports. */
 export async function checkNodes(endpoints: readonly string[], outer: AbortSignal): Promise<CheckResult[]> {
   if (endpoints.length === 0) return [];
-  const signal = AbortSignal.any([outer, AbortSignal.timeout(reachTimeoutMs)]);
+  const signal = systemClock.timeout(reachTimeoutMs, outer);
   using coordinators = new BatonClient(endpoints, { requestedBy: "baton doctor", signal });
   const lists = await Promise.all([coordinators.listInstances(), coordinators.listGateways()]).catch(() => undefined);
   outer.throwIfAborted();

@@ -2,10 +2,12 @@
  * Checks whether a NATS server has room for baton's streams, by creating one of their total size and deleting it again.
  * JetStream reports a server's limits only to the system account.
  */
+
 import { BusError } from "../../../src/bus/bus.ts";
 import { connectBus } from "../../../src/bus/nats.ts";
 import { newStreamBytesMax } from "../../../src/bus/stream-sizes.ts";
 import { flowStreamName } from "../../../src/flow/events.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import type { CheckResult } from "./check.ts";
 
 const timeoutMs = 5_000;
@@ -15,7 +17,7 @@ const mebibyte = 1_048_576;
 
 export async function checkStorage(server: string, outer: AbortSignal): Promise<CheckResult> {
   const name = "nats storage";
-  const signal = AbortSignal.any([outer, AbortSignal.timeout(timeoutMs)]);
+  const signal = systemClock.timeout(timeoutMs, outer);
   const maxBytes = Object.values(newStreamBytesMax).reduce((sum, bytes) => sum + bytes, 0);
   const needed = `${maxBytes / mebibyte} MiB`;
   await using bus = connectBus({ servers: [server], name: "baton doctor" });

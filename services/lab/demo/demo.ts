@@ -7,6 +7,7 @@
  */
 
 import { availableParallelism } from "node:os";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { isAbort, sleep, waitFor } from "../../../src/runtime/retry.ts";
 import { fabricPrefixes, firstPublicAddresses } from "../addresses.ts";
 import type { OpenLab } from "../directory.ts";
@@ -170,7 +171,7 @@ async function run(screen: Screen, signal: AbortSignal): Promise<number> {
   await removeLab(labName, signal);
   await using cleanUp = new AsyncDisposableStack();
   cleanUp.defer(async () => {
-    await removeLab(labName, AbortSignal.timeout(cleanUpTimeoutMs));
+    await removeLab(labName, systemClock.timeout(cleanUpTimeoutMs));
     screen.say("The lab is removed.");
   });
   screen.title(

@@ -55,7 +55,7 @@ export class SupersededSockets {
       }),
     );
     try {
-      const answers = await this.#parts.lookup(keys, AbortSignal.timeout(lookupTimeoutMs));
+      const answers = await this.#parts.lookup(keys, this.#parts.clock.timeout(lookupTimeoutMs));
       return asked.filter((_, index) => this.#isYounger(answers[index], address));
     } catch (error) {
       this.#parts.log.warn({ error }, "could not ask the tracker about superseded connections");

@@ -26,7 +26,7 @@ import type {
 } from "../../rpc/server/authority-server.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { isAbort, sleep } from "../../runtime/retry.ts";
+import { isAbort } from "../../runtime/retry.ts";
 import { AccessRecords, gossipSteps, type RecordOf } from "./records.ts";
 
 export interface AuthorityKeys extends Authority {
@@ -122,7 +122,7 @@ export class ClusterAuthority implements AuthorityApi {
       } catch (error) {
         if (!isAbort(error, signal)) log.warn({ error }, "could not read the access records from NATS; trying again");
       }
-      await sleep(retryMs, signal).catch(() => undefined);
+      await this.#options.clock.sleep(retryMs, signal).catch(() => undefined);
     }
   }
 
@@ -140,7 +140,7 @@ export class ClusterAuthority implements AuthorityApi {
       this.#bucket.resolve(bucket);
       await this.#apply();
     };
-    const expiry = setInterval(() => void this.#apply(), expiryCheckMs);
+    using _expiry = this.#options.clock.every(expiryCheckMs, () => void this.#apply());
     try {
       await bucket.watch(
         ({ key, value }) => {
@@ -154,7 +154,6 @@ export class ClusterAuthority implements AuthorityApi {
         stop,
       );
     } finally {
-      clearInterval(expiry);
       this.#bucket = Promise.withResolvers();
     }
   }
@@ -346,7 +345,7 @@ export class ClusterAuthority implements AuthorityApi {
     if (!bucket.ok) return bucket;
     const text = JSON.stringify(record);
     try {
-      const signal = AbortSignal.timeout(storeTimeoutMs);
+      const signal = this.#options.clock.timeout(storeTimeoutMs);
       const { kind } = await bucket.value.create(key, Buffer.from(text), signal);
       if (kind === "created") {
         this.#records.add(key, text);
@@ -360,9 +359,8 @@ export class ClusterAuthority implements AuthorityApi {
 
   async #opened(): Promise<Result<KvBucket>> {
     const { promise, resolve } = Promise.withResolvers<undefined>();
-    const timer = setTimeout(() => resolve(undefined), storeTimeoutMs);
+    using _timer = this.#options.clock.after(storeTimeoutMs, () => resolve(undefined));
     const bucket = await Promise.race([this.#bucket.promise, promise]);
-    clearTimeout(timer);
     return bucket === undefined ? storeUnavailable : accepted(bucket);
   }
 
@@ -379,7 +377,7 @@ export class ClusterAuthority implements AuthorityApi {
 
   /** False also if NATS can't be reached; other checks report that. */
   async #isNatsOpen(): Promise<boolean> {
-    return !(await this.#options.natsChecksKeys(AbortSignal.timeout(retryMs)).catch(() => true));
+    return !(await this.#options.natsChecksKeys(this.#options.clock.timeout(retryMs)).catch(() => true));
   }
 
   #trust(role: Role = "coordinator"): Trust {

@@ -1,17 +1,17 @@
 /**
  * Leader election: the leader is the coordinator that holds the lease with the highest term and keeps renewing it.
  *
- * A coordinator claims a term by creating the key `lease.<term>`; a thread of its own renews it (lease-renewal.ts). The leader stops by its own clock well before the
- * others may take over by theirs. Each clock is only compared with itself, so the clocks need not agree.
+ * A coordinator claims a term by creating the key `lease.<term>`, and a {@link LeaseRenewal} renews it. The leader stops by
+ * its own clock well before the others may take over by theirs. Each clock is only compared with itself, so the clocks need
+ * not agree.
  */
 
 import type { KvBucket } from "../../bus/kv.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import { isAbort, sleep } from "../../runtime/retry.ts";
+import { isAbort } from "../../runtime/retry.ts";
 import type { Mirror } from "../store/mirror.ts";
 import { encodeEntry, type Lease, leaseKey } from "../store/stored.ts";
-import { sharedNowMs } from "./lease-protocol.ts";
 import type { LeaseRenewal } from "./lease-renewal.ts";
 import { nextTerm } from "./term-history.ts";
 
@@ -41,7 +41,7 @@ export interface ElectionOptions {
   readonly highestNodeTerm: () => bigint;
   /** A lease that was not renewed for this long has expired. */
   readonly leaseMs: number;
-  readonly renewal: Pick<LeaseRenewal, "ready" | "hold" | "ageMs" | "release">;
+  readonly renewal: LeaseRenewal;
   readonly clock: Clock;
   readonly random: () => number;
 }
@@ -76,23 +76,23 @@ export class Election {
 
   /** Waits until the newest lease is released or has expired, then claims the next term. Throws as {@link Mirror.reached}. */
   async win(signal: AbortSignal): Promise<Term> {
-    const { bucket, mirror, random } = this.#options;
+    const { bucket, mirror, renewal, clock, random } = this.#options;
     await mirror.reached(0, signal);
-    await abortable(this.#options.renewal.ready, signal);
+    await abortable(renewal.ready, signal);
     for (;;) {
       const newest = this.newest();
       if (newest === undefined || newest.lease.released || this.#expired()) {
-        await sleep(random() * electionJitterMs, signal);
+        await clock.sleep(random() * electionJitterMs, signal);
         if (this.newest()?.term === newest?.term) {
           const term = nextTerm(newest?.term ?? 0n, this.#options.highestNodeTerm());
           const lease = this.#options.newLease();
-          const beganMs = sharedNowMs();
+          const beganMs = renewal.nowMs();
           const created = await bucket.create(leaseKey(term), this.#encode(lease, 0, false), signal);
           if (created.kind === "created") return this.#hold(term, lease, beganMs, signal);
           await mirror.reachedTerm(term, signal);
         }
       }
-      await sleep(pollMs, signal);
+      await clock.sleep(pollMs, signal);
     }
   }
 
@@ -133,7 +133,7 @@ export class Election {
         if (newest !== undefined && newest.term > term)
           return resign(`${newest.lease.leader} holds the newer term ${newest.term}`);
         if (!held()) return resign(`the lease of term ${term} could not be renewed in time`);
-        await sleep(pollMs, signal);
+        await this.#options.clock.sleep(pollMs, signal);
       }
     } catch (error) {
       if (!isAbort(error, signal)) resign(`the lease of term ${term} can't be read: ${String(error)}`);

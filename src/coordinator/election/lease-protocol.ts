@@ -1,6 +1,6 @@
 /** What a coordinator and the thread that renews its lease share. */
 import type { ConnectBusOptions } from "../../bus/nats.ts";
-import type { Lease } from "../store/stored.ts";
+import type { HeldLease } from "./lease-writer.ts";
 
 export interface LeaseWorkerStart {
   readonly bus: Pick<ConnectBusOptions, "servers" | "name">;
@@ -21,7 +21,7 @@ export const sharedTime = {
 } as const;
 
 export type LeaseOrder =
-  | { readonly kind: "hold"; readonly key: string; readonly lease: Lease; readonly writer: string }
+  | ({ readonly kind: "hold" } & HeldLease)
   /** Marks the lease as released and stops renewing it. */
   | { readonly kind: "release" }
   | { readonly kind: "end" };

@@ -1,76 +1,15 @@
-/**
- * Renews the lease of a leading coordinator in a thread of its own, so that a renewal never waits for what the main thread
- * reads or computes.
- */
-import { once } from "node:events";
-import { Worker } from "node:worker_threads";
-import { siblingModule } from "../../runtime/installation.ts";
+/** What the election needs to keep a lease. In a coordinator's process `lease-thread.ts` implements it. */
 import type { Lease } from "../store/stored.ts";
-import { type LeaseOrder, type LeaseWorkerStart, sharedNowMs, sharedTime } from "./lease-protocol.ts";
 
-const worker = siblingModule("lease-worker", import.meta.url);
-/** Interval at which the main thread shows that it does not hang. */
-const aliveMs = 250;
-/** Maximum time that a stopping process waits for its lease to be released. Otherwise the lease expires. */
-const endMs = 2_000;
-
-export interface LeaseRenewalOptions {
-  readonly bus: LeaseWorkerStart["bus"];
-  readonly identityFile?: string | undefined;
-  readonly intervalMs: number;
-  /** A lease that was not renewed for this long stays lost. Default: no limit. */
-  readonly validMs?: number;
-  /** The thread has failed, so the lease is no longer renewed. */
-  readonly onError: (error: unknown) => void;
-}
-
-export class LeaseRenewal implements AsyncDisposable {
-  readonly #worker: Worker;
-  readonly #times = new BigInt64Array(new SharedArrayBuffer(2 * BigInt64Array.BYTES_PER_ELEMENT));
-  readonly #alive: NodeJS.Timeout;
-  /** Resolves when the thread can renew leases. */
+export interface LeaseRenewal {
+  /** Resolves when leases can be renewed. */
   readonly ready: Promise<void>;
-
-  constructor({ bus, identityFile, intervalMs, validMs = Number.POSITIVE_INFINITY, onError }: LeaseRenewalOptions) {
-    this.#showAlive();
-    const workerData: LeaseWorkerStart = { bus, identityFile, intervalMs, validMs, times: this.#times };
-    this.#worker = new Worker(worker, { workerData, name: "lease" });
-    this.#worker.on("error", onError);
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#worker.once("message", () => resolve());
-    this.ready = promise;
-    this.#alive = setInterval(() => this.#showAlive(), aliveMs);
-  }
-
-  /** Begins to renew a lease that was created at `createdMs`, by {@link sharedNowMs}. */
-  hold(key: string, lease: Lease, writer: string, createdMs: number): void {
-    Atomics.store(this.#times, sharedTime.renewed, BigInt(createdMs));
-    this.#order({ kind: "hold", key, lease, writer });
-  }
-
+  /** The monotonic time by which the age of a lease is measured. */
+  nowMs(): number;
+  /** Begins to renew a lease whose creation began at `createdMs`, by {@link nowMs}. */
+  hold(key: string, lease: Lease, writer: string, createdMs: number): void;
   /** Time since the beginning of the newest renewal that has succeeded. */
-  ageMs(): number {
-    return sharedNowMs() - Number(Atomics.load(this.#times, sharedTime.renewed));
-  }
-
-  release(): void {
-    this.#order({ kind: "release" });
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    clearInterval(this.#alive);
-    const exited = once(this.#worker, "exit");
-    this.#order({ kind: "end" });
-    const timer = setTimeout(() => void this.#worker.terminate(), endMs);
-    await exited;
-    clearTimeout(timer);
-  }
-
-  #order(order: LeaseOrder): void {
-    this.#worker.postMessage(order);
-  }
-
-  #showAlive(): void {
-    Atomics.store(this.#times, sharedTime.alive, BigInt(sharedNowMs()));
-  }
+  ageMs(): number;
+  /** Marks the lease as released and stops renewing it. */
+  release(): void;
 }

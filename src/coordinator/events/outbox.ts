@@ -5,9 +5,10 @@
  * `push` never waits. If the process ends before its messages are published, the next leader finds them by the stored
  * records (unpublished.ts).
  */
+
 import type { Bus } from "../../bus/bus.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { sleep } from "../../runtime/retry.ts";
 
 /** Maximum number of queued messages. When it is exceeded, the oldest are dropped. */
 const waitingMax = 10_000;
@@ -35,6 +36,7 @@ export interface OutboxOptions {
   readonly bus: Pick<Bus, "publish">;
   /** Called when a message is dropped because the queue is full. */
   readonly onDrop: () => void;
+  readonly clock: Clock;
   readonly log: Logger;
 }
 
@@ -102,7 +104,7 @@ export class Outbox {
     const failed = outcomes.find((outcome) => outcome.status === "rejected");
     if (failed !== undefined) this.#options.log.warn({ error: failed.reason }, "could not publish a message; retrying");
     const rests = this.#waiting.length === 0 && messages.some(({ replaces }) => replaces !== undefined);
-    if (failed !== undefined || rests) await sleep(paceMs, signal).catch(() => undefined);
+    if (failed !== undefined || rests) await this.#options.clock.sleep(paceMs, signal).catch(() => undefined);
   }
 
   async #publish(message: OutgoingMessage, signal: AbortSignal): Promise<void> {

@@ -14,6 +14,7 @@ import { flowSubject } from "../../flow/events.ts";
 import { type Layout, shardsOf } from "../../flow/layout.ts";
 import { encodeFlowEventBatch } from "../../rpc/codec/flow-event-codec.ts";
 import { abortable } from "../../runtime/abortable.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, retry } from "../../runtime/retry.ts";
 import type { CoordinatorConfig } from "../config.ts";
@@ -39,6 +40,9 @@ export interface PublishingOptions {
   /** Random id of this process. */
   readonly processId: string;
   readonly metrics: { noteDrop(): void; noteRemap(remap: Remap): void };
+  readonly clock: Clock;
+  /** Returns a number from 0 to 1. */
+  readonly random: () => number;
   readonly log: Logger;
 }
 
@@ -49,9 +53,9 @@ export class Publishing {
   readonly #end = new AbortController();
 
   constructor(options: PublishingOptions) {
-    const { bus, processId, metrics, log } = options;
+    const { bus, processId, metrics, clock, log } = options;
     this.#options = options;
-    this.#outbox = new Outbox({ bus, onDrop: metrics.noteDrop, log });
+    this.#outbox = new Outbox({ bus, onDrop: metrics.noteDrop, clock, log });
     this.feed = new RemapFeed(this.#outbox, processId);
   }
 
@@ -88,12 +92,14 @@ export class Publishing {
   }
 
   async #ensureStreams(existing: ExistingStream, signal: AbortSignal): Promise<void> {
-    const { bus, log } = this.#options;
+    const { bus, clock, random, log } = this.#options;
     for (const stream of this.#streams())
       await retry(() => bus.ensureStream(stream, signal, existing), {
         signal,
         initialMs: retryInitialMs,
         maxMs: retryMaxMs,
+        clock,
+        random,
         onError: (error) => log.warn({ error, stream: stream.name }, "could not create a stream; retrying"),
       });
   }
@@ -111,7 +117,7 @@ export class Publishing {
 
   /** Publishes what is still queued, as far as time allows, and stops. */
   async end(): Promise<void> {
-    await this.#outbox.drained(AbortSignal.timeout(drainMs));
+    await this.#outbox.drained(this.#options.clock.timeout(drainMs));
     const { waiting } = this.#outbox;
     if (waiting > 0)
       this.#options.log.warn(
@@ -122,7 +128,7 @@ export class Publishing {
   }
 
   async #catchUp(ended: readonly EndedRemap[], audits: readonly StoredAudit[], signal: AbortSignal): Promise<void> {
-    const { bus, log } = this.#options;
+    const { bus, clock, random, log } = this.#options;
     try {
       await retry(
         async () => {
@@ -138,6 +144,8 @@ export class Publishing {
           signal,
           initialMs: retryInitialMs,
           maxMs: retryMaxMs,
+          clock,
+          random,
           onError: (error) => log.debug({ error }, "could not read the streams; retrying"),
         },
       );

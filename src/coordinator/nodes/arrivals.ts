@@ -12,7 +12,7 @@ import type { IpAddress } from "../../flow/address.ts";
 import { instancesOf } from "../../remap/address-remaps.ts";
 import { hasEnded, isFlipped } from "../../remap/phase.ts";
 import { isUnheard } from "../../remap/world.ts";
-import { sleep } from "../../runtime/retry.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import { noLongerLeader } from "../election/leadership.ts";
 import type { Leader } from "../leader.ts";
 import { arrivalMs } from "./node-pace.ts";
@@ -68,8 +68,11 @@ export function oneNode(name: string): AwaitedNodes {
 export async function arrivalsOf(
   { names, graceMaxMs = Number.POSITIVE_INFINITY }: AwaitedNodes,
   { cluster, reconciler }: Leader,
+  clock: Clock,
 ): Promise<DetailedError | undefined> {
   const beganMs = reconciler.ledMs;
+  const stopped = new AbortController();
+  using _stop = reconciler.onStop(() => stopped.abort());
   for (;;) {
     if (reconciler.stopped) return noLongerLeader;
     const { ledMs } = reconciler;
@@ -84,6 +87,6 @@ export async function arrivalsOf(
         message: `this coordinator began to lead ${ledS} s ago, and ${missing} has not connected yet: retry`,
       };
     }
-    await sleep(lookMs, AbortSignal.timeout(waitMaxMs));
+    await clock.sleep(lookMs, stopped.signal).catch(() => undefined);
   }
 }

@@ -4,8 +4,10 @@
  * The intervals grow with the number of nodes, so that the messages, and the connections after the end of a leader, never
  * take more than a small part of a processor.
  */
+
 import type { NodePace } from "../../rpc/server/node-stream.ts";
-import { isAbort, sleep } from "../../runtime/retry.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import { isAbort } from "../../runtime/retry.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
 const intervalMinMs = 500;
@@ -36,18 +38,22 @@ export function arrivalMs(nodes: number): number {
 }
 
 /** Resolves when the signal aborts. */
-export async function paceNodes(cluster: Pick<ClusterState, "nodes">, signal: AbortSignal): Promise<void> {
+export async function paceNodes(
+  cluster: Pick<ClusterState, "nodes">,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
   try {
     for (;;) {
       const connected = [...cluster.nodes.values()].filter((node) => node.connected);
       const { intervalMs, heardWithinMs, reconnectWithinMs } = paceOf(cluster.nodes.size);
       const eachTurn = Math.ceil((connected.length * turnMs) / intervalMs);
-      const endMs = performance.now() + intervalMs;
+      const endMs = clock.monotonicMs() + intervalMs;
       for (let at = 0; at < connected.length; at += eachTurn) {
         for (const node of connected.slice(at, at + eachTurn)) node.pace({ heardWithinMs, reconnectWithinMs });
-        await sleep(turnMs, signal);
+        await clock.sleep(turnMs, signal);
       }
-      await sleep(Math.max(0, endMs - performance.now()), signal);
+      await clock.sleep(Math.max(0, endMs - clock.monotonicMs()), signal);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;

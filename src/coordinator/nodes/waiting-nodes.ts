@@ -4,12 +4,13 @@
  * While no coordinator leads, their streams stay open, so that thousands of nodes neither ask again and again during an
  * election nor learn late of its result. All are accepted or sent away in slices, in the order of their arrival.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
+
 import type { DetailedError } from "../../api/error.ts";
 import type { NodeHello, NodeStatus } from "../../node/status.ts";
 import type { Greeting, NodeListener, NodeStream } from "../../rpc/server/node-stream.ts";
 import { abortable } from "../../runtime/abortable.ts";
-import { isAbort, sleep } from "../../runtime/retry.ts";
+import { type Clock, nextTurn } from "../../runtime/clock.ts";
+import { isAbort } from "../../runtime/retry.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { Reconciler } from "../reconciler.ts";
 
@@ -20,6 +21,7 @@ export interface WaitingNodesOptions {
   readonly leader: () => Leader | undefined;
   /** Why a node is sent away, and whether it need not wait for an election. */
   readonly refusal: () => { readonly error: DetailedError; readonly final: boolean };
+  readonly clock: Clock;
 }
 
 interface Waiting {
@@ -51,7 +53,8 @@ export class WaitingNodes {
 
   greet(hello: NodeHello, stream: NodeStream): Greeting {
     if (this.#waiting.size >= waitingMax) return { kind: "refused", error: this.#options.refusal().error };
-    const node: Waiting = { hello, stream, sinceMs: performance.now(), status: undefined, leader: undefined };
+    const sinceMs = this.#options.clock.monotonicMs();
+    const node: Waiting = { hello, stream, sinceMs, status: undefined, leader: undefined };
     this.#waiting.add(node);
     this.#arrived.resolve();
     const listener: NodeListener = {
@@ -69,10 +72,11 @@ export class WaitingNodes {
 
   /** Answers the nodes until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
     try {
       for (;;) {
-        await (this.#waiting.size > 0 ? sleep(lookMs, signal) : this.#arrival(signal));
-        await eachInSlices(this.#due(), (node) => this.#answer(node), { sliceMs, signal });
+        await (this.#waiting.size > 0 ? clock.sleep(lookMs, signal) : this.#arrival(signal));
+        await eachInSlices(this.#due(), (node) => this.#answer(node), { sliceMs, clock, signal });
       }
     } catch (error) {
       if (!isAbort(error, signal)) throw error;
@@ -85,14 +89,14 @@ export class WaitingNodes {
     this.#arrived = Promise.withResolvers();
     await abortable(this.#arrived.promise, signal);
     // Nodes that arrive in the same turn share a slice.
-    await nextTurn();
+    await nextTurn(this.#options.clock);
   }
 
   /** The nodes that can be answered now, including those that arrive meanwhile. */
   *#due(): Generator<Waiting> {
-    const { leader, refusal } = this.#options;
+    const { leader, refusal, clock } = this.#options;
     for (const node of this.#waiting) {
-      if (leader() === undefined && !refusal().final && performance.now() - node.sinceMs < waitMaxMs) return;
+      if (leader() === undefined && !refusal().final && clock.monotonicMs() - node.sinceMs < waitMaxMs) return;
       yield node;
     }
   }

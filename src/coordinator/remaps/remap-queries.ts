@@ -61,19 +61,17 @@ export class RemapQueries {
   }
 
   #run(key: string, query: (signal: AbortSignal) => Promise<() => void>): void {
-    const now = this.#dependencies.clock.monotonicMs();
+    const { clock } = this.#dependencies;
+    const now = clock.monotonicMs();
     const started = this.#startedMs.get(key);
     if (this.#stopped || this.#running.has(key) || (started !== undefined && now - started < pauseMs)) return;
     const end = new AbortController();
     this.#running.set(key, end);
     this.#startedMs.set(key, now);
     this.#forgetOld(now);
-    const timer = setTimeout(
-      () => end.abort(new Error(`no answer within ${answerTimeoutMs} ms`)),
-      answerTimeoutMs,
-    ).unref();
+    const timer = clock.after(answerTimeoutMs, () => end.abort(new Error(`no answer within ${answerTimeoutMs} ms`)));
     void query(end.signal).then((deliver) => {
-      clearTimeout(timer);
+      timer[Symbol.dispose]();
       this.#running.delete(key);
       if (!this.#stopped) deliver();
     });

@@ -134,7 +134,7 @@ export class RemapSteps {
   #evaluateLater(): void {
     if (this.#isEvaluationScheduled) return;
     this.#isEvaluationScheduled = true;
-    this.#dependencies.later(() => {
+    this.#dependencies.clock.defer(() => {
       const isAtRest = this.#evaluate();
       this.#isEvaluationScheduled = false;
       if (!isAtRest) this.#evaluateLater();

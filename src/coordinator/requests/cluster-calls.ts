@@ -16,6 +16,7 @@ import { trackersOf } from "../../placement/operator-move.ts";
 import type { PeerReport, Peers } from "../../placement/peers.ts";
 import type { CoordinatorApi } from "../../rpc/server/coordinator-server.ts";
 import { Refusal } from "../../rpc/server/handler.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { isHistoryToken, remapHistory, remapInHistory } from "../events/remap-history.ts";
 import { BucketChanges } from "../shards/bucket-changes.ts";
@@ -30,6 +31,7 @@ export interface ClusterCallsOptions {
   readonly trackerEndpoints: readonly string[];
   readonly bus: NatsBus;
   readonly membership: Membership;
+  readonly clock: Clock;
   /** Publishes an operator's action to the audit. */
   readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
 }
@@ -84,7 +86,7 @@ export class ClusterCalls {
     const { coordinator, bus } = this.#options;
     const known = await coordinator.getRemap(id);
     if (known.ok || known.error.code !== "UNKNOWN_REMAP") return known;
-    const signal = AbortSignal.timeout(askDeadlineMs);
+    const signal = this.#options.clock.timeout(askDeadlineMs);
     try {
       const old = await remapInHistory(bus, id, signal);
       return old === undefined ? known : { ok: true, value: old };

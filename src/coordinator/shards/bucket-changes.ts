@@ -10,7 +10,7 @@ import type { Layout } from "../../flow/layout.ts";
 import type { Assignment } from "../../placement/assignment.ts";
 import type { EpochLog } from "../../placement/epoch-log.ts";
 import { setBuckets } from "../../placement/operator-buckets.ts";
-import { systemClock } from "../../runtime/clock.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Leader } from "../leader.ts";
 import { createNext, type Next } from "./next-epoch.ts";
 
@@ -21,6 +21,7 @@ export interface BucketChangesOptions {
   readonly leader: () => { readonly cluster: Pick<Leader["cluster"], "inventory"> } | undefined;
   readonly notLeader: () => DetailedError;
   readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
+  readonly clock: Clock;
 }
 
 export class BucketChanges {
@@ -31,14 +32,14 @@ export class BucketChanges {
   }
 
   async order(address: IpAddress, buckets: number, by: string, signal: AbortSignal): Promise<Result<BucketsSet>> {
-    const { epochs, leader, notLeader } = this.#options;
+    const { leader, notLeader } = this.#options;
     const leading = leader();
     if (leading === undefined) return { ok: false, error: notLeader() };
     if (!leading.cluster.inventory.addresses.has(address)) {
       const message = `${address} is not mapped: run "baton addresses list" to see all addresses`;
       return { ok: false, error: { code: "UNKNOWN_ADDRESS", message } };
     }
-    const stored = await createNext(epochs, async (current) => next(current, address, buckets), signal);
+    const stored = await createNext(this.#options, async (current) => next(current, address, buckets), signal);
     if (!stored.ok) return stored;
     const { epoch, value: layout } = stored.value;
     this.#publish(address, layout, by, epoch);
@@ -46,9 +47,9 @@ export class BucketChanges {
   }
 
   #publish(address: IpAddress, { buckets, generation }: Layout, by: string, epoch: bigint): void {
-    const { bus, audit } = this.#options;
+    const { bus, audit, clock } = this.#options;
     const fields = { address, buckets, generation, epoch: Number(epoch), by };
-    announceClusterEvent(bus, "address-buckets", fields, systemClock.nowMs());
+    announceClusterEvent(bus, "address-buckets", fields, clock.nowMs());
     audit("address-buckets", {
       address,
       buckets: String(buckets),

@@ -4,6 +4,7 @@
  * Gossip provides each member's state, zone, size and load. Trackers report by gRPC which of their copies are complete.
  * A tracker that gossip does not know, or considers dead, keeps its shards as long as it answers by gRPC.
  */
+
 import type { ClusterMember, Membership } from "../../cluster/membership.ts";
 import { type Assignment, holdersOf, type TrackerMember } from "../../placement/assignment.ts";
 import type { Candidate, Candidates } from "../../placement/candidate.ts";
@@ -11,12 +12,14 @@ import type { EpochLog } from "../../placement/epoch-log.ts";
 import type { PeerReport, Peers } from "../../placement/peers.ts";
 import { isCaughtUp } from "../../placement/replica-phase.ts";
 import { endpointField, nameField } from "../../rpc/config-fields.ts";
-import { isAbort, sleep } from "../../runtime/retry.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import { isAbort } from "../../runtime/retry.ts";
 
 export interface TrackerCandidatesOptions {
   readonly membership: Membership;
   readonly epochs: EpochLog;
   readonly peers: Peers;
+  readonly clock: Clock;
 }
 
 /** Maximum number of trackers that an epoch record can name. */
@@ -61,7 +64,7 @@ export class TrackerCandidates implements Candidates {
   }
 
   async #queryTrackers(signal: AbortSignal): Promise<void> {
-    const { membership, epochs, peers } = this.#options;
+    const { membership, epochs, peers, clock } = this.#options;
     for (;;) {
       const asked = trackersToAsk(membership.members(), epochs.current);
       const reports = await Promise.all(asked.map(({ endpoint }) => peers.report(endpoint, [], signal)));
@@ -73,7 +76,7 @@ export class TrackerCandidates implements Candidates {
       const hasChanged = textOf(answered) !== textOf(this.#reports);
       this.#reports = answered;
       if (hasChanged) this.#notify();
-      await sleep(askMs, signal);
+      await clock.sleep(askMs, signal);
     }
   }
 

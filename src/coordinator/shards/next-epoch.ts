@@ -4,6 +4,7 @@ import type { DetailedError } from "../../api/error.ts";
 import type { Result } from "../../api/result.ts";
 import type { Assignment } from "../../placement/assignment.ts";
 import type { EpochLog } from "../../placement/epoch-log.ts";
+import type { Clock } from "../../runtime/clock.ts";
 
 /** Number of attempts. After that the operator should check the new assignment first. */
 const attemptsMax = 8;
@@ -19,7 +20,7 @@ export interface Stored<T> {
 
 /** `compute` gets the newest epoch. It is called again if another epoch was created meanwhile. */
 export async function createNext<T>(
-  epochs: EpochLog,
+  { epochs, clock }: { readonly epochs: EpochLog; readonly clock: Clock },
   compute: (current: Assignment) => Promise<Next<T>>,
   signal: AbortSignal,
 ): Promise<Result<Stored<T>>> {
@@ -28,7 +29,7 @@ export async function createNext<T>(
     if (current === undefined) return refuse("no epoch is known yet: check that a tracker is running");
     const found = await compute(current);
     if (!("next" in found)) return { ok: false, error: found };
-    const created = await create(epochs, found.next, signal);
+    const created = await create(epochs, found.next, clock.timeout(createDeadlineMs, signal));
     if (created === "timeout")
       return refuse("NATS did not store the next epoch in time: check that NATS is running, then retry");
     if (created === "taken") continue;
@@ -39,12 +40,7 @@ export async function createNext<T>(
   );
 }
 
-async function create(
-  epochs: EpochLog,
-  next: Assignment,
-  signal: AbortSignal,
-): Promise<"created" | "taken" | "timeout"> {
-  const stop = AbortSignal.any([signal, AbortSignal.timeout(createDeadlineMs)]);
+async function create(epochs: EpochLog, next: Assignment, stop: AbortSignal): Promise<"created" | "taken" | "timeout"> {
   try {
     return await epochs.create(next, stop);
   } catch (error) {

@@ -10,7 +10,6 @@ import type { EpochLog } from "../../placement/epoch-log.ts";
 import { type Move, moveText } from "../../placement/move.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { sleep } from "../../runtime/retry.ts";
 
 export interface PlacerOptions extends DeciderOptions {
   readonly epochs: EpochLog;
@@ -56,7 +55,7 @@ export class Placer {
       for (;;) {
         this.#observe();
         if (this.#decides()) await this.#takeTurn(stop);
-        await sleep(evaluateMinMs, stop);
+        await this.#options.clock.sleep(evaluateMinMs, stop);
         if (!this.#hasChanged) await this.#pause(evaluateMs, stop);
       }
     } finally {
@@ -91,12 +90,12 @@ export class Placer {
 
   async #takeTurn(signal: AbortSignal): Promise<void> {
     const { epochs, clock, log, random, onMoves } = this.#options;
-    await sleep(random() * turnMaxMs, signal);
+    await clock.sleep(random() * turnMaxMs, signal);
     this.#observe();
     const placement = this.#decider.decide(clock.monotonicMs());
     if (placement.kind === "unchanged") return;
     const { next, moves } = placement;
-    const limit = AbortSignal.any([signal, AbortSignal.timeout(createMaxMs)]);
+    const limit = clock.timeout(createMaxMs, signal);
     try {
       if ((await epochs.create(next, limit)) === "taken") return;
     } catch (error) {
@@ -112,7 +111,7 @@ export class Placer {
     const woken = new AbortController();
     this.#wake = () => woken.abort();
     try {
-      await sleep(ms, AbortSignal.any([signal, woken.signal]));
+      await this.#options.clock.sleep(ms, AbortSignal.any([signal, woken.signal]));
     } catch (error) {
       signal.throwIfAborted();
       if (!woken.signal.aborted) throw error;

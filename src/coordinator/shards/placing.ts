@@ -32,7 +32,7 @@ const defaultBeginMs = 30_000;
 /** Places shards until the signal aborts. Throws errors that placement can't recover from. */
 export async function placeShards(options: PlacingOptions, signal: AbortSignal): Promise<void> {
   const { name, bus, clock, onMove, beginMs = defaultBeginMs, ...parts } = options;
-  const candidates = new TrackerCandidates(parts);
+  const candidates = new TrackerCandidates(options);
   const placer = new Placer({
     ...parts,
     candidates,
@@ -45,7 +45,7 @@ export async function placeShards(options: PlacingOptions, signal: AbortSignal):
     },
   });
   try {
-    await waitForFirstEpoch(options.epochs, beginMs, signal);
+    await waitForFirstEpoch(options.epochs, clock.timeout(beginMs, signal), signal);
     await Promise.all([candidates.run(signal), placer.run(signal)]);
   } catch (error) {
     if (!isAbort(error, signal)) throw error;
@@ -54,13 +54,12 @@ export async function placeShards(options: PlacingOptions, signal: AbortSignal):
 
 /**
  * Waits for the first epoch. A tracker creates it from the configured trackers (SPEC H10), not from those that gossip
- * happens to know by then. If none does within `beginMs`, the only possible trackers are those beside agents, which
+ * happens to know by then. If none does until `limit` aborts, the only possible trackers are those beside agents, which
  * start once an epoch names them.
  */
-async function waitForFirstEpoch(epochs: EpochLog, beginMs: number, signal: AbortSignal): Promise<void> {
-  const limit = AbortSignal.timeout(beginMs);
+async function waitForFirstEpoch(epochs: EpochLog, limit: AbortSignal, signal: AbortSignal): Promise<void> {
   try {
-    for await (const _ of epochs.changes(AbortSignal.any([signal, limit]))) return;
+    for await (const _ of epochs.changes(limit)) return;
   } catch (error) {
     signal.throwIfAborted();
     if (!isAbort(error, limit)) throw error;

@@ -12,9 +12,9 @@ import { type Assignment, holdersOf } from "../../placement/assignment.ts";
 import type { EpochLog } from "../../placement/epoch-log.ts";
 import { movingLayouts, settleBuckets } from "../../placement/operator-buckets.ts";
 import type { PeerReport } from "../../placement/peers.ts";
-import { systemClock } from "../../runtime/clock.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { isAbort, sleep } from "../../runtime/retry.ts";
+import { isAbort } from "../../runtime/retry.ts";
 import type { Leader } from "../leader.ts";
 import { republishedPositions } from "./moved-flows.ts";
 
@@ -26,6 +26,7 @@ export interface SettlingOptions {
   readonly leader: () => Pick<Leader, "cluster"> | undefined;
   /** Reports of all trackers that answer. */
   readonly reports: (signal: AbortSignal) => Promise<readonly PeerReport[]>;
+  readonly clock: Clock;
   readonly log: Logger;
 }
 
@@ -38,7 +39,7 @@ export async function settleLayouts(options: SettlingOptions, signal: AbortSigna
   try {
     for (;;) {
       await checkChanges(options, signal);
-      await sleep(checkPauseMs, signal);
+      await options.clock.sleep(checkPauseMs, signal);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;
@@ -96,18 +97,18 @@ export function haveApplied(
 }
 
 async function settle(
-  { name, epochs, bus, log }: SettlingOptions,
+  { name, epochs, bus, clock, log }: SettlingOptions,
   address: IpAddress,
   layout: Layout,
   signal: AbortSignal,
 ): Promise<void> {
   const next = epochs.current && settleBuckets(epochs.current, address, layout);
   if (next === undefined) return;
-  const limit = AbortSignal.any([signal, AbortSignal.timeout(createMaxMs)]);
+  const limit = clock.timeout(createMaxMs, signal);
   if ((await epochs.create(next, limit)) === "taken") return;
   const { buckets, generation } = layout;
   const epoch = Number(epochs.current?.epoch ?? next.epoch);
   log.info({ address, buckets, epoch }, "all flows of the address have moved");
   const fields = { address, buckets, generation, epoch, by: name };
-  announceClusterEvent(bus, "address-settled", fields, systemClock.nowMs());
+  announceClusterEvent(bus, "address-settled", fields, clock.nowMs());
 }

@@ -11,7 +11,7 @@ import type { EpochLog } from "../../placement/epoch-log.ts";
 import { type Moved, moveShard, trackersOf, unpinShard } from "../../placement/operator-move.ts";
 import type { PeerReport } from "../../placement/peers.ts";
 import { isCaughtUp } from "../../placement/replica-phase.ts";
-import { systemClock } from "../../runtime/clock.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import { livingTrackers } from "./candidates.ts";
 import { createNext, type Next } from "./next-epoch.ts";
 
@@ -22,6 +22,7 @@ export interface ShardMovesOptions {
   /** Reports of all trackers that answer. */
   readonly reports: (signal: AbortSignal) => Promise<readonly PeerReport[]>;
   readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
+  readonly clock: Clock;
 }
 
 export class ShardMoves {
@@ -33,7 +34,7 @@ export class ShardMoves {
 
   async order(move: ShardMove, by: string, signal: AbortSignal): Promise<Result<bigint>> {
     const compute = (current: Assignment): Promise<Next<undefined>> => this.#next(current, move, signal);
-    const stored = await createNext(this.#options.epochs, compute, signal);
+    const stored = await createNext(this.#options, compute, signal);
     if (!stored.ok) return stored;
     this.#publish(move, by, stored.value.epoch);
     return { ok: true, value: stored.value.epoch };
@@ -70,13 +71,13 @@ export class ShardMoves {
   }
 
   #publish(move: ShardMove, by: string, epoch: bigint): void {
-    const { bus, audit } = this.#options;
+    const { bus, audit, clock } = this.#options;
     const to = move.kind === "move" ? { to: move.to } : {};
     announceClusterEvent(
       bus,
       `shard-${move.kind}`,
       { shard: move.shard, epoch: Number(epoch), by, ...to },
-      systemClock.nowMs(),
+      clock.nowMs(),
     );
     audit(`shard-${move.kind}`, { shard: String(move.shard), epoch: String(epoch), by, ...to });
   }

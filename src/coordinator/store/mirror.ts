@@ -2,9 +2,11 @@
  * The store as this coordinator has read it, kept current by one watch. Followers keep it too, so a takeover has nothing
  * to read.
  */
+
 import { epochOfKey } from "../../bus/epoch-record.ts";
 import type { KvChange } from "../../bus/kv.ts";
 import { abortable } from "../../runtime/abortable.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import { StoredCluster } from "./stored-cluster.ts";
 
 /** `writer`: id of the leadership that wrote the value; absent if it is not a leader's record. */
@@ -20,6 +22,7 @@ const stallIntervalMs = 2_500;
 
 export class Mirror {
   readonly stored = new StoredCluster();
+  readonly #clock: Clock;
   readonly #epochs = new Map<string, Uint8Array>();
   readonly #listeners = new Set<MirrorListener>();
   #progress = Promise.withResolvers<void>();
@@ -29,6 +32,10 @@ export class Mirror {
   /** The keys that were read, removed ones included; undefined after {@link stopCountingKeys}. */
   #keysRead: Set<string> | undefined = new Set();
   #complete = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   /** The newest epoch records, by key. */
   get epochs(): ReadonlyMap<string, Uint8Array> {
@@ -91,21 +98,17 @@ export class Mirror {
     signal.throwIfAborted();
     const stalled = new AbortController();
     let [changes, silentIntervals] = [this.#changes, 0];
-    const timer = setInterval(() => {
+    using _checks = this.#clock.every(stallIntervalMs, () => {
       silentIntervals = this.#changes === changes ? silentIntervals + 1 : 0;
       changes = this.#changes;
       if (silentIntervals === 2)
         stalled.abort(
           new Error(`NATS has sent no change of the store for ${2 * stallIntervalMs} ms, though one is due`),
         );
-    }, stallIntervalMs);
-    try {
-      while (!this.#complete || !isReached()) {
-        this.#waiting = true;
-        await abortable(this.#progress.promise, signal, stalled.signal);
-      }
-    } finally {
-      clearInterval(timer);
+    });
+    while (!this.#complete || !isReached()) {
+      this.#waiting = true;
+      await abortable(this.#progress.promise, signal, stalled.signal);
     }
   }
 

@@ -4,9 +4,11 @@
  *
  * Removing is slow compared to creating keys, and never urgent: at most {@link removedAtOnce} removals run at a time.
  */
+
 import type { KvBucket } from "../../bus/kv.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { isAbort, sleep } from "../../runtime/retry.ts";
+import { isAbort } from "../../runtime/retry.ts";
 import type { Mirror } from "./mirror.ts";
 
 const removedAtOnce = 16;
@@ -21,13 +23,15 @@ export interface ObsoleteKeysOptions {
   /** Time before the first removal, in which the nodes connect to a new leader. */
   readonly delayMs: number;
   readonly signal: AbortSignal;
+  readonly clock: Clock;
   readonly log: Logger;
 }
 
 /** Resolves when the signal aborts. */
-export async function removeObsoleteKeys({ bucket, mirror, delayMs, signal, log }: ObsoleteKeysOptions): Promise<void> {
+export async function removeObsoleteKeys(options: ObsoleteKeysOptions): Promise<void> {
+  const { bucket, mirror, delayMs, signal, clock, log } = options;
   try {
-    await sleep(delayMs, signal);
+    await clock.sleep(delayMs, signal);
     for (;;) {
       const keys = mirror.stored.takeObsolete(removedAtOnce);
       const removed = await Promise.allSettled(keys.map((key) => bucket.remove([key], signal)));
@@ -38,8 +42,8 @@ export async function removeObsoleteKeys({ bucket, mirror, delayMs, signal, log 
       const failed = [...removed, markers].find((result) => result.status === "rejected");
       if (failed !== undefined) {
         log.warn({ error: failed.reason }, "could not remove obsolete keys from the store; trying again");
-        await sleep(retryMs, signal);
-      } else if (!isMoreDue) await sleep(pauseMs, signal);
+        await clock.sleep(retryMs, signal);
+      } else if (!isMoreDue) await clock.sleep(pauseMs, signal);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;

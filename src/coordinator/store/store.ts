@@ -3,8 +3,7 @@
 import type { KvBucket } from "../../bus/kv.ts";
 import type { InventoryEntry } from "../../inventory/inventory.ts";
 import type { RemapRecord } from "../../remap/record.ts";
-import type { Clock } from "../../runtime/clock.ts";
-import { endOfTurn } from "../../runtime/slices.ts";
+import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import { type Audit, type RemapStore, type StoredAudit, StoreFault } from "../dependencies.ts";
 import { acceptedKey, encodeEntry, encodeRemap, inventoryKey, remapKey } from "./stored.ts";
 
@@ -28,6 +27,7 @@ type Encode<T> = (value: T, writer: string, audit?: StoredAudit) => Uint8Array;
 export class LeaderStore implements RemapStore {
   readonly #options: LeaderStoreOptions;
   #lastEntry: number;
+  #turnEnd: Promise<void> | undefined;
 
   constructor(options: LeaderStoreOptions) {
     this.#options = options;
@@ -52,7 +52,7 @@ export class LeaderStore implements RemapStore {
     const { bucket, writer, signal, onWrite, onAudit, clock } = this.#options;
     const beganMs = clock.monotonicMs();
     const stored = audit && { ...audit, atMs: clock.nowMs() };
-    await endOfTurn();
+    await this.#endOfTurn();
     try {
       const created = await bucket.create(key, encode(value, writer, stored), signal);
       if (created.kind === "taken") throw new StoreFault(`another coordinator has already created ${key}`);
@@ -62,5 +62,13 @@ export class LeaderStore implements RemapStore {
     }
     onWrite(clock.monotonicMs() - beganMs);
     if (stored !== undefined) onAudit({ ...stored, key });
+  }
+
+  /** Resolves for all writes of this turn of the event loop together, so that they take one system call. */
+  #endOfTurn(): Promise<void> {
+    this.#turnEnd ??= nextTurn(this.#options.clock).then(() => {
+      this.#turnEnd = undefined;
+    });
+    return this.#turnEnd;
   }
 }

@@ -2,6 +2,7 @@
  * Client of the coordinators' services: what the package exports as `baton/client`, and what the command line uses. Every
  * call finds the leader by itself, and every answer is validated.
  */
+
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { type Client, status } from "@grpc/grpc-js";
@@ -29,6 +30,7 @@ import { ClusterServiceClient } from "../../gen/baton/v1/cluster.ts";
 import { InventoryServiceClient } from "../../gen/baton/v1/inventory.ts";
 import { RemapServiceClient } from "../../gen/baton/v1/remap.ts";
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
+import { systemClock } from "../../runtime/clock.ts";
 import { addressShardsFromProto, memberFromProto, shardFromProto } from "../codec/cluster-codec.ts";
 import { decode, readList, readName, readPresent } from "../codec/fields.ts";
 import { readFlow } from "../codec/flow-codec.ts";
@@ -325,7 +327,7 @@ export class BatonClient implements Disposable {
 
   #bounded({ signal, timeoutMs }: CallOptions = {}): AbortSignal {
     if (signal === undefined && timeoutMs === undefined) return this.#signal;
-    const timeout = timeoutMs === undefined ? [] : [AbortSignal.timeout(timeoutMs)];
+    const timeout = timeoutMs === undefined ? [] : [systemClock.timeout(timeoutMs)];
     return AbortSignal.any([this.#signal, ...(signal === undefined ? [] : [signal]), ...timeout]);
   }
 

@@ -4,6 +4,7 @@ import type { DetailedError } from "../../api/error.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { isNewerLayout, type Layout, layoutOf, shardsOf } from "../../flow/layout.ts";
 import type { ShardPosition } from "../../node/state.ts";
+import { systemClock } from "../../runtime/clock.ts";
 import type { ShardReplica } from "../../tracker/replica.ts";
 import type { Tracker } from "../../tracker/tracker.ts";
 import { flowsPerPage } from "../tracker-limits.ts";
@@ -93,7 +94,7 @@ export async function waitForPositions(
 ): Promise<ShardPosition[]> {
   if (positions.length === 0) return [];
   const leftMs = Math.max(0, Math.min(waitMaxMs, (deadlineMs - Date.now()) * waitShare));
-  const stop = AbortSignal.any([signal, AbortSignal.timeout(Math.trunc(leftMs))]);
+  const stop = systemClock.timeout(Math.trunc(leftMs), signal);
   const waits = positions.map(async (position) => {
     const reached = await tracker.replica(position.shard)?.reached(position.sequence, stop);
     return reached === true ? [] : [position];

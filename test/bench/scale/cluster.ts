@@ -4,8 +4,9 @@ import { existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "no
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { KvBucket } from "../../../src/bus/kv.ts";
+import type { KvBucket } from "../../../src/bus/kv.ts";
 import { connectBus, type NatsBus } from "../../../src/bus/nats.ts";
+import { NatsKvBucket } from "../../../src/bus/nats-kv.ts";
 import { encodeEntry, inventoryKey } from "../../../src/coordinator/store/stored.ts";
 import { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
@@ -209,7 +210,7 @@ export class ScaleCluster implements AsyncDisposable {
   }
 
   async bucket(): Promise<KvBucket> {
-    return await KvBucket.open(await this.bus.connection(this.signal), this.size.nats > 1 ? 3 : 1);
+    return await NatsKvBucket.open(await this.bus.connection(this.signal), this.size.nats > 1 ? 3 : 1);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,6 +1,6 @@
 import { type NatsConnection, NatsError } from "nats";
 import { expect, test, vi } from "vitest";
-import { KvBucket } from "../../../src/bus/kv.ts";
+import { NatsKvBucket } from "../../../src/bus/nats-kv.ts";
 
 const signal = AbortSignal.timeout(10_000);
 const apiError = (code: number): NatsError => {
@@ -35,7 +35,7 @@ function laggingBucket(stored: (own: Uint8Array) => Uint8Array): NatsConnection 
 }
 
 test("a writer whose answer was lost recognises its own key, although replicas do not have it yet (F4)", async () => {
-  const bucket = await KvBucket.open(
+  const bucket = await NatsKvBucket.open(
     laggingBucket((own) => own),
     3,
   );
@@ -43,7 +43,7 @@ test("a writer whose answer was lost recognises its own key, although replicas d
 });
 
 test("a writer whose answer was lost learns that another one has created the key (F4)", async () => {
-  const bucket = await KvBucket.open(
+  const bucket = await NatsKvBucket.open(
     laggingBucket(() => Buffer.from("theirs")),
     3,
   );
@@ -61,7 +61,7 @@ test.each([
     jetstream: () => ({ views: { kv: async () => ({ watch: async () => changes }) } }),
     jetstreamManager: async () => ({ streams: { purge } }),
   };
-  const bucket = await KvBucket.open(connection as unknown as NatsConnection, 3);
+  const bucket = await NatsKvBucket.open(connection as unknown as NatsConnection, 3);
   await bucket.watch(vi.fn(), vi.fn(), signal);
   await bucket.removeMarkers(0);
   expect(purge).toHaveBeenCalledTimes(purges);

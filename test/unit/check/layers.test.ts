@@ -107,3 +107,47 @@ describe("the check of imports", () => {
     expect(faults("src/rpc/server.ts", 'import { a } from "../nowhere/a.ts";')).toHaveLength(1);
   });
 });
+
+describe("the check of time", () => {
+  it.each([
+    "Date.now();",
+    "new Date();",
+    "performance.now();",
+    "process.hrtime.bigint();",
+    "setTimeout(f, 1);",
+    "setInterval(f, 1);",
+    "const later = setImmediate;",
+    "AbortSignal.timeout(1);",
+    "systemClock.nowMs();",
+    "sharedNowMs();",
+    "await sleep(1, signal);",
+    "await waitFor(f, options);",
+    "await retry(() => f(clock.nowMs()), { signal });\nf({ clock });",
+    "await eachInSlices(items, f, { sliceMs });",
+    'import { sleep as pause } from "../runtime/retry.ts";',
+    'import { scheduler } from "node:timers/promises";',
+  ])("forbids the coordinator to use %s", (code) => {
+    expect(faults("src/coordinator/leader.ts", code)).toHaveLength(1);
+  });
+
+  it.each([
+    "await clock.sleep(1, clock.timeout(2));",
+    "new Date(clock.nowMs());",
+    "await retry(() => f(g()), { signal, clock });",
+    "await eachInSlices(items, f, { clock: this.#clock, sliceMs });",
+  ])("allows the coordinator to use %s", (code) => {
+    expect(faults("src/coordinator/leader.ts", code)).toEqual([]);
+  });
+
+  it("allows timers in the lease thread, but not in the rest of the election", () => {
+    expect(faults("src/coordinator/election/lease-thread.ts", "setInterval(f, 1);")).toEqual([]);
+    expect(faults("src/coordinator/election/lease-writer.ts", "setInterval(f, 1);")).toHaveLength(1);
+  });
+
+  it("allows AbortSignal.timeout only in tests", () => {
+    const code = "AbortSignal.timeout(1);";
+    expect(faults("src/tracker/tracker.ts", code)).toHaveLength(1);
+    expect(faults("services/cli/main.ts", code)).toHaveLength(1);
+    expect(faults("test/support/tracker.ts", code)).toEqual([]);
+  });
+});

@@ -1,4 +1,5 @@
 /** Bucket changes at a coordinator: operators' requests, the agents' new states, and the end of a change. */
+
 import { beforeEach, describe, expect, test } from "vitest";
 import { BucketChanges } from "../../../src/coordinator/shards/bucket-changes.ts";
 import { republishedPositions } from "../../../src/coordinator/shards/moved-flows.ts";
@@ -9,6 +10,7 @@ import { setBuckets } from "../../../src/placement/operator-buckets.ts";
 import type { PeerReplica, PeerReport } from "../../../src/placement/peers.ts";
 import { instancesOf } from "../../../src/remap/address-remaps.ts";
 import { hasPart } from "../../../src/remap/projection.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { SharedEpochs } from "../../support/epochs.ts";
 import { FakeCluster, ip } from "../../support/fake-cluster.ts";
@@ -49,6 +51,7 @@ describe("a request to change an address's buckets", () => {
     const audits: string[] = [];
     const inventory = { addresses: new Map([[address, {}]]) };
     const changes = new BucketChanges({
+      clock: systemClock,
       epochs: epochs.view(),
       bus,
       leader: () => (leads ? ({ cluster: { inventory } } as never) : undefined),
@@ -218,6 +221,7 @@ describe("the previous layout", () => {
     const stop = new AbortController();
     const settling = settleLayouts(
       {
+        clock: systemClock,
         name: "c1",
         epochs: epochs.view(),
         bus,

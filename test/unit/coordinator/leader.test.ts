@@ -24,7 +24,7 @@ describe("a leader", () => {
   let layouts: () => LayoutMap;
 
   beforeEach(async () => {
-    mirror = new Mirror();
+    mirror = new Mirror(systemClock);
     resigned = [];
     mirror.apply({ key: leaseKey(3n), value: lease, revision: 1 });
     mirror.apply({ key: epochKey(1n), value: epoch(1n, 4), revision: 1 });

@@ -5,6 +5,7 @@ import type { Bus } from "../../../src/bus/bus.ts";
 import { Outbox, type OutgoingMessage } from "../../../src/coordinator/events/outbox.ts";
 import { auditStreamName, RemapFeed, remapStreamName } from "../../../src/coordinator/events/remap-feed.ts";
 import { unpublishedAudits, unpublishedEnds } from "../../../src/coordinator/events/unpublished.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { FakeCluster, publicA } from "../../support/fake-cluster.ts";
 import { MemoryBus } from "../../support/memory-bus.ts";
@@ -20,7 +21,7 @@ async function wholeLife(): Promise<readonly Remap[]> {
 }
 
 function outboxOn(bus: Pick<Bus, "publish">, onDrop: () => void = () => undefined): Outbox {
-  return new Outbox({ bus, onDrop, log: pino({ level: "silent" }) });
+  return new Outbox({ bus, onDrop, clock: systemClock, log: pino({ level: "silent" }) });
 }
 
 const anyMessage = (text: string) => ({ subject: "s", text, id: text, stable: true });

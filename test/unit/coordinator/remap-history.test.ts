@@ -1,4 +1,5 @@
 /** Remaps that the leader has forgotten, and that only the stream has. */
+
 import { beforeEach, expect, test } from "vitest";
 import type { Remap } from "../../../src/api/remap.ts";
 import { remapToText } from "../../../src/api/remap-json.ts";
@@ -6,6 +7,7 @@ import { remapStreamName, remapSubject } from "../../../src/coordinator/events/r
 import { ClusterCalls, type ClusterCallsOptions } from "../../../src/coordinator/requests/cluster-calls.ts";
 import type { CoordinatorApi } from "../../../src/rpc/server/coordinator-server.ts";
 import { Refusal } from "../../../src/rpc/server/handler.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { MemoryBus } from "../../support/memory-bus.ts";
 import { freshRemap } from "../rpc/remap-samples.ts";
 
@@ -32,7 +34,7 @@ beforeEach(async () => {
     getRemap: async () => ({ ok: false, error }),
     orderRemap: async () => ({ ok: false, error }),
   };
-  api = new ClusterCalls({ coordinator, bus } as unknown as ClusterCallsOptions).api();
+  api = new ClusterCalls({ coordinator, bus, clock: systemClock } as unknown as ClusterCallsOptions).api();
 });
 
 test("the history lists a remap with its UDP policy and its fast path", async () => {

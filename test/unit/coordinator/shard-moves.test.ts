@@ -1,10 +1,12 @@
 /** Operators' moves of shards, and the list of members. */
+
 import { describe, expect, test } from "vitest";
 import type { ClusterMember } from "../../../src/cluster/membership.ts";
 import type { Leader } from "../../../src/coordinator/leader.ts";
 import { membersOf } from "../../../src/coordinator/requests/cluster-view.ts";
 import { ShardMoves } from "../../../src/coordinator/shards/shard-moves.ts";
 import type { PeerReport } from "../../../src/placement/peers.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { SharedEpochs } from "../../support/epochs.ts";
 import { Believed, member } from "../../support/membership.ts";
 import { MemoryBus } from "../../support/memory-bus.ts";
@@ -23,6 +25,7 @@ async function move(to: string, ...members: readonly ClusterMember[]) {
   const shared = new SharedEpochs();
   shared.create({ epoch: 1n, holders: [{ primary: { name: "t1", endpoint: "t1:1" } }] });
   const moves = new ShardMoves({
+    clock: systemClock,
     epochs: shared.view(),
     bus: new MemoryBus(),
     membership: new Believed("c1", members),

@@ -50,6 +50,7 @@ test.concurrent.for([
       renewal: {
         ready: Promise.resolve(),
         ageMs: () => 0,
+        nowMs: () => 0,
         hold: () => orders.push("hold"),
         release: () => orders.push("release"),
       },

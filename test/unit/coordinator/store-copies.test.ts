@@ -1,11 +1,14 @@
 /** Copies of a replicated store that may have drifted apart. */
+
 import { expect, test, vi } from "vitest";
 import { judgeGreeting } from "../../../services/cli/doctor/cluster.ts";
 import { Store } from "../../../services/coordinator/store.ts";
-import { KvBucket } from "../../../src/bus/kv.ts";
+import type { KvBucket } from "../../../src/bus/kv.ts";
 import type { NatsBus } from "../../../src/bus/nats.ts";
+import { NatsKvBucket } from "../../../src/bus/nats-kv.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import type { Logger } from "../../../src/runtime/log.ts";
 import { sleep } from "../../../src/runtime/retry.ts";
 
@@ -26,7 +29,7 @@ test.each([
 ])(
   "a coordinator that opens the store twice at nats-server %s with %d replicas logs %d warnings",
   async (version, replicas, warnings) => {
-    using _open = vi.spyOn(KvBucket, "open").mockResolvedValue({} as KvBucket);
+    using _open = vi.spyOn(NatsKvBucket, "open").mockResolvedValue({} as NatsKvBucket);
     const warn = vi.fn();
     const bus = { connection: async () => ({ info: { version } }) } as unknown as NatsBus;
     const store = new Store({ store: { replicas } } as CoordinatorConfig, bus, { warn } as unknown as Logger);
@@ -58,7 +61,8 @@ test.each([
   const options = {
     openBucket: async () => bucket,
     onStoreLost: () => new DisposableStack(),
-    renewal: { ready: Promise.resolve() },
+    renewal: { ready: Promise.resolve(), nowMs: () => 0 },
+    clock: systemClock,
     random: () => 0,
     newLease: () => "ab".repeat(12),
     log: { error: ({ error }: { error: Error }) => logged.push(error.message) },

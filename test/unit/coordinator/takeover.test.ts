@@ -1,7 +1,9 @@
 /** What a leader answers while it hands over, and while the nodes of its predecessor are still connecting. */
+
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
 import type { Leader } from "../../../src/coordinator/leader.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { type FakeCluster, publicA, servingCluster } from "../../support/fake-cluster.ts";
 
 const signal = new AbortController().signal;
@@ -11,7 +13,8 @@ let coordinator: Coordinator;
 
 beforeEach(async () => {
   cluster = await servingCluster();
-  coordinator = new Coordinator({ flowAges: async () => ({ flows: 5 }) } as unknown as CoordinatorOptions);
+  const options = { flowAges: async () => ({ flows: 5 }), clock: systemClock };
+  coordinator = new Coordinator(options as unknown as CoordinatorOptions);
   vi.spyOn(coordinator, "leader", "get").mockImplementation(() => cluster as unknown as Leader);
 });
 

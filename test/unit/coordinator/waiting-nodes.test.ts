@@ -1,7 +1,9 @@
 /** Nodes between their hello and the coordinator's answer. */
+
 import { expect, onTestFinished, test, vi } from "vitest";
 import { WaitingNodes } from "../../../src/coordinator/nodes/waiting-nodes.ts";
 import { emptyStatus, type NodeHello } from "../../../src/node/status.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 
 function open(connectMs = 0) {
   const calls: string[] = [];
@@ -16,6 +18,7 @@ function open(connectMs = 0) {
   };
   const election = { winner: "nobody" as "nobody" | "self" | "other" };
   const waiting = new WaitingNodes({
+    clock: systemClock,
     leader: () => (election.winner === "self" ? reconciler : undefined),
     refusal: () => ({ error: { code: "NOT_LEADER", message: election.winner }, final: election.winner === "other" }),
   });

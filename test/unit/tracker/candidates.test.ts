@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import { candidatesMax, candidatesOf, TrackerCandidates } from "../../../src/coordinator/shards/candidates.ts";
 import type { Assignment } from "../../../src/placement/assignment.ts";
 import type { PeerReplica, PeerReport } from "../../../src/placement/peers.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { SharedEpochs } from "../../support/epochs.ts";
 import { Believed, member } from "../../support/membership.ts";
@@ -124,7 +125,12 @@ describe("tracker candidates", () => {
       },
       async *rows() {},
     };
-    const candidates = new TrackerCandidates({ membership, epochs: new SharedEpochs().view(), peers });
+    const candidates = new TrackerCandidates({
+      membership,
+      epochs: new SharedEpochs().view(),
+      peers,
+      clock: systemClock,
+    });
     let reported = 0;
     using _listener = candidates.onChange(() => reported++);
     const running = candidates.run(stop.signal);
