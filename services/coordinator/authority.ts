@@ -10,11 +10,8 @@ import type { NatsBus } from "../../src/bus/nats.ts";
 import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { isInStoreAccount } from "../../src/bus/store-account.ts";
 import type { Membership } from "../../src/cluster/membership.ts";
-import {
-  type AuthorityKeys,
-  accessBucketName,
-  ClusterAuthority,
-} from "../../src/coordinator/authority/cluster-authority.ts";
+import { accessBucketName } from "../../src/coordinator/authority/access-store.ts";
+import { type AuthorityKeys, ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
 import { NatsUsersFile } from "../../src/coordinator/authority/nats-users-file.ts";
 import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
 import { formatPrefix } from "../../src/flow/address.ts";

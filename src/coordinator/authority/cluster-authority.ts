@@ -5,8 +5,7 @@
  * Each record is created once, so coordinators need no leader for it. Known records are kept in a file too: if the store was
  * lost, they are stored again.
  */
-import { randomBytes } from "node:crypto";
-import type { Result } from "../../api/result.ts";
+import { accept, type Failure, type Result, refuse } from "../../api/result.ts";
 import type { Authority } from "../../authority/certificate.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { createKeyPair } from "../../authority/key-pair.ts";
@@ -26,8 +25,8 @@ import type {
 } from "../../rpc/server/authority-server.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { isAbort } from "../../runtime/retry.ts";
-import { AccessRecords, gossipSteps, type RecordOf } from "./records.ts";
+import { AccessStore, expiryCheckMs } from "./access-store.ts";
+import { AccessRecords, gossipSteps, newGossipKey, type RecordOf } from "./records.ts";
 
 export interface AuthorityKeys extends Authority {
   /** The cluster accepts connections without a certificate until an operator ends that. */
@@ -60,31 +59,27 @@ interface Signed {
   readonly record: RecordOf<"certificate">;
 }
 
-export const accessBucketName = "baton_access";
 const dayMs = 86_400_000;
 /** A host that was off for longer joins again with a new token. */
 export const nodeLifetimeMs = 30 * dayMs;
 export const userLifetimeMs = 365 * dayMs;
 /** Clocks that differ by more would make certificates invalid for others. */
 const clockDifferenceMaxMs = 300_000;
-const gossipKeyBytes = 32;
-const storeTimeoutMs = 5_000;
-const retryMs = 500;
-/** Certificates expire without a record. */
-const expiryCheckMs = 60_000;
+const natsCheckTimeoutMs = 500;
 /** Anybody can send requests that are refused, so the audit gets at most one of them within this time. */
 const refusedIntervalMs = 10_000;
 
 export class ClusterAuthority implements AuthorityApi {
   readonly #options: ClusterAuthorityOptions;
   readonly #records = new AccessRecords();
-  #bucket = Promise.withResolvers<KvBucket>();
+  readonly #store: AccessStore;
   /** Records never change, so their number shows whether `onRecords` has seen all of them. */
   #keptCount = 0;
   #refusedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClusterAuthorityOptions) {
     this.#options = options;
+    this.#store = new AccessStore({ ...options, records: this.#records, apply: () => this.#apply() });
     for (const [key, text] of Object.entries(options.known)) this.#records.add(key, text);
   }
 
@@ -113,49 +108,8 @@ export class ClusterAuthority implements AuthorityApi {
   }
 
   /** Follows the store until the signal aborts. */
-  async run(signal: AbortSignal): Promise<void> {
-    const { log, openBucket } = this.#options;
-    while (!signal.aborted) {
-      try {
-        const bucket = await openBucket(signal);
-        await this.#follow(bucket, signal);
-      } catch (error) {
-        if (!isAbort(error, signal)) log.warn({ error }, "could not read the access records from NATS; trying again");
-      }
-      await this.#options.clock.sleep(retryMs, signal).catch(() => undefined);
-    }
-  }
-
-  async #follow(bucket: KvBucket, signal: AbortSignal): Promise<void> {
-    const { log } = this.#options;
-    const stored = new Set<string>();
-    const lost = new AbortController();
-    const stop = AbortSignal.any([signal, lost.signal]);
-    let isComplete = false;
-    const complete = async (): Promise<void> => {
-      isComplete = true;
-      const missing = Object.entries(this.#records.entries()).filter(([key]) => !stored.has(key));
-      for (const [key, text] of missing) await bucket.create(key, Buffer.from(text), stop);
-      if (this.#records.all("gossip").length === 0) await this.#addFirstGossipKey(bucket, stop);
-      this.#bucket.resolve(bucket);
-      await this.#apply();
-    };
-    using _expiry = this.#options.clock.every(expiryCheckMs, () => void this.#apply());
-    try {
-      await bucket.watch(
-        ({ key, value }) => {
-          if (value === undefined) return;
-          stored.add(key);
-          if (!this.#records.add(key, Buffer.from(value).toString()))
-            log.error({ key }, "skipped an access record that can't be read");
-          else if (isComplete) void this.#apply();
-        },
-        () => void complete().catch(() => lost.abort()),
-        stop,
-      );
-    } finally {
-      this.#bucket = Promise.withResolvers();
-    }
+  run(signal: AbortSignal): Promise<void> {
+    return this.#store.run(signal);
   }
 
   async #apply(): Promise<void> {
@@ -191,14 +145,14 @@ export class ClusterAuthority implements AuthorityApi {
     const offMs = request.nowMs - nowMs;
     if (Math.abs(offMs) > clockDifferenceMaxMs)
       return refused(`the clock of the joining host is ${clockText(offMs)}: set it, and use the token again`);
-    const used = await this.#create(`used.${request.token}`, { atMs: nowMs });
+    const used = await this.#store.create(`used.${request.token}`, { atMs: nowMs });
     if (!used.ok) return used;
     if (used.value === "taken") return refused(`the token was used already: ${newToken}`);
     const { role, name } = token;
     const certificate = await this.#issue({ role, name }, request.publicKey, nodeLifetimeMs, request.natsKey);
     if (!certificate.ok) return certificate;
     audit("node-joined", { name, role, by: `token ${request.token}` });
-    return accepted({
+    return accept({
       ...{ role, name },
       certificate: certificate.value,
       authority: keys.certificate,
@@ -217,7 +171,7 @@ export class ClusterAuthority implements AuthorityApi {
   }
 
   trust(role: Role): Result<Trust> {
-    return accepted(this.#trust(role));
+    return accept(this.#trust(role));
   }
 
   async createToken({ role, name }: Subject, lifetimeMs: number, by: string): Promise<Result<CreatedToken>> {
@@ -225,10 +179,10 @@ export class ClusterAuthority implements AuthorityApi {
     const token = createToken({ role, name }, keys.certificate);
     const expiresAtMs = this.#nowMs() + lifetimeMs;
     const record = { role, name, secretHash: hashSecret(token.secret), expiresAtMs };
-    const created = await this.#create(`token.${token.id}`, record);
+    const created = await this.#store.create(`token.${token.id}`, record);
     if (!created.ok) return created;
     audit("token-created", { name, role, by });
-    return accepted({ token: formatToken(token), expiresAtMs, endpoint: settings().coordinators[0] ?? "" });
+    return accept({ token: formatToken(token), expiresAtMs, endpoint: settings().coordinators[0] ?? "" });
   }
 
   async addUser(subject: Subject, { publicKey, natsKey }: UserKeys, by: string): Promise<Result<UserAdded>> {
@@ -236,7 +190,7 @@ export class ClusterAuthority implements AuthorityApi {
     const certificate = await this.#issue(subject, publicKey, userLifetimeMs, natsKey);
     if (!certificate.ok) return certificate;
     audit("user-added", { ...subject, by });
-    return accepted({
+    return accept({
       certificate: certificate.value,
       authority: keys.certificate,
       coordinators: settings().coordinators,
@@ -251,7 +205,7 @@ export class ClusterAuthority implements AuthorityApi {
       .map(([serial, { role, name, expiresAtMs }]) => {
         return { role, name, serial, expiresAtMs, revoked: this.#records.has(`revoked.${serial}`) };
       });
-    return accepted({
+    return accept({
       credentials,
       plainAccepted: this.#trust().plainAccepted,
       natsOpen: await this.#isNatsOpen(),
@@ -269,18 +223,18 @@ export class ClusterAuthority implements AuthorityApi {
       return token.name === name && isNode && token.expiresAtMs > nowMs && !this.#records.has(`used.${id}`);
     });
     if (certificates.length + open.length === 0)
-      return { ok: false, error: { code: "UNKNOWN_MEMBER", message: `no ${kind} ${name} has a valid certificate` } };
+      return refuse("UNKNOWN_MEMBER", `no ${kind} ${name} has a valid certificate`);
     const coordinators = this.#records.valid(nowMs).filter(([, { role }]) => role === "coordinator");
     if (isNode && coordinators.length > 0 && coordinators.every(([, record]) => record.name === name))
       return tooEarly(
         `${name} is the only coordinator: add another one first, with  baton nodes add NAME --role coordinator`,
       );
     for (const [id] of open) {
-      const withdrawn = await this.#create(`used.${id}`, { atMs: nowMs });
+      const withdrawn = await this.#store.create(`used.${id}`, { atMs: nowMs });
       if (!withdrawn.ok) return withdrawn;
     }
     for (const [serial] of certificates) {
-      const revoked = await this.#create(`revoked.${serial}`, { atMs: nowMs, by });
+      const revoked = await this.#store.create(`revoked.${serial}`, { atMs: nowMs, by });
       if (!revoked.ok) return revoked;
     }
     this.#options.audit("revoked", { name, by });
@@ -289,7 +243,7 @@ export class ClusterAuthority implements AuthorityApi {
       if (!rotated.ok)
         this.#options.log.error({ name }, "a revoked node has the gossip key: run  baton gossip rotate-key");
     }
-    return accepted(certificates.length);
+    return accept(certificates.length);
   }
 
   /** A rotation begins when the previous one has ended. One that has not begun serves all requests until then. */
@@ -297,25 +251,25 @@ export class ClusterAuthority implements AuthorityApi {
     const [number = "0", newest] = this.#records.all("gossip").toSorted(([a], [b]) => Number(b) - Number(a))[0] ?? [];
     const nowMs = this.#nowMs();
     const previousMs = newest === undefined || number === "1" ? Number.NEGATIVE_INFINITY : newest.atMs;
-    if (previousMs > nowMs) return accepted(previousMs + gossipSteps.forgetMs);
+    if (previousMs > nowMs) return accept(previousMs + gossipSteps.forgetMs);
     const atMs = Math.max(nowMs, previousMs + gossipSteps.forgetMs);
-    const created = await this.#create(`gossip.${Number(number) + 1}`, newGossipKey(atMs));
+    const created = await this.#store.create(`gossip.${Number(number) + 1}`, newGossipKey(atMs));
     if (!created.ok) return created;
     this.#options.audit("gossip-key-rotated", { by });
-    return accepted(atMs + gossipSteps.forgetMs);
+    return accept(atMs + gossipSteps.forgetMs);
   }
 
   async requireCertificates(by: string): Promise<Result<void>> {
-    if (!this.#plainAtFirst) return accepted(undefined);
+    if (!this.#plainAtFirst) return accept(undefined);
     // Members would insist on TLS, which such a server never offers.
     if (await this.#isNatsOpen())
       return tooEarly(
         "nats-server does not check keys yet: include nats-users.conf in its configuration, and restart it",
       );
-    const closed = await this.#create("closed.1", { atMs: this.#nowMs(), by });
+    const closed = await this.#store.create("closed.1", { atMs: this.#nowMs(), by });
     if (!closed.ok) return closed;
     this.#options.audit("certificates-required", { by });
-    return accepted(undefined);
+    return accept(undefined);
   }
 
   async #issue(
@@ -325,8 +279,8 @@ export class ClusterAuthority implements AuthorityApi {
     natsKey: string | undefined,
   ): Promise<Result<string>> {
     const { certificate, recordKey, record } = await this.#sign(subject, publicKey, lifetimeMs, natsKey);
-    const stored = await this.#create(recordKey, record);
-    return stored.ok ? accepted(certificate) : stored;
+    const stored = await this.#store.create(recordKey, record);
+    return stored.ok ? accept(certificate) : stored;
   }
 
   async #sign(subject: Subject, publicKey: string, lifetimeMs: number, natsKey: string | undefined): Promise<Signed> {
@@ -339,37 +293,6 @@ export class ClusterAuthority implements AuthorityApi {
     return { certificate, recordKey: `certificate.${serial}`, record };
   }
 
-  /** Resolves when the record is stored, and applied on this host. */
-  async #create(key: string, record: object): Promise<Result<"created" | "taken">> {
-    const bucket = await this.#opened();
-    if (!bucket.ok) return bucket;
-    const text = JSON.stringify(record);
-    try {
-      const signal = this.#options.clock.timeout(storeTimeoutMs);
-      const { kind } = await bucket.value.create(key, Buffer.from(text), signal);
-      if (kind === "created") {
-        this.#records.add(key, text);
-        await this.#apply();
-      }
-      return accepted(kind);
-    } catch {
-      return storeUnavailable;
-    }
-  }
-
-  async #opened(): Promise<Result<KvBucket>> {
-    const { promise, resolve } = Promise.withResolvers<undefined>();
-    using _timer = this.#options.clock.after(storeTimeoutMs, () => resolve(undefined));
-    const bucket = await Promise.race([this.#bucket.promise, promise]);
-    return bucket === undefined ? storeUnavailable : accepted(bucket);
-  }
-
-  async #addFirstGossipKey(bucket: KvBucket, signal: AbortSignal): Promise<void> {
-    const text = JSON.stringify(newGossipKey(this.#nowMs()));
-    const { kind } = await bucket.create("gossip.1", Buffer.from(text), signal);
-    if (kind === "created") this.#records.add("gossip.1", text);
-  }
-
   /** Whether the cluster began without certificates. A coordinator that joined later knows it only from the records. */
   get #plainAtFirst(): boolean {
     return this.#options.keys.plainAccepted || this.#records.has("closed.1");
@@ -377,7 +300,7 @@ export class ClusterAuthority implements AuthorityApi {
 
   /** False also if NATS can't be reached; other checks report that. */
   async #isNatsOpen(): Promise<boolean> {
-    return !(await this.#options.natsChecksKeys(this.#options.clock.timeout(retryMs)).catch(() => true));
+    return !(await this.#options.natsChecksKeys(this.#options.clock.timeout(natsCheckTimeoutMs)).catch(() => true));
   }
 
   #trust(role: Role = "coordinator"): Trust {
@@ -389,12 +312,8 @@ export class ClusterAuthority implements AuthorityApi {
   }
 }
 
-function newGossipKey(atMs: number): RecordOf<"gossip"> {
-  return { key: randomBytes(gossipKeyBytes).toString("base64"), atMs };
-}
-
-function tooEarly(message: string): Result<never> {
-  return { ok: false, error: { code: "WRONG_PHASE", message } };
+function tooEarly(message: string): Failure {
+  return refuse("WRONG_PHASE", message);
 }
 
 function isSame(a: Subject, b: Subject): boolean {
@@ -406,15 +325,6 @@ function clockText(offMs: number): string {
   return `${minutes} minutes ${offMs > 0 ? "ahead" : "behind"}`;
 }
 
-const storeUnavailable = {
-  ok: false,
-  error: { code: "STORE_UNAVAILABLE", message: "NATS is not reachable; nothing was changed; try again" },
-} as const;
-
-function accepted<T>(value: T): { readonly ok: true; readonly value: T } {
-  return { ok: true, value };
-}
-
-function denied(message: string) {
-  return { ok: false, error: { code: "ACCESS_DENIED", message } } as const;
+function denied(message: string): Failure {
+  return refuse("ACCESS_DENIED", message);
 }

@@ -2,7 +2,6 @@
  * The first members of a new authority. They get their certificates before any coordinator runs, from the program that
  * creates the authority: `baton init`, or the lab.
  */
-import { randomBytes } from "node:crypto";
 import { type Authority, createAuthority, issue } from "../../authority/certificate.ts";
 import type { IdentityContent } from "../../authority/identity.ts";
 import { createKeyPair } from "../../authority/key-pair.ts";
@@ -11,9 +10,8 @@ import { createNatsKey } from "../../authority/nats-key.ts";
 import { isNodeRole, type Subject } from "../../authority/role.ts";
 import { createToken, formatToken, hashSecret } from "../../authority/token.ts";
 import { type AuthorityKeys, nodeLifetimeMs, userLifetimeMs } from "./cluster-authority.ts";
-import { AccessRecords } from "./records.ts";
+import { AccessRecords, newGossipKey } from "./records.ts";
 
-const keyBytes = 32;
 const yearMs = 365 * 86_400_000;
 /** nats-server's certificate lasts as long as the authority, because nobody renews it. */
 const natsLifetimeMs = 10 * yearMs - 86_400_000;
@@ -41,8 +39,7 @@ export class Enrolment {
   private constructor(keys: AuthorityKeys, options: EnrolmentOptions) {
     this.keys = keys;
     this.#options = options;
-    const gossip = { key: randomBytes(keyBytes).toString("base64"), atMs: options.nowMs };
-    this.#records.add("gossip.1", JSON.stringify(gossip));
+    this.#records.add("gossip.1", JSON.stringify(newGossipKey(options.nowMs)));
   }
 
   static async begin(options: EnrolmentOptions): Promise<Enrolment> {

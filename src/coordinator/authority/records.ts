@@ -2,6 +2,7 @@
  * What the coordinators store about tokens, certificates and keys, in a bucket that only they can read. Each record is
  * created once and never changes. Pure.
  */
+import { randomBytes } from "node:crypto";
 import { z } from "zod";
 import type { Trust } from "../../authority/identity.ts";
 import type { NatsUser } from "../../authority/nats-permissions.ts";
@@ -119,4 +120,10 @@ function gossipMode(plainAtFirst: boolean, closedAtMs: number | undefined, nowMs
   if (!plainAtFirst) return "require";
   if (closedAtMs === undefined) return "accept";
   return nowMs - closedAtMs < gossipSteps.encryptMs ? "send" : "require";
+}
+
+const gossipKeyBytes = 32;
+
+export function newGossipKey(atMs: number): RecordOf<"gossip"> {
+  return { key: randomBytes(gossipKeyBytes).toString("base64"), atMs };
 }

@@ -1,0 +1,113 @@
+/**
+ * Keeps the access records of this coordinator equal to those in NATS, and creates new ones. Known records that the store
+ * has lost are stored again.
+ */
+import { accept, type Result, refuse } from "../../api/result.ts";
+import type { KvBucket } from "../../bus/kv.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { isAbort } from "../../runtime/retry.ts";
+import { type AccessRecords, newGossipKey } from "./records.ts";
+
+export interface AccessStoreOptions {
+  readonly records: AccessRecords;
+  readonly openBucket: (signal: AbortSignal) => Promise<KvBucket>;
+  /** Applies the records on this host. Called after every change, and regularly. Never rejects. */
+  readonly apply: () => Promise<void>;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+export const accessBucketName = "baton_access";
+/** Certificates expire without a record. */
+export const expiryCheckMs = 60_000;
+const storeTimeoutMs = 5_000;
+const retryMs = 500;
+
+const storeUnavailable = refuse("STORE_UNAVAILABLE", "NATS is not reachable; nothing was changed; try again");
+
+export class AccessStore {
+  readonly #options: AccessStoreOptions;
+  #bucket = Promise.withResolvers<KvBucket>();
+
+  constructor(options: AccessStoreOptions) {
+    this.#options = options;
+  }
+
+  /** Follows the store until the signal aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { openBucket, clock, log } = this.#options;
+    while (!signal.aborted) {
+      try {
+        await this.#follow(await openBucket(signal), signal);
+      } catch (error) {
+        if (!isAbort(error, signal)) log.warn({ error }, "could not read the access records from NATS; trying again");
+      }
+      await clock.sleep(retryMs, signal).catch(() => undefined);
+    }
+  }
+
+  /** Resolves when the record is stored, and applied on this host. */
+  async create(key: string, record: object): Promise<Result<"created" | "taken">> {
+    const { records, apply, clock } = this.#options;
+    const bucket = await this.#opened();
+    if (bucket === undefined) return storeUnavailable;
+    const text = JSON.stringify(record);
+    try {
+      const { kind } = await bucket.create(key, Buffer.from(text), clock.timeout(storeTimeoutMs));
+      if (kind === "created") {
+        records.add(key, text);
+        await apply();
+      }
+      return accept(kind);
+    } catch {
+      return storeUnavailable;
+    }
+  }
+
+  async #follow(bucket: KvBucket, signal: AbortSignal): Promise<void> {
+    const { records, apply, clock, log } = this.#options;
+    const stored = new Set<string>();
+    const lost = new AbortController();
+    const stop = AbortSignal.any([signal, lost.signal]);
+    let isComplete = false;
+    const complete = async (): Promise<void> => {
+      isComplete = true;
+      const missing = Object.entries(records.entries()).filter(([key]) => !stored.has(key));
+      for (const [key, text] of missing) await bucket.create(key, Buffer.from(text), stop);
+      if (records.all("gossip").length === 0) await this.#addFirstGossipKey(bucket, stop);
+      this.#bucket.resolve(bucket);
+      await apply();
+    };
+    using _expiry = clock.every(expiryCheckMs, () => void apply());
+    try {
+      await bucket.watch(
+        ({ key, value }) => {
+          if (value === undefined) return;
+          stored.add(key);
+          if (!records.add(key, Buffer.from(value).toString()))
+            log.error({ key }, "skipped an access record that can't be read");
+          else if (isComplete) void apply();
+        },
+        () => void complete().catch(() => lost.abort()),
+        stop,
+      );
+    } finally {
+      this.#bucket = Promise.withResolvers();
+    }
+  }
+
+  /** Undefined if the store was not read in time. */
+  async #opened(): Promise<KvBucket | undefined> {
+    const { promise, resolve } = Promise.withResolvers<undefined>();
+    using _timer = this.#options.clock.after(storeTimeoutMs, () => resolve(undefined));
+    return await Promise.race([this.#bucket.promise, promise]);
+  }
+
+  async #addFirstGossipKey(bucket: KvBucket, signal: AbortSignal): Promise<void> {
+    const { records, clock } = this.#options;
+    const text = JSON.stringify(newGossipKey(clock.nowMs()));
+    const { kind } = await bucket.create("gossip.1", Buffer.from(text), signal);
+    if (kind === "created") records.add("gossip.1", text);
+  }
+}
