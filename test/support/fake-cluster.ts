@@ -25,7 +25,8 @@ import {
 import type { AgentState, GatewayState } from "../../src/node/state.ts";
 import { type RemapRecord, takeUp } from "../../src/remap/record.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
-import { FakeNode } from "./fake-node.ts";
+import type { FakeNode } from "./fake-node.ts";
+import { FakeNodes, type FakeNodesOptions } from "./fake-nodes.ts";
 
 export function ip(text: string): IpAddress {
   const address = parseIpAddress(text);
@@ -42,7 +43,7 @@ export function prefix(text: string) {
 export const publicA = ip("203.0.113.10");
 export const publicB = ip("203.0.113.11");
 
-const config = {
+export const projection = {
   fabric: [prefix("10.77.0.0/24")],
   publicPrefixes: [prefix("203.0.113.0/24")],
   probeSource: ip("192.0.2.1"),
@@ -50,19 +51,14 @@ const config = {
 
 export const sourceLostMs = 60_000;
 
-export interface FakeClusterOptions {
-  readonly instances?: number;
-  readonly gateways?: number;
-}
+export type FakeClusterOptions = FakeNodesOptions;
 
 interface PendingWrite {
   readonly apply: () => void;
   readonly done: (error?: StoreFault) => void;
 }
 
-export class FakeCluster {
-  readonly agents: readonly FakeNode[];
-  readonly gateways: readonly FakeNode[];
+export class FakeCluster extends FakeNodes {
   readonly published: Remap[] = [];
   readonly audits: string[] = [];
   readonly auditEntries: AuditEntry[] = [];
@@ -98,18 +94,8 @@ export class FakeCluster {
   #ids = 0;
 
   constructor(options: FakeClusterOptions = {}) {
-    const letters = "abcdefghijklmnopqrstuvwxyz".slice(0, options.instances ?? 2);
-    const names = Array.from(letters, (letter) => `vm-${letter}`);
-    this.agents = names.map((name, index) => new FakeNode(name, "agent", index + 11));
-    this.gateways = Array.from(
-      { length: options.gateways ?? 1 },
-      (_, i) => new FakeNode(`gw${i + 1}`, "gateway", i + 1),
-    );
+    super(options);
     this.lead();
-  }
-
-  get nodes(): readonly FakeNode[] {
-    return [...this.agents, ...this.gateways];
   }
 
   /** Starts a new leader, which reads the store. The previous leader has no further effect. */
@@ -125,7 +111,7 @@ export class FakeCluster {
     const leadership = { term: this.#term, name, lease, history: new TermHistory(this.terms, this.accepted) };
     this.terms.set(this.#term, { leader: name, lease });
     const remaps = [...this.#stored.remaps.values()].map((record) => takeUp(record, true));
-    this.cluster = new ClusterState(config, leadership);
+    this.cluster = new ClusterState(projection, leadership);
     Array.from(this.cluster.load(this.#stored.inventory, remaps));
     const dependencies = this.#dependencies(this.#term);
     const log = pino({ level: "silent" });
@@ -143,12 +129,6 @@ export class FakeCluster {
     this.terms.clear();
     this.accepted = 0n;
     this.#term = 0n;
-  }
-
-  node(name: string): FakeNode {
-    const found = this.nodes.find((candidate) => candidate.name === name);
-    if (found === undefined) throw new Error(name);
-    return found;
   }
 
   connect(node: FakeNode): void {
@@ -257,17 +237,6 @@ export class FakeCluster {
       await this.tick(1_000);
     }
     throw new Error(`the condition does not hold after ${seconds} s: ${JSON.stringify(this.report(), bigintText)}`);
-  }
-
-  /** Gateways send their proofs. A proof with a complete path arrives at the first gateway. */
-  prove(): void {
-    for (const gateway of this.gateways) {
-      for (const proof of gateway.gatewayState?.proofs ?? []) {
-        const ends = this.agents.filter((agent) => agent.agentState?.links.some(({ id }) => id === proof.link));
-        if (ends.length === 2 && gateway.mtu >= proof.mtu)
-          this.gateways[0]?.noteProof(proof.id, gateway.name, proof.mtu);
-      }
-    }
   }
 
   /** Each agent probes the kernels behind its links. A host that is not cut off answers even without its agent. */

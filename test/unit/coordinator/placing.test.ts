@@ -1,19 +1,18 @@
 import { expect, test } from "vitest";
 import { placeShards } from "../../../src/coordinator/shards/placing.ts";
 import { assignShards } from "../../../src/placement/next-assignment.ts";
-import { systemClock } from "../../../src/runtime/clock.ts";
-import { waitFor } from "../../../src/runtime/retry.ts";
 import { SharedEpochs } from "../../support/epochs.ts";
 import { Believed, member } from "../../support/membership.ts";
 import { MemoryBus } from "../../support/memory-bus.ts";
 import { countOf } from "../../support/placement.ts";
+import { SimulatedClock } from "../../support/simulated-clock.ts";
 import { quietLog } from "../../support/tracker.ts";
 
 const shards = 4;
 const trackers = ["t1", "t2", "t3"].map((name) => ({ name, endpoint: `${name}:1` }));
 
 test("a coordinator waits for the first epoch, then reassigns the shards of dead trackers (H10, P5)", async () => {
-  const signal = AbortSignal.timeout(30_000);
+  const clock = new SimulatedClock();
   const stop = new AbortController();
   const epochs = new SharedEpochs();
   const bus = new MemoryBus();
@@ -39,21 +38,23 @@ test("a coordinator waits for the first epoch, then reassigns the shards of dead
   const running = placeShards(
     {
       ...{ name: "c1", shards, epochs: epochs.view(), membership, peers, bus, log: quietLog },
-      clock: systemClock,
+      clock,
       random: () => 0,
       onMove: ({ reason }) => moves.push(reason.kind),
     },
     stop.signal,
   );
-  const until = (what: string, condition: () => boolean) => waitFor(condition, { what, timeoutMs: 20_000, signal });
-  await new Promise((resolve) => setImmediate(resolve));
+  await clock.advance(20_000);
   expect(epochs.created).toEqual([]);
   epochs.create(assignShards(1n, shards, trackers));
-  await until("all trackers to be queried", () => asked >= trackers.length);
+  await clock.until("all trackers to be queried", () => asked >= trackers.length);
   membership.become([member("t1"), member("t2"), member("t3", "dead")]);
   membership.happens({ kind: "dead", member: member("t3", "dead") });
   answering.delete("t3:1");
-  await until("t3 to have no shard", () => epochs.created.length > 1 && countOf(epochs.created.at(-1), "t3") === 0);
+  await clock.until(
+    "t3 to have no shard",
+    () => epochs.created.length > 1 && countOf(epochs.created.at(-1), "t3") === 0,
+  );
   expect(epochs.created[0]?.epoch).toBe(1n);
   expect(published).toContainEqual(expect.objectContaining({ event: "shard-placed", by: "c1", epoch: 2, from: "t3" }));
   expect(new Set(moves)).toEqual(new Set(["member-left", "promoted"]));
@@ -62,7 +63,7 @@ test("a coordinator waits for the first epoch, then reassigns the shards of dead
 });
 
 test("a coordinator creates the first epoch if only agents can host trackers (H10)", async () => {
-  const signal = AbortSignal.timeout(30_000);
+  const clock = new SimulatedClock();
   const stop = new AbortController();
   const epochs = new SharedEpochs();
   const hosts = ["vm-a", "vm-b"].map((name) => ({ ...member(name), roles: ["tracker", "agent"] as const }));
@@ -77,11 +78,11 @@ test("a coordinator creates the first epoch if only agents can host trackers (H1
         peers,
         bus: new MemoryBus(),
       },
-      ...{ clock: systemClock, log: quietLog, random: () => 0, onMove: () => undefined, beginMs: 20 },
+      ...{ clock, log: quietLog, random: () => 0, onMove: () => undefined, beginMs: 20 },
     },
     stop.signal,
   );
-  await waitFor(() => epochs.created.length > 0, { what: "the first epoch", timeoutMs: 20_000, signal });
+  await clock.until("the first epoch", () => epochs.created.length > 0);
   expect(epochs.created[0]?.epoch).toBe(1n);
   expect(["vm-a", "vm-b"].map((name) => countOf(epochs.created[0], name))).toEqual([shards, shards]);
   stop.abort();

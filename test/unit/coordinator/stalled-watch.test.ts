@@ -1,15 +1,16 @@
 /** A watch of the store that stays open, and brings nothing more. */
+
 import { test } from "vitest";
 import type { KvBucket, KvChange } from "../../../src/bus/kv.ts";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
 import { encodeEntry, leaseKey } from "../../../src/coordinator/store/stored.ts";
-import { systemClock } from "../../../src/runtime/clock.ts";
-import { sleep, waitFor } from "../../../src/runtime/retry.ts";
+import type { Clock } from "../../../src/runtime/clock.ts";
+import { SimulatedClock } from "../../support/simulated-clock.ts";
 
 const released = encodeEntry({ leader: "c2", endpoint: "e", process: "p2", beat: 0, released: true }, "p2");
 
 /** The first watch stalls, before or after it has read the store. With `rival`, it then misses the lease of another coordinator. */
-function stallingStore(completes: boolean, rival: boolean): Partial<KvBucket> {
+function stallingStore(completes: boolean, rival: boolean, clock: Clock): Partial<KvBucket> {
   const stored: KvChange[] = [];
   let watches = 0;
   let watcher: ((change: KvChange) => void) | undefined;
@@ -29,20 +30,20 @@ function stallingStore(completes: boolean, rival: boolean): Partial<KvBucket> {
       if (completes || !stalls) onComplete();
       if (!stalls) watcher = onChange;
       else if (rival) stored.push({ key: leaseKey(1n), value: released, revision: 1 });
-      await sleep(60_000, signal).catch(() => undefined);
+      await clock.sleep(60_000, signal).catch(() => undefined);
     },
   };
 }
 
-test.concurrent.for([
+test.for([
   { when: "while it reads the store", completes: false, rival: false, leases: ["hold"] },
   { when: "before its own lease", completes: true, rival: false, leases: ["hold", "release", "hold"] },
   { when: "before the lease of another one", completes: true, rival: true, leases: ["hold"] },
 ])(
   "a coordinator whose watch stalls $when reads the store again, and leads (F11)",
-  { timeout: 20_000 },
   async ({ completes, rival, leases }, { expect }) => {
-    const bucket = stallingStore(completes, rival);
+    const clock = new SimulatedClock();
+    const bucket = stallingStore(completes, rival, clock);
     const [logged, orders]: [string[], string[]] = [[], []];
     const coordinator = new Coordinator({
       openBucket: async () => bucket,
@@ -57,7 +58,7 @@ test.concurrent.for([
       ...{ name: "c1", endpoint: "e", process: "p1", leaseMs: 100, shards: 8, firstAddresses: [] },
       projection: { fabric: [], publicPrefixes: [] },
       events: { takenOver: () => undefined },
-      clock: systemClock,
+      clock,
       random: () => 0,
       newLease: () => "ab".repeat(12),
       log: { info: () => undefined, error: ({ error }: { error: Error }) => logged.push(error.message) },
@@ -65,7 +66,7 @@ test.concurrent.for([
     const end = new AbortController();
     const running = coordinator.run(end.signal);
     try {
-      await waitFor(() => coordinator.leader, { signal: end.signal, timeoutMs: 15_000, what: "a leader" });
+      await clock.until("a leader", () => coordinator.leader, 8_000);
       expect(logged).toEqual([expect.stringContaining("no change of the store")]);
       expect(orders).toEqual(leases);
     } finally {

@@ -2,10 +2,9 @@ import { describe, expect, test } from "vitest";
 import { candidatesMax, candidatesOf, TrackerCandidates } from "../../../src/coordinator/shards/candidates.ts";
 import type { Assignment } from "../../../src/placement/assignment.ts";
 import type { PeerReplica, PeerReport } from "../../../src/placement/peers.ts";
-import { systemClock } from "../../../src/runtime/clock.ts";
-import { waitFor } from "../../../src/runtime/retry.ts";
 import { SharedEpochs } from "../../support/epochs.ts";
 import { Believed, member } from "../../support/membership.ts";
+import { SimulatedClock } from "../../support/simulated-clock.ts";
 
 const mebibyte = 1_048_576;
 const serving: PeerReplica = { phase: "serving", lag: 0, flows: 1, complete: true, applied: 1n };
@@ -125,26 +124,20 @@ describe("tracker candidates", () => {
       },
       async *rows() {},
     };
-    const candidates = new TrackerCandidates({
-      membership,
-      epochs: new SharedEpochs().view(),
-      peers,
-      clock: systemClock,
-    });
+    const clock = new SimulatedClock();
+    const candidates = new TrackerCandidates({ membership, epochs: new SharedEpochs().view(), peers, clock });
     let reported = 0;
     using _listener = candidates.onChange(() => reported++);
     const running = candidates.run(stop.signal);
-    const until = (what: string, condition: () => boolean) =>
-      waitFor(condition, { what, timeoutMs: 10_000, signal: AbortSignal.timeout(20_000) });
-    await until("the members and the first answer", () => reported === 2 && asked === 1);
+    await clock.until("the members and the first answer", () => reported === 2 && asked === 1);
     membership.happens({ kind: "load", member: member("t1") }, { kind: "suspect", member: member("t1", "suspect") });
-    await until("the suspicion", () => reported === 3);
+    await clock.until("the suspicion", () => reported === 3);
     answer = report("t1", [[0, serving]]);
-    await until("the copy", () => reported === 4);
+    await clock.until("the copy", () => reported === 4);
     expect(candidates.now()[0]?.caughtUp).toEqual([0]);
-    await until("another round without changes", () => asked >= 3);
+    await clock.until("another round without changes", () => asked >= 3);
     answer = report("another", [[0, serving]]);
-    await until("the copy of t1 to be forgotten", () => candidates.now()[0]?.caughtUp === undefined);
+    await clock.until("the copy of t1 to be forgotten", () => candidates.now()[0]?.caughtUp === undefined);
     stop.abort();
     await running;
   });
