@@ -62,6 +62,7 @@ const unmeasured = [
   "package",
   "refusals",
   "remap-abort",
+  "remap-combined",
   "remap-lost",
   "remap-ports",
   "remap-steer",

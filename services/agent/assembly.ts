@@ -17,6 +17,7 @@ import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import { HostListings } from "../../src/agent/flows/host-listings.ts";
 import { externalActivity, KernelConnections } from "../../src/agent/flows/open-connections.ts";
 import { FollowSets } from "../../src/agent/follow/follow-sets.ts";
+import { RelayClients } from "../../src/agent/follow/relay-clients.ts";
 import { visitEntries } from "../../src/agent/follow/set-entries.ts";
 import { UnknownPackets, unknownPacketLog } from "../../src/agent/follow/unknown-packets.ts";
 import { HostHealth } from "../../src/agent/host-health.ts";
@@ -102,6 +103,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     health: healthOf(surroundings, flowEvents),
     observer,
     followSets: resources.use(followSets),
+    relayClients: resources.use(relayClientsOf(surroundings, trackers, listings)),
     unknownPackets,
     barriers: resources.use(
       new Barriers({ publish: observer.mark.bind(observer), onPublished: () => agent.report(), log }),
@@ -188,6 +190,20 @@ function followSetsOf({ kernel, log }: Surroundings, trackers: TrackerClient, on
     kernel,
     visitEntries,
     onLoaded,
+    log,
+  });
+}
+
+function relayClientsOf(
+  { config, kernel, log }: Surroundings,
+  trackers: TrackerClient,
+  listings: HostListings,
+): RelayClients {
+  return new RelayClients({
+    instance: config.name,
+    watch: (query, signal) => trackers.watch(query, { signal }),
+    sockets: (address) => listings.sockets(address),
+    kernel,
     log,
   });
 }

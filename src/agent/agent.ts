@@ -26,6 +26,7 @@ import type { FlowObserver } from "./flows/flow-observer.ts";
 import { EmptiedSets } from "./follow/emptied-sets.ts";
 import type { FollowSets } from "./follow/follow-sets.ts";
 import { OwnConnections, type OwnConnectionsParts } from "./follow/own-connections.ts";
+import type { RelayClients } from "./follow/relay-clients.ts";
 import type { UnknownPackets } from "./follow/unknown-packets.ts";
 import type { HostHealth } from "./host-health.ts";
 import type { Hosting } from "./hosting/hosting.ts";
@@ -38,6 +39,7 @@ export interface AgentParts extends OwnConnectionsParts {
   readonly kernel: KernelState;
   readonly observer: FlowObserver;
   readonly followSets: FollowSets;
+  readonly relayClients: Pick<RelayClients, "sync" | "forget">;
   readonly unknownPackets: UnknownPackets;
   readonly drainWatch: DrainWatch;
   readonly barriers: Barriers;
@@ -247,6 +249,7 @@ export class Agent {
     const held = this.#held;
     if (lost) {
       this.#own.forget();
+      this.#parts.relayClients.forget();
       this.#emptied = new EmptiedSets(held?.state);
     }
     if (held === undefined) kernel.begin();
@@ -318,6 +321,7 @@ export class Agent {
       for (const link of this.#nowSettled(state)) this.#parts.kernel.run(beginSettling(link));
       this.#parts.kernel.apply(this.#emptied.spare(state), fence);
       for (const address of newlyFollowing) this.#own.keep(address);
+      this.#parts.relayClients.sync(state.addresses);
       return undefined;
     } catch (error) {
       this.#parts.log.error({ error, generation: fence.generation }, "could not apply the state");

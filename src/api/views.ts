@@ -5,13 +5,21 @@ import type { Port } from "../flow/port.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { ReplicaPhase } from "../placement/replica-phase.ts";
 
+export interface PortView {
+  readonly port: Port;
+  readonly instance: string;
+  readonly private: IpAddress;
+  /** Instance to which the gateways send the port, and which passes it on. */
+  readonly relay?: string;
+}
+
 export interface AddressView {
   readonly address: IpAddress;
   readonly instance: string;
   readonly private: IpAddress;
   readonly generation: bigint;
-  /** Ports with a mapping of their own, sorted; absent if there are none. */
-  readonly ports?: readonly { readonly port: Port; readonly instance: string; readonly private: IpAddress }[];
+  /** Ports with a mapping or a relay of their own, sorted; absent if there are none. */
+  readonly ports?: readonly PortView[];
   /** Instance to which the gateways send the address, and which passes it on. */
   readonly relay?: string;
   /** Id of the remap in progress. */

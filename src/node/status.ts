@@ -13,8 +13,8 @@ import type { LinkId, ShardPosition } from "./state.ts";
 
 export type NodeKind = "agent" | "gateway";
 
-/** What nodes of this version can do, and those of version 0.1.0 can't. */
-export const nodeFeatures = ["relay", "ports"] as const;
+/** What nodes of this version can do, and those of older ones may not. */
+export const nodeFeatures = ["relay", "ports", "relay-options"] as const;
 export type NodeFeature = (typeof nodeFeatures)[number];
 
 export interface NodeHello {

@@ -34,10 +34,9 @@ export interface AddressRemaps {
 export function addressRemapsOf(whole: AddressRecord, own: readonly RemapState[]): AddressRemaps {
   if (own.length === 0 && whole.ports === undefined) return { base: whole, flipped: [] };
   const open = own.filter(({ record }) => !hasEnded(record));
-  const latest =
-    open.find(({ record }) => isFlipped(record)) ??
-    open[0] ??
-    own.find(({ record }) => record.generation === whole.generation);
+  const last = own.find(({ record }) => record.generation === whole.generation);
+  const relaying = last && relayLinkOf(last.record) && last;
+  const latest = open.find(({ record }) => isFlipped(record)) ?? relaying ?? open[0] ?? last;
   return remapsOfPart(whole, own, latest?.record.policy.ports);
 }
 
@@ -70,15 +69,17 @@ export function placementOf(remaps: AddressRemaps): AddressRecord {
   return holder.generation === whole.generation ? whole : afterMove(whole, remaps.split?.ports, holder);
 }
 
-/** The instance to which the gateways send the address, if that is not its holder. */
+/** The instance to which the edge delivers the address or its moving part, if that is not its holder. */
 export function relayOf(remaps: AddressRemaps): Holder | undefined {
   const [current] = remapsInForce(remaps);
   return current && relayLinkOf(current.record) && current.record.relay;
 }
 
-/** The private address to which the gateways send the address, except for ports with a mapping of their own. */
-export function mappedPrivate(remaps: AddressRemaps): Place["private"] {
-  return (relayOf(remaps) ?? placementOf(remaps)).private;
+/** Where the edge delivers all parts of the address: to their holders, or to the relay of one part. */
+export function entriesOf(remaps: AddressRemaps): AddressRecord {
+  const [placement, relay] = [placementOf(remaps), relayOf(remaps)];
+  if (relay === undefined) return placement;
+  return afterMove(placement, remaps.split?.ports, { ...relay, generation: placement.generation });
 }
 
 /** Those of the ports that have no mapping of their own yet. */

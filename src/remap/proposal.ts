@@ -1,6 +1,7 @@
 /** A request for a remap, together with what it would change. Refusals and remarks are computed from it. */
 import type { RemapPolicy } from "../api/policy.ts";
 import type { IpAddress } from "../flow/address.ts";
+import type { Port } from "../flow/port.ts";
 import type { Holder, Reservation } from "../inventory/inventory.ts";
 import type { LinkId } from "../node/state.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
@@ -35,4 +36,9 @@ export interface Proposal {
   readonly entry: string;
   readonly world: World;
   readonly holdings: Holdings;
+}
+
+/** Names the part of an address that a remap moves. */
+export function partText(address: string, ports: readonly Port[] | undefined): string {
+  return ports === undefined ? address : `${ports.join(", ")} of ${address}`;
 }

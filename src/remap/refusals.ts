@@ -10,7 +10,7 @@ import { placeOfPort } from "../inventory/port-mappings.ts";
 import { type AddressRemaps, addedPorts, placementOf, relayOf, stayingAt } from "./address-remaps.ts";
 import type { Edge } from "./edge.ts";
 import { hasEnded } from "./phase.ts";
-import type { Proposal } from "./proposal.ts";
+import { type Proposal, partText } from "./proposal.ts";
 import { lackOf } from "./world.ts";
 
 /** Refusals that need no proposal. `remaps` is undefined if the address is not mapped. */
@@ -57,14 +57,6 @@ interface Exclusion {
 /** Options that exclude each other. */
 const exclusions: readonly Exclusion[] = [
   {
-    applies: ({ policy, remaps, holdings, address, relay }) =>
-      (relay ?? relayOf(holdings.addressRemaps(address) ?? remaps)) !== undefined &&
-      remaps.split !== undefined &&
-      policy !== undefined,
-    code: "UNSUPPORTED",
-    why: ({ address }) => `${address} can't have both a relay (--steer source) and ports with a mapping of their own`,
-  },
-  {
     applies: ({ policy, source, target, relay, remaps }) =>
       policy.offlineSource &&
       (source === relay?.instance ||
@@ -80,10 +72,9 @@ const exclusions: readonly Exclusion[] = [
     why: ({ entry }) => `the gateways translate only the private address of ${entry}: omit --return direct`,
   },
   {
-    applies: ({ policy, entry, target }) =>
-      (policy.clientAffinityMs !== undefined || policy.unknown !== "follow") && entry !== target,
+    applies: ({ policy, entry, target }) => policy.unknown !== "follow" && entry !== target,
     code: "UNSUPPORTED",
-    why: ({ entry }) => `${entry} passes on every packet that it does not know: omit --affinity and --unknown`,
+    why: ({ entry }) => `${entry} passes on every packet that it does not know: omit --unknown`,
   },
 ];
 
@@ -96,6 +87,12 @@ function partRefusals({ address, source, target, policy, remaps, world, holdings
     const { id, policy: moving } = other.record;
     const message = `remap ${id} moves ${partText(address, moving.ports)}, and only one part of an address can move at a time: wait until it ends, or cut it`;
     return [{ code: "REMAP_IN_PROGRESS", message }];
+  }
+  const present = holdings.addressRemaps(address) ?? remaps;
+  const [relay, relayed] = [relayOf(present), present.split?.ports];
+  if (relay !== undefined && !areSamePorts(relayed, policy.ports)) {
+    const message = `${relay.instance} relays ${partText(address, relayed)}, and no other part of the address can move meanwhile: end the relay first`;
+    return [{ code: "UNSUPPORTED", message }];
   }
   if (remaps.split === undefined) return [];
   return [...selectionRefusals(remaps, policy.ports ?? []), ...lackOf("ports", [source, target], world)];
@@ -136,8 +133,4 @@ function offlineRefusals({ source, target, policy, world, holdings }: Proposal):
   if (leaving !== undefined)
     refusals.push({ code: "INSTANCE_DOWN", message: `${target} is being taken offline by remap ${leaving.record.id}` });
   return refusals;
-}
-
-function partText(address: string, ports: readonly Port[] | undefined): string {
-  return ports === undefined ? address : `${ports.join(", ")} of ${address}`;
 }

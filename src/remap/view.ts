@@ -1,6 +1,9 @@
-/** Converts the coordinator's record of a remap into its public form. */
+/** Converts the coordinator's records of remaps into their public form. */
 
 import type { Remap, RemapOutcome } from "../api/remap.ts";
+import type { AddressView } from "../api/views.ts";
+import { comparePorts } from "../flow/port.ts";
+import { type AddressRemaps, holderOf, placementOf, relayOf } from "./address-remaps.ts";
 import { relayLinkOf } from "./entry.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
 
@@ -44,6 +47,19 @@ export function remapOf(state: RemapState): Remap {
     ...(record.offline !== undefined && { offline: record.offline }),
     ...(record.remarks !== undefined && { remarks: record.remarks }),
   };
+}
+
+/** Ports behind a relay are listed even if their holder has the rest of the address, too. */
+export function addressViewOf(remaps: AddressRemaps): AddressView {
+  const placement = placementOf(remaps);
+  const relay = relayOf(remaps)?.instance;
+  if (relay === undefined) return placement;
+  const part = remaps.split?.ports;
+  if (part === undefined) return { ...placement, relay };
+  const { instance, private: own } = holderOf(remaps);
+  const others = (placement.ports ?? []).filter(({ port }) => !part.includes(port));
+  const ports = [...others, ...part.map((port) => ({ port, instance, private: own, relay }))];
+  return { ...placement, ports: ports.sort((a, b) => comparePorts(a.port, b.port)) };
 }
 
 function outcomeOf({ phase }: RemapRecord): RemapOutcome | undefined {

@@ -34,7 +34,11 @@ export function isUnheard(world: World, name: string): boolean {
   return facts !== undefined && facts.hello === undefined;
 }
 
-const featureTexts: Readonly<Record<NodeFeature, string>> = { relay: "--steer source", ports: "port mappings" };
+const featureTexts: Readonly<Record<NodeFeature, string>> = {
+  relay: "--steer source",
+  ports: "port mappings",
+  "relay-options": "a relay with affinity or port mappings",
+};
 
 /** A refusal for each of the nodes whose version lacks the feature. */
 export function lackOf(feature: NodeFeature, names: readonly string[], world: World): BatonError[] {

@@ -215,8 +215,11 @@ class Simulation {
     cluster.connectAll();
     for (const agent of cluster.agents) for (const to of [publicA, publicB]) agent.close(to);
     await cluster.until(() => cluster.remaps.list(undefined, true).length === 0, 120);
-    for (const { address: relayed, instance, relay } of cluster.inventory.addresses().items)
+    for (const { address: relayed, instance, relay, ports = [] } of cluster.inventory.addresses().items) {
       if (relay !== undefined) await cluster.created(relayed, instance);
+      for (const mapping of ports)
+        if (mapping.relay !== undefined) await cluster.created(relayed, mapping.instance, { ports: [mapping.port] });
+    }
     await cluster.until(() => cluster.remaps.list(undefined, true).length === 0, 120);
     await cluster.settle();
   }

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import type { KindSummary } from "../../services/lab/traffic/protocol.ts";
+import { greetOnce, readGreeting } from "./greetings.ts";
 import { kernelState } from "./kernel-state.ts";
 import { clientAddress, LabFixture, publicAddress, until } from "./lab-fixture.ts";
 import { Outside } from "./outside.ts";
@@ -126,10 +127,10 @@ describe("the policy of a remap", () => {
     const remap = await move("draining");
     const port = 6_100;
     const listening = fixture.exec(remap.source, process.execPath, "-e", greetOnce(port, remap.source));
-    const greeting = await fixture.exec("client1", process.execPath, "-e", readGreeting(port));
+    const greeting = await fixture.exec("client1", process.execPath, "-e", readGreeting(publicAddress, port));
     expect(greeting.trim()).toBe(remap.source);
     await listening;
-    const refused = await fixture.exec("client1", process.execPath, "-e", readGreeting(port + 1, 0));
+    const refused = await fixture.exec("client1", process.execPath, "-e", readGreeting(publicAddress, port + 1, 0));
     expect(refused.trim()).toBe("ECONNREFUSED");
     await client.close("control");
     await fixture.follow(remap.id, (now) => now.phase === "completed");
@@ -196,17 +197,3 @@ describe("the policy of a remap", () => {
     return listed.split("\n").filter(Boolean).length;
   }
 });
-
-/** Sends a name to the first client that connects. */
-function greetOnce(port: number, name: string): string {
-  return `const server = require("node:net").createServer((socket) => { socket.end("${name}"); server.close(); }).listen(${port});`;
-}
-
-/** Prints what the server sends, or why the last attempt to connect failed. */
-function readGreeting(port: number, attempts = 50): string {
-  return `
-const attempt = (left) => require("node:net").connect(${port}, "${publicAddress}")
-  .on("data", (data) => console.log(String(data)))
-  .on("error", ({ code }) => (left > 0 ? setTimeout(attempt, 100, left - 1) : console.log(code)));
-attempt(${attempts});`;
-}

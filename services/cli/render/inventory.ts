@@ -23,14 +23,18 @@ export function addressTable(views: readonly AddressView[]): Line[] {
   const rows = views.flatMap((view) => [
     [
       view.address,
-      view.relay === undefined ? view.instance : `${view.instance} via ${view.relay}`,
+      holderText(view),
       view.private,
       String(view.generation),
       view.remap === undefined ? "" : paint(view.remap, "cyan"),
     ],
-    ...(view.ports ?? []).map(({ port, instance, private: own }) => [`${view.address} ${port}`, instance, own, "", ""]),
+    ...(view.ports ?? []).map((each) => [`${view.address} ${each.port}`, holderText(each), each.private, "", ""]),
   ]);
   return table(["ADDRESS", "INSTANCE", "PRIVATE", "GENERATION", "REMAP"], rows, ["GENERATION"]);
+}
+
+function holderText({ instance, relay }: Pick<AddressView, "instance" | "relay">): string {
+  return relay === undefined ? instance : `${instance} via ${relay}`;
 }
 
 export function instanceJson(view: InstanceView): Json {

@@ -8,21 +8,20 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ReportedFlow } from "../../dataplane/agent/flow-sets.ts";
+import { setName } from "../../dataplane/nft/names.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type { FlowAnswer } from "../../flow/answer.ts";
 import type { Flow, FlowKey } from "../../flow/flow.ts";
 import type { AgentAddress, Follow, LinkId, ShardPosition } from "../../node/state.ts";
 import type { LoadReport } from "../../node/status.ts";
-import type { WatchEvent, WatchQuery } from "../../rpc/client/tracker-queries.ts";
-import type { Logger } from "../../runtime/log.ts";
+import type { WatchEvent } from "../../rpc/client/tracker-queries.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
+import { type FlowWatcher, keepWatching } from "./flow-watch.ts";
 import { FlowWriter } from "./flow-writer.ts";
 import { FollowedClients } from "./followed-clients.ts";
 
-export interface FollowSetsParts {
-  /** Yields the flows of an owner, then their changes, until aborted. Reconnects by itself. */
-  watch(query: WatchQuery, signal: AbortSignal): AsyncIterable<WatchEvent>;
+export interface FollowSetsParts extends FlowWatcher {
   /** The tracker's answers, in the order of the keys. */
   lookup(
     keys: readonly FlowKey[],
@@ -33,14 +32,12 @@ export interface FollowSetsParts {
   /** Visits the flows of this address in the kernel's sets of a link. */
   visitEntries(link: LinkId, address: IpAddress, visit: (key: FlowKey) => void, signal: AbortSignal): Promise<void>;
   readonly onLoaded: () => void;
-  readonly log: Logger;
 }
 
 /** A step is one transaction and takes a few milliseconds. More at once would delay the agent's other work. */
 const flowsPerStepMax = 500;
 /** Lower, because the end of one flow takes nine changes. */
 const endsPerStepMax = 250;
-const rewatchMs = 1_000;
 const keysPerLookup = 1_000;
 /**
  * Time between look-ups of the same flows. A tracker that rebuilds its shard may take minutes until it can confirm an
@@ -116,7 +113,9 @@ export class FollowSets implements Disposable {
     const watched: Watched = {
       address,
       follow,
-      ...(clientAffinityMs !== undefined && { clients: new FollowedClients(follow.link, clientAffinityMs) }),
+      ...(clientAffinityMs !== undefined && {
+        clients: new FollowedClients(setName.ofLink("clients", follow.link), clientAffinityMs),
+      }),
       stop: new AbortController(),
       filled,
       doubted: new Map(),
@@ -125,25 +124,8 @@ export class FollowSets implements Disposable {
       loaded: false,
     };
     this.#watched.set(follow.link, watched);
-    void this.#run(watched);
-  }
-
-  async #run(watched: Watched): Promise<void> {
-    const { signal } = watched.stop;
-    const { owner, loadAtLeast: atLeast } = watched.follow;
-    const query = { address: watched.address, owner, atLeast };
-    while (!signal.aborted) {
-      try {
-        for await (const event of this.#parts.watch(query, signal)) await this.#take(event, watched);
-        signal.throwIfAborted();
-        throw new Error("the tracker ended the watch");
-      } catch (error) {
-        if (isAbort(error, signal)) return;
-        const { address } = query;
-        this.#parts.log.warn({ error, address, owner }, "can't watch the owner's flows: trying again");
-      }
-      await sleep(rewatchMs, signal).catch(() => undefined);
-    }
+    const query = { address, owner: follow.owner, atLeast: follow.loadAtLeast };
+    void keepWatching(this.#parts, query, (event) => this.#take(event, watched), watched.stop.signal);
   }
 
   async #take(event: WatchEvent, watched: Watched): Promise<void> {

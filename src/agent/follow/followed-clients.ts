@@ -5,18 +5,18 @@
 import { addClients, expireClients } from "../../dataplane/agent/elements.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type { Flow, FlowKey } from "../../flow/flow.ts";
-import type { LinkId } from "../../node/state.ts";
 
 const portBits = 65_536;
 
 export class FollowedClients {
-  readonly #link: LinkId;
+  readonly #set: string;
   readonly #graceSeconds: number;
   /** Both ports of each connection, by client. */
   readonly #connections = new Map<IpAddress, Set<number>>();
 
-  constructor(link: LinkId, graceMs: number) {
-    this.#link = link;
+  /** `set`: name of the kernel's set. */
+  constructor(set: string, graceMs: number) {
+    this.#set = set;
     this.#graceSeconds = Math.ceil(graceMs / 1_000);
   }
 
@@ -27,7 +27,7 @@ export class FollowedClients {
     const isPresent = (client: IpAddress) => this.#connections.has(client);
     const present = [...changed].filter(isPresent);
     const gone = [...changed].filter((client) => !isPresent(client));
-    return addClients(this.#link, present) + expireClients(this.#link, gone, this.#graceSeconds);
+    return addClients(this.#set, present) + expireClients(this.#set, gone, this.#graceSeconds);
   }
 
   /** Returns whether the client's first connection has appeared or its last one has ended. */

@@ -6,8 +6,9 @@ import { accept, type Result, reject } from "../../api/result.ts";
 import type { AddressView, GatewayView, InstanceView } from "../../api/views.ts";
 import { type IpAddress, sortedIpAddresses } from "../../flow/address.ts";
 import { type NodeRecord, planAddress } from "../../inventory/inventory.ts";
-import { holderOf, placementOf, relayOf } from "../../remap/address-remaps.ts";
+import { holderOf } from "../../remap/address-remaps.ts";
 import { hasEnded, isPending } from "../../remap/phase.ts";
+import { addressViewOf } from "../../remap/view.ts";
 import type { FencedNode } from "../nodes/fenced-node.ts";
 import type { Reconciler } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
@@ -170,10 +171,9 @@ export class InventoryRequests {
   #addressView(address: IpAddress): AddressView | undefined {
     const addressRemaps = this.#cluster.addressRemaps(address);
     if (addressRemaps === undefined) return undefined;
-    const relay = relayOf(addressRemaps)?.instance;
     const open = this.#cluster.rememberedOf(address).filter(({ record }) => !hasEnded(record));
     const newest = open.sort((a, b) => Number(b.record.generation - a.record.generation))[0];
-    return { ...placementOf(addressRemaps), ...(relay && { relay }), ...(newest && { remap: newest.record.id }) };
+    return { ...addressViewOf(addressRemaps), ...(newest && { remap: newest.record.id }) };
   }
 }
 

@@ -18,6 +18,7 @@ import {
   counterKinds,
   counterName,
   definitionOf,
+  drainingRelaySets,
   followSets,
   ownerSets,
   setName,
@@ -26,17 +27,10 @@ import {
 import { stayingEgress } from "../nft/port-rules.ts";
 import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
-import {
-  answersToOwners,
-  decisionChains,
-  fromOwner,
-  keepStaying,
-  ownPorts,
-  returnSources,
-  toOwner,
-  unservedPorts,
-} from "./holder-rules.ts";
+import { answersToOwners, decisionChains, fromOwner, ownPorts, returnSources, toOwner } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
+import { newFlowRules } from "./new-flow-rules.ts";
+import { isDrainingRelay } from "./new-flows.ts";
 import {
   catchProofs,
   countSuperseded,
@@ -87,7 +81,8 @@ function allChains(scope: RuleScope): Chain[] {
 function setsOf({ state, words }: RuleScope): Map<string, string> {
   const sets = new Map<string, string>();
   for (const address of state.addresses) {
-    for (const kind of addressSets) sets.set(setName.ofAddress(kind.name, address.private), definitionOf(kind, words));
+    for (const kind of [...addressSets, ...(isDrainingRelay(address) ? drainingRelaySets : [])])
+      sets.set(setName.ofAddress(kind.name, address.private), definitionOf(kind, words));
     for (const follow of address.follows)
       for (const kind of followSets) sets.set(setName.ofLink(kind.name, follow.link), definitionOf(kind, words));
     for (const follow of address.follows)
@@ -130,7 +125,7 @@ function baseChains(scope: RuleScope): Chain[] {
     {
       name: "prerouting_unserved",
       hook: "type nat hook prerouting priority dstnat + 10",
-      rules: scope.state.addresses.flatMap((address) => unservedPorts(scope, address)),
+      rules: scope.state.addresses.flatMap((address) => newFlowRules(scope, address, "translated")),
     },
     ...translatedOpens(scope),
     {
@@ -187,7 +182,7 @@ function prerouting(scope: RuleScope): string[] {
         `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
       ]),
     ...trackScope(scope),
-    ...deciding.flatMap((address) => keepStaying(scope, address)),
+    ...deciding.flatMap((address) => newFlowRules(scope, address, "first")),
     ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`),
     ...deciding.flatMap(decideErrors),
     ...deciding.flatMap((address) => answersToOwners(scope, address)),

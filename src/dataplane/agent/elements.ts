@@ -15,20 +15,20 @@ export function beginSettling(link: LinkId): string {
   return `flush set ${set}\nadd element ${set} { udp timeout ${settlingMs}ms }\n`;
 }
 
-/** Adds clients whose new connections go to the owner, for as long as they have connections there. */
-export function addClients(link: LinkId, clients: readonly IpAddress[]): string {
-  return replaceClients(link, clients, "");
+/** Adds clients to a set of clients with affinity, for as long as they have connections there. */
+export function addClients(name: string, clients: readonly IpAddress[]): string {
+  return replaceClients(name, clients, "");
 }
 
 /** Lets the clients' new connections go to the owner for some more time. */
-export function expireClients(link: LinkId, clients: readonly IpAddress[], seconds: number): string {
-  return replaceClients(link, clients, ` timeout ${Math.max(1, seconds)}s`);
+export function expireClients(name: string, clients: readonly IpAddress[], seconds: number): string {
+  return replaceClients(name, clients, ` timeout ${Math.max(1, seconds)}s`);
 }
 
 /** Removes the elements first, because adding an element that exists does not change its timeout. */
-function replaceClients(link: LinkId, clients: readonly IpAddress[], timeout: string): string {
+function replaceClients(name: string, clients: readonly IpAddress[], timeout: string): string {
   if (clients.length === 0) return "";
-  const set = `${tableName} ${setName.ofLink("clients", link)}`;
+  const set = `${tableName} ${name}`;
   const list = `{ ${clients.join(", ")} }`;
   const timed = `{ ${clients.map((client) => `${client}${timeout}`).join(", ")} }`;
   return `add element ${set} ${list}\ndelete element ${set} ${list}\nadd element ${set} ${timed}\n`;

@@ -5,11 +5,12 @@
  * SPEC.md lists the same decisions in its table about the holder.
  */
 import type { AgentAddress, Link, LinkId } from "../../node/state.ts";
-import { connectionMark, formatMark, keptMark, packetMark } from "../nft/mark.ts";
+import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
-import { forStayingPorts } from "../nft/port-rules.ts";
-import { fromHolder, holderBehind, relaySegments } from "./relay-rules.ts";
-import { type Chain, ephemeralPorts, openedPorts, openingTtl, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
+import { newFlowRules } from "./new-flow-rules.ts";
+import { holderBehind } from "./new-flows.ts";
+import { fromHolder, relaySegments } from "./relay-rules.ts";
+import { type Chain, ephemeralPorts, openedPorts, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
 import { datagramsFromOwner } from "./udp-rules.ts";
 
 /**
@@ -20,8 +21,6 @@ const openedSeconds = 10_800;
 
 /** Unknown packets above this rate are dropped. Real connections retransmit theirs, and those of scans don't matter. */
 const unknownLimit = "limit rate over 20000/second burst 5000 packets";
-/** New connections to ports without a listener, most of them of scans. Those above this rate are refused here. */
-const unservedLimit = "limit rate over 1000/second burst 1000 packets";
 const lookupLimit = "limit rate 2000/second burst 2000 packets";
 
 /**
@@ -63,8 +62,9 @@ export function fromOwner(scope: RuleScope, link: Link): string[] {
     ...datagramsFromOwner(scope, link),
     "meta l4proto != tcp accept",
   ];
-  const holder = scope.state.addresses.map(holderBehind).find((follow) => follow?.link === link.id);
-  if (holder !== undefined) return [...known, ...fromHolder(scope, holder)];
+  const relayed = scope.state.addresses.find((address) => holderBehind(address)?.link === link.id);
+  const holder = relayed && holderBehind(relayed);
+  if (relayed !== undefined && holder !== undefined) return [...known, ...fromHolder(scope, relayed, holder)];
   return [
     ...known,
     `${outbound} ${set("own_syn")} counter name ${counterName("refused", link.id)} drop`,
@@ -80,9 +80,13 @@ export function fromOwner(scope: RuleScope, link: Link): string[] {
 }
 
 export function decisionChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  const opening = newFlowRules(scope, address, "tcp");
+  // A relay decides after connection tracking, which knows its own connections.
+  const asksList = opening.length > 0 && holderBehind(address) === undefined;
   return [
+    ...(opening.length === 0 ? [] : [{ name: chainFor.newConnection(address.private), rules: opening }]),
     { name: chainFor.decide(address.private), rules: decide(scope, address) },
-    { name: chainFor.syn(address.private), rules: decideSyn(scope, address) },
+    { name: chainFor.syn(address.private), rules: decideSyn(scope, address, asksList) },
     { name: chainFor.unknown(address.private), rules: decideUnknown(scope, address) },
   ];
 }
@@ -121,8 +125,8 @@ export function answersToOwners(scope: RuleScope, address: AgentAddress): string
   );
 }
 
-function decideSyn(scope: RuleScope, address: AgentAddress): string[] {
-  const { saddr, ttl, inbound } = scope.words;
+function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): string[] {
+  const { inbound } = scope.words;
   const set = (kind: FollowSet, link: LinkId) => `@${setName.ofLink(kind, link)}`;
   return [
     ...taken(scope, address),
@@ -134,12 +138,7 @@ function decideSyn(scope: RuleScope, address: AgentAddress): string[] {
     ...address.follows.map(
       ({ link }) => `${inbound} ${set("closing", link)} delete ${set("closing", link)} { ${inbound} }`,
     ),
-    ...address.follows
-      .filter(({ clientAffinityMs }) => clientAffinityMs !== undefined)
-      .map(
-        ({ link }) =>
-          `${saddr} @${setName.ofLink("clients", link)} ${ttl} set ${openingTtl} goto ${chainFor.follow(link)}`,
-      ),
+    ...(asksList ? [`jump ${chainFor.newConnection(address.private)}`] : []),
     ...address.follows.map(({ link }) =>
       address.egress.kind === "relay"
         ? `${inbound} ${set("own_syn", link)} delete ${set("own_syn", link)} { ${inbound} }`
@@ -148,48 +147,11 @@ function decideSyn(scope: RuleScope, address: AgentAddress): string[] {
   ];
 }
 
-/**
- * Sends a new connection to the owner if nothing listens on its port here, neither a socket nor a container. The kernel
- * asks rules of type `nat` only about the first packet of a connection that no other rule has translated yet.
- *
- * With several owners nobody knows which one listens.
- */
-export function unservedPorts(scope: RuleScope, address: AgentAddress): string[] {
-  const { saddr, daddr, ttl, inbound } = scope.words;
-  const [only, ...others] = address.follows;
-  if (only === undefined || others.length > 0 || address.egress.kind === "relay") return [];
-  if (address.holdOpens && !only.settled) return [];
-  const opening = `${daddr} ${address.private} ${saddr} != ${scope.fabric} ${pureSyn}`;
-  const forget = `delete @${setName.ofLink("own_syn", only.link)} { ${inbound} }`;
-  const { marks } = scope.host;
-  // Connection tracking has an entry for the SYN and sees no other packet. The mark keeps it out of the address's flows.
-  const elsewhere = scope.setConnectionMark(connectionMark(marks, "new", address.generation));
-  const mark = `${elsewhere} ${scope.setMark(packetMark(marks, "followed", only.link))}`;
-  return [
-    ...forStayingPorts(address, `${daddr} ${address.private}`, "accept"),
-    // Unlike `wildcard`, this also matches sockets in TIME_WAIT.
-    `${opening} socket transparent { 0, 1 } accept`,
-    `${opening} ${unservedLimit} accept`,
-    `${opening} ${forget} ${mark} ${ttl} set ${openingTtl} ${daddr} set ${only.ownerPrivate} accept`,
-  ];
-}
-
 /** Accepts packets of handshakes that the holder has accepted itself. A relay accepts none. */
 function taken(scope: RuleScope, address: AgentAddress): string[] {
   const { inbound } = scope.words;
   if (address.egress.kind === "relay") return [];
-  return address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own_syn", link)} ${keep(scope)}`);
-}
-
-/** Accepts a packet for this host, and marks it for the guard, which drops packets that no rule has accepted. */
-function keep(scope: RuleScope): string {
-  return `${scope.setMark(keptMark(scope.host.marks))} accept`;
-}
-
-/** Keeps packets for the part of the address that does not move. */
-export function keepStaying(scope: RuleScope, address: AgentAddress): string[] {
-  const { saddr, daddr } = scope.words;
-  return forStayingPorts(address, `${daddr} ${address.private} ${saddr} != ${scope.fabric}`, keep(scope));
+  return address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own_syn", link)} ${scope.keep}`);
 }
 
 /** Rules 6 and 7, which run after connection tracking. */
@@ -203,8 +165,8 @@ function decideUnknown(scope: RuleScope, address: AgentAddress): string[] {
     // created the entry.
     "ct status seen-reply accept",
     ...taken(scope, address),
-    ...address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own", link)} ${keep(scope)}`),
-    `tcp dport != @${setName.ofAddress("bound", address.private)} socket wildcard 0 ${keep(scope)}`,
+    ...address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own", link)} ${scope.keep}`),
+    `tcp dport != @${setName.ofAddress("bound", address.private)} socket wildcard 0 ${scope.keep}`,
   ];
   const ask = `${lookupLimit} log group ${logGroups.unknown} snaplen 128`;
   const [only, ...others] = address.follows;

@@ -11,7 +11,7 @@ import {
 } from "../../flow/address.ts";
 import type { AgentState, Link, LinkId } from "../../node/state.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
-import { formatMark, type MarkLayout } from "../nft/mark.ts";
+import { formatMark, keptMark, type MarkLayout } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
@@ -130,6 +130,11 @@ export class RuleScope {
   /** Sets the bits of baton's mask and keeps the others. */
   setMark(mark: number): string {
     return `meta mark set meta mark & ${formatMark(~this.host.marks.mask)} | ${formatMark(mark)}`;
+  }
+
+  /** Accepts a packet for this host, and marks it for the guard, which drops packets that no rule has accepted. */
+  get keep(): string {
+    return `${this.setMark(keptMark(this.host.marks))} accept`;
   }
 
   setConnectionMark(mark: number): string {

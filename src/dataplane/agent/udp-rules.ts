@@ -9,14 +9,14 @@
 
 import { defaultUdpPolicy } from "../../api/udp-policy.ts";
 import type { IpAddress } from "../../flow/address.ts";
-import { type AgentAddress, type Follow, hasSwitched, type Link, type LinkId } from "../../node/state.ts";
+import { type AgentAddress, hasSwitched, type Link, type LinkId } from "../../node/state.ts";
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
-import { holderBehind, relayDatagrams } from "./relay-rules.ts";
+import { newFlowRules } from "./new-flow-rules.ts";
+import { holderBehind, previousHolder } from "./new-flows.ts";
+import { relayDatagrams } from "./relay-rules.ts";
 import { type Chain, ephemeralPorts, type RuleScope } from "./rule-scope.ts";
 
-/** Datagrams for ports without a socket. Those of scans would otherwise all be forwarded. */
-const unheardLimit = "limit rate 20000/second burst 5000 packets";
 const refusalLimit = "limit rate 500/second burst 500 packets";
 /** First bytes of other protocols that use the same ports. */
 const opensNoOther = [
@@ -61,7 +61,7 @@ function followed(scope: RuleScope, link: LinkId): string[] {
 /** Runs after connection tracking, which knows the holder's own flows. */
 function unknown(scope: RuleScope, address: AgentAddress): string[] {
   const holder = holderBehind(address);
-  if (holder !== undefined) return relayDatagrams(scope, address, holder, followedPorts(scope, holder.link));
+  if (holder !== undefined) return relayDatagrams(scope, address, followedPorts(scope, holder.link));
   const known = [`meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`, "ct status seen-reply accept"];
   const previous = previousHolder(address);
   if (previous === undefined) return known;
@@ -74,8 +74,7 @@ function unknown(scope: RuleScope, address: AgentAddress): string[] {
     ...(ports === undefined
       ? []
       : [`${ports}${settling}${forward}`, ...movedPeers(scope, `${ports}${quic}`, link, forward)]),
-    "socket wildcard <= 1 accept",
-    `${unheardLimit} ${forward}`,
+    ...newFlowRules(scope, address, "udp"),
   ];
 }
 
@@ -92,10 +91,6 @@ function movedPeers(scope: RuleScope, match: string, link: LinkId, forward: stri
     `${match} ${inboundDatagram} ${trying} ${forward}`,
     `${match} ${opensNoOther} ${inboundDatagram} != ${tried} ${first} ${forward}`,
   ];
-}
-
-function previousHolder({ follows }: AgentAddress): Follow | undefined {
-  return follows.find(({ heldBefore }) => heldBefore) ?? (follows.length === 1 ? follows[0] : undefined);
 }
 
 /** Matches the ports whose flows stay with the owner: "" for all, undefined for none. */

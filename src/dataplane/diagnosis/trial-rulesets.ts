@@ -71,7 +71,7 @@ const agentState: AgentState = {
     owner(base + 8, { kind: "armed", link: base + 8 }),
     {
       ...owner(base + 9, { kind: "relay", link: base + 9 }),
-      follows: [{ ...follow(base + 9, { unknown: "follow" }), settled: false }],
+      follows: [{ ...follow(base + 9, { unknown: "follow" }), settled: false, clientAffinityMs: 1 }],
       watchDrain: true,
       moving: { kind: "only", ports },
     },

@@ -124,10 +124,20 @@ export const addressSets = [
   { name: "contacted", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
 ] as const;
 
+/** Further sets of an address at a relay that still serves connections of its own. */
+export const drainingRelaySets = [
+  /** Clients that have connections at the relay, if they stay there. */
+  { name: "own_clients", key: ["address"], options: `size ${clientEntriesMax}; flags timeout` },
+  /** Ports at which the relay listens, and for which it has just passed a SYN to the holder. */
+  { name: "listening", key: ["inet_service"], options: `size ${portEntriesMax}; flags dynamic,timeout` },
+  /** Those of them at which the holder has refused the connection. */
+  { name: "refused", key: ["inet_service"], options: `size ${portEntriesMax}; flags dynamic,timeout` },
+] as const;
+
 export type FollowSet = (typeof followSets)[number]["name"];
 export type OwnerSet = (typeof ownerSets | typeof answeringOwnerSets)[number]["name"];
 export type AffinitySet = (typeof affinitySets)[number]["name"];
-export type AddressSet = (typeof addressSets)[number]["name"];
+export type AddressSet = (typeof addressSets | typeof drainingRelaySets)[number]["name"];
 
 export const setName = {
   ofLink: (kind: FollowSet | OwnerSet | AffinitySet, link: LinkId): string => `${kind}_${link}`,
@@ -140,6 +150,7 @@ export const chainFor = {
   arrival: (link: LinkId): string => `arrival_link_${link}`,
   decide: (address: IpAddress): string => `decide_${addressKey(address)}`,
   syn: (address: IpAddress): string => `syn_${addressKey(address)}`,
+  newConnection: (address: IpAddress): string => `new_${addressKey(address)}`,
   unknown: (address: IpAddress): string => `unknown_${addressKey(address)}`,
   errors: (address: IpAddress): string => `errors_${addressKey(address)}`,
   egress: (address: IpAddress): string => `egress_${addressKey(address)}`,

@@ -6,10 +6,9 @@ import type { Accept, Mapping, ProofRequest } from "../../node/state.ts";
 import {
   type AddressRemaps,
   activeOwners,
+  entriesOf,
   hasReturnedTo,
   holderOf,
-  mappedPrivate,
-  placementOf,
   remapsInForce,
 } from "../address-remaps.ts";
 import { entryOf } from "../entry.ts";
@@ -26,7 +25,7 @@ export function gatewayOrders(remaps: AddressRemaps): GatewayTables {
 }
 
 function mappingOf(remaps: AddressRemaps): Mapping {
-  return { address: remaps.base.address, private: mappedPrivate(remaps), generation: holderOf(remaps).generation };
+  return { address: remaps.base.address, private: entriesOf(remaps).private, generation: holderOf(remaps).generation };
 }
 
 /**
@@ -35,7 +34,7 @@ function mappingOf(remaps: AddressRemaps): Mapping {
  */
 export function acceptsOf(remaps: AddressRemaps): Accept[] {
   const { address } = remaps.base;
-  const mapped = mappedPrivate(remaps);
+  const mapped = entriesOf(remaps).private;
   const accepts = new Map<IpAddress, Accept>();
   const add = (own: IpAddress, retiring: boolean) => {
     if (own === mapped) return;
@@ -54,7 +53,7 @@ export function acceptsOf(remaps: AddressRemaps): Accept[] {
     add(record.sourcePrivate, record.phase.kind === "draining" && record.phase.retiring === true);
   }
   if (remaps.pending?.record.phase.kind === "arming") add(entryOf(remaps.pending.record).private, false);
-  for (const { port, private: own } of placementOf(remaps).ports ?? []) {
+  for (const { port, private: own } of entriesOf(remaps).ports ?? []) {
     const ports = [...(accepts.get(own)?.ports ?? []), port];
     if (own !== mapped) accepts.set(own, { address, private: own, retiring: false, ports });
   }

@@ -6,7 +6,7 @@ import type { BatonError } from "../../api/error.ts";
 import type { Edge, Flip } from "../edge.ts";
 import { entryOf, relayLinkOf } from "../entry.ts";
 import { stillHolds } from "../phase.ts";
-import type { Proposal } from "../proposal.ts";
+import { type Proposal, partText } from "../proposal.ts";
 import type { RemapState, Wait } from "../record.ts";
 import { answersDirectly } from "../return-path.ts";
 import { addressOf, agentWait, type View } from "../waits.ts";
@@ -17,8 +17,10 @@ export function steeringBehind(front: Edge): Edge {
     ...front,
     entry: "same",
     refusals: (proposal) => [...relayRefusals(proposal), ...front.refusals(proposal)],
-    remarks: ({ address, entry, target }) =>
-      entry === target ? [] : [`${entry} relays all packets of ${address}, also after the remap: keep it running`],
+    remarks: ({ address, entry, target, policy }) =>
+      entry === target
+        ? []
+        : [`${entry} relays all packets of ${partText(address, policy.ports)}, also after the remap: keep it running`],
     flip: (state, view): Flip => {
       const flip = front.flip(state, view);
       return "refusal" in flip ? flip : { waits: [...flip.waits, ...entryWaits(state, view)] };
@@ -36,7 +38,7 @@ function entryWaits({ record }: RemapState, view: View): Wait[] {
   });
 }
 
-function relayRefusals({ address, target, entry, remaps, world }: Proposal): BatonError[] {
+function relayRefusals({ address, target, entry, policy, remaps, world }: Proposal): BatonError[] {
   if (entry === target) return [];
   const refusals: BatonError[] = [];
   const direct = remaps.flipped.find(
@@ -50,5 +52,6 @@ function relayRefusals({ address, target, entry, remaps, world }: Proposal): Bat
     const message = `the agent of ${entry}, which has to relay ${address}, is not connected: start it, or omit --steer source`;
     refusals.push({ code: "INSTANCE_DOWN", message });
   }
-  return [...refusals, ...lackOf("relay", [entry, target], world)];
+  const isCombined = policy.clientAffinityMs !== undefined || remaps.split !== undefined;
+  return [...refusals, ...lackOf(isCombined ? "relay-options" : "relay", [entry, target], world)];
 }

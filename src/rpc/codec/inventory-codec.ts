@@ -14,7 +14,7 @@ import { readServicePort } from "./port-codec.ts";
 
 export function addressToProto(view: AddressView): AddressMessage {
   const { private: privateAddress, remap = "", relay = "", ports = [], ...same } = view;
-  const mappings = ports.map(({ port, instance, private: own }) => ({ port, instance, privateAddress: own }));
+  const mappings = ports.map(({ private: own, ...mapping }) => ({ relay: "", ...mapping, privateAddress: own }));
   return { ...same, privateAddress, remap, relay, ports: mappings };
 }
 
@@ -31,6 +31,7 @@ export function addressFromProto(message: AddressMessage): Result<AddressView, s
         port: readServicePort(mapping.port, `${field}.port`),
         instance: readName(`${field}.instance`, mapping.instance),
         private: readAddress(`${field}.private_address`, mapping.privateAddress),
+        ...(mapping.relay !== "" && { relay: readName(`${field}.relay`, mapping.relay) }),
       })),
     }),
   }));

@@ -10,7 +10,7 @@ const flow = (peerPort: number, state: FlowState) => ({
 });
 
 test("a client stays in the set as long as it has a connection, and for the time of grace after the last one", () => {
-  const clients = new FollowedClients(5, 30_000);
+  const clients = new FollowedClients("clients_5", 30_000);
   expect(clients.change([flow(1, "open"), flow(2, "half-open")])).toMatch(
     /add element .* clients_5 \{ 198.51.100.2 \}\n$/,
   );
@@ -20,5 +20,5 @@ test("a client stays in the set as long as it has a connection, and for the time
 });
 
 test("a client that only an earlier run of the agent knew expires, too", () => {
-  expect(new FollowedClients(5, 30_000).change([flow(1, "closed")])).toMatch(/timeout 30s \}\n$/);
+  expect(new FollowedClients("clients_5", 30_000).change([flow(1, "closed")])).toMatch(/timeout 30s \}\n$/);
 });

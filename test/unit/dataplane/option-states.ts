@@ -41,6 +41,20 @@ export const optionStates = {
     ],
     [toTarget, { ...toTarget, ...toOlder }],
   ),
+  relayOfPortsWithAffinity: agentState(
+    [
+      {
+        ...relay,
+        follows: [
+          { ...behindRelay, settled: true, clientAffinityMs: 30_000 },
+          { ...older, clientAffinityMs: 30_000 },
+        ],
+        watchDrain: true,
+        moving: { kind: "only", ports },
+      },
+    ],
+    [toTarget, { ...toTarget, ...toOlder }],
+  ),
   targetBehindRelay: agentState([{ ...plain, private: atTarget, egress: { kind: "relayed", link: 5 } }], [fromRelay]),
   targetOfPorts: target({ moving: { kind: "only", ports } }),
   targetOfOtherPorts: target({ moving: { kind: "except", ports } }),

@@ -120,12 +120,6 @@ describe.each([
     void cluster.inventory.removeInstance("vm-b", "test");
     await cluster.until(() => cluster.remap(id).phase === "completed");
   });
-
-  it("can't be combined with the other kind", async () => {
-    const cluster = await idle();
-    await moved(cluster, "vm-b", policy);
-    expect(refusals(cluster, "vm-c", policy === https ? steered : https)[0]).toContain("can't have both");
-  });
 });
 
 describe("a relay", () => {
@@ -150,9 +144,51 @@ describe("a relay", () => {
   it.each<[Policy, string]>([
     [{ returnPath: "direct" }, "--return direct"],
     [{ unknown: "drop" }, "--unknown"],
-    [{ clientAffinityMs: 1 }, "--affinity"],
   ])("refuses %o", async (policy, option) => {
     expect(refusals(await idle(), "vm-b", { ...steered, ...policy })).toEqual([expect.stringContaining(option)]);
+  });
+});
+
+describe("a relay and port mappings (N5)", () => {
+  const gateway = (cluster: FakeCluster) => cluster.node("gw1").gatewayState;
+
+  it("relay one port, which the gateways keep sending to the source", async () => {
+    const cluster = await idle();
+    await moved(cluster, "vm-b", { ...steered, ...https });
+    expect(gateway(cluster)).toMatchObject({ mappings: [{ private: "10.77.0.11" }], accepts: [] });
+    expect(listed(cluster)).toMatchObject({ instance: "vm-a", ports: [{ instance: "vm-b", relay: "vm-a" }] });
+    expect(listed(cluster)).not.toHaveProperty("relay");
+    await expectSameAfterTakeover(cluster);
+    await moved(cluster, "vm-b", https);
+    expect(gateway(cluster)?.accepts).toMatchObject([{ private: "10.77.0.12", ports: ["tcp/443"] }]);
+  });
+
+  it("relay the rest of an address whose port has a mapping", async () => {
+    const cluster = await idle();
+    await moved(cluster, "vm-c", https);
+    const before = gateway(cluster)?.accepts;
+    await moved(cluster, "vm-b", steered);
+    expect(gateway(cluster)).toMatchObject({ mappings: [{ private: "10.77.0.11" }], accepts: before });
+    expect(listed(cluster)).toMatchObject({ instance: "vm-b", relay: "vm-a", ports: [{ instance: "vm-c" }] });
+    await expectSameAfterTakeover(cluster);
+  });
+
+  it.each<[Policy, Policy]>([
+    [steered, https],
+    [{ ...steered, ...https }, {}],
+  ])("let no other part move while a relay of %o exists", async (first, second) => {
+    const cluster = await idle();
+    await moved(cluster, "vm-b", first);
+    expect(refusals(cluster, "vm-c", second)[0]).toMatch(/^UNSUPPORTED vm-a relays .* end the relay first/);
+  });
+
+  it.each<Policy>([https, { clientAffinityMs: 1 }])("need agents that can combine a relay with %o", async (policy) => {
+    const cluster = await idle();
+    cluster.node("vm-a").features = ["relay", "ports"];
+    cluster.disconnect(cluster.node("vm-a"));
+    cluster.connectAll();
+    expect(refusals(cluster, "vm-b", steered)).toEqual([]);
+    expect(refusals(cluster, "vm-b", { ...steered, ...policy })).toEqual([expect.stringMatching(/vm-a .*upgrade/)]);
   });
 });
 

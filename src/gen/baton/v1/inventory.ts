@@ -39,6 +39,8 @@ export interface PortMapping {
   port: string;
   instance: string;
   privateAddress: string;
+  /** Instance to which the gateways send the port, and which passes it on to `instance`; empty: none. */
+  relay: string;
 }
 
 export interface ListAddressesRequest {
@@ -282,7 +284,7 @@ export const Address: MessageFns<Address> = {
 };
 
 function createBasePortMapping(): PortMapping {
-  return { port: "", instance: "", privateAddress: "" };
+  return { port: "", instance: "", privateAddress: "", relay: "" };
 }
 
 export const PortMapping: MessageFns<PortMapping> = {
@@ -295,6 +297,9 @@ export const PortMapping: MessageFns<PortMapping> = {
     }
     if (message.privateAddress !== "") {
       writer.uint32(26).string(message.privateAddress);
+    }
+    if (message.relay !== "") {
+      writer.uint32(34).string(message.relay);
     }
     return writer;
   },
@@ -336,6 +341,14 @@ export const PortMapping: MessageFns<PortMapping> = {
             message.privateAddress = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.relay = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -356,6 +369,7 @@ export const PortMapping: MessageFns<PortMapping> = {
     message.port = object.port ?? "";
     message.instance = object.instance ?? "";
     message.privateAddress = object.privateAddress ?? "";
+    message.relay = object.relay ?? "";
     return message;
   },
 };

@@ -165,7 +165,7 @@ export interface NodeHello {
    * `channels`. Agents only.
    */
   sshKey: Buffer;
-  /** What this version can do: "relay", "ports". Coordinators ignore words that they don't know. */
+  /** What this version can do: "relay", "ports", "relay-options". Coordinators ignore words that they don't know. */
   features: string[];
 }
 

@@ -1,0 +1,75 @@
+/**
+ * Affinity at a relay: keeps the kernel's set of clients that have connections at this host.
+ *
+ * The set is filled from this host's sockets at the flip, so that the flip waits for no tracker. A watch of this host's flows
+ * then adds the clients of containers, and removes clients that have left.
+ */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { addClients, expireClients } from "../../dataplane/agent/elements.ts";
+import { ownAffinityMs } from "../../dataplane/agent/new-flows.ts";
+import { setName } from "../../dataplane/nft/names.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import { isSelected } from "../../flow/port.ts";
+import type { AgentAddress } from "../../node/state.ts";
+import type { WatchEvent } from "../../rpc/client/tracker-queries.ts";
+import { type FlowWatcher, keepWatching } from "./flow-watch.ts";
+import { FollowedClients } from "./followed-clients.ts";
+import type { OwnConnectionsParts } from "./own-connections.ts";
+
+export interface RelayClientsParts extends FlowWatcher, Pick<OwnConnectionsParts, "kernel" | "sockets"> {
+  readonly instance: string;
+}
+
+/** Time that the watch has to confirm a client that only a socket has shown. */
+const unconfirmedMs = 5_000;
+
+export class RelayClients implements Disposable {
+  readonly #parts: RelayClientsParts;
+  /** By private address. */
+  readonly #watches = new Map<IpAddress, AbortController>();
+
+  constructor(parts: RelayClientsParts) {
+    this.#parts = parts;
+  }
+
+  /** The kernel's sets must exist. */
+  sync(addresses: readonly AgentAddress[]): void {
+    const wanted = addresses.filter((address) => ownAffinityMs(address) !== undefined);
+    for (const [own, stop] of this.#watches) {
+      if (wanted.some((address) => address.private === own)) continue;
+      stop.abort();
+      this.#watches.delete(own);
+    }
+    for (const address of wanted) if (!this.#watches.has(address.private)) this.#begin(address);
+  }
+
+  /** Called when the kernel has lost the sets. */
+  forget(): void {
+    this.sync([]);
+  }
+
+  [Symbol.dispose](): void {
+    this.forget();
+  }
+
+  #begin(address: AgentAddress): void {
+    const { kernel, sockets, instance } = this.#parts;
+    const graceMs = ownAffinityMs(address) ?? 0;
+    const set = setName.ofAddress("own_clients", address.private);
+    const moves = (port: number): boolean => isSelected(address.moving, "tcp", port);
+    const open = sockets(address.private).filter((socket) => socket.state !== "TIME_WAIT" && moves(socket.localPort));
+    const present = [...new Set(open.map(({ remote }) => remote))];
+    const seconds = Math.ceil(Math.max(graceMs, unconfirmedMs) / 1_000);
+    kernel.run(expireClients(set, present, seconds) + addClients(set, [address.private]));
+    const clients = new FollowedClients(set, graceMs);
+    const stop = new AbortController();
+    this.#watches.set(address.private, stop);
+    const take = async ({ flows }: WatchEvent): Promise<void> => {
+      stop.signal.throwIfAborted();
+      const commands = clients.change(flows.filter(({ key }) => key.protocol === "tcp" && moves(key.port)));
+      if (commands !== "") kernel.run(commands);
+      await nextTurn();
+    };
+    void keepWatching(this.#parts, { address: address.address, owner: instance, atLeast: [] }, take, stop.signal);
+  }
+}

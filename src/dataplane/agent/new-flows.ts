@@ -1,0 +1,64 @@
+/**
+ * Decides which instance gets a new connection or UDP flow: one ordered list for each address, in which the first entry
+ * that matches applies. A flow that matches none stays at this host. new-flow-rules.ts renders the list.
+ */
+import type { Protocol } from "../../flow/flow.ts";
+import type { AgentAddress, Follow } from "../../node/state.ts";
+
+export type NewFlowEntry =
+  /** Ports with a mapping of their own, or the rest of the address if only ports move. They stay here. */
+  | { readonly kind: "staying-ports" }
+  /** Affinity: clients that have connections at this relay stay here. */
+  | { readonly kind: "own-clients" }
+  /** Affinity: clients that have connections at an owner go there. */
+  | { readonly kind: "clients"; readonly to: Follow }
+  /** Ports at which this relay listens, and at which its holder has refused a connection, stay here. */
+  | { readonly kind: "refused-ports" }
+  /** Ports at which nothing listens here go to an owner. */
+  | { readonly kind: "unserved-ports"; readonly to: Follow }
+  /** Everything goes to the holder behind this relay. */
+  | { readonly kind: "all"; readonly to: Follow };
+
+export function newFlowList(address: AgentAddress, protocol: Protocol): NewFlowEntry[] {
+  if (address.follows.length === 0) return [];
+  const holder = holderBehind(address);
+  const isTcp = protocol === "tcp";
+  const withAffinity = address.follows.filter((follow) => follow !== holder && follow.clientAffinityMs !== undefined);
+  const listener = holder === undefined ? otherListener(address, protocol) : undefined;
+  const entries: (NewFlowEntry | false | undefined)[] = [
+    address.moving !== undefined && { kind: "staying-ports" },
+    isTcp && ownAffinityMs(address) !== undefined && { kind: "own-clients" },
+    ...withAffinity.map((to) => isTcp && ({ kind: "clients", to } as const)),
+    isTcp && isDrainingRelay(address) && { kind: "refused-ports" },
+    listener && { kind: "unserved-ports", to: listener },
+    holder && { kind: "all", to: holder },
+  ];
+  return entries.filter((entry) => entry !== false && entry !== undefined);
+}
+
+/** The owner that gets new connections; undefined if this host is no relay of the address. */
+export function holderBehind({ egress, follows }: AgentAddress): Follow | undefined {
+  return egress.kind === "relay" ? follows.find(({ link }) => link === egress.link) : undefined;
+}
+
+/** This host is a relay, and still serves connections of its own. */
+export function isDrainingRelay({ egress, watchDrain, cut }: AgentAddress): boolean {
+  return egress.kind === "relay" && watchDrain && !cut;
+}
+
+/** How long a client stays at this relay after its last connection here; undefined if clients don't stay. */
+export function ownAffinityMs(address: AgentAddress): number | undefined {
+  return isDrainingRelay(address) ? holderBehind(address)?.clientAffinityMs : undefined;
+}
+
+/** The owner that held the address directly before. */
+export function previousHolder({ follows }: AgentAddress): Follow | undefined {
+  return follows.find(({ heldBefore }) => heldBefore) ?? (follows.length === 1 ? follows[0] : undefined);
+}
+
+/** The owner that may listen where this host does not. With several owners, nobody knows which one listens for TCP. */
+function otherListener(address: AgentAddress, protocol: Protocol): Follow | undefined {
+  if (protocol === "udp") return previousHolder(address);
+  const [only, ...others] = address.follows;
+  return only === undefined || others.length > 0 || (address.holdOpens && !only.settled) ? undefined : only;
+}
