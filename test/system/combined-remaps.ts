@@ -24,7 +24,7 @@ export function combinedRemaps(family: "ipv4" | "ipv6"): void {
   }
 
   beforeAll(async () => {
-    fixture = await LabFixture.start(`combined-${family}`, { family, instances: 3, clients: 2 });
+    fixture = await LabFixture.start(`combined-${family}`, { family, instances: 3, clients: 3 });
     kernels = await OriginalKernels.read(fixture);
     unwanted = await UnwantedPackets.watch(fixture);
     sessions = new Sessions(fixture);
@@ -57,7 +57,7 @@ export function combinedRemaps(family: "ipv4" | "ipv6"): void {
     const client = fixture.client();
     await client.open({ group: "behind", kind: "echo", to, count: 3 });
     const remap = await steer("vm-c", "--affinity", "client", "--affinity-grace", "1s");
-    expect([await serverOfNew("client1"), await serverOfNew("client2")]).toEqual(["vm-b", "vm-c"]);
+    expect([await serverOfNew("client1"), await serverOfNew("client3")]).toEqual(["vm-b", "vm-c"]);
     await client.close("behind");
     await completed(remap);
     await completed(await move("vm-a"));
@@ -83,9 +83,9 @@ export function combinedRemaps(family: "ipv4" | "ipv6"): void {
     await sessions.open("before", "vm-a", "vm-b");
     const rest = await steer("vm-b");
     await sessions.open("after", "vm-b");
-    await sessions.close("before");
+    await Promise.all(["b", "before"].map((group) => sessions.close(group)));
     await completed(rest);
-    await Promise.all(["b", "after"].map((group) => sessions.close(group)));
+    await sessions.close("after");
     await completed(await move("vm-a"));
     await completed(await move("vm-a", "--port", webPorts));
     await unwanted.expectNone();

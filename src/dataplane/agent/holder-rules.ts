@@ -8,7 +8,7 @@ import type { AgentAddress, Link, LinkId } from "../../node/state.ts";
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
-import { holderBehind } from "./new-flows.ts";
+import { holderBehind, isDrainingRelay } from "./new-flows.ts";
 import { fromHolder, relaySegments } from "./relay-rules.ts";
 import { type Chain, ephemeralPorts, openedPorts, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
 import { datagramsFromOwner } from "./udp-rules.ts";
@@ -147,9 +147,10 @@ function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): 
   ];
 }
 
-/** Accepts packets of handshakes that the holder has accepted itself. A relay accepts none. */
+/** Accepts packets of handshakes that the holder has accepted itself. A relay accepts those that its holder has refused. */
 function taken(scope: RuleScope, address: AgentAddress): string[] {
   const { inbound } = scope.words;
+  if (isDrainingRelay(address)) return [`${inbound} @${setName.ofAddress("taken", address.private)} ${scope.keep}`];
   if (address.egress.kind === "relay") return [];
   return address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own_syn", link)} ${scope.keep}`);
 }

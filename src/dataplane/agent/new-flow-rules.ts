@@ -112,13 +112,14 @@ export function newFlowRules(scope: RuleScope, address: AgentAddress, place: New
 
 /**
  * At a relay, drops the holder's refusal of a connection if the relay listens on the port. The client repeats its SYN, which
- * then matches `refused-ports`. Only the answer to a SYN has the sequence number 0.
+ * then stays here, as those of further clients do by `refused-ports`. Only the answer to a SYN has the sequence number 0.
  */
-export function noteRefusals(address: AgentAddress): string[] {
+export function noteRefusals({ words }: RuleScope, address: AgentAddress): string[] {
   if (!isDrainingRelay(address)) return [];
   const refusal = "tcp flags & (rst | ack) == (rst | ack) tcp sequence 0";
   const note = `update @${setName.ofAddress("refused", address.private)} { tcp sport timeout ${refusedSeconds}s }`;
-  return [`${refusal} tcp sport @${setName.ofAddress("listening", address.private)} ${note} drop`];
+  const take = `update @${setName.ofAddress("taken", address.private)} { ${words.outbound} }`;
+  return [`${refusal} tcp sport @${setName.ofAddress("listening", address.private)} ${note} ${take} drop`];
 }
 
 /** Connection tracking has an entry for the first packet. The mark keeps it out of the relay's flows. */

@@ -52,7 +52,7 @@ export function fromHolder(scope: RuleScope, address: AgentAddress, { link, sett
   const { outbound } = scope.words;
   return [
     ...(settled ? [] : [`tcp flags & (rst | ack) == rst counter name ${counterName("refused", link)} drop`]),
-    ...noteRefusals(address),
+    ...noteRefusals(scope, address),
     "tcp flags & rst == rst accept",
     `update @${setName.ofLink("half", link)} { ${outbound} timeout ${unreportedSeconds}s }`,
   ];

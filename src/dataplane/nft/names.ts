@@ -132,6 +132,12 @@ export const drainingRelaySets = [
   { name: "listening", key: ["inet_service"], options: `size ${portEntriesMax}; flags dynamic,timeout` },
   /** Those of them at which the holder has refused the connection. */
   { name: "refused", key: ["inet_service"], options: `size ${portEntriesMax}; flags dynamic,timeout` },
+  /** The refused connections. They stay at the relay, although the trackers report them as the holder's for a while. */
+  {
+    name: "taken",
+    key: tuple,
+    options: `size ${handshakeEntriesMax}; flags dynamic,timeout; timeout ${closingSeconds + halfSeconds}s`,
+  },
 ] as const;
 
 export type FollowSet = (typeof followSets)[number]["name"];
