@@ -195,6 +195,8 @@ async function runHere(file: string, args: readonly string[]): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<number>();
   child.on("error", reject);
   child.on("close", (code, signal) => resolve(code ?? (signal === null ? 1 : interrupted)));
+  // Ctrl-C reaches the child through the terminal, but `kill` signals only this process.
+  process.on("SIGTERM", () => child.kill("SIGTERM"));
   process.exitCode = await promise;
 }
 
