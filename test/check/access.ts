@@ -48,18 +48,24 @@ export const natsRows: readonly (readonly [verb: "publish" | "subscribe", subjec
   [...new Set(roles.flatMap((role) => natsAccess[role][verb]))].toSorted().map((subject) => [verb, subject] as const),
 );
 
-/** Subjects that the same roles may use share a row. */
+/** Subjects share a row if they concern the same stream, or its consumers, and the same roles may use them. */
 function natsTable(): readonly string[] {
   const groups = Map.groupBy(natsRows, ([verb, subject]) => {
     const cells = roles.map((role) =>
       natsAccess[role][verb].some((pattern) => covers(pattern, subject)) ? "yes" : "",
     );
-    return [verb, ...cells].join(" | ");
+    return [purposeOf(subject), verb, ...cells].join(" | ");
   });
   const rows = [...groups].map(([cells, group]) =>
     row([group.map(([, subject]) => `\`${subject}\``).join(" "), cells]),
   );
-  return [row(["subjects", "action", ...roles]), row(["---", "---", ...roles.map(() => "---")]), ...rows];
+  return [row(["subjects", "for", "action", ...roles]), row(["---", "---", "---", ...roles.map(() => "---")]), ...rows];
+}
+
+function purposeOf(subject: string): string {
+  const stream = /BATON_[A-Z]+|KV_baton/.exec(subject)?.[0];
+  if (stream === undefined) return subject.startsWith("$JS.") ? "JetStream" : "";
+  return /\.(?:STREAM|DIRECT)\./.test(subject) ? `reading ${stream}` : `consumers of ${stream}`;
 }
 
 function gossipTable(): readonly string[] {

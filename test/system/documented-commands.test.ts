@@ -2,6 +2,11 @@
 import { it } from "vitest";
 import { firstSteps } from "../walkthrough/operating.ts";
 import { performInSandbox } from "../walkthrough/sandbox.ts";
+import { tutorial } from "../walkthrough/tutorial.ts";
+
+it("the tutorial upgrades a server while a download continues", { timeout: 240_000 }, () =>
+  performInSandbox("checkout", tutorial),
+);
 
 it("the commands of docs/lab.md start a lab, move an address and remove the lab", { timeout: 240_000 }, () =>
   performInSandbox("checkout", firstSteps),

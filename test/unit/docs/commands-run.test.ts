@@ -9,7 +9,9 @@ import { installing } from "../../walkthrough/installing.ts";
 import { measuring } from "../../walkthrough/measuring.ts";
 import { firstSteps, operating } from "../../walkthrough/operating.ts";
 import { blockWith } from "../../walkthrough/quotes.ts";
+import { tutorial } from "../../walkthrough/tutorial.ts";
 import { commandsOf, documentedCommands, isTypedAs } from "./documented-commands.ts";
+import { pageAt } from "./pages.ts";
 
 /** Commands outside the walkthroughs: the file that runs each, and the code that does so. */
 const elsewhere: readonly (readonly [command: string, file: string, code: string])[] = [
@@ -31,6 +33,7 @@ const notRun = [
 ];
 
 const steps = [
+  tutorial,
   firstSteps,
   composing,
   ...[operating, building, installing, measuring].flatMap((all) => Object.values(all)),
@@ -45,6 +48,11 @@ describe("a command in the README or in docs", () => {
       missing.map(({ page, text }) => `${page}: ${text}`),
       "add a step in test/walkthrough",
     ).toEqual([]);
+  });
+
+  it("of the tutorial is run in the order of the page, with no step between", () => {
+    const typed = commandsOf(pageAt("docs/tutorial.md")).filter(({ place }) => place === "block");
+    expect(tutorial.map(({ command }) => command)).toEqual(typed.map(({ text }) => text));
   });
 
   it.each(elsewhere)("`%s` is run by %s", (_command, file, code) => {

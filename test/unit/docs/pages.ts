@@ -63,7 +63,7 @@ export function rowsBelow({ path, text }: Page, heading: string): string[][] {
 }
 
 /** A pipe within code does not end a cell. */
-function cellsOf(row: string): string[] {
+export function cellsOf(row: string): string[] {
   const cells = row.match(/(?:`[^`]*`|[^|`])+/g) ?? [];
   return cells.map((cell) => cell.trim());
 }
