@@ -12,14 +12,15 @@ export const tutorial: readonly Step[] = [
   run("baton addresses", /203\.0\.113\.10 +vm-a/),
 
   run("dir=$(mktemp -d)", empty),
+  run('start() { baton lab exec "$@" </dev/null >>$dir/log 2>&1 & }', empty),
   run(writeServer, empty),
-  run('baton lab exec vm-a -- node $dir/server.cjs "version 1 on vm-a" & server=$!'),
+  run('start vm-a -- node $dir/server.cjs "version 1 on vm-a"; server=$!'),
   retry(ask, /^version 1 on vm-a$/),
 
-  run("baton lab exec client1 -- curl -sSN 203.0.113.10/stream -o $dir/download & download=$!"),
+  run("start client1 -- curl -sSN 203.0.113.10/stream -o $dir/download; download=$!"),
   retry("baton flows 203.0.113.10", /^tcp +198\.51\.100\.2 +\d+ +80 +vm-a +open /m),
 
-  run('baton lab exec vm-b -- node $dir/server.cjs "version 2 on vm-b" &'),
+  run('start vm-b -- node $dir/server.cjs "version 2 on vm-b"'),
   retry("baton lab exec vm-b -- curl -sS localhost", /^version 2 on vm-b$/),
 
   run("baton remap 203.0.113.10 --to vm-b --wait draining", /draining, 1 of 1 open/),
@@ -30,7 +31,7 @@ export const tutorial: readonly Step[] = [
   retry("baton remaps", /vm-a → vm-b +completed/),
 
   exits(130, run("kill $server; wait $server")),
-  run('baton lab exec vm-a -- node $dir/server.cjs "version 2 on vm-a" &'),
+  run('start vm-a -- node $dir/server.cjs "version 2 on vm-a"'),
   retry("baton lab exec vm-a -- curl -sS localhost", /^version 2 on vm-a$/),
   run("baton remap 203.0.113.10 --to vm-a --wait completed", /completed/),
   run(ask, /^version 2 on vm-a$/),
