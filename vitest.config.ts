@@ -82,6 +82,7 @@ const slowUnits = [
   "unit/cli/baton",
   "unit/cli/doctor",
   "unit/cli/evacuate-command",
+  "unit/coordinator/evacuations",
   "unit/cli/unknown-outcomes",
   "unit/cluster/events",
   "unit/cluster/membership",

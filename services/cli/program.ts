@@ -8,6 +8,7 @@ import { registerCompletion } from "./commands/completion.ts";
 import { registerConfig } from "./commands/config.ts";
 import { registerDoctor } from "./commands/doctor.ts";
 import { registerEvacuate } from "./commands/evacuate.ts";
+import { registerEvacuations } from "./commands/evacuations.ts";
 import { registerFlows } from "./commands/flows.ts";
 import { registerLab } from "./commands/lab.ts";
 import { registerMembers } from "./commands/members.ts";
@@ -58,6 +59,7 @@ export function buildProgram(host: Host): Command {
   registerRemap(program, host);
   registerEvacuate(program, host);
   registerRemaps(program, host);
+  registerEvacuations(program, host);
   registerFlows(program, host);
   registerCluster(program, host);
   registerMembers(program, host);

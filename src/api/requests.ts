@@ -16,6 +16,19 @@ export interface CreateRemapRequest extends RemapRequest {
   readonly idempotencyKey?: string;
 }
 
+/** Remaps that start together or not at all. */
+export interface CreateRemapsRequest {
+  /** Each of another address. */
+  readonly remaps: readonly RemapRequest[];
+  /** A request with the key of an earlier one returns the remaps of that one. Default: a random key. */
+  readonly idempotencyKey?: string;
+}
+
+/** The idempotency key of one of the remaps of a {@link CreateRemapsRequest}. */
+export function keyInGroup(idempotencyKey: string, index: number): string {
+  return index === 0 ? idempotencyKey : `${idempotencyKey}.${index}`;
+}
+
 export interface RemapFilter {
   readonly address?: string;
   readonly openOnly?: boolean;

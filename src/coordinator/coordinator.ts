@@ -25,14 +25,25 @@ import type { IpAddress } from "../flow/address.ts";
 import type { PortSelection } from "../flow/port.ts";
 import type { NodeHello } from "../node/status.ts";
 import { hasEnded } from "../remap/phase.ts";
+import type { RemapRequest } from "../remap/plan.ts";
 import { remapOf } from "../remap/view.ts";
+import type { EvacuationApi } from "../rpc/server/evacuation-server.ts";
 import { Refusal } from "../rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
 import { isAbort } from "../runtime/retry.ts";
 import { Election, type ElectionOptions } from "./election/election.ts";
+import { evacuationCalls } from "./evacuations/evacuation-calls.ts";
 import type { RemapFeed } from "./events/remap-feed.ts";
 import { type Leader, type LeaderOptions, lead, takeOver } from "./leader.ts";
-import { type AwaitedNodes, arrivalsOf, nodesOfList, nodesOfOrder, nodesOfRemap, oneNode } from "./nodes/arrivals.ts";
+import {
+  type AwaitedNodes,
+  arrivalsOf,
+  nodesOfList,
+  nodesOfOrder,
+  nodesOfRemap,
+  nodesOfRemaps,
+  oneNode,
+} from "./nodes/arrivals.ts";
 import { WaitingNodes } from "./nodes/waiting-nodes.ts";
 import { Mirror } from "./store/mirror.ts";
 
@@ -69,6 +80,12 @@ const catchUpMs = 1_000;
 export class Coordinator {
   readonly #options: CoordinatorOptions;
   readonly #waiting: WaitingNodes;
+  readonly evacuations: EvacuationApi = evacuationCalls({
+    leader: () => this.#leader,
+    notLeader: () => this.notLeader(),
+    ledWith: (nodes, work) => this.#ledWith(nodes, work),
+    clock: () => this.#options.clock,
+  });
   #election: Election | undefined;
   #leader: Leader | undefined;
   /**
@@ -182,8 +199,12 @@ export class Coordinator {
     return this.#waiting.greet(hello, stream);
   }
 
-  createRemap(request: MoveRequest & { requestedBy: string; idempotencyKey: string }): Promise<Result<Remap>> {
+  createRemap(request: RemapRequest): Promise<Result<Remap>> {
     return this.#ledWith(nodesOfRemap(request), (leader) => leader.remaps.create(request));
+  }
+
+  createRemaps(requests: readonly RemapRequest[]): Promise<Result<readonly Remap[]>> {
+    return this.#ledWith(nodesOfRemaps(requests), (leader) => leader.remaps.createAll(requests));
   }
 
   previewRemap(request: MoveRequest, signal: AbortSignal): Promise<Result<RemapPreview>> {

@@ -4,6 +4,7 @@
  */
 
 import type { Remap } from "../api/remap.ts";
+import type { EvacuationRecord } from "../evacuation/progress.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { InventoryEntry } from "../inventory/inventory.ts";
 import type { ShardPosition } from "../node/state.ts";
@@ -23,12 +24,17 @@ export class StoreFault extends Error {
  * stored.
  */
 export interface RemapStore {
-  /** Rejects with {@link StoreFault}. */
-  putRemap(record: RemapRecord, audit?: Audit): Promise<void>;
+  /** `group`: ids of the remaps that start together, for the first record of each. Rejects with {@link StoreFault}. */
+  putRemap(record: RemapRecord, audit?: Audit, group?: readonly string[]): Promise<void>;
   /** Rejects with {@link StoreFault}. */
   putInventory(entry: InventoryEntry, audit?: Audit): Promise<void>;
   /** Stores that an operator accepted the node states of terms up to this one. Rejects with {@link StoreFault}. */
   putAccepted(term: bigint, audit?: Audit): Promise<void>;
+}
+
+export interface EvacuationStore {
+  /** Rejects with {@link StoreFault}. */
+  putEvacuation(record: EvacuationRecord, audit?: Audit): Promise<void>;
 }
 
 export interface TrackerQueries {

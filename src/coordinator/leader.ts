@@ -6,18 +6,20 @@ import { EpochMirror } from "../bus/epoch-mirror.ts";
 import { epochOfKey } from "../bus/epoch-record.ts";
 import type { KvBucket } from "../bus/kv.ts";
 import type { LayoutMap } from "../flow/layout.ts";
+import { withdrawals } from "../remap/group.ts";
 import { hasEnded } from "../remap/phase.ts";
 import type { ProjectionConfig } from "../remap/projection.ts";
-import { type RemapState, takeUp } from "../remap/record.ts";
+import { type RemapRecord, type RemapState, takeUp } from "../remap/record.ts";
 import type { Bounds } from "../remap/transition.ts";
 import { remapOf } from "../remap/view.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { isAbort } from "../runtime/retry.ts";
 import { inSlices } from "../runtime/slices.ts";
-import type { Dependencies, EndedRemap, EventPublisher, TrackerQueries } from "./dependencies.ts";
+import type { Dependencies, EndedRemap, EventPublisher, RemapStore, TrackerQueries } from "./dependencies.ts";
 import type { Term } from "./election/election.ts";
 import { TermHistory } from "./election/term-history.ts";
+import { Evacuations } from "./evacuations/evacuations.ts";
 import { paceNodes, paceOf } from "./nodes/node-pace.ts";
 import { Reconciler } from "./reconciler.ts";
 import type { FirstAddress } from "./requests/first-addresses.ts";
@@ -29,6 +31,7 @@ import { ClusterState } from "./state/cluster-state.ts";
 import type { Mirror } from "./store/mirror.ts";
 import { removeObsoleteKeys } from "./store/obsolete-keys.ts";
 import { LeaderStore } from "./store/store.ts";
+import type { Recovered } from "./store/stored-cluster.ts";
 
 export interface LeaderOptions {
   readonly name: string;
@@ -59,11 +62,12 @@ export interface Leader {
   readonly reconciler: Reconciler;
   readonly remaps: RemapRequests;
   readonly inventory: InventoryRequests;
+  readonly evacuations: Evacuations;
 }
 
 /**
  * Reads everything that was stored before the term began, and sets up the leader. Throws the abort reason,
- * StoredValueError, or an error if the watch stalls.
+ * StoredValueError, StoreFault, or an error if the watch stalls.
  */
 export async function takeOver(term: Term, options: LeaderOptions): Promise<Leader> {
   const { mirror, bucket, clock, events, log } = options;
@@ -76,13 +80,8 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
     if (value !== undefined && by !== undefined && by !== writer)
       term.resign(`${key} was written by an earlier leader; reading the store again`);
   }, signal);
-  const { inventory, remaps, lastEntry, terms, acceptedTerm } = await inSlices(mirror.stored.recover(), clock, signal);
-  const states = remaps.map((record) => takeUp(record, true));
-  const history = new TermHistory(terms, acceptedTerm);
-  const leadership = { term: term.term, name: options.name, lease: term.lease, history };
-  const cluster = new ClusterState(options.projection, leadership);
-  await inSlices(cluster.load(inventory, states), clock, signal);
-  const ended = await inSlices(endedOf(states), clock, signal);
+  const recovered = await inSlices(mirror.stored.recover(), clock, signal);
+  const { inventory, lastEntry, terms, acceptedTerm } = recovered;
   const store = new LeaderStore({
     bucket,
     writer,
@@ -92,10 +91,17 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
     onAudit: (audit) => events.audit(audit),
     clock,
   });
+  const remaps = await withdrawIncompleteGroups(recovered, store, clock);
+  const states = remaps.map((record) => takeUp(record, true));
+  const history = new TermHistory(terms, acceptedTerm);
+  const leadership = { term: term.term, name: options.name, lease: term.lease, history };
+  const cluster = new ClusterState(options.projection, leadership);
+  await inSlices(cluster.load(inventory, states), clock, signal);
+  const ended = await inSlices(endedOf(states), clock, signal);
   const dependencies: Dependencies = {
     store,
     tracker: options.tracker,
-    events,
+    events: alsoToEvacuations(events, () => evacuations),
     clock,
     newId: options.newId,
     leads: term.held,
@@ -111,13 +117,37 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const reconciler = new Reconciler(cluster, dependencies, options.bounds, log);
   followLayouts(mirror, options.shards, signal, (layouts) => reconciler.applyLayouts(layouts));
   const turns = new SerialQueue();
-  log.info({ term: String(term.term), remaps: cluster.openRemaps().length }, "leading");
-  return {
-    term: term.term,
-    cluster,
-    reconciler,
+  const requests = {
     remaps: new RemapRequests(cluster, reconciler, dependencies, turns),
     inventory: new InventoryRequests(cluster, reconciler, turns),
+  };
+  const parts = { ...requests, cluster, reconciler };
+  const evacuations: Evacuations = new Evacuations(
+    { ...parts, store, clock, newId: options.newId, log },
+    recovered.evacuations,
+  );
+  log.info({ term: String(term.term), remaps: cluster.openRemaps().length }, "leading");
+  return { term: term.term, ...parts, evacuations };
+}
+
+/** Returns the newest record of every remap. */
+async function withdrawIncompleteGroups(
+  { remaps, groups }: Recovered,
+  store: RemapStore,
+  clock: Clock,
+): Promise<readonly RemapRecord[]> {
+  const withdrawn = new Map(withdrawals(remaps, groups, clock.nowMs()).map((record) => [record.id, record]));
+  for (const record of withdrawn.values()) await store.putRemap(record);
+  return remaps.map((record) => withdrawn.get(record.id) ?? record);
+}
+
+function alsoToEvacuations(events: EventPublisher, evacuations: () => Evacuations): EventPublisher {
+  return {
+    ...events,
+    remapChanged(remap, step) {
+      events.remapChanged(remap, step);
+      evacuations().noteRemap(remap);
+    },
   };
 }
 
@@ -164,6 +194,7 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
     for (;;) {
       await addFirstAddresses(options.firstAddresses, leader.cluster, leader.inventory);
       leader.reconciler.observeAll();
+      leader.evacuations.advanceAll();
       await options.clock.sleep(tickMs, signal);
     }
   } catch (error) {

@@ -11,7 +11,7 @@ import type { InventoryEntry } from "../inventory/inventory.ts";
 import type { NodeHello, NodeStatus } from "../node/status.ts";
 import { instancesOf } from "../remap/address-remaps.ts";
 import type { RemapRecord, Wait } from "../remap/record.ts";
-import { type RemapState, takeUp } from "../remap/record.ts";
+import { takeUp } from "../remap/record.ts";
 import type { Bounds, RemapEvent } from "../remap/transition.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { Audit, Dependencies } from "./dependencies.ts";
@@ -23,6 +23,14 @@ import type { CommandEffect } from "./remaps/remap-writes.ts";
 import type { ClusterState } from "./state/cluster-state.ts";
 
 export type RemapCommand = Extract<RemapEvent, { kind: "abort" | "cut" | "release" | "deadline" }>;
+
+export interface NewRemap {
+  readonly record: RemapRecord;
+  readonly audit: Audit;
+}
+
+/** Maximum number of first records of one request that are being written at a time. */
+const writtenAtOnce = 16;
 
 export class Reconciler {
   readonly #cluster: ClusterState;
@@ -146,19 +154,31 @@ export class Reconciler {
     return accept(released);
   }
 
-  /** Stores a new remap and starts it. */
-  async begin(record: RemapRecord, audit: Audit): Promise<Result<RemapState>> {
+  /** Keeps the leader from writing after its leadership, and ends the leadership if the write fails. */
+  async write(put: () => Promise<unknown>): Promise<Result<void>> {
     if (this.#leadership.isOver()) return reject(noLongerLeader);
-    using _reserved = this.#cluster.reserve(record);
     try {
-      await this.#dependencies.store.putRemap(record, audit);
+      await put();
+      return accept(undefined);
     } catch (error) {
       return this.#leadership.storeFailed(error);
     }
-    const state = takeUp(record, false);
-    // If the leadership has ended meanwhile, the next leader starts the stored remap.
-    if (!this.#leadership.isOver()) this.#steps.begin(state);
-    return accept(state);
+  }
+
+  /** Stores new remaps, and starts them once all are stored. */
+  async begin(remaps: readonly NewRemap[]): Promise<Result<void>> {
+    const group = remaps.length > 1 ? remaps.map(({ record }) => record.id) : undefined;
+    const { store } = this.#dependencies;
+    for (let first = 0; first < remaps.length; first += writtenAtOnce) {
+      const part = remaps.slice(first, first + writtenAtOnce);
+      const stored = await this.write(() =>
+        Promise.all(part.map(({ record, audit }) => store.putRemap(record, audit, group))),
+      );
+      if (!stored.ok) return stored;
+    }
+    // If the leadership has ended meanwhile, the next leader starts the stored remaps.
+    if (!this.#leadership.isOver()) for (const { record } of remaps) this.#steps.begin(takeUp(record, false));
+    return accept(undefined);
   }
 
   command(id: string, event: RemapCommand, audit: Audit): Promise<Result<CommandEffect>> {

@@ -2,7 +2,8 @@
 
 import type { Remap } from "../api/remap.ts";
 import { BatonEvents } from "../events/subscription.ts";
-import { BatonClient, type CallOptions } from "../rpc/client/baton-client.ts";
+import { BatonClient } from "../rpc/client/baton-client.ts";
+import type { CallOptions } from "../rpc/client/leader-calls.ts";
 import type { HostContainer, MachineContainers } from "./machine.ts";
 import { cutBetween } from "./partition.ts";
 import type { ServiceKind } from "./plan.ts";

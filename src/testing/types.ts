@@ -4,7 +4,8 @@ import type { RemapGoal } from "../api/goal.ts";
 import type { RemapPolicy } from "../api/policy.ts";
 import type { Remap } from "../api/remap.ts";
 import type { BatonEvents } from "../events/subscription.ts";
-import type { BatonClient, CallOptions } from "../rpc/client/baton-client.ts";
+import type { BatonClient } from "../rpc/client/baton-client.ts";
+import type { CallOptions } from "../rpc/client/leader-calls.ts";
 
 export interface ExecResult {
   readonly exitCode: number;

@@ -23,6 +23,7 @@ export const folderOrder = [
   "src/node",
   "src/inventory",
   "src/remap",
+  "src/evacuation",
   "src/dataplane",
   "src/gossip",
   "src/runtime",
@@ -54,6 +55,7 @@ const pureFolders: readonly Folder[] = [
   "src/node",
   "src/inventory",
   "src/remap",
+  "src/evacuation",
   "src/dataplane",
   "src/gossip",
 ];

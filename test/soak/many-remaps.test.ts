@@ -1,6 +1,6 @@
 /** More remaps than the store keeps, requested by the hundreds, on real coordinators with simulated nodes. */
 import { expect, test } from "vitest";
-import { endedRemapsMax } from "../../src/coordinator/store/stored-remaps.ts";
+import { endedRemapsMax } from "../../src/coordinator/store/stored-steps.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { ScaleCluster } from "../bench/scale/cluster.ts";
 import { addressAt, agentName } from "../bench/scale/simulated-node.ts";

@@ -69,7 +69,7 @@ describe("baton evacuate", () => {
     expect(await remapsFrom(3)).toEqual([]);
   });
 
-  test("starts no further remaps after Ctrl-C, and moves the rest to the emptiest instance when it is run again", async () => {
+  test("goes on after Ctrl-C until it is stopped, and moves the rest to the emptiest instance when it is run again (V3)", async () => {
     let again: Running;
     {
       // Without the tracker, the first remap waits before its switch.
@@ -77,13 +77,33 @@ describe("baton evacuate", () => {
       const running = run("evacuate vm-00003 --to vm-00000 vm-00004 --parallel 1 --linger 0s");
       await until("the first remap", () => running.out().includes("preparing"));
       running.child.kill("SIGINT");
-      expect(await running.ended).toMatchObject({ code: 130, err: expect.stringContaining("1 of 6 remaps") });
+      const interrupted = await running.ended;
+      expect(interrupted).toMatchObject({ code: 130, err: expect.stringContaining("1 of 6 remaps") });
+      const stop = /baton (evacuations stop \S+)/.exec(interrupted.err)?.[1];
+      expect(await run(`${stop}`).ended).toMatchObject({ code: 0, out: expect.stringContaining("5 waiting") });
       again = run("evacuate vm-00003 --to vm-00000 vm-00004 --linger 0s");
       await until("the second run", () => again.out().includes("preparing"));
     }
     expect(await again.ended).toMatchObject({ code: 0, out: expect.not.stringContaining("refused") });
     expect(await remapsFrom(3)).toHaveLength(each);
     expect(await Promise.all([3, 0].map(heldBy))).toEqual([0, each]);
+  });
+
+  test("moves every address once after its command and the leader are killed (V1)", async () => {
+    {
+      using _paused = cluster.pause("tracker");
+      const running = run("evacuate vm-00012 --to vm-00013 vm-00014 --parallel 1 --linger 0s");
+      await until("the first remap", () => running.out().includes("preparing"));
+      running.child.kill("SIGKILL");
+      await running.ended;
+      expect(await remapsFrom(12)).toHaveLength(1);
+      cluster.startCoordinator(await cluster.killLeader());
+    }
+    const [evacuation] = await cluster.calls.listEvacuations();
+    const watched = await Array.fromAsync(cluster.calls.watchEvacuation(evacuation?.id ?? ""));
+    expect(watched.at(-1)).toMatchObject({ source: "vm-00012", phase: "completed" });
+    expect((await remapsFrom(12)).map(({ phase }) => phase)).toEqual(Array(each).fill("completed"));
+    expect(await Promise.all([12, 13, 14].map(heldBy))).toEqual([0, 9, 9]);
   });
 });
 

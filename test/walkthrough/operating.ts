@@ -93,6 +93,12 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     isAt("vm-a"),
     run("baton evacuate vm-a --deadline 30m --on-deadline cut --wait completed", /completed/),
     isAt("vm-b"),
+    run("baton evacuations", /vm-a +completed/),
+    run(`id=$(baton evacuations list --json | grep -oP '"id":"\\K[^"]+')`),
+    run("baton evacuations list --open"),
+    run("baton evacuations show $id", /203\.0\.113\.10 +vm-b +completed/),
+    run("baton evacuations watch $id", /completed/),
+    exits(3, run("baton evacuations stop $id", /no remap left to start/)),
   ],
   "move ports": [
     ...up("--instances 2 --trackers 1"),

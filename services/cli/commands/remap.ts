@@ -1,12 +1,15 @@
 /** `baton remap`: moves public addresses to another instance. */
 import type { Command } from "commander";
+import type { BatonError } from "../../../src/api/error.ts";
 import type { RemapGoal } from "../../../src/api/goal.ts";
 import type { Remap } from "../../../src/api/remap.ts";
 import { remapToJson } from "../../../src/api/remap-json.ts";
 import type { RemapRequest } from "../../../src/api/requests.ts";
+import { keyInGroup } from "../../../src/api/requests.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/rpc/client/failover.ts";
+import { isUnknownCall } from "../../../src/rpc/client/leader-calls.ts";
 import { action, addCommand, addressArgument, type Example, type Host } from "../command.ts";
 import { type ExitCode, exitCodeOf, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -59,7 +62,7 @@ export function registerRemap(program: Command, host: Host): void {
   })
     .argument(
       "<address...>",
-      "public address; several are moved together, each by a remap of its own",
+      "public address; several start together or not at all, each by a remap of its own",
       (text, earlier: readonly IpAddress[] = []) => [...earlier, addressArgument(text)],
     )
     .requiredOption("--to <instance>", "target instance");
@@ -118,7 +121,6 @@ async function start(
       return exitCodes.failed;
     }
   }
-  if (requests.length > 1) await expectAllPossible(coordinators, requests);
   const remaps = await createAll(shell, coordinators, requests);
   if (options.wait !== undefined)
     return await watchRemaps(shell, coordinators, remaps, { goal: options.wait, json: options.json === true });
@@ -132,20 +134,42 @@ async function start(
   return exitCodes.done;
 }
 
-/** Starts none of several remaps if one would be refused, so that the addresses stay together. */
-async function expectAllPossible(coordinators: BatonClient, requests: readonly RemapRequest[]): Promise<void> {
-  for (const request of requests) {
-    const [refusal] = (await coordinators.previewRemap(request)).refusals;
-    if (refusal === undefined) continue;
-    const message = `no remap was started, because that of ${request.address} is refused: ${refusal.message} (${refusal.code})`;
-    throw new CommandFailed(exitCodeOf[refusal.code], message, `remove the cause, or leave out ${request.address}`);
+/** Starts none of several remaps if one is refused, so that the addresses stay together. */
+async function createAll(shell: Shell, coordinators: BatonClient, requests: readonly RemapRequest[]): Promise<Remap[]> {
+  if (requests.length === 1) return await createEach(shell, coordinators, requests);
+  try {
+    return await coordinators.createRemaps({ remaps: requests, idempotencyKey: shell.idempotencyKey });
+  } catch (error) {
+    if (isUnknownCall(error)) {
+      await expectAllPossible(coordinators, requests);
+      return await createEach(shell, coordinators, requests);
+    }
+    const address = error instanceof CallFailed ? error.received.details["address"] : undefined;
+    throw error instanceof CallFailed && address !== undefined ? noneStarted(address, error) : error;
   }
 }
 
-async function createAll(shell: Shell, coordinators: BatonClient, requests: readonly RemapRequest[]): Promise<Remap[]> {
+function noneStarted(address: string, refusal: BatonError): CommandFailed {
+  const message = `no remap was started, because that of ${address} is refused: ${refusal.message} (${refusal.code})`;
+  return new CommandFailed(exitCodeOf[refusal.code], message, `remove the cause, or leave out ${address}`);
+}
+
+/** For coordinators of earlier versions, which start one remap with each call. */
+async function expectAllPossible(coordinators: BatonClient, requests: readonly RemapRequest[]): Promise<void> {
+  for (const request of requests) {
+    const [refusal] = (await coordinators.previewRemap(request)).refusals;
+    if (refusal !== undefined) throw noneStarted(request.address, refusal);
+  }
+}
+
+async function createEach(
+  shell: Shell,
+  coordinators: BatonClient,
+  requests: readonly RemapRequest[],
+): Promise<Remap[]> {
   const remaps: Remap[] = [];
   for (const [index, request] of requests.entries()) {
-    const idempotencyKey = index === 0 ? shell.idempotencyKey : `${shell.idempotencyKey}.${index}`;
+    const idempotencyKey = keyInGroup(shell.idempotencyKey, index);
     try {
       remaps.push(await coordinators.createRemap({ ...request, idempotencyKey }));
     } catch (error) {

@@ -1,17 +1,19 @@
-/** Renders the plan and the progress of an evacuation. */
+/** Renders evacuations, their plans and their progress. */
 
+import { type Evacuation, type EvacuationPlan, moveStates, movesIn } from "../../../src/api/evacuation.ts";
 import type { Json } from "../../../src/api/json.ts";
+import { timeText } from "../../../src/api/json.ts";
 import type { RemapPhase } from "../../../src/api/remap.ts";
-import type { PlannedEvacuation } from "../evacuation/plan.ts";
-import type { Progress } from "../evacuation/run.ts";
+import type { Progress } from "../evacuation/follow.ts";
 import { labelled, phasePiece } from "./remap.ts";
+import { table } from "./table.ts";
 import { type Line, paint } from "./text.ts";
 import { formatCount } from "./units.ts";
 
 /** Addresses that are shown by name, so that a live view fits a terminal. */
 const shownMax = 10;
 
-export function planJson(source: string, { moves, underWay, emptied }: PlannedEvacuation): Json {
+export function planJson({ source, moves, underWay, emptied }: EvacuationPlan): Json {
   return {
     source,
     moves: moves.map(({ address, target }) => ({ address, target })),
@@ -20,7 +22,7 @@ export function planJson(source: string, { moves, underWay, emptied }: PlannedEv
   };
 }
 
-export function planLines(source: string, { moves, underWay, emptied }: PlannedEvacuation): Line[] {
+export function planLines({ source, moves, underWay, emptied }: EvacuationPlan): Line[] {
   const byTarget = new Map<string, string[]>();
   for (const { address, target } of moves) byTarget.set(target, [...(byTarget.get(target) ?? []), address]);
   return [
@@ -47,7 +49,7 @@ export function progressLines(source: string, all: readonly Progress[]): Line[] 
     [all.filter(({ kind }) => kind === "waiting").length, "waiting"],
     [count((phase) => beforeDrain.has(phase)), "switching"],
     [count((phase) => phase === "draining" || phase === "finalizing"), "draining"],
-    [count((phase) => phase === "completed"), "completed"],
+    [count((phase) => phase === "completed") + all.filter(({ kind }) => kind === "gone").length, "completed"],
     [failed.length, "failed"],
   ] as const;
   const text = figures.filter(([number]) => number > 0).map(([number, what]) => `${formatCount(number)} ${what}`);
@@ -71,4 +73,31 @@ function whyFailed(progress: Progress): string {
   if (progress.kind === "refused") return progress.message;
   const error = progress.kind === "moving" ? progress.remap.error : undefined;
   return error === undefined ? "aborted" : `${error.code}: ${error.message}`;
+}
+
+export function evacuationTable(evacuations: readonly Evacuation[]): Line[] {
+  const rows = evacuations.map((one) => [one.id, one.source, one.phase, statesText(one), timeText(one.startedAtMs)]);
+  return table(["ID", "INSTANCE", "PHASE", "ADDRESSES", "STARTED"], rows);
+}
+
+export function evacuationDetails(evacuation: Evacuation): Line[] {
+  const { id, source, phase, requestedBy, startedAtMs, stopReason, moves } = evacuation;
+  const rows = moves.map(({ address, target, state, remap = "", error }) => [
+    ...[address, target, state, remap],
+    error === undefined ? "" : paint(`${error.code}: ${error.message}`, "red"),
+  ]);
+  return [
+    [paint(`Evacuation ${id}`, "bold"), `  of ${source}`],
+    labelled("phase", stopReason === undefined ? phase : `${phase}: ${stopReason}`),
+    labelled("requested", `${timeText(startedAtMs)} by ${requestedBy}`),
+    labelled("addresses", statesText(evacuation)),
+    ...(rows.length === 0 ? [] : [[], ...table(["ADDRESS", "TARGET", "STATE", "REMAP", "ERROR"], rows)]),
+  ];
+}
+
+function statesText(evacuation: Evacuation): string {
+  const counts = moveStates.map((state) => [movesIn(state, evacuation).length, state] as const);
+  return (
+    counts.flatMap(([count, state]) => (count === 0 ? [] : [`${formatCount(count)} ${state}`])).join(", ") || "none"
+  );
 }

@@ -14,7 +14,8 @@ import { hasEnded, isFlipped } from "../../remap/phase.ts";
 import { isUnheard } from "../../remap/world.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { noLongerLeader } from "../election/leadership.ts";
-import type { Leader } from "../leader.ts";
+import type { Reconciler } from "../reconciler.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
 import { arrivalMs } from "./node-pace.ts";
 
 /** Callers give up after five seconds and ask again. */
@@ -27,7 +28,7 @@ type MoveRequest = { readonly address: IpAddress; readonly target: string };
 
 export interface AwaitedNodes {
   /** The nodes that the request is about. */
-  readonly names: (cluster: Leader["cluster"]) => Iterable<string>;
+  readonly names: (cluster: ClusterState) => Iterable<string>;
   /** Time after the takeover from which the request does not wait, even if nodes may still connect. */
   readonly graceMaxMs?: number;
 }
@@ -43,6 +44,10 @@ export function nodesOfRemap({ address, target }: MoveRequest): AwaitedNodes {
       ];
     },
   };
+}
+
+export function nodesOfRemaps(requests: readonly MoveRequest[]): AwaitedNodes {
+  return { names: (cluster) => new Set(requests.flatMap((request) => [...nodesOfRemap(request).names(cluster)])) };
 }
 
 /** An abort after the flip starts a remap back. Other orders need no node. */
@@ -64,10 +69,25 @@ export function oneNode(name: string): AwaitedNodes {
   return { names: () => [name] };
 }
 
+interface Leading {
+  readonly cluster: ClusterState;
+  readonly reconciler: Reconciler;
+}
+
+/** One of these nodes that has not connected yet and still has time to; undefined if there is none. */
+export function awaitedNode(
+  { names, graceMaxMs = Number.POSITIVE_INFINITY }: AwaitedNodes,
+  { cluster, reconciler }: Leading,
+): string | undefined {
+  if (reconciler.ledMs >= Math.min(graceMaxMs, arrivalMs(cluster.nodes.size))) return undefined;
+  const { world } = cluster;
+  return [...names(cluster)].find((name) => isUnheard(world, name));
+}
+
 /** Undefined once all these nodes have connected, or have had their time. Otherwise the caller should retry. */
 export async function arrivalsOf(
-  { names, graceMaxMs = Number.POSITIVE_INFINITY }: AwaitedNodes,
-  { cluster, reconciler }: Leader,
+  nodes: AwaitedNodes,
+  { cluster, reconciler }: Leading,
   clock: Clock,
 ): Promise<DetailedError | undefined> {
   const beganMs = reconciler.ledMs;
@@ -76,9 +96,7 @@ export async function arrivalsOf(
   for (;;) {
     if (reconciler.stopped) return noLongerLeader;
     const { ledMs } = reconciler;
-    if (ledMs >= Math.min(graceMaxMs, arrivalMs(cluster.nodes.size))) return undefined;
-    const { world } = cluster;
-    const missing = [...names(cluster)].find((name) => isUnheard(world, name));
+    const missing = awaitedNode(nodes, { cluster, reconciler });
     if (missing === undefined) return undefined;
     if (ledMs - beganMs >= waitMaxMs) {
       const ledS = Math.round(ledMs / 1_000);

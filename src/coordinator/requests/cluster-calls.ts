@@ -55,6 +55,8 @@ export class ClusterCalls {
     const { coordinator } = this.#options;
     return {
       createRemap: (request) => coordinator.createRemap(request),
+      createRemaps: (requests) => coordinator.createRemaps(requests),
+      evacuations: coordinator.evacuations,
       previewRemap: (request, signal) => coordinator.previewRemap(request, signal),
       getRemap: (id) => this.#remap(id),
       listRemaps: (query, signal) => this.#remaps(query, signal),

@@ -1,8 +1,7 @@
 /** The leader's handlers for requests about addresses, instances and gateways. */
 
-import type { BatonError } from "../../api/error.ts";
 import type { AddressQuery, AddressRequest, Page, PageQuery } from "../../api/requests.ts";
-import { accept, type Result, reject } from "../../api/result.ts";
+import { accept, type Result, refuse, reject } from "../../api/result.ts";
 import type { AddressView, GatewayView, InstanceView } from "../../api/views.ts";
 import { type IpAddress, sortedIpAddresses } from "../../flow/address.ts";
 import { type NodeRecord, planAddress } from "../../inventory/inventory.ts";
@@ -30,7 +29,7 @@ export class InventoryRequests {
 
   /** In the order of their numbers. Pages are in the order of the addresses' texts, which costs no sorting. */
   addresses({ instance, pageSize, pageToken }: AddressQuery = { instance: "", ...allItems }): Page<AddressView> {
-    const views = (addresses: readonly IpAddress[]) => addresses.flatMap((address) => this.#addressView(address) ?? []);
+    const views = (addresses: readonly IpAddress[]) => addresses.flatMap((address) => this.address(address) ?? []);
     if (instance !== "") return { items: views(sortedIpAddresses(this.#cluster.heldBy(instance))), nextPageToken: "" };
     if (pageSize === 0) {
       const all = sortedIpAddresses(this.#cluster.inventory.addresses.keys());
@@ -168,7 +167,8 @@ export class InventoryRequests {
     };
   }
 
-  #addressView(address: IpAddress): AddressView | undefined {
+  /** Undefined if the address is not mapped. */
+  address(address: IpAddress): AddressView | undefined {
     const addressRemaps = this.#cluster.addressRemaps(address);
     if (addressRemaps === undefined) return undefined;
     const open = this.#cluster.rememberedOf(address).filter(({ record }) => !hasEnded(record));
@@ -179,8 +179,4 @@ export class InventoryRequests {
 
 function heldBackOf(node: FencedNode | undefined): { readonly heldBack?: string } {
   return node?.unexplained === undefined ? {} : { heldBack: node.unexplained };
-}
-
-function refuse(code: BatonError["code"], message: string): Result<never> {
-  return reject({ code, message });
 }

@@ -9,17 +9,18 @@ import type { BatonError } from "../../api/error.ts";
 import type { RemapPolicy } from "../../api/policy.ts";
 import type { Remap } from "../../api/remap.ts";
 import type { Page, RemapQuery } from "../../api/requests.ts";
-import { accept, type Result, reject } from "../../api/result.ts";
+import { accept, type Result, refuse, reject } from "../../api/result.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { areSamePorts } from "../../flow/port.ts";
 import { relayLinkOf } from "../../remap/entry.ts";
 import { hasEnded } from "../../remap/phase.ts";
 import { type Plan, planRemap, type RemapRequest, startRemap } from "../../remap/plan.ts";
 import type { RemapState } from "../../remap/record.ts";
+import { takeUp } from "../../remap/record.ts";
 import { remapOf } from "../../remap/view.ts";
 import type { Audit, AuditEntry, Dependencies } from "../dependencies.ts";
 import { historyToken } from "../events/remap-history.ts";
-import type { Reconciler, RemapCommand } from "../reconciler.ts";
+import type { NewRemap, Reconciler, RemapCommand } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { SerialQueue } from "./serial-queue.ts";
 
@@ -39,28 +40,61 @@ export class RemapRequests {
     this.#turns = turns;
   }
 
-  create(request: RemapRequest): Promise<Result<Remap>> {
-    return this.#turns.takeFor([request.address, request.idempotencyKey], async () => {
-      const earlier = this.#cluster.remapByKey(request.idempotencyKey);
-      if (earlier !== undefined) return sameRequest(earlier, request);
-      const same = this.underWay(request);
-      if (same !== undefined) return accept(same);
-      const plan = this.plan(request);
-      const [refusal] = plan.refusals;
-      if (plan.draft === undefined)
-        return reject(refusal ?? { code: "INTERNAL", message: "the plan has neither a draft nor a refusal" });
-      const record = startRemap(plan.draft, this.#dependencies.newId(), this.#dependencies.clock.nowMs());
-      const { address, target } = record;
-      const { ports } = record.policy;
-      const audit = auditOf("remap-create", request.requestedBy, record.id, {
-        address,
-        target,
-        ...(ports && { ports: ports.join() }),
-      });
-      const begun = await this.#reconciler.begin(record, audit);
-      if (!begun.ok) return begun;
-      return accept(remapOf(this.#cluster.remaps.get(record.id) ?? begun.value));
+  /** `source`: the request is refused if another instance holds the address. */
+  async create(request: RemapRequest, source?: string): Promise<Result<Remap>> {
+    const created = await this.createAll([request], source);
+    return created.ok ? accept(created.value[0] as Remap) : refuse(created.error.code, created.error.message);
+  }
+
+  /** Starts all remaps or none. Each request is for another address. The detail `address` names one that is refused. */
+  createAll(requests: readonly RemapRequest[], source?: string): Promise<Result<readonly Remap[]>> {
+    const subjects = requests.flatMap(({ address, idempotencyKey }) => [address, idempotencyKey]);
+    return this.#turns.takeFor(subjects, async () => {
+      const remaps: Remap[] = [];
+      const fresh: NewRemap[] = [];
+      // Each plan sees the reservations of those before it.
+      const reserved: Disposable[] = [];
+      try {
+        for (const request of requests) {
+          const found = this.#repeated(request) ?? this.#newRemap(request, source);
+          if (!found.ok) return reject({ ...found.error, details: { address: request.address } });
+          const { value } = found;
+          remaps.push("record" in value ? remapOf(takeUp(value.record, false)) : value);
+          if (!("record" in value)) continue;
+          fresh.push(value);
+          reserved.push(this.#cluster.reserve(value.record));
+        }
+        const begun = await this.#reconciler.begin(fresh);
+        return begun.ok ? accept(remaps.map((remap) => this.#current(remap))) : begun;
+      } finally {
+        for (const reservation of reserved) reservation[Symbol.dispose]();
+      }
     });
+  }
+
+  #current(remap: Remap): Remap {
+    const state = this.#cluster.remaps.get(remap.id);
+    return state === undefined ? remap : remapOf(state);
+  }
+
+  /** The answer to a request that repeats an earlier one; undefined if it is new. */
+  #repeated(request: RemapRequest): Result<Remap> | undefined {
+    const earlier = this.#cluster.remapByKey(request.idempotencyKey);
+    if (earlier !== undefined) return sameRequest(earlier, request);
+    const same = this.underWay(request);
+    return same && accept(same);
+  }
+
+  #newRemap(request: RemapRequest, source: string | undefined): Result<NewRemap> {
+    const { draft, refusals } = this.plan(request);
+    if (draft === undefined)
+      return reject(refusals[0] ?? { code: "INTERNAL", message: "the plan has neither a draft nor a refusal" });
+    if (source !== undefined && draft.source !== source)
+      return refuse("ADDRESS_BUSY", `${request.address} has moved from ${source} to ${draft.source}`);
+    const record = startRemap(draft, this.#dependencies.newId(), this.#dependencies.clock.nowMs());
+    const { address, target, policy } = record;
+    const entry = { address, target, ...(policy.ports && { ports: policy.ports.join() }) };
+    return accept({ record, audit: auditOf("remap-create", request.requestedBy, record.id, entry) });
   }
 
   /**

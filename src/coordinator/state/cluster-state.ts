@@ -23,7 +23,7 @@ import { isHeldBack } from "../../remap/switching.ts";
 import type { View } from "../../remap/waits.ts";
 import type { AgentFacts, GatewayFacts, World } from "../../remap/world.ts";
 import { type Content, FencedNode, type Leadership } from "../nodes/fenced-node.ts";
-import { endedRemapsMax } from "../store/stored-remaps.ts";
+import { endedRemapsMax } from "../store/stored-steps.ts";
 import { AddressIndex } from "./address-index.ts";
 import { GatewayProjection } from "./gateway-projection.ts";
 import { HostClaims } from "./host-claims.ts";

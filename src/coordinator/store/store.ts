@@ -1,11 +1,12 @@
 /** The leader's writes to the store. Each one creates a key that was never used before. */
 
 import type { KvBucket } from "../../bus/kv.ts";
+import type { EvacuationRecord } from "../../evacuation/progress.ts";
 import type { InventoryEntry } from "../../inventory/inventory.ts";
 import type { RemapRecord } from "../../remap/record.ts";
 import { type Clock, nextTurn } from "../../runtime/clock.ts";
-import { type Audit, type RemapStore, type StoredAudit, StoreFault } from "../dependencies.ts";
-import { acceptedKey, encodeEntry, encodeRemap, inventoryKey, remapKey } from "./stored.ts";
+import { type Audit, type EvacuationStore, type RemapStore, type StoredAudit, StoreFault } from "../dependencies.ts";
+import { acceptedKey, encodeEntry, encodeRemap, evacuationKey, inventoryKey, remapKey } from "./stored.ts";
 
 export interface LeaderStoreOptions {
   readonly bucket: KvBucket;
@@ -24,7 +25,7 @@ export interface LeaderStoreOptions {
 
 type Encode<T> = (value: T, writer: string, audit?: StoredAudit) => Uint8Array;
 
-export class LeaderStore implements RemapStore {
+export class LeaderStore implements RemapStore, EvacuationStore {
   readonly #options: LeaderStoreOptions;
   #lastEntry: number;
   #turnEnd: Promise<void> | undefined;
@@ -34,10 +35,15 @@ export class LeaderStore implements RemapStore {
     this.#lastEntry = options.lastEntry;
   }
 
-  async putRemap(record: RemapRecord, audit?: Audit): Promise<void> {
+  async putRemap(record: RemapRecord, audit?: Audit, group?: readonly string[]): Promise<void> {
     // Coordinators of version 0.1.0 refuse a store with fields that they don't know. The reason is only for display.
     const owners = record.owners.map(({ reason: _reason, ...owner }) => owner);
-    await this.#create(remapKey(record.id, record.step), { ...record, owners }, audit, encodeRemap);
+    const encode: Encode<RemapRecord> = (value, writer, stored) => encodeRemap(value, writer, stored, group);
+    await this.#create(remapKey(record.id, record.step), { ...record, owners }, audit, encode);
+  }
+
+  async putEvacuation(record: EvacuationRecord, audit?: Audit): Promise<void> {
+    await this.#create(evacuationKey(record.id, record.step), record, audit);
   }
 
   async putInventory(entry: InventoryEntry, audit?: Audit): Promise<void> {

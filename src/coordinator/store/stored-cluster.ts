@@ -6,6 +6,7 @@
  * leader refuses to take over because of it.
  */
 import type { KvChange } from "../../bus/kv.ts";
+import type { EvacuationRecord } from "../../evacuation/progress.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import {
   applyEntry,
@@ -19,6 +20,7 @@ import type { StoredAudit } from "../dependencies.ts";
 import type { KnownTerm } from "../election/term-history.ts";
 import {
   acceptedKey,
+  decodeEvacuation,
   decodeInventoryEntry,
   decodeLease,
   decodeRemap,
@@ -26,11 +28,12 @@ import {
   isOwnKey,
   type Lease,
   leaseKey,
+  outlineOfEvacuation,
   outlineOfRemap,
   readEnvelope,
   StoredValueError,
 } from "./stored.ts";
-import { type StoredRemap, StoredRemaps } from "./stored-remaps.ts";
+import { endedEvacuationsMax, endedRemapsMax, type StoredStep, StoredSteps } from "./stored-steps.ts";
 
 /** Number of newest leases that are kept. If a node's state is from an older term, the store can't explain it. */
 const leasesKept = 1_000;
@@ -49,6 +52,10 @@ export interface Recovered {
   readonly inventory: Inventory;
   /** Oldest first. */
   readonly remaps: readonly RemapRecord[];
+  /** For each remap whose newest record is its first: the ids of those that start together with it. */
+  readonly groups: ReadonlyMap<string, readonly string[]>;
+  /** Oldest first. */
+  readonly evacuations: readonly EvacuationRecord[];
   /** Number of the newest inventory entry. */
   readonly lastEntry: number;
   /** All terms whose leases are in the store. */
@@ -64,9 +71,15 @@ export class StoredCluster {
   readonly #entries = new Map<string, number>();
   /** Numbers of entries that a later one replaces, oldest first. */
   #replaced: number[] = [];
-  readonly #remaps = new StoredRemaps(
+  readonly #remaps = new StoredSteps(
+    endedRemapsMax,
     (key) => this.#discard(key),
     (stored) => this.#isNeeded(stored),
+  );
+  readonly #evacuations = new StoredSteps(
+    endedEvacuationsMax,
+    (key) => this.#discard(key),
+    ({ id }) => this.#isKeptForAudit(id),
   );
   readonly #faults = new Map<string, StoredValueError>();
   readonly #obsolete = new Set<string>();
@@ -74,8 +87,8 @@ export class StoredCluster {
   readonly #audits = new Map<string, StoredAudit>();
   /** Keys that are needed only for one of {@link audits}: a new leader finds there what was not published. */
   readonly #auditOnly = new Set<string>();
-  /** Ids of the remaps among these keys; undefined if the keys have changed since. */
-  #auditedRemaps: ReadonlySet<string | undefined> | undefined;
+  /** Ids of the remaps and evacuations among these keys; undefined if the keys have changed since. */
+  #auditedIds: ReadonlySet<string | undefined> | undefined;
   #acceptedTerm = 0n;
   #newestTerm: bigint | undefined;
   #lastEntry = 0;
@@ -109,7 +122,7 @@ export class StoredCluster {
       if (taken.length === max) break;
       taken.push(key);
       this.#obsolete.delete(key);
-      if (this.#auditOnly.delete(key)) this.#auditedRemaps = undefined;
+      if (this.#auditOnly.delete(key)) this.#auditedIds = undefined;
     }
     return taken;
   }
@@ -137,6 +150,7 @@ export class StoredCluster {
     if (value === undefined) {
       this.#obsolete.delete(key);
       if (kind === "remap") this.#remaps.remove(name, Number(step));
+      if (kind === "evacuation") this.#evacuations.remove(name, Number(step));
       return undefined;
     }
     try {
@@ -151,13 +165,18 @@ export class StoredCluster {
 
   #putRecord(key: string, data: Uint8Array): string {
     const [kind, name = "", step = ""] = key.split(".");
-    const { writer, value, audit } = readEnvelope(key, data);
+    const { writer, value, audit, group } = readEnvelope(key, data);
     if (audit !== undefined) this.#putAudit(key, audit);
     if (kind === "accepted") this.#putAccepted(BigInt(name));
     if (kind === "inventory") this.#putEntry(Number(name), decodeInventoryEntry(key, value));
+    // A copy: the value is a part of everything that was received with it.
+    const stepped = () => ({ key, id: name, step: Number(step), data: Uint8Array.from(data) });
+    if (kind === "evacuation" && Number(step) >= 1) {
+      this.#evacuations.put({ ...stepped(), ...outlineOfEvacuation(value) });
+      if (this.#complete) this.#evacuations.prune(prunedAtOnce);
+    }
     if (kind === "remap" && Number(step) >= 1) {
-      // A copy: the value is a part of everything that was received with it.
-      this.#remaps.put({ key, id: name, step: Number(step), ...outlineOfRemap(value), data: Uint8Array.from(data) });
+      this.#remaps.put({ ...stepped(), ...outlineOfRemap(value), ...(group && { group }) });
       if (this.#complete && ++this.#records % recordsPerPrune === 0) this.#remaps.prune(prunedAtOnce);
     }
     return writer;
@@ -171,23 +190,31 @@ export class StoredCluster {
     for (const fault of this.#faults.values()) throw fault;
     while (this.#remaps.prune(prunedAtOnce)) yield;
     const remaps: RemapRecord[] = [];
-    for (const { key, data } of [...this.#remaps.values]) {
+    const groups = new Map<string, readonly string[]>();
+    for (const { key, id, group, data } of [...this.#remaps.values]) {
+      if (group !== undefined) groups.set(id, group);
       remaps.push(decodeRemap(key, data));
       yield;
     }
     remaps.sort((a, b) => (a.phaseAtMs.preparing ?? 0) - (b.phaseAtMs.preparing ?? 0));
     yield;
+    const evacuations: EvacuationRecord[] = [];
+    for (const { key, data } of [...this.#evacuations.values]) {
+      evacuations.push(decodeEvacuation(key, data));
+      yield;
+    }
+    evacuations.sort((a, b) => a.startedAtMs - b.startedAtMs);
     const terms = new Map([...this.#leases].map(([term, lease]) => [term, knownTerm(lease)] as const));
     const [lastEntry, acceptedTerm] = [this.#lastEntry, this.#acceptedTerm];
-    return { inventory: this.#inventory, remaps, lastEntry, terms, acceptedTerm };
+    return { inventory: this.#inventory, remaps, groups, evacuations, lastEntry, terms, acceptedTerm };
   }
 
   /**
    * An ended remap is needed while it describes the relay of its address. It is also needed while the store keeps an earlier
    * record of it, because the remap would seem to be at that step.
    */
-  #isNeeded({ id, address, steeredGeneration }: StoredRemap): boolean {
-    const mapped = this.#inventory.addresses.get(address as IpAddress);
+  #isNeeded({ id, subject, steeredGeneration }: StoredStep): boolean {
+    const mapped = this.#inventory.addresses.get(subject as IpAddress);
     if (mapped !== undefined && String(mapped.generation) === steeredGeneration) return true;
     return this.#isKeptForAudit(id);
   }
@@ -224,7 +251,7 @@ export class StoredCluster {
   }
 
   #putAudit(key: string, audit: StoredAudit): void {
-    this.#auditedRemaps = undefined;
+    this.#auditedIds = undefined;
     this.#audits.set(key, { ...audit, key });
     if (this.#audits.size <= auditsKept) return;
     const [oldest = key] = this.#audits.keys();
@@ -236,12 +263,12 @@ export class StoredCluster {
   #discard(key: string): void {
     const isAudit = this.#audits.has(key);
     (isAudit ? this.#auditOnly : this.#obsolete).add(key);
-    if (isAudit) this.#auditedRemaps = undefined;
+    if (isAudit) this.#auditedIds = undefined;
   }
 
   #isKeptForAudit(id: string): boolean {
-    this.#auditedRemaps ??= new Set(Array.from(this.#auditOnly, (key) => /^remap\.([^.]+)/.exec(key)?.[1]));
-    return this.#auditedRemaps.has(id);
+    this.#auditedIds ??= new Set(Array.from(this.#auditOnly, (key) => /^(?:remap|evacuation)\.([^.]+)/.exec(key)?.[1]));
+    return this.#auditedIds.has(id);
   }
 }
 

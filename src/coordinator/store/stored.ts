@@ -1,23 +1,26 @@
 /**
  * The coordinators' records in the store: their keys, their JSON format, and the validation of everything that is read.
  *
- * Keys: `lease.<term>`, `accepted.<term>`, `remap.<id>.<step>`, `inventory.<n>`. Each is created once; only a lease is
- * written again, when it is renewed. The record with the highest step is the current state of a remap. The inventory is
+ * Keys: `lease.<term>`, `accepted.<term>`, `remap.<id>.<step>`, `evacuation.<id>.<step>`, `inventory.<n>`. Each is
+ * created once; only a lease is written again, when it is renewed. The record with the highest step is the current state
+ * of a remap or an evacuation. Coordinators ignore keys of a kind that their version does not know. The inventory is
  * the result of applying its entries in the order of n. `accepted.<term>` says that an operator accepted the node
  * states of all terms up to this one, so that leaders may replace them.
  */
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { errorCodes } from "../../api/error.ts";
+import { evacuationPhases, isOpen, moveStates } from "../../api/evacuation.ts";
 import { storedPort } from "../../api/option.ts";
 import { channelKindWords, storedPolicy } from "../../api/policy.ts";
 import { hookOutcomes, remapPhases } from "../../api/remap.ts";
+import type { EvacuationRecord } from "../../evacuation/progress.ts";
 import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
 import type { InventoryEntry } from "../../inventory/inventory.ts";
 import { type RemapRecord, switchStages } from "../../remap/record.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import { compatibleRemap } from "./compatible-remap.ts";
-import type { StoredRemap } from "./stored-remaps.ts";
+import type { StoredStep } from "./stored-steps.ts";
 
 const address = z.string().transform((text, context): IpAddress => {
   const parsed = parseIpAddress(text);
@@ -111,6 +114,31 @@ const remapRecord: z.ZodType<RemapRecord> = z.strictObject({
   remarks: z.exactOptional(z.array(text)),
 }) as unknown as z.ZodType<RemapRecord>;
 
+/** Fields of later versions are dropped. */
+const evacuationRecord: z.ZodType<EvacuationRecord> = z.object({
+  id: text,
+  step: z.int().min(1),
+  storedAtMs: z.number(),
+  idempotencyKey: text,
+  replaces: z.exactOptional(text),
+  source: text,
+  phase: z.enum(evacuationPhases),
+  requestedBy: text,
+  startedAtMs: z.number(),
+  parallel: z.int().min(1),
+  policy: storedPolicy,
+  moves: z.array(
+    z.object({
+      address,
+      target: text,
+      state: z.enum(moveStates),
+      remap: z.exactOptional(text),
+      error: z.exactOptional(error),
+    }),
+  ),
+  stopReason: z.exactOptional(z.string()),
+});
+
 const inventoryEntry: z.ZodType<InventoryEntry> = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("address-set"),
@@ -149,6 +177,7 @@ export type Lease = z.infer<typeof lease>;
 export const leaseKey = (term: bigint): string => `lease.${term}`;
 export const acceptedKey = (term: bigint): string => `accepted.${term}`;
 export const remapKey = (id: string, step: number): string => `remap.${id}.${step}`;
+export const evacuationKey = (id: string, step: number): string => `evacuation.${id}.${step}`;
 export const inventoryKey = (n: number): string => `inventory.${n}`;
 
 /** The operator's action that caused the write. */
@@ -162,7 +191,7 @@ const storedAudit = z.object({
  * Keys of the leaders' records, which may include an operator's action. Leases and other components' keys don't match.
  */
 export function isOwnKey(key: string): boolean {
-  return /^(remap|inventory|accepted)\./.test(key);
+  return /^(remap|evacuation|inventory|accepted)\./.test(key);
 }
 
 /** `writer` makes the value differ from that of any other coordinator that tries to create the same key. */
@@ -170,10 +199,15 @@ export function encodeEntry(value: unknown, writer: string, audit?: StoredAudit)
   return encode({ writer, value, audit });
 }
 
-/** Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. */
-export function encodeRemap(record: RemapRecord, writer: string, audit?: StoredAudit): Uint8Array {
+/** Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions ignore `group`. */
+export function encodeRemap(
+  record: RemapRecord,
+  writer: string,
+  audit?: StoredAudit,
+  group?: readonly string[],
+): Uint8Array {
   const value = compatibleRemap(record);
-  return encode({ writer, value, audit, ...(!isDeepStrictEqual(value, record) && { whole: record }) });
+  return encode({ writer, value, audit, group, ...(!isDeepStrictEqual(value, record) && { whole: record }) });
 }
 
 function encode(envelope: object): Uint8Array {
@@ -194,6 +228,8 @@ const envelopeForm = z
     value: z.unknown(),
     whole: z.unknown().optional(),
     audit: z.exactOptional(storedAudit),
+    /** See src/remap/group.ts. */
+    group: z.exactOptional(z.array(z.string())),
   })
   .transform(({ whole, ...envelope }) => ({ ...envelope, value: whole ?? envelope.value }));
 
@@ -212,16 +248,26 @@ export function decodeRemap(key: string, data: Uint8Array): RemapRecord {
   return readable(key, () => remapRecord.parse(readEnvelope(key, data).value));
 }
 
+export function decodeEvacuation(key: string, data: Uint8Array): EvacuationRecord {
+  return readable(key, () => evacuationRecord.parse(readEnvelope(key, data).value));
+}
+
 export function decodeInventoryEntry(key: string, value: unknown): InventoryEntry {
   return readable(key, () => inventoryEntry.parse(value));
 }
 
 /** What can be said of a remap's record before it is decoded. */
-export function outlineOfRemap(value: unknown): Pick<StoredRemap, "address" | "ended" | "steeredGeneration"> {
+export function outlineOfRemap(value: unknown): Pick<StoredStep, "subject" | "ended" | "steeredGeneration"> {
   const record = value as Partial<RemapRecord> | null;
   const kind = record?.phase?.kind;
   const steered = record?.policy?.steer === "source" && { steeredGeneration: String(record.generation) };
-  return { address: String(record?.address), ended: kind === "completed" || kind === "aborted", ...steered };
+  return { subject: String(record?.address), ended: kind === "completed" || kind === "aborted", ...steered };
+}
+
+/** What can be said of an evacuation's record before it is decoded. */
+export function outlineOfEvacuation(value: unknown): Pick<StoredStep, "subject" | "ended"> {
+  const record = value as Partial<EvacuationRecord> | null;
+  return { subject: String(record?.id), ended: record?.phase !== undefined && !isOpen({ phase: record.phase }) };
 }
 
 function readable<T>(key: string, read: () => T): T {

@@ -5,15 +5,24 @@
 
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
-import { type Client, status } from "@grpc/grpc-js";
-import type { ErrorCode } from "../../api/error.ts";
+import type {
+  EvacuateRequest,
+  Evacuation,
+  EvacuationFilter,
+  EvacuationPlan,
+  EvacuationRequest,
+} from "../../api/evacuation.ts";
 import { hasReached, type RemapGoal } from "../../api/goal.ts";
 import { type EndingOrder, remapBack, showsEffect } from "../../api/order-effect.ts";
-import type { RemapPolicy } from "../../api/policy.ts";
 import { optionsToConfirm } from "../../api/policy.ts";
 import type { Remap, RemapPreview } from "../../api/remap.ts";
-import type { CreateRemapRequest, FlowFilter, RemapFilter, RemapRequest } from "../../api/requests.ts";
-import type { Result } from "../../api/result.ts";
+import type {
+  CreateRemapRequest,
+  CreateRemapsRequest,
+  FlowFilter,
+  RemapFilter,
+  RemapRequest,
+} from "../../api/requests.ts";
 import type {
   AddressView,
   BucketsSet,
@@ -27,11 +36,12 @@ import { Identity } from "../../authority/identity.ts";
 import { parseIpAddress, sortedIpAddresses } from "../../flow/address.ts";
 import type { Flow } from "../../flow/flow.ts";
 import { ClusterServiceClient } from "../../gen/baton/v1/cluster.ts";
+import { EvacuationServiceClient } from "../../gen/baton/v1/evacuation.ts";
 import { InventoryServiceClient } from "../../gen/baton/v1/inventory.ts";
 import { RemapServiceClient } from "../../gen/baton/v1/remap.ts";
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
-import { systemClock } from "../../runtime/clock.ts";
 import { addressShardsFromProto, memberFromProto, shardFromProto } from "../codec/cluster-codec.ts";
+import { evacuationFromProto, planFromProto, queryToProto } from "../codec/evacuation-codec.ts";
 import { decode, readList, readName, readPresent } from "../codec/fields.ts";
 import { readFlow } from "../codec/flow-codec.ts";
 import { addressFromProto, gatewayFromProto, instanceFromProto } from "../codec/inventory-codec.ts";
@@ -39,8 +49,18 @@ import { readLayout } from "../codec/layout-codec.ts";
 import { policyRequestToProto } from "../codec/policy-codec.ts";
 import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
 import { nodesMax, remapsPerPageMax } from "../limits.ts";
-import type { ClientConstructor, TlsOptions, UnaryMethodName, UnaryTypes } from "./client.ts";
-import { CallFailed, Failover, withUnknownOutcome } from "./failover.ts";
+import type { TlsOptions } from "./client.ts";
+import { CallFailed, Failover } from "./failover.ts";
+import {
+  type CallOptions,
+  expectKnownOptions,
+  isRefusedRepeat,
+  LeaderCalls,
+  removed,
+  throwFailedChange,
+  throwInDoubt,
+  valid,
+} from "./leader-calls.ts";
 
 export interface ClientOptions {
   /** Who makes the changes, for the audit log. Default: USER@HOST of this process. */
@@ -57,16 +77,6 @@ export interface ClientOptions {
   readonly identity?: string;
 }
 
-export interface CallOptions {
-  /** Aborts this call or watch. The method then throws the signal's reason. */
-  readonly signal?: AbortSignal;
-  /**
-   * Time limit for the whole call, redirects and retries included. The method then throws a `TimeoutError`. Default: none,
-   * but a client gives up when no coordinator can be reached, and after 45 s without a leader.
-   */
-  readonly timeoutMs?: number;
-}
-
 /** Addresses or instances that one call asks for. */
 const itemsPerPage = 1_000;
 
@@ -77,14 +87,13 @@ const itemsPerPage = 1_000;
  * Release it with `using` or `close()`; until then its connections keep the process alive.
  */
 export class BatonClient implements Disposable {
-  readonly #failover: Failover;
+  readonly #calls: LeaderCalls;
   readonly #requestedBy: string;
-  readonly #signal: AbortSignal;
 
   /** `endpoints`: coordinators as "host:port" or "unix:PATH", as a list or separated by commas. One is enough. */
   constructor(endpoints: string | readonly string[], options: ClientOptions = {}) {
     const list = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
-    this.#failover = new Failover(
+    const failover = new Failover(
       list.map((endpoint) => endpoint.trim()).filter((endpoint) => endpoint !== ""),
       {
         ...(options.endpointTimeoutMs !== undefined && { timeoutMs: options.endpointTimeoutMs }),
@@ -93,12 +102,12 @@ export class BatonClient implements Disposable {
       },
     );
     this.#requestedBy = options.requestedBy ?? defaultRequester();
-    this.#signal = options.signal ?? new AbortController().signal;
+    this.#calls = new LeaderCalls(failover, options.signal ?? new AbortController().signal);
   }
 
   /** Closes all connections. Calls that are in progress fail. */
   close(): void {
-    this.#failover[Symbol.dispose]();
+    this.#calls[Symbol.dispose]();
   }
 
   [Symbol.dispose](): void {
@@ -107,21 +116,29 @@ export class BatonClient implements Disposable {
 
   async createRemap(request: CreateRemapRequest, options?: CallOptions): Promise<Remap> {
     if (optionsToConfirm(request.policy ?? {}).length > 0) await this.previewRemap(request, options);
-    const idempotencyKey = request.idempotencyKey ?? randomUUID();
-    const message = { ...this.#messageOf(request), idempotencyKey, requestedBy: this.#requestedBy };
-    return valid(remapFromProto(await this.#change(RemapServiceClient, "createRemap", message, options)));
+    const message = { ...this.#messageOf(request), ...this.#originOf(request) };
+    return valid(remapFromProto(await this.#calls.change(RemapServiceClient, "createRemap", message, options)));
+  }
+
+  /** Starts all remaps or none. If one is refused, `received.details.address` of the error names it. */
+  async createRemaps(request: CreateRemapsRequest, options?: CallOptions): Promise<Remap[]> {
+    for (const one of request.remaps)
+      if (optionsToConfirm(one.policy ?? {}).length > 0) await this.previewRemap(one, options);
+    const message = { remaps: request.remaps.map((one) => this.#messageOf(one)), ...this.#originOf(request) };
+    const { remaps } = await this.#calls.change(RemapServiceClient, "createRemaps", message, options);
+    return remaps.map((remap) => valid(remapFromProto(remap)));
   }
 
   /** Returns what a remap would do, and changes nothing. */
   async previewRemap(request: RemapRequest, options?: CallOptions): Promise<RemapPreview> {
-    const answer = await this.#ask(RemapServiceClient, "previewRemap", this.#messageOf(request), options);
+    const answer = await this.#calls.ask(RemapServiceClient, "previewRemap", this.#messageOf(request), options);
     const preview = valid(previewFromProto(answer));
     expectKnownOptions(request.policy, preview.policy);
     return preview;
   }
 
   async getRemap(id: string, options?: CallOptions): Promise<Remap> {
-    return valid(remapFromProto(await this.#ask(RemapServiceClient, "getRemap", { id }, options)));
+    return valid(remapFromProto(await this.#calls.ask(RemapServiceClient, "getRemap", { id }, options)));
   }
 
   /** Newest first: the newest 1,000, or as many as `limit` says. */
@@ -132,7 +149,7 @@ export class BatonClient implements Disposable {
       // Without a page size, the leader answers with the newest remaps and does not read the history.
       const pageSize = limit <= remapsPerPageMax ? 0 : Math.min(remapsPerPageMax, limit - found.length);
       const request = { address, openOnly, pageSize, pageToken };
-      const { remaps, nextPageToken } = await this.#ask(RemapServiceClient, "listRemaps", request, options);
+      const { remaps, nextPageToken } = await this.#calls.ask(RemapServiceClient, "listRemaps", request, options);
       found.push(...remaps.map((remap) => valid(remapFromProto(remap))));
       if (nextPageToken === "" || found.length >= limit) return found.slice(0, limit);
       pageToken = nextPageToken;
@@ -144,8 +161,8 @@ export class BatonClient implements Disposable {
    * connection is lost.
    */
   async *watchRemap(id: string, options?: CallOptions): AsyncGenerator<Remap, void, undefined> {
-    const bounds = { signal: this.#bounded(options), resumable: true };
-    for await (const remap of this.#failover.stream(RemapServiceClient, "watchRemap", { id }, bounds))
+    const bounds = { ...options, resumable: true };
+    for await (const remap of this.#calls.stream(RemapServiceClient, "watchRemap", { id }, bounds))
       yield valid(remapFromProto(remap));
   }
 
@@ -174,7 +191,47 @@ export class BatonClient implements Disposable {
   async setDeadline(id: string, deadlineMs?: number, options?: CallOptions): Promise<Remap> {
     const deadline = { deadlineMs: deadlineMs === undefined ? undefined : BigInt(deadlineMs) };
     const request = { id, ...deadline, requestedBy: this.#requestedBy };
-    return valid(remapFromProto(await this.#change(RemapServiceClient, "setDeadline", request, options)));
+    return valid(remapFromProto(await this.#calls.change(RemapServiceClient, "setDeadline", request, options)));
+  }
+
+  /** Returns which instance would get which address, and changes nothing. */
+  async planEvacuation(request: EvacuationRequest, options?: CallOptions): Promise<EvacuationPlan> {
+    const answer = await this.#calls.ask(EvacuationServiceClient, "planEvacuation", queryToProto(request), options);
+    const plan = valid(planFromProto(answer));
+    expectKnownOptions(request.policy, plan.policy);
+    return plan;
+  }
+
+  /** Resolves once the evacuation is stored. The coordinators then start its remaps, with or without this client. */
+  async evacuate(request: EvacuateRequest, options?: CallOptions): Promise<Evacuation> {
+    if (optionsToConfirm(request.policy ?? {}).length > 0) await this.planEvacuation(request, options);
+    const { parallel = 0, confirmed = [] } = request;
+    const message = { ...queryToProto(request), parallel, confirmed: [...confirmed], ...this.#originOf(request) };
+    return valid(evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "evacuate", message, options)));
+  }
+
+  async getEvacuation(id: string, options?: CallOptions): Promise<Evacuation> {
+    return valid(evacuationFromProto(await this.#calls.ask(EvacuationServiceClient, "getEvacuation", { id }, options)));
+  }
+
+  /** Newest first. */
+  async listEvacuations({ openOnly = false }: EvacuationFilter = {}, options?: CallOptions): Promise<Evacuation[]> {
+    const { evacuations } = await this.#calls.ask(EvacuationServiceClient, "listEvacuations", { openOnly }, options);
+    return evacuations.map((evacuation) => valid(evacuationFromProto(evacuation)));
+  }
+
+  /** Like {@link watchRemap}. */
+  async *watchEvacuation(id: string, options?: CallOptions): AsyncGenerator<Evacuation, void, undefined> {
+    const bounds = { ...options, resumable: true };
+    for await (const message of this.#calls.stream(EvacuationServiceClient, "watchEvacuation", { id }, bounds))
+      yield valid(evacuationFromProto(message));
+  }
+
+  /** No further remap starts. Those that have started continue. */
+  async stopEvacuation(id: string, options?: CallOptions): Promise<Evacuation> {
+    const request = { id, requestedBy: this.#requestedBy };
+    const answer = await this.#calls.change(EvacuationServiceClient, "stopEvacuation", request, options);
+    return valid(evacuationFromProto(answer));
   }
 
   /** In the order of their numbers. `instance`: only addresses of this instance. */
@@ -185,7 +242,12 @@ export class BatonClient implements Disposable {
     const found: AddressView[] = [];
     for (let pageToken = ""; ; ) {
       const request = { instance, pageSize: itemsPerPage, pageToken };
-      const { addresses, nextPageToken } = await this.#ask(InventoryServiceClient, "listAddresses", request, options);
+      const { addresses, nextPageToken } = await this.#calls.ask(
+        InventoryServiceClient,
+        "listAddresses",
+        request,
+        options,
+      );
       found.push(...addresses.map((address) => valid(addressFromProto(address))));
       if (nextPageToken === "") break;
       pageToken = nextPageToken;
@@ -204,7 +266,7 @@ export class BatonClient implements Disposable {
   ): Promise<AddressView> {
     const request = { address, instance, privateAddress: privateAddress ?? "", requestedBy: this.#requestedBy };
     try {
-      return valid(addressFromProto(await this.#change(InventoryServiceClient, "addAddress", request, options)));
+      return valid(addressFromProto(await this.#calls.change(InventoryServiceClient, "addAddress", request, options)));
     } catch (error) {
       if (!isRefusedRepeat(error, "ADDRESS_EXISTS")) throw error;
       const held = await this.listAddresses({ instance }, options).catch(throwInDoubt);
@@ -216,14 +278,19 @@ export class BatonClient implements Disposable {
 
   async removeAddress(address: string, options?: CallOptions): Promise<void> {
     const request = { address, requestedBy: this.#requestedBy };
-    await removed(this.#change(InventoryServiceClient, "removeAddress", request, options), "UNKNOWN_ADDRESS");
+    await removed(this.#calls.change(InventoryServiceClient, "removeAddress", request, options), "UNKNOWN_ADDRESS");
   }
 
   async listInstances(options?: CallOptions): Promise<InstanceView[]> {
     const found: InstanceView[] = [];
     for (let pageToken = ""; ; ) {
       const request = { pageSize: itemsPerPage, pageToken };
-      const { instances, nextPageToken } = await this.#ask(InventoryServiceClient, "listInstances", request, options);
+      const { instances, nextPageToken } = await this.#calls.ask(
+        InventoryServiceClient,
+        "listInstances",
+        request,
+        options,
+      );
       found.push(...instances.map((instance) => valid(instanceFromProto(instance))));
       if (nextPageToken === "") return found;
       pageToken = nextPageToken;
@@ -232,27 +299,24 @@ export class BatonClient implements Disposable {
 
   async removeInstance(name: string, options?: CallOptions): Promise<void> {
     const request = { name, requestedBy: this.#requestedBy };
-    await removed(this.#change(InventoryServiceClient, "removeInstance", request, options), "UNKNOWN_INSTANCE");
+    await removed(this.#calls.change(InventoryServiceClient, "removeInstance", request, options), "UNKNOWN_INSTANCE");
   }
 
   async listGateways(options?: CallOptions): Promise<GatewayView[]> {
-    const { gateways } = await this.#ask(InventoryServiceClient, "listGateways", {}, options);
+    const { gateways } = await this.#calls.ask(InventoryServiceClient, "listGateways", {}, options);
     return gateways.map((gateway) => valid(gatewayFromProto(gateway)));
   }
 
   async removeGateway(name: string, options?: CallOptions): Promise<void> {
     const request = { name, requestedBy: this.#requestedBy };
-    await removed(this.#change(InventoryServiceClient, "removeGateway", request, options), "UNKNOWN_GATEWAY");
+    await removed(this.#calls.change(InventoryServiceClient, "removeGateway", request, options), "UNKNOWN_GATEWAY");
   }
 
   /** Returns the nodes that were held back. */
   async beginAnew(options?: CallOptions): Promise<readonly string[]> {
-    const { nodes } = await this.#once(
-      InventoryServiceClient,
-      "beginAnew",
-      { requestedBy: this.#requestedBy },
-      options,
-    ).catch(throwFailedChange);
+    const { nodes } = await this.#calls
+      .once(InventoryServiceClient, "beginAnew", { requestedBy: this.#requestedBy }, options)
+      .catch(throwFailedChange);
     return valid(decode(() => readList("nodes", nodes, nodesMax, (name, field) => readName(field, name))));
   }
 
@@ -260,13 +324,13 @@ export class BatonClient implements Disposable {
   async *listFlows(filter: FlowFilter, options?: CallOptions): AsyncGenerator<Flow[], void, undefined> {
     const { address, owner, peer, limit } = filter;
     const request = { address, owner: owner ?? "", peer: peer ?? "", limit: limit ?? 0, atLeast: [], of: undefined };
-    const bounds = { signal: this.#bounded(options), resumable: false };
-    for await (const page of this.#failover.stream(TrackerServiceClient, "listFlows", request, bounds))
+    const bounds = { ...options, resumable: false };
+    for await (const page of this.#calls.stream(TrackerServiceClient, "listFlows", request, bounds))
       yield page.flows.map((flow) => valid(decode(() => readFlow("flow", flow))));
   }
 
   async listMembers(options?: CallOptions): Promise<MemberView[]> {
-    const { members } = await this.#ask(ClusterServiceClient, "listMembers", {}, options);
+    const { members } = await this.#calls.ask(ClusterServiceClient, "listMembers", {}, options);
     return members.map((member) => valid(memberFromProto(member)));
   }
 
@@ -276,7 +340,7 @@ export class BatonClient implements Disposable {
 
   /** All shards, and the addresses whose flows lie in several of them. */
   async shards(options?: CallOptions): Promise<ShardsView> {
-    const { shards, addresses } = await this.#ask(ClusterServiceClient, "listShards", {}, options);
+    const { shards, addresses } = await this.#calls.ask(ClusterServiceClient, "listShards", {}, options);
     return {
       shards: shards.map((shard) => valid(shardFromProto(shard))),
       addresses: addresses.map((address) => valid(addressShardsFromProto(address))),
@@ -286,26 +350,26 @@ export class BatonClient implements Disposable {
   /** Returns the epoch in which the address has this number of buckets, and its layout. */
   async setBuckets(address: string, buckets: number, options?: CallOptions): Promise<BucketsSet> {
     const request = { address, buckets, requestedBy: this.#requestedBy };
-    const { epoch, layout } = await this.#once(ClusterServiceClient, "setBuckets", request, options);
+    const { epoch, layout } = await this.#calls.once(ClusterServiceClient, "setBuckets", request, options);
     return { epoch, layout: valid(decode(() => readLayout("layout", readPresent("layout", layout)))) };
   }
 
   /** Returns the epoch in which `to` is the shard's primary. */
   async moveShard(shard: number, to: string, options?: CallOptions): Promise<bigint> {
     const request = { shard, to, unpin: false, requestedBy: this.#requestedBy };
-    return (await this.#once(ClusterServiceClient, "moveShard", request, options)).epoch;
+    return (await this.#calls.once(ClusterServiceClient, "moveShard", request, options)).epoch;
   }
 
   /** Returns the epoch from which coordinators may move the shard again. */
   async unpinShard(shard: number, options?: CallOptions): Promise<bigint> {
     const request = { shard, to: "", unpin: true, requestedBy: this.#requestedBy };
-    return (await this.#once(ClusterServiceClient, "moveShard", request, options)).epoch;
+    return (await this.#calls.once(ClusterServiceClient, "moveShard", request, options)).epoch;
   }
 
   async #order(order: EndingOrder, id: string, options: CallOptions | undefined): Promise<Remap> {
     const request = { id, requestedBy: this.#requestedBy };
     try {
-      return valid(remapFromProto(await this.#change(RemapServiceClient, `${order}Remap`, request, options)));
+      return valid(remapFromProto(await this.#calls.change(RemapServiceClient, `${order}Remap`, request, options)));
     } catch (error) {
       if (!isRefusedRepeat(error, "WRONG_PHASE")) throw error;
       const effect = await this.#effectOf(order, id, options).catch(throwInDoubt);
@@ -321,95 +385,16 @@ export class BatonClient implements Disposable {
     return order === "abort" ? remapBack(remap, await this.listRemaps({ address: remap.address }, options)) : undefined;
   }
 
+  #originOf({ idempotencyKey = randomUUID() }: { readonly idempotencyKey?: string }) {
+    return { idempotencyKey, requestedBy: this.#requestedBy };
+  }
+
   #messageOf({ address, target, policy }: RemapRequest) {
     return { address, target, policy: policyRequestToProto(policy ?? {}) };
   }
-
-  #bounded({ signal, timeoutMs }: CallOptions = {}): AbortSignal {
-    if (signal === undefined && timeoutMs === undefined) return this.#signal;
-    const timeout = timeoutMs === undefined ? [] : [systemClock.timeout(timeoutMs)];
-    return AbortSignal.any([this.#signal, ...(signal === undefined ? [] : [signal]), ...timeout]);
-  }
-
-  /** For calls that can safely be repeated. */
-  #ask<C extends Client, Name extends UnaryMethodName<C>>(
-    Constructor: ClientConstructor<C>,
-    method: Name,
-    request: UnaryTypes<C[Name]>[0],
-    options: CallOptions | undefined,
-  ): Promise<UnaryTypes<C[Name]>[1]> {
-    return this.#failover.call(Constructor, method, request, { signal: this.#bounded(options), repeatable: true });
-  }
-
-  /** For changes that are repeated until a leader confirms or refuses them. If none does, the error says that the outcome is unknown. */
-  async #change<C extends Client, Name extends UnaryMethodName<C>>(
-    Constructor: ClientConstructor<C>,
-    method: Name,
-    request: UnaryTypes<C[Name]>[0],
-    options: CallOptions | undefined,
-  ): Promise<UnaryTypes<C[Name]>[1]> {
-    const terms = { signal: this.#bounded(options), repeatable: true, persistent: true };
-    return await this.#failover.call(Constructor, method, request, terms).catch(throwFailedChange);
-  }
-
-  /**
-   * For calls that are not repeated after a lost connection: if the first call succeeded, the second would be refused.
-   */
-  #once<C extends Client, Name extends UnaryMethodName<C>>(
-    Constructor: ClientConstructor<C>,
-    method: Name,
-    request: UnaryTypes<C[Name]>[0],
-    options: CallOptions | undefined,
-  ): Promise<UnaryTypes<C[Name]>[1]> {
-    return this.#failover.call(Constructor, method, request, { signal: this.#bounded(options), repeatable: false });
-  }
-}
-
-/** Throws the error of a change. It says that the outcome is unknown if the change was neither confirmed nor refused. */
-function throwFailedChange(error: unknown): never {
-  if (error instanceof CallFailed && error.inDoubt && (error.unreachable || error.code === "STORE_UNAVAILABLE"))
-    throwInDoubt(error);
-  throw error;
-}
-
-/** Throws the error of a call that leaves the outcome of a change unknown. */
-function throwInDoubt(error: unknown): never {
-  throw error instanceof CallFailed
-    ? new CallFailed(withUnknownOutcome(error.received), error.unreachable, true)
-    : error;
-}
-
-/** Whether the call was refused with this code after an attempt that may have been executed. */
-function isRefusedRepeat(error: unknown, code: ErrorCode): boolean {
-  return error instanceof CallFailed && error.inDoubt && error.code === code;
-}
-
-/** `gone`: the code with which the repetition of a successful removal is refused. */
-async function removed(removal: Promise<unknown>, gone: ErrorCode): Promise<void> {
-  try {
-    await removal;
-  } catch (error) {
-    if (!isRefusedRepeat(error, gone)) throw error;
-  }
-}
-
-/** `understood`: the policy in the coordinator's answer. */
-function expectKnownOptions(requested: Partial<RemapPolicy> | undefined, understood: RemapPolicy): void {
-  const lacking = optionsToConfirm(requested ?? {}).filter((name) => understood[name] === undefined);
-  if (lacking.length === 0) return;
-  const message = `the leading coordinator's version does not support the option ${lacking.join(" or ")}: upgrade it`;
-  throw new CallFailed({ code: "UNSUPPORTED", message, grpcCode: status.UNIMPLEMENTED, details: {}, stated: false });
 }
 
 export function defaultRequester(): string {
   const user = process.env["SUDO_USER"] ?? process.env["USER"] ?? `uid ${process.getuid?.() ?? "unknown"}`;
   return `${user}@${hostname()}`;
-}
-
-/** An invalid answer is a bug of the coordinator, or comes from another version. */
-function valid<T>(decoded: Result<T, string>): T {
-  if (decoded.ok) return decoded.value;
-  throw new Error(
-    `the coordinator's answer is not valid: ${decoded.error}; check that both sides run the same version`,
-  );
 }

@@ -30,6 +30,7 @@ import {
 } from "./enums.ts";
 import {
   decode,
+  FieldFault,
   readAddress,
   readCount,
   readDecimal,
@@ -83,43 +84,46 @@ export function remapToProto(remap: Remap): RemapMessage {
 }
 
 export function remapFromProto(message: RemapMessage): Result<Remap, string> {
-  return decode(() => {
-    const outcome = readOptionalEnum("outcome", outcomes, message.outcome);
-    return {
-      id: readId("id", message.id),
-      address: readAddress("address", message.address),
-      source: readName("source", message.source),
-      sourcePrivate: readAddress("source_private", message.sourcePrivate),
-      target: readName("target", message.target),
-      targetPrivate: readAddress("target_private", message.targetPrivate),
-      generation: message.generation,
-      phase: readEnum("phase", phases, message.phase),
-      ...(outcome !== undefined && { outcome }),
-      requestedBy: readText("requested_by", message.requestedBy),
-      phaseAtMs: Object.fromEntries(
-        readList("phase_at", message.phaseAt, remapPhases.length, ({ phase, atMs }, field) => [
-          readEnum(`${field}.phase`, phases, phase),
-          readCount(`${field}.at_ms`, atMs),
-        ]),
-      ),
-      policy: readPolicy(readPresent("policy", message.policy)),
-      ...(message.channel && { channel: readChannel("channel", message.channel) }),
-      flows: readFlows(readPresent("flows", message.flows)),
-      followed: { packets: message.followed?.packets ?? 0n, bytes: message.followed?.bytes ?? 0n },
-      ...(message.switchMs !== undefined && { switchMs: readDecimal("switch_ms", message.switchMs) }),
-      ...(message.longestSilenceMs !== undefined && {
-        longestSilenceMs: readDecimal("longest_silence_ms", message.longestSilenceMs),
-      }),
-      waitingFor: readList("waiting_for", message.waitingFor, waitingForMax, ({ node, sinceMs, what }, field) => ({
-        node: readText(`${field}.node`, node),
-        sinceMs: readCount(`${field}.since_ms`, sinceMs),
-        what: readText(`${field}.what`, what),
-      })),
-      ...(message.error && { error: readError("error", message.error) }),
-      ...(message.offline && { offline: readOffline("offline", message.offline) }),
-      ...(message.remarks.length > 0 && { remarks: readRemarks(message.remarks) }),
-    };
-  });
+  return decode(() => readRemap(message));
+}
+
+/** Throws a FieldFault. */
+export function readRemap(message: RemapMessage): Remap {
+  const outcome = readOptionalEnum("outcome", outcomes, message.outcome);
+  return {
+    id: readId("id", message.id),
+    address: readAddress("address", message.address),
+    source: readName("source", message.source),
+    sourcePrivate: readAddress("source_private", message.sourcePrivate),
+    target: readName("target", message.target),
+    targetPrivate: readAddress("target_private", message.targetPrivate),
+    generation: message.generation,
+    phase: readEnum("phase", phases, message.phase),
+    ...(outcome !== undefined && { outcome }),
+    requestedBy: readText("requested_by", message.requestedBy),
+    phaseAtMs: Object.fromEntries(
+      readList("phase_at", message.phaseAt, remapPhases.length, ({ phase, atMs }, field) => [
+        readEnum(`${field}.phase`, phases, phase),
+        readCount(`${field}.at_ms`, atMs),
+      ]),
+    ),
+    policy: readPolicy(readPresent("policy", message.policy)),
+    ...(message.channel && { channel: readChannel("channel", message.channel) }),
+    flows: readFlows(readPresent("flows", message.flows)),
+    followed: { packets: message.followed?.packets ?? 0n, bytes: message.followed?.bytes ?? 0n },
+    ...(message.switchMs !== undefined && { switchMs: readDecimal("switch_ms", message.switchMs) }),
+    ...(message.longestSilenceMs !== undefined && {
+      longestSilenceMs: readDecimal("longest_silence_ms", message.longestSilenceMs),
+    }),
+    waitingFor: readList("waiting_for", message.waitingFor, waitingForMax, ({ node, sinceMs, what }, field) => ({
+      node: readText(`${field}.node`, node),
+      sinceMs: readCount(`${field}.since_ms`, sinceMs),
+      what: readText(`${field}.what`, what),
+    })),
+    ...(message.error && { error: readError("error", message.error) }),
+    ...(message.offline && { offline: readOffline("offline", message.offline) }),
+    ...(message.remarks.length > 0 && { remarks: readRemarks(message.remarks) }),
+  };
 }
 
 export function previewToProto(preview: RemapPreview): RemapPreviewMessage {
@@ -168,7 +172,7 @@ function channelToProto(channel: RemapChannel): RemapChannelMessage {
   return { ...channel, kind: channelKinds[channel.kind], reason: channel.reason ?? "" };
 }
 
-function errorToProto({ code, message }: BatonError): RemapErrorMessage {
+export function errorToProto({ code, message }: BatonError): RemapErrorMessage {
   return { code: errorCodeNumbers[code], message };
 }
 
@@ -184,7 +188,7 @@ function readChannel(field: string, message: RemapChannelMessage): RemapChannel 
   };
 }
 
-function readError(field: string, { code, message }: RemapErrorMessage): BatonError {
+export function readError(field: string, { code, message }: RemapErrorMessage): BatonError {
   return { code: readEnum(`${field}.code`, errorCodeNumbers, code), message: readText(`${field}.message`, message) };
 }
 
@@ -217,4 +221,10 @@ function readFlows(message: NonNullable<RemapMessage["flows"]>): RemapFlows {
     lost: readCount("flows.lost", message.lost),
     newAtTarget: readCount("flows.new_at_target", message.newAtTarget),
   };
+}
+
+/** The key is required, because all requests with an empty key would count as the same one. */
+export function readIdempotencyKey(text: string): string {
+  if (text === "") throw new FieldFault("idempotency_key", "1 to 128 printable characters", "nothing");
+  return readId("idempotency_key", text);
 }

@@ -1,6 +1,6 @@
 /**
  * RemapService, InventoryService and ClusterService: validates requests, calls the coordinator and encodes its answers.
- * NodeService is in node-stream.ts, TrackerService in coordinator-flows.ts.
+ * EvacuationService is in evacuation-server.ts, NodeService in node-stream.ts, TrackerService in coordinator-flows.ts.
  */
 
 import type { Remap, RemapPreview } from "../../api/remap.ts";
@@ -14,6 +14,7 @@ import type {
   RemapQuery,
   ShardMove,
 } from "../../api/requests.ts";
+import { keyInGroup } from "../../api/requests.ts";
 import type { Result } from "../../api/result.ts";
 import type { AddressView, BucketsSet, GatewayView, InstanceView, MemberView, ShardsView } from "../../api/views.ts";
 import type { IpAddress } from "../../flow/address.ts";
@@ -25,29 +26,39 @@ import {
   type ListAddressesRequest,
   type ListInstancesRequest,
 } from "../../gen/baton/v1/inventory.ts";
-import { type ListRemapsRequest, type Remap as RemapMessage, RemapServiceService } from "../../gen/baton/v1/remap.ts";
+import {
+  type CreateRemapsRequest,
+  type ListRemapsRequest,
+  type Remap as RemapMessage,
+  RemapServiceService,
+} from "../../gen/baton/v1/remap.ts";
+import type { RemapRequest } from "../../remap/plan.ts";
 import { addressShardsToProto, memberToProto, shardToProto } from "../codec/cluster-codec.ts";
 import {
-  decode,
   FieldFault,
   readAddress,
   readDuration,
   readId,
   readInteger,
+  readList,
   readName,
   readText,
 } from "../codec/fields.ts";
 import { addressToProto, gatewayToProto, instanceToProto } from "../codec/inventory-codec.ts";
 import { layoutToProto } from "../codec/layout-codec.ts";
 import { readPolicy } from "../codec/policy-codec.ts";
-import { previewToProto, remapToProto } from "../codec/remap-codec.ts";
+import { previewToProto, readIdempotencyKey, remapToProto } from "../codec/remap-codec.ts";
 import { addressesMax, nodesMax, remapsPerPageMax } from "../limits.ts";
-import { type OnBug, streamHandler, unaryHandler } from "./handler.ts";
+import { type EvacuationApi, evacuationService } from "./evacuation-server.ts";
+import { handlers, type OnBug, streamHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 
 /** The calls that a coordinator implements. Refusals are returned, not thrown. */
 export interface CoordinatorApi {
-  createRemap(asked: MoveRequest & { requestedBy: string; idempotencyKey: string }): Promise<Result<Remap>>;
+  readonly evacuations: EvacuationApi;
+  createRemap(asked: RemapRequest): Promise<Result<Remap>>;
+  /** Starts all or none. */
+  createRemaps(asked: readonly RemapRequest[]): Promise<Result<readonly Remap[]>>;
   previewRemap(asked: MoveRequest, signal: AbortSignal): Promise<Result<RemapPreview>>;
   getRemap(id: string): Promise<Result<Remap>>;
   listRemaps(query: RemapQuery, signal: AbortSignal): Promise<Result<Page<Remap>>>;
@@ -76,7 +87,12 @@ export interface CoordinatorApi {
 }
 
 export function coordinatorServices(api: CoordinatorApi, onBug: OnBug): readonly Service[] {
-  return [remapService(api, onBug), inventoryService(api, onBug), clusterService(api, onBug)];
+  return [
+    remapService(api, onBug),
+    evacuationService(api.evacuations, onBug),
+    inventoryService(api, onBug),
+    clusterService(api, onBug),
+  ];
 }
 
 function remapService(api: CoordinatorApi, onBug: OnBug): Service {
@@ -96,11 +112,16 @@ function remapService(api: CoordinatorApi, onBug: OnBug): Service {
       createRemap: answer(
         (request: RequestMessage & { idempotencyKey: string; requestedBy: string }) => ({
           ...readRequest(request),
-          idempotencyKey: readKey(request.idempotencyKey),
+          idempotencyKey: readIdempotencyKey(request.idempotencyKey),
           requestedBy: readText("requested_by", request.requestedBy),
         }),
         (asked) => api.createRemap(asked),
         remapToProto,
+      ),
+      createRemaps: answer(
+        readGroup,
+        (asked) => api.createRemaps(asked),
+        (remaps) => ({ remaps: remaps.map(remapToProto) }),
       ),
       previewRemap: answer(readRequest, (asked, signal) => api.previewRemap(asked, signal), previewToProto),
       getRemap: answer(
@@ -254,24 +275,6 @@ function readMove({ shard: number, to, unpin }: MoveShardRequest): ShardMove {
   return { kind: "unpin", shard };
 }
 
-/**
- * Builds a handler that reads a request, answers it and writes the response. An invalid request is refused with
- * INVALID_ARGUMENT.
- */
-function handlers(onBug: OnBug) {
-  return <Request, Asked, Value, Response>(
-    read: (request: Request) => Asked,
-    answer: (asked: Asked, signal: AbortSignal) => Promise<Result<Value>>,
-    write: (value: Value) => Response,
-  ) =>
-    unaryHandler(async (request: Request, { signal }): Promise<Result<Response>> => {
-      const asked: Result<Asked, string> = decode(() => read(request));
-      if (!asked.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: asked.error } };
-      const reply = await answer(asked.value, signal);
-      return reply.ok ? { ok: true, value: write(reply.value) } : reply;
-    }, onBug);
-}
-
 type RequestMessage = {
   readonly address: string;
   readonly target: string;
@@ -286,8 +289,12 @@ function readRequest(request: RequestMessage): MoveRequest {
   };
 }
 
-/** The key is required, because all requests with an empty key would count as the same one. */
-function readKey(text: string): string {
-  if (text === "") throw new FieldFault("idempotency_key", "1 to 128 printable characters", "nothing");
-  return readId("idempotency_key", text);
+function readGroup({ remaps, idempotencyKey, requestedBy }: CreateRemapsRequest): readonly RemapRequest[] {
+  const requests = readList("remaps", remaps, remapsPerPageMax, readRequest);
+  if (requests.length === 0) throw new FieldFault("remaps", "at least one remap", "none");
+  const seen = new Set<IpAddress>();
+  const twice = requests.find(({ address }) => seen.size === seen.add(address).size);
+  if (twice !== undefined) throw new FieldFault("remaps", "each address once", `${twice.address} twice`);
+  const [key, by] = [readIdempotencyKey(idempotencyKey), readText("requested_by", requestedBy)];
+  return requests.map((request, index) => ({ ...request, idempotencyKey: keyInGroup(key, index), requestedBy: by }));
 }

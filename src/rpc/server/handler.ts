@@ -15,6 +15,7 @@ import type { DetailedError } from "../../api/error.ts";
 import type { Result } from "../../api/result.ts";
 import { roleOf, type Subject } from "../../authority/role.ts";
 import { causeOf, fromServiceError, isServiceError, toServiceError } from "../codec/errors.ts";
+import { decode } from "../codec/fields.ts";
 
 export interface CallContext {
   /** Aborts when the caller cancels the call or its deadline passes. */
@@ -50,6 +51,24 @@ export function unaryHandler<Request, Response>(
       (error: unknown) => callback(translate(error, onBug)),
     );
   };
+}
+
+/**
+ * Builds a handler that reads a request, answers it and writes the response. An invalid request is refused with
+ * INVALID_ARGUMENT.
+ */
+export function handlers(onBug: OnBug) {
+  return <Request, Asked, Value, Response>(
+    read: (request: Request) => Asked,
+    answer: (asked: Asked, signal: AbortSignal) => Promise<Result<Value>>,
+    write: (value: Value) => Response,
+  ) =>
+    unaryHandler(async (request: Request, { signal }): Promise<Result<Response>> => {
+      const asked: Result<Asked, string> = decode(() => read(request));
+      if (!asked.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: asked.error } };
+      const reply = await answer(asked.value, signal);
+      return reply.ok ? { ok: true, value: write(reply.value) } : reply;
+    }, onBug);
 }
 
 export function streamHandler<Request, Response>(

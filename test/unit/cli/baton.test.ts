@@ -434,7 +434,7 @@ describe("the launcher", () => {
   });
 });
 
-describe("baton remap with several addresses", () => {
+describe("baton remap with several addresses, at a coordinator that starts one remap with each call", () => {
   const command = ["remap", address, "2001:DB8:F:0::10", "2001:db8:f::10", "--to", "vm-b", "--json"];
 
   it("starts one remap for each address, however it is written", async () => {

@@ -10,7 +10,7 @@ import {
   StoredValueError,
 } from "../../../src/coordinator/store/stored.ts";
 import { type Recovered, StoredCluster } from "../../../src/coordinator/store/stored-cluster.ts";
-import { endedRemapsMax } from "../../../src/coordinator/store/stored-remaps.ts";
+import { endedRemapsMax } from "../../../src/coordinator/store/stored-steps.ts";
 import type { RemapRecord } from "../../../src/remap/record.ts";
 import { FakeCluster, ip, publicA, publicB } from "../../support/fake-cluster.ts";
 

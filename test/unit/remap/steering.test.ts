@@ -1,10 +1,12 @@
 /** Relays and port mappings on simulated nodes without a kernel. */
 import { describe, expect, it } from "vitest";
-import { planEvacuation } from "../../../services/cli/evacuation/plan.ts";
 import type { RemapPolicy } from "../../../src/api/policy.ts";
+import { defaultPolicy } from "../../../src/api/policy.ts";
+import { planFacts } from "../../../src/coordinator/evacuations/facts.ts";
 import { encodeEntry, inventoryKey, remapKey } from "../../../src/coordinator/store/stored.ts";
 import { StoredCluster } from "../../../src/coordinator/store/stored-cluster.ts";
-import { endedRemapsMax } from "../../../src/coordinator/store/stored-remaps.ts";
+import { endedRemapsMax } from "../../../src/coordinator/store/stored-steps.ts";
+import { planEvacuation } from "../../../src/evacuation/plan.ts";
 import { type Port, parsePort, portsPerAddressMax, sortedPorts } from "../../../src/flow/port.ts";
 import type { RemapRecord } from "../../../src/remap/record.ts";
 import { type FakeCluster, publicA, publicB } from "../../support/fake-cluster.ts";
@@ -101,14 +103,8 @@ describe.each([
     const cluster = await idle();
     await moved(cluster, "vm-b", policy);
     for (const name of ["vm-a", "vm-b"]) expect(cluster.cluster.reservedAt(name)).not.toEqual([]);
-    const plan = planEvacuation(
-      needed,
-      cluster.inventory.instances().items,
-      cluster.inventory.addresses().items,
-      undefined,
-      [],
-    );
-    expect(plan).toMatchObject({ kind: "impossible", next: expect.stringContaining(advice) });
+    const plan = planEvacuation({ source: needed, to: [], policy: defaultPolicy }, planFacts(cluster, needed, []));
+    expect(plan).toMatchObject({ error: { details: { next: expect.stringContaining(advice) } } });
   });
 
   it.each(["vm-a", "vm-c"])("can move on to %s without a target that has failed (R15)", async (next) => {

@@ -379,6 +379,25 @@ export interface CreateRemapRequest {
   requestedBy: string;
 }
 
+export interface CreateRemapsRequest {
+  /** 1 to 1,000, each of another address. */
+  remaps: RequestedRemap[];
+  /** As in CreateRemapRequest. The first remap gets this key, and the others the key with ".1", ".2" and so on. */
+  idempotencyKey: string;
+  requestedBy: string;
+}
+
+export interface RequestedRemap {
+  address: string;
+  target: string;
+  policy: RemapPolicyRequest | undefined;
+}
+
+export interface CreateRemapsResponse {
+  /** In the order of the request. */
+  remaps: Remap[];
+}
+
 export interface RemapPolicyRequest {
   deadlineMs?: bigint | undefined;
   onDeadline: OnDeadline;
@@ -1006,6 +1025,221 @@ export const CreateRemapRequest: MessageFns<CreateRemapRequest> = {
       : undefined;
     message.idempotencyKey = object.idempotencyKey ?? "";
     message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
+function createBaseCreateRemapsRequest(): CreateRemapsRequest {
+  return { remaps: [], idempotencyKey: "", requestedBy: "" };
+}
+
+export const CreateRemapsRequest: MessageFns<CreateRemapsRequest> = {
+  encode(message: CreateRemapsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.remaps) {
+      RequestedRemap.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.idempotencyKey !== "") {
+      writer.uint32(18).string(message.idempotencyKey);
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(26).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CreateRemapsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCreateRemapsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.remaps.push(RequestedRemap.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.idempotencyKey = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CreateRemapsRequest>, I>>(base?: I): CreateRemapsRequest {
+    return CreateRemapsRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CreateRemapsRequest>, I>>(object: I): CreateRemapsRequest {
+    const message = createBaseCreateRemapsRequest();
+    message.remaps = object.remaps?.map((e) => RequestedRemap.fromPartial(e)) || [];
+    message.idempotencyKey = object.idempotencyKey ?? "";
+    message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
+function createBaseRequestedRemap(): RequestedRemap {
+  return { address: "", target: "", policy: undefined };
+}
+
+export const RequestedRemap: MessageFns<RequestedRemap> = {
+  encode(message: RequestedRemap, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.target !== "") {
+      writer.uint32(18).string(message.target);
+    }
+    if (message.policy !== undefined) {
+      RemapPolicyRequest.encode(message.policy, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RequestedRemap {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRequestedRemap();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.target = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.policy = RemapPolicyRequest.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RequestedRemap>, I>>(base?: I): RequestedRemap {
+    return RequestedRemap.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RequestedRemap>, I>>(object: I): RequestedRemap {
+    const message = createBaseRequestedRemap();
+    message.address = object.address ?? "";
+    message.target = object.target ?? "";
+    message.policy = (object.policy !== undefined && object.policy !== null)
+      ? RemapPolicyRequest.fromPartial(object.policy)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseCreateRemapsResponse(): CreateRemapsResponse {
+  return { remaps: [] };
+}
+
+export const CreateRemapsResponse: MessageFns<CreateRemapsResponse> = {
+  encode(message: CreateRemapsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.remaps) {
+      Remap.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CreateRemapsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCreateRemapsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.remaps.push(Remap.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CreateRemapsResponse>, I>>(base?: I): CreateRemapsResponse {
+    return CreateRemapsResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CreateRemapsResponse>, I>>(object: I): CreateRemapsResponse {
+    const message = createBaseCreateRemapsResponse();
+    message.remaps = object.remaps?.map((e) => Remap.fromPartial(e)) || [];
     return message;
   },
 };
@@ -3125,6 +3359,20 @@ export const RemapServiceService = {
     responseSerialize: (value: Remap): Buffer => Buffer.from(Remap.encode(value).finish()),
     responseDeserialize: (value: Buffer): Remap => Remap.decode(value),
   },
+  /**
+   * Starts all remaps or none, also if the leader fails meanwhile. If one is refused, the detail `address` names it.
+   * Each remap has its own phases from then on, and can be aborted alone.
+   */
+  createRemaps: {
+    path: "/baton.v1.RemapService/CreateRemaps" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CreateRemapsRequest): Buffer => Buffer.from(CreateRemapsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CreateRemapsRequest => CreateRemapsRequest.decode(value),
+    responseSerialize: (value: CreateRemapsResponse): Buffer =>
+      Buffer.from(CreateRemapsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CreateRemapsResponse => CreateRemapsResponse.decode(value),
+  },
   getRemap: {
     path: "/baton.v1.RemapService/GetRemap" as const,
     requestStream: false as const,
@@ -3213,6 +3461,11 @@ export interface RemapServiceServer extends UntypedServiceImplementation {
    * earlier request. FAILED_PRECONDITION: the request was refused, and nothing was started.
    */
   createRemap: handleUnaryCall<CreateRemapRequest, Remap>;
+  /**
+   * Starts all remaps or none, also if the leader fails meanwhile. If one is refused, the detail `address` names it.
+   * Each remap has its own phases from then on, and can be aborted alone.
+   */
+  createRemaps: handleUnaryCall<CreateRemapsRequest, CreateRemapsResponse>;
   getRemap: handleUnaryCall<GetRemapRequest, Remap>;
   listRemaps: handleUnaryCall<ListRemapsRequest, ListRemapsResponse>;
   /** Sends the remap now, then again after every change, until it has ended. */
@@ -3250,6 +3503,25 @@ export interface RemapServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Remap) => void,
+  ): ClientUnaryCall;
+  /**
+   * Starts all remaps or none, also if the leader fails meanwhile. If one is refused, the detail `address` names it.
+   * Each remap has its own phases from then on, and can be aborted alone.
+   */
+  createRemaps(
+    request: CreateRemapsRequest,
+    callback: (error: ServiceError | null, response: CreateRemapsResponse) => void,
+  ): ClientUnaryCall;
+  createRemaps(
+    request: CreateRemapsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CreateRemapsResponse) => void,
+  ): ClientUnaryCall;
+  createRemaps(
+    request: CreateRemapsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CreateRemapsResponse) => void,
   ): ClientUnaryCall;
   getRemap(request: GetRemapRequest, callback: (error: ServiceError | null, response: Remap) => void): ClientUnaryCall;
   getRemap(

@@ -1,0 +1,112 @@
+/** An evacuation moves every address of an instance to other instances: its requests, its plan and its public form. */
+import type { IpAddress } from "../flow/address.ts";
+import type { BatonError } from "./error.ts";
+import { type JsonObject, timeText } from "./json.ts";
+import { policyToJson, type RemapPolicy } from "./policy.ts";
+import type { Remap } from "./remap.ts";
+
+export const parallelDefault = 10;
+export const parallelMax = 200;
+/** Maximum number of moves of one evacuation. An agent has at most 256 private addresses. */
+export const movesMax = 1_000;
+
+export interface EvacuationRequest {
+  /** Name of the instance to evacuate. */
+  readonly source: string;
+  /** Possible targets. Default: all other connected instances that no address is leaving. */
+  readonly to?: readonly string[];
+  /** For every remap. `steer` and `ports` are refused. */
+  readonly policy?: Partial<RemapPolicy>;
+}
+
+export interface EvacuateRequest extends EvacuationRequest {
+  /** Maximum number of remaps that have not passed their switch, at most 200. Default: 10. */
+  readonly parallel?: number;
+  /** The moves of a plan that somebody has confirmed. The request is refused if the instance has got another address since. */
+  readonly confirmed?: readonly Move[];
+  /** A request with the key of an earlier one returns the evacuation of that one. Default: a random key. */
+  readonly idempotencyKey?: string;
+}
+
+export interface EvacuationFilter {
+  /** Omit evacuations that have ended. */
+  readonly openOnly?: boolean;
+}
+
+/** An {@link EvacuationRequest} that was validated. An empty `to` allows all targets. */
+export interface EvacuationQuery {
+  readonly source: string;
+  readonly to: readonly string[];
+  readonly policy: RemapPolicy;
+}
+
+/** An {@link EvacuateRequest} that was validated. */
+export interface EvacuationOrder extends EvacuationQuery {
+  readonly parallel: number;
+  readonly confirmed: readonly Move[];
+  readonly idempotencyKey: string;
+  readonly requestedBy: string;
+}
+
+export interface Move {
+  readonly address: IpAddress;
+  readonly target: string;
+}
+
+export interface EvacuationPlan {
+  readonly source: string;
+  readonly policy: RemapPolicy;
+  /** Remaps to start. */
+  readonly moves: readonly Move[];
+  /** Open remaps from the instance. The evacuation waits for them too. */
+  readonly underWay: readonly Remap[];
+  /** Targets that remaps have emptied. They get only addresses for which no other target has room. */
+  readonly emptied: readonly string[];
+}
+
+/** proto/baton/v1/evacuation.proto explains the phases and the states. */
+export const evacuationPhases = ["moving", "draining", "completed", "failed", "stopped"] as const;
+export type EvacuationPhase = (typeof evacuationPhases)[number];
+
+export const moveStates = ["waiting", "switching", "draining", "completed", "failed"] as const;
+export type MoveState = (typeof moveStates)[number];
+
+export interface EvacuationMove extends Move {
+  readonly state: MoveState;
+  /** Id of the remap; absent if none has started. */
+  readonly remap?: string;
+  /** Why the move has failed. */
+  readonly error?: BatonError;
+}
+
+export interface Evacuation {
+  readonly id: string;
+  readonly source: string;
+  readonly phase: EvacuationPhase;
+  readonly requestedBy: string;
+  /** Milliseconds since the Unix epoch. */
+  readonly startedAtMs: number;
+  readonly parallel: number;
+  readonly policy: RemapPolicy;
+  /** Their number and order never change. */
+  readonly moves: readonly EvacuationMove[];
+  /** Why it was stopped. */
+  readonly stopReason?: string;
+}
+
+export function isOpen({ phase }: Pick<Evacuation, "phase">): boolean {
+  return phase === "moving" || phase === "draining";
+}
+
+export function movesIn(state: MoveState, { moves }: Pick<Evacuation, "moves">): readonly EvacuationMove[] {
+  return moves.filter((move) => move.state === state);
+}
+
+export function evacuationToJson(evacuation: Evacuation): JsonObject {
+  const { id, source, phase, requestedBy, startedAtMs, parallel, policy, moves, stopReason } = evacuation;
+  return {
+    ...{ id, source, phase, requestedBy, startedAt: timeText(startedAtMs), parallel, policy: policyToJson(policy) },
+    moves: moves.map(({ error, ...move }) => ({ ...move, ...(error && { error: { ...error } }) })),
+    ...(stopReason !== undefined && { stopReason }),
+  };
+}

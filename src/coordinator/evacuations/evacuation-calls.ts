@@ -1,0 +1,52 @@
+/** The calls of EvacuationService, which only the leader answers. */
+import type { DetailedError } from "../../api/error.ts";
+import { type Evacuation, isOpen } from "../../api/evacuation.ts";
+import { accept, type Result } from "../../api/result.ts";
+import type { EvacuationApi } from "../../rpc/server/evacuation-server.ts";
+import { Refusal } from "../../rpc/server/handler.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Leader } from "../leader.ts";
+import { type AwaitedNodes, nodesOfList } from "../nodes/arrivals.ts";
+
+export interface LeaderAccess {
+  leader(): Leader | undefined;
+  notLeader(): DetailedError;
+  /** Does the work as the leader, once these nodes have connected or have had their time. */
+  ledWith<T>(nodes: AwaitedNodes, work: (leader: Leader) => Promise<Result<T>>): Promise<Result<T>>;
+  clock(): Clock;
+}
+
+/** Each message has all moves, so a watch sends at most one in this time. */
+const watchPauseMs = 20;
+const noNodes: AwaitedNodes = { names: () => [] };
+
+export function evacuationCalls(access: LeaderAccess): EvacuationApi {
+  const agents = nodesOfList("agents");
+  return {
+    plan: (query) => access.ledWith(agents, async ({ evacuations }) => evacuations.plan(query)),
+    start: (order) => access.ledWith(agents, ({ evacuations }) => evacuations.start(order)),
+    get: (id) => access.ledWith(noNodes, async ({ evacuations }) => evacuations.get(id)),
+    list: (openOnly) => access.ledWith(noNodes, async ({ evacuations }) => accept(evacuations.list(openOnly))),
+    stop: (id, by) => access.ledWith(noNodes, ({ evacuations }) => evacuations.stop(id, by)),
+    watch: (id, signal) => watch(access, id, signal),
+  };
+}
+
+async function* watch(access: LeaderAccess, id: string, signal: AbortSignal): AsyncGenerator<Evacuation, void> {
+  const leader = access.leader();
+  if (leader === undefined) throw new Refusal(access.notLeader());
+  let changed = Promise.withResolvers<void>();
+  const wake = (): void => changed.resolve();
+  signal.addEventListener("abort", wake, { once: true });
+  using _changes = leader.evacuations.onChange((other) => other === id && wake());
+  using _stop = leader.reconciler.onStop(wake);
+  while (!signal.aborted) {
+    if (leader.reconciler.stopped) throw new Refusal(access.notLeader());
+    const found = leader.evacuations.get(id);
+    if (!found.ok) throw new Refusal(found.error);
+    changed = Promise.withResolvers<void>();
+    yield found.value;
+    if (!isOpen(found.value)) return;
+    await Promise.all([changed.promise, access.clock().sleep(watchPauseMs, signal)]);
+  }
+}

@@ -1,0 +1,246 @@
+/**
+ * The leader's evacuations: answers requests about them, and starts their remaps.
+ *
+ * Invariant: requests and the starts of remaps take turns, so no remap of an evacuation starts after its stop is stored.
+ */
+import {
+  type Evacuation,
+  type EvacuationMove,
+  type EvacuationOrder,
+  type EvacuationPlan,
+  type EvacuationQuery,
+  isOpen,
+  movesMax,
+} from "../../api/evacuation.ts";
+import type { Remap } from "../../api/remap.ts";
+import { accept, type Failure, type Result, refuse } from "../../api/result.ts";
+import { confirmPlan, planEvacuation } from "../../evacuation/plan.ts";
+import {
+  beginEvacuation,
+  covers,
+  dueMoves,
+  type EvacuationRecord,
+  evacuationOf,
+  failed,
+  hasWaitingMoves,
+  keyOfMove,
+  moveOf,
+  observe,
+  type ProgressFacts,
+  reasonNotToResume,
+  replacedBy,
+  stopped,
+  withMoves,
+  withoutRemap,
+} from "../../evacuation/progress.ts";
+import type { Logger } from "../../runtime/log.ts";
+import type { Audit, Dependencies, EvacuationStore } from "../dependencies.ts";
+import { awaitedNode, nodesOfRemap } from "../nodes/arrivals.ts";
+import type { Reconciler } from "../reconciler.ts";
+import type { RemapRequests } from "../requests/remap-requests.ts";
+import { SerialQueue } from "../requests/serial-queue.ts";
+import { endedEvacuationsMax } from "../store/stored-steps.ts";
+import { type FactSources, planFacts, progressFacts } from "./facts.ts";
+
+export interface EvacuationsOptions extends FactSources, Pick<Dependencies, "clock" | "newId"> {
+  readonly store: EvacuationStore;
+  readonly reconciler: Reconciler;
+  readonly remaps: RemapRequests;
+  readonly log: Logger;
+}
+
+/** Maximum number of evacuations that have not ended. */
+const openMax = 200;
+/** Progress that the remaps' records show too is stored at most this often. */
+const checkpointMs = 2_000;
+
+export class Evacuations {
+  readonly #options: EvacuationsOptions;
+  readonly #facts: ProgressFacts;
+  readonly #turns = new SerialQueue();
+  /** Oldest first. */
+  readonly #records = new Map<string, EvacuationRecord>();
+  /** Ids of the evacuations that have ended, in the order of their ends. */
+  readonly #ended = new Set<string>();
+  /** When the records that differ from the store are to be written, monotonic milliseconds. */
+  readonly #storeAtMs = new Map<string, number>();
+  /** Ids of the evacuations that the next turn advances. */
+  readonly #due = new Set<string>();
+  readonly #watchers = new Set<(id: string) => void>();
+
+  /** `stored`: the records in the store, oldest first. */
+  constructor(options: EvacuationsOptions, stored: readonly EvacuationRecord[]) {
+    this.#options = options;
+    this.#facts = progressFacts(options);
+    for (const record of stored) this.#keep(record);
+    for (const record of this.#open()) {
+      const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs());
+      if (reason !== undefined) void this.#turns.take(() => this.#stop(record, reason, "coordinator"));
+    }
+  }
+
+  plan(query: EvacuationQuery): Result<EvacuationPlan> {
+    const open = this.#open().map((record) => observe(record, this.#facts));
+    return planEvacuation(query, planFacts(this.#options, query.source, open));
+  }
+
+  start(order: EvacuationOrder): Promise<Result<Evacuation>> {
+    return this.#turns.take(async () => {
+      const { source, idempotencyKey, requestedBy: by } = order;
+      const earlier = [...this.#records.values()].find((record) => record.idempotencyKey === idempotencyKey);
+      if (earlier !== undefined) return earlier.source === source ? this.get(earlier.id) : usedKey(earlier);
+      const planned = this.plan(order);
+      const plan = planned.ok ? confirmPlan(planned.value, order.confirmed) : planned;
+      if (!plan.ok) return plan;
+      const running = this.#open().find((record) => record.source === source && hasWaitingMoves(record));
+      if (running !== undefined && covers(running, order, plan.value)) return this.get(running.id);
+      const { newId, clock } = this.#options;
+      const record = beginEvacuation(order, plan.value, newId().replace(/^r?/, "e"), clock.nowMs());
+      if (record.moves.length > movesMax || this.#open().length >= openMax) return beyondLimits;
+      const entry = { by, evacuation: record.id, instance: source, addresses: record.moves.length };
+      const first = { ...record, ...(running && { replaces: running.id }) };
+      const begun = await this.#store(first, { action: "evacuation-start", entry });
+      if (!begun.ok) return begun;
+      if (running !== undefined) await this.#stop(running, replacedBy(record), by);
+      this.#advanceLater([record]);
+      return begun;
+    });
+  }
+
+  stop(id: string, by: string): Promise<Result<Evacuation>> {
+    return this.#turns.take(async () => {
+      const record = this.#records.get(id);
+      if (record === undefined || record.phase === "stopped") return this.get(id);
+      if (hasWaitingMoves(observe(record, this.#facts))) return await this.#stop(record, `${by} has stopped it`, by);
+      return refuse("WRONG_PHASE", `evacuation ${id} has no remap left to start: abort or cut its remaps one by one`);
+    });
+  }
+
+  get(id: string): Result<Evacuation> {
+    const record = this.#records.get(id);
+    if (record !== undefined) return accept(this.#viewOf(record));
+    return refuse("UNKNOWN_REMAP", `there is no evacuation ${id}: run "baton evacuations list" to see all evacuations`);
+  }
+
+  /** Newest first. */
+  list(openOnly: boolean): readonly Evacuation[] {
+    return (openOnly ? this.#open() : [...this.#records.values()]).map((record) => this.#viewOf(record)).reverse();
+  }
+
+  /** Calls back with the id of each evacuation that changes, until disposed. */
+  onChange(watcher: (id: string) => void): Disposable {
+    this.#watchers.add(watcher);
+    return { [Symbol.dispose]: () => void this.#watchers.delete(watcher) };
+  }
+
+  /** Advances every open evacuation. The leader calls this at intervals. */
+  advanceAll(): void {
+    this.#advanceLater(this.#open());
+  }
+
+  /** Lets the next remap start as soon as one has passed its switch. */
+  noteRemap({ source, phase }: Remap): void {
+    if (phase !== "draining" && phase !== "completed" && phase !== "aborted") return;
+    this.#advanceLater(this.#open().filter((record) => record.source === source));
+  }
+
+  #open(): readonly EvacuationRecord[] {
+    return [...this.#records.values()].filter(isOpen);
+  }
+
+  /** The remaps of a stopped evacuation continue, and its record does not follow them. */
+  #viewOf(record: EvacuationRecord): Evacuation {
+    return evacuationOf(record.phase === "stopped" ? observe(record, this.#facts) : record);
+  }
+
+  #advanceLater(records: readonly EvacuationRecord[]): void {
+    const isScheduled = this.#due.size > 0;
+    for (const { id } of records) this.#due.add(id);
+    if (isScheduled || this.#due.size === 0) return;
+    const advanceDue = async (): Promise<Result<void>> => {
+      const due = this.#open().filter(({ id }) => this.#due.has(id));
+      this.#due.clear();
+      await Promise.all(due.map((record) => this.#advance(record)));
+      return accept(undefined);
+    };
+    // If the queue is full, the next interval tries again.
+    void this.#turns.take(advanceDue).then((turn) => turn.ok || this.#due.clear());
+  }
+
+  async #advance(before: EvacuationRecord): Promise<void> {
+    const { reconciler, clock } = this.#options;
+    let record = observe(before, this.#facts);
+    let hasRefusal = false;
+    // Each round ends the wait of at least one move. A move that starts no remap makes room for the next.
+    for (let due = this.#startable(record); due.length > 0; due = this.#startable(record)) {
+      const current = record;
+      const after = new Map(
+        await Promise.all(due.map(async (move) => [move, await this.#begin(current, move)] as const)),
+      );
+      if (reconciler.stopped) return;
+      hasRefusal ||= [...after.values()].some(({ state }) => state === "failed");
+      const moves = record.moves.map((move) => after.get(move) ?? move);
+      record = withMoves(record, moves);
+    }
+    const nowMs = clock.monotonicMs();
+    if (record !== before && !this.#storeAtMs.has(record.id)) this.#storeAtMs.set(record.id, nowMs + checkpointMs);
+    const isCheckpointDue = (this.#storeAtMs.get(record.id) ?? Number.POSITIVE_INFINITY) <= nowMs;
+    if (hasRefusal || record.phase !== before.phase || isCheckpointDue) await this.#store(record);
+    else if (record !== before) this.#keep(record);
+  }
+
+  /** After a takeover, a move waits for its nodes instead of being refused (SPEC R18). */
+  #startable(record: EvacuationRecord): readonly EvacuationMove[] {
+    return dueMoves(record).filter((move) => awaitedNode(nodesOfRemap(move), this.#options) === undefined);
+  }
+
+  async #begin(record: EvacuationRecord, move: EvacuationMove): Promise<EvacuationMove> {
+    const { source, policy, requestedBy } = record;
+    const settled = withoutRemap(source, move, this.#facts);
+    if (settled !== undefined) return settled;
+    const { address, target } = move;
+    const request = { address, target, policy, requestedBy, idempotencyKey: keyOfMove(record, move) };
+    const created = await this.#options.remaps.create(request, source);
+    if (created.ok) return moveOf(created.value);
+    return withoutRemap(source, move, this.#facts) ?? failed(move, created.error);
+  }
+
+  #stop(record: EvacuationRecord, reason: string, by: string): Promise<Result<Evacuation>> {
+    const entry = { by, evacuation: record.id, instance: record.source, reason };
+    return this.#store(stopped(observe(record, this.#facts), reason), { action: "evacuation-stop", entry });
+  }
+
+  /** Stores the next step. A failure ends the leadership. */
+  async #store(changed: EvacuationRecord, audit?: Audit): Promise<Result<Evacuation>> {
+    const { reconciler, store, clock, log } = this.#options;
+    const record = { ...changed, step: changed.step + 1, storedAtMs: clock.nowMs() };
+    const written = await reconciler.write(() => store.putEvacuation(record, audit));
+    if (!written.ok) return written;
+    const { id, source, phase } = record;
+    if (phase !== this.#records.get(id)?.phase) log.info({ evacuation: id, source, phase }, "evacuation advanced");
+    this.#storeAtMs.delete(id);
+    this.#keep(record);
+    return accept(evacuationOf(record));
+  }
+
+  #keep(record: EvacuationRecord): void {
+    this.#records.set(record.id, record);
+    if (!isOpen(record)) this.#ended.add(record.id);
+    for (const oldest of this.#ended) {
+      if (this.#ended.size <= endedEvacuationsMax) break;
+      this.#ended.delete(oldest);
+      this.#records.delete(oldest);
+    }
+    for (const watcher of this.#watchers) watcher(record.id);
+  }
+}
+
+const beyondLimits: Failure = refuse(
+  "LIMIT_EXCEEDED",
+  `at most ${openMax} evacuations can be open, each with at most ${movesMax} remaps: wait until drains have ended`,
+);
+
+function usedKey({ idempotencyKey, id, source }: EvacuationRecord): Failure {
+  const message = `idempotency key ${idempotencyKey} was already used for evacuation ${id} of ${source}: use a new key`;
+  return refuse("INVALID_ARGUMENT", message);
+}

@@ -1,0 +1,49 @@
+/** Presents the leader's state to the pure code of evacuations. */
+import type { Evacuation } from "../../api/evacuation.ts";
+import type { Remap } from "../../api/remap.ts";
+import type { PlanFacts } from "../../evacuation/plan.ts";
+import type { ProgressFacts } from "../../evacuation/progress.ts";
+import { sortedIpAddresses } from "../../flow/address.ts";
+import { hasEnded } from "../../remap/phase.ts";
+import type { RemapState } from "../../remap/record.ts";
+import { remapOf } from "../../remap/view.ts";
+import type { InventoryRequests } from "../requests/inventory-requests.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
+
+export interface FactSources {
+  readonly cluster: ClusterState;
+  readonly inventory: InventoryRequests;
+}
+
+export function planFacts(
+  { cluster, inventory }: FactSources,
+  source: string,
+  evacuations: readonly Evacuation[],
+): PlanFacts {
+  const own = new Set([...cluster.heldBy(source), ...cluster.reservedAt(source).map(({ address }) => address)]);
+  const movedAway = [...cluster.remaps.values()].filter(
+    ({ record }) => record.phase.kind === "completed" && record.source !== record.target,
+  );
+  return {
+    instances: inventory.instances().items,
+    addresses: sortedIpAddresses(own).flatMap((address) => inventory.address(address) ?? []),
+    open: cluster.openRemaps().map(remapOf),
+    left: new Set(movedAway.map(({ record }) => record.source)),
+    evacuations,
+    reservedAt: (instance) => cluster.reservedAt(instance),
+  };
+}
+
+export function progressFacts({ cluster, inventory }: FactSources): ProgressFacts {
+  const viewOf = (state: RemapState | undefined): Remap | undefined => state && remapOf(state);
+  return {
+    remap: (id) => viewOf(cluster.remaps.get(id)),
+    remapByKey: (key) => viewOf(cluster.remapByKey(key)),
+    address: (address) => inventory.address(address),
+    openRemapsOf: (address) =>
+      cluster
+        .rememberedOf(address)
+        .filter(({ record }) => !hasEnded(record))
+        .map(remapOf),
+  };
+}

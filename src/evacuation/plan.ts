@@ -1,0 +1,213 @@
+/** Plans which instance receives each address of an instance that is evacuated. */
+import type { ErrorCode } from "../api/error.ts";
+import { type Evacuation, type EvacuationPlan, type EvacuationQuery, type Move, movesIn } from "../api/evacuation.ts";
+import { policyRefusals } from "../api/policy.ts";
+import type { Remap } from "../api/remap.ts";
+import { accept, type Failure, type Result, refuse, reject } from "../api/result.ts";
+import type { AddressView, InstanceView } from "../api/views.ts";
+import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from "../flow/address.ts";
+import type { Reservation } from "../inventory/inventory.ts";
+
+/** What the leader knows. */
+export interface PlanFacts {
+  readonly instances: readonly InstanceView[];
+  /** At least the addresses in which the source has a part. */
+  readonly addresses: readonly AddressView[];
+  /** All open remaps. */
+  readonly open: readonly Remap[];
+  /** Instances from which a completed remap has moved an address. They tell an emptied instance from a new one. */
+  readonly left: ReadonlySet<string>;
+  /** All open evacuations. */
+  readonly evacuations: readonly Evacuation[];
+  /** Private addresses of the instance that are taken. */
+  reservedAt(instance: string): readonly Reservation[];
+}
+
+/** Instances that one message names. */
+const namedMax = 10;
+
+interface Candidate {
+  readonly name: string;
+  readonly emptied: boolean;
+  load: number;
+  /** Public addresses that have a private address here. One that moves here needs no second one. */
+  readonly placed: ReadonlySet<IpAddress>;
+  /** Number of unused private addresses. */
+  readonly free: Record<AddressFamily, number>;
+}
+
+/** Gives each address to the instance that then has the fewest. */
+export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result<EvacuationPlan> {
+  const { source, to, policy } = query;
+  const others = facts.evacuations.filter((evacuation) => evacuation.source !== source);
+  const refusal =
+    queryRefusal(query, facts) ?? obstacleAt(source, facts.addresses, facts.open) ?? arrivalAt(source, others);
+  if (refusal !== undefined) return refusal;
+  const leaving = facts.open.filter(isLeaving);
+  const underWay = leaving.filter((remap) => remap.source === source);
+  const going = new Set(underWay.filter(isBeforeFlip).map(({ address }) => address));
+  const held = facts.addresses.flatMap(({ address, instance }) =>
+    instance === source && !going.has(address) ? [address] : [],
+  );
+  const isChosenHere = to.length === 0;
+  // An instance that drains may be under evacuation itself, and would be chosen first because it is empty.
+  const draining = new Set(isChosenHere ? [...leaving, ...others].map((other) => other.source) : []);
+  const targets = facts.instances.filter((instance) => isTarget(instance, query));
+  const coming = Map.groupBy(
+    [...facts.open.filter(isBeforeFlip), ...others.flatMap((other): readonly Move[] => movesIn("waiting", other))],
+    ({ target }) => target,
+  );
+  const candidates = targets
+    .filter(({ name }) => !draining.has(name))
+    .map((instance) => ({
+      ...roomOf(instance, facts.reservedAt(instance.name), coming.get(instance.name) ?? []),
+      emptied: isChosenHere && instance.addresses.length === 0 && facts.left.has(instance.name),
+    }));
+  const leftOut = targets.map(({ name }) => name).filter((name) => draining.has(name));
+  const moves = spread(source, held, candidates, leftOut);
+  if (!moves.ok) return moves;
+  const emptied = candidates.filter((one) => one.emptied).map(({ name }) => name);
+  return accept({ source, policy, moves: moves.value, underWay, emptied });
+}
+
+/** The plan with the targets that somebody has confirmed. Without `confirmed` it stays as it is. */
+export function confirmPlan(plan: EvacuationPlan, confirmed: readonly Move[]): Result<EvacuationPlan> {
+  if (confirmed.length === 0) return accept(plan);
+  const planned = new Set(plan.moves.map(({ address }) => address));
+  const moves = confirmed.filter(({ address }) => planned.delete(address));
+  const [added] = planned;
+  if (added === undefined) return accept({ ...plan, moves });
+  return impossible("ADDRESS_BUSY", `${plan.source} has got ${added} since the plan was made`, "make a new plan");
+}
+
+export function isLeaving({ source, target, phase }: Remap): boolean {
+  return source !== target && phase !== "aborting";
+}
+
+export function isBeforeFlip({ phase }: Remap): boolean {
+  return phase === "preparing" || phase === "arming";
+}
+
+/** Why the source would still get packets of these addresses after remaps of them all. `open`: their open remaps. */
+export function obstacleAt(
+  source: string,
+  addresses: readonly AddressView[],
+  open: readonly Remap[],
+): Failure | undefined {
+  return [
+    ...open.filter(isBeforeFlip).map((remap) => comingObstacleOf(remap, addresses, source)),
+    ...addresses.map((view) => obstacleOf(view, source)),
+  ].find((obstacle) => obstacle !== undefined);
+}
+
+function impossible(code: ErrorCode, message: string, next: string): Failure {
+  return reject({ code, message, details: { next } });
+}
+
+function queryRefusal({ source, to, policy }: EvacuationQuery, { instances }: PlanFacts): Failure | undefined {
+  const known = new Set(instances.map(({ name }) => name));
+  const unknown = [source, ...to].find((name) => !known.has(name));
+  if (unknown !== undefined)
+    return impossible("UNKNOWN_INSTANCE", `there is no instance ${unknown}`, "list them: baton instances");
+  if (to.includes(source))
+    return impossible("SOURCE_IS_TARGET", `${source} can't be its own target`, "name others with --to");
+  if (policy.steer !== undefined || policy.ports !== undefined)
+    return refuse("INVALID_ARGUMENT", "an evacuation moves whole addresses, so its policy has neither steer nor ports");
+  const [beyondLimit] = policyRefusals(policy);
+  return beyondLimit && reject(beyondLimit);
+}
+
+/** Another evacuation would bring an address to the source later. */
+function arrivalAt(source: string, others: readonly Evacuation[]): Failure | undefined {
+  const other = others.find((evacuation) => movesIn("waiting", evacuation).some(({ target }) => target === source));
+  if (other === undefined) return undefined;
+  const next = `wait until it drains, or stop it: baton evacuations stop ${other.id}`;
+  return impossible("ADDRESS_BUSY", `evacuation ${other.id} is moving addresses of ${other.source} to ${source}`, next);
+}
+
+/** `coming`: moves to the instance that have not flipped. Those of other evacuations have no reservation yet. */
+function roomOf(
+  { name, addresses, privateAddresses }: InstanceView,
+  reserved: readonly Reservation[],
+  coming: readonly Move[],
+): Omit<Candidate, "emptied"> {
+  const placed = new Set(reserved.map(({ address }) => address));
+  const taken = new Set(reserved.map((reservation) => reservation.private));
+  const unused = privateAddresses.filter((own) => !taken.has(own));
+  const arriving = coming.map(({ address }) => address);
+  const promised = arriving.filter((address) => !placed.has(address));
+  const free = (family: AddressFamily): number => countOf(unused, family) - countOf(promised, family);
+  return { name, load: new Set([...addresses, ...arriving]).size, placed, free: { 4: free(4), 6: free(6) } };
+}
+
+/** `leftOut`: instances that would be targets if they did not drain. */
+function spread(
+  source: string,
+  held: readonly IpAddress[],
+  candidates: readonly Candidate[],
+  leftOut: readonly string[],
+): Result<readonly Move[]> {
+  const returning = new Set(held.filter((address) => candidates.some(({ placed }) => placed.has(address))));
+  for (const family of addressFamilies) {
+    const room = candidates.reduce((sum, { free }) => sum + Math.max(0, free[family]), countOf([...returning], family));
+    if (room >= countOf(held, family)) continue;
+    const lack =
+      candidates.length + leftOut.length === 0 ? "no target is connected" : `the targets have room for ${room}`;
+    const message = `${source} has ${countOf(held, family)} IPv${family} addresses, but ${lack}`;
+    const more = leftOut.length > namedMax ? ` and ${leftOut.length - namedMax} more` : "";
+    const names = `${leftOut.slice(0, namedMax).join(" ")}${more}`;
+    const hint = leftOut.length === 0 ? "" : `; left out because addresses are moving away from them: ${names}`;
+    const next = `give agents more private addresses, or name more targets with --to${hint}`;
+    return impossible("NO_FREE_PRIVATE", message, next);
+  }
+  // Addresses that can return choose last, so that they take no private address that another one needs.
+  const ordered = [...held.filter((address) => !returning.has(address)), ...returning];
+  return accept(ordered.map((address) => ({ address, target: takeTarget(candidates, address) })));
+}
+
+function countOf(addresses: readonly IpAddress[], family: AddressFamily): number {
+  return addresses.filter((address) => familyOf(address) === family).length;
+}
+
+/** An evacuation moves whole addresses, so the source would still get packets as a relay or for single ports. */
+function obstacleOf({ address, instance, relay, ports = [] }: AddressView, source: string): Failure | undefined {
+  if (relay === source) {
+    const next = `end the relay first: baton remap ${address} --to ${instance}`;
+    return impossible("ADDRESS_BUSY", `${source} relays ${address} to ${instance}`, next);
+  }
+  const own = ports.flatMap((mapping) => (mapping.instance === source ? [mapping.port] : [])).join(",");
+  const next = `move the ports first: baton remap ${address} --port ${own} --to INSTANCE`;
+  return own === "" ? undefined : impossible("ADDRESS_BUSY", `${source} has ${own} of ${address}`, next);
+}
+
+/** A remap before its flip does not show in the address's mapping, but may bring packets to the source afterwards. */
+function comingObstacleOf(remap: Remap, addresses: readonly AddressView[], source: string): Failure | undefined {
+  const { id, address, target, policy } = remap;
+  const inProgress = (what: string): Failure =>
+    impossible(
+      "REMAP_IN_PROGRESS",
+      `remap ${id} ${what}`,
+      `wait until it drains, or abort it: baton remaps abort ${id}`,
+    );
+  if (target === source) return inProgress(`is moving ${address} to ${source}`);
+  if (remap.source !== source) return undefined;
+  if (policy.ports !== undefined) return inProgress(`is moving ports of ${address}`);
+  const hasRelay = addresses.some((view) => view.address === address && view.relay !== undefined);
+  return policy.steer === "source" && !hasRelay ? inProgress(`makes ${source} the relay of ${address}`) : undefined;
+}
+
+function isTarget({ name, connected, heldBack }: InstanceView, { source, to }: EvacuationQuery): boolean {
+  return name !== source && connected && heldBack === undefined && (to.length === 0 || to.includes(name));
+}
+
+function takeTarget(candidates: readonly Candidate[], address: IpAddress): string {
+  const family = familyOf(address);
+  const withRoom = candidates.filter(({ free, placed }) => free[family] > 0 || placed.has(address));
+  const preferred = withRoom.filter(({ emptied }) => !emptied);
+  const [first, ...others] = preferred.length > 0 ? preferred : withRoom;
+  if (first === undefined) throw new Error("the plan has more addresses than places");
+  const least = others.reduce((best, candidate) => (candidate.load < best.load ? candidate : best), first);
+  least.load++;
+  if (!least.placed.has(address)) least.free[family]--;
+  return least.name;
+}

@@ -1,0 +1,182 @@
+/**
+ * The record of an evacuation, and how it follows from the remaps. A move finds its remap by an idempotency key, so a
+ * leader that reads an outdated record starts no remap twice.
+ */
+import type { BatonError } from "../api/error.ts";
+import {
+  type Evacuation,
+  type EvacuationMove,
+  type EvacuationOrder,
+  type EvacuationPhase,
+  type EvacuationPlan,
+  isOpen,
+  type Move,
+  type MoveState,
+  movesIn,
+} from "../api/evacuation.ts";
+import { policyToJson } from "../api/policy.ts";
+import type { Remap, RemapPhase } from "../api/remap.ts";
+import type { AddressView } from "../api/views.ts";
+import type { IpAddress } from "../flow/address.ts";
+import { isBeforeFlip, isLeaving, obstacleAt } from "./plan.ts";
+
+export interface EvacuationRecord extends Evacuation {
+  /** Version of this record, from 1. It is part of the key in the store. */
+  readonly step: number;
+  /** Milliseconds since the Unix epoch. */
+  readonly storedAtMs: number;
+  readonly idempotencyKey: string;
+  /** Id of an earlier evacuation of the instance, which this one stops. */
+  readonly replaces?: string;
+}
+
+/** What the leader knows. */
+export interface ProgressFacts {
+  /** Undefined if the remap has ended so long ago that it is forgotten. */
+  remap(id: string): Remap | undefined;
+  remapByKey(idempotencyKey: string): Remap | undefined;
+  address(address: IpAddress): AddressView | undefined;
+  openRemapsOf(address: IpAddress): readonly Remap[];
+}
+
+/** Keeps a record with the maximum number of failed moves below the size of a value in the store. */
+const errorCharactersMax = 500;
+/** An evacuation that could have started a remap for this long, and did not, is not resumed. */
+export const idleMaxMs = 3_600_000;
+
+const stateInPhase: Readonly<Record<RemapPhase, MoveState>> = {
+  preparing: "switching",
+  arming: "switching",
+  switching: "switching",
+  aborting: "switching",
+  draining: "draining",
+  finalizing: "draining",
+  completed: "completed",
+  aborted: "failed",
+};
+
+/** The record before its first write. */
+export function beginEvacuation(
+  { source, policy, parallel, requestedBy, idempotencyKey }: EvacuationOrder,
+  plan: EvacuationPlan,
+  id: string,
+  nowMs: number,
+): EvacuationRecord {
+  const waiting = plan.moves.map((move): EvacuationMove => ({ ...move, state: "waiting" }));
+  const moves = [...plan.underWay.map(moveOf), ...waiting];
+  const times = { startedAtMs: nowMs, storedAtMs: nowMs };
+  return { id, step: 0, source, phase: phaseOf(moves), requestedBy, idempotencyKey, parallel, policy, moves, ...times };
+}
+
+export function evacuationOf(record: EvacuationRecord): Evacuation {
+  const { step: _step, storedAtMs: _stored, idempotencyKey: _key, replaces: _replaces, ...evacuation } = record;
+  return evacuation;
+}
+
+/** The idempotency key of a move's remap. */
+export function keyOfMove({ id }: Evacuation, { address }: Move): string {
+  return `evacuation.${id}.${address}`;
+}
+
+/** Whether the evacuation will do all that this order asks for, so that it can take the place of a new one. */
+export function covers(running: Evacuation, order: EvacuationOrder, plan: EvacuationPlan): boolean {
+  const targets = new Map(movesIn("waiting", running).map(({ address, target }) => [address, target]));
+  const followed = new Set(running.moves.map(({ remap }) => remap));
+  return (
+    running.parallel === order.parallel &&
+    JSON.stringify(policyToJson(running.policy)) === JSON.stringify(policyToJson(order.policy)) &&
+    plan.moves.every(({ address, target }) => targets.get(address) === target) &&
+    plan.underWay.every(({ id }) => followed.has(id))
+  );
+}
+
+/** Updates the moves from their remaps. Returns the same object if nothing has changed. */
+export function observe(record: EvacuationRecord, facts: ProgressFacts): EvacuationRecord {
+  return withMoves(
+    record,
+    record.moves.map((move) => observeMove(record, move, facts)),
+  );
+}
+
+function observeMove(record: EvacuationRecord, move: EvacuationMove, facts: ProgressFacts): EvacuationMove {
+  if (move.state === "completed" || move.state === "failed") return move;
+  const remap = move.remap === undefined ? facts.remapByKey(keyOfMove(record, move)) : facts.remap(move.remap);
+  if (remap !== undefined) return stateInPhase[remap.phase] === move.state ? move : moveOf(remap);
+  if (move.remap === undefined) return move;
+  const hasMoved = move.state === "draining" || facts.address(move.address)?.instance !== record.source;
+  if (hasMoved) return { ...move, state: "completed" };
+  const message = `remap ${move.remap} has ended, and ${move.address} is at ${record.source}`;
+  return failed(move, { code: "ADDRESS_BUSY", message });
+}
+
+/** Returns the same object if the moves are the same objects. */
+export function withMoves(record: EvacuationRecord, moves: readonly EvacuationMove[]): EvacuationRecord {
+  if (moves.every((move, index) => move === record.moves[index])) return record;
+  return { ...record, moves, phase: isOpen(record) ? phaseOf(moves) : record.phase };
+}
+
+/** The waiting moves whose turn has come. */
+export function dueMoves(record: Evacuation): readonly EvacuationMove[] {
+  if (record.phase !== "moving") return [];
+  return movesIn("waiting", record).slice(0, Math.max(0, record.parallel - movesIn("switching", record).length));
+}
+
+/**
+ * The move after its turn, if it needs no remap of its own: somebody else may have moved or removed the address since
+ * the plan was made. Undefined: its remap is to start.
+ */
+export function withoutRemap(source: string, move: EvacuationMove, facts: ProgressFacts): EvacuationMove | undefined {
+  const view = facts.address(move.address);
+  if (view === undefined) return { ...move, state: "completed" };
+  const open = facts.openRemapsOf(move.address);
+  const obstacle = obstacleAt(source, [view], open);
+  if (obstacle !== undefined) return failed(move, obstacle.error);
+  const isHeld = view.instance === source;
+  const other = open.find((remap) => remap.source === source && isLeaving(remap) && (!isHeld || isBeforeFlip(remap)));
+  if (other !== undefined) return moveOf(other);
+  return isHeld ? undefined : { ...move, target: view.instance, state: "completed" };
+}
+
+export function moveOf({ id, address, target, phase, error }: Remap): EvacuationMove {
+  const move = { address, target, remap: id, state: stateInPhase[phase] };
+  return move.state === "failed" && error !== undefined ? failed(move, error) : move;
+}
+
+export function failed(move: EvacuationMove, { code, message }: BatonError): EvacuationMove {
+  return { ...move, state: "failed", error: { code, message: message.slice(0, errorCharactersMax) } };
+}
+
+export function hasWaitingMoves(evacuation: Evacuation): boolean {
+  return evacuation.phase === "moving" && movesIn("waiting", evacuation).length > 0;
+}
+
+export function stopped(record: EvacuationRecord, stopReason: string): EvacuationRecord {
+  return { ...record, phase: "stopped", stopReason };
+}
+
+export function replacedBy({ id }: Evacuation): string {
+  return `evacuation ${id} has replaced it`;
+}
+
+/**
+ * Why a new leader must not resume this evacuation. Its replacement may have been stored just before a crash. Or a version
+ * that knows no evacuations has led for so long that nobody expects the addresses to move any more.
+ */
+export function reasonNotToResume(
+  record: EvacuationRecord,
+  all: readonly EvacuationRecord[],
+  nowMs: number,
+): string | undefined {
+  if (!hasWaitingMoves(record)) return undefined;
+  const next = all.find(({ replaces }) => replaces === record.id);
+  if (next !== undefined) return replacedBy(next);
+  const isIdle = movesIn("switching", record).length === 0 && nowMs - record.storedAtMs > idleMaxMs;
+  return isIdle ? "no coordinator has worked on it for more than an hour" : undefined;
+}
+
+function phaseOf(moves: readonly EvacuationMove[]): EvacuationPhase {
+  const states = new Set(moves.map(({ state }) => state));
+  if (states.has("waiting") || states.has("switching")) return "moving";
+  if (states.has("draining")) return "draining";
+  return states.has("failed") ? "failed" : "completed";
+}
