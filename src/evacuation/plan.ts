@@ -175,6 +175,12 @@ function obstacleOf({ address, instance, relay, ports = [] }: AddressView, sourc
     const next = `end the relay first: baton remap ${address} --to ${instance}`;
     return impossible("ADDRESS_BUSY", `${source} relays ${address} to ${instance}`, next);
   }
+  const relayed = ports.filter((mapping) => mapping.relay === source);
+  if (relayed[0] !== undefined) {
+    const [part, holder] = [relayed.map(({ port }) => port).join(","), relayed[0].instance];
+    const next = `end the relay first: baton remap ${address} --port ${part} --to ${holder}`;
+    return impossible("ADDRESS_BUSY", `${source} relays ${part} of ${address} to ${holder}`, next);
+  }
   const own = ports.flatMap((mapping) => (mapping.instance === source ? [mapping.port] : [])).join(",");
   const next = `move the ports first: baton remap ${address} --port ${own} --to INSTANCE`;
   return own === "" ? undefined : impossible("ADDRESS_BUSY", `${source} has ${own} of ${address}`, next);

@@ -58,6 +58,12 @@ const refusals = (cluster: FakeCluster, target: string, policy: Policy) =>
 
 describe.each([
   ["that is steered from the source", steered, "vm-a", "end the relay first"],
+  [
+    "of a relayed port",
+    { ...steered, ...https },
+    "vm-a",
+    "end the relay first: baton remap 203.0.113.10 --port tcp/443 --to vm-b",
+  ],
   ["of a port", https, "vm-b", "move the ports first"],
 ])("a remap %s", (_name, policy, needed, advice) => {
   it.each([false, true])(
@@ -96,7 +102,7 @@ describe.each([
     cluster.node("vm-b").features = [];
     cluster.disconnect(cluster.node("vm-b"));
     cluster.connectAll();
-    expect(refusals(cluster, "vm-b", policy)).toEqual([expect.stringMatching(/^UNSUPPORTED .* at vm-b .*upgrade/)]);
+    expect(refusals(cluster, "vm-b", policy).join("\n")).toMatch(/^(UNSUPPORTED .* at vm-b .*upgrade it\n?)+$/);
   });
 
   it("keeps the private addresses of both instances, and stops an evacuation that would overlook one", async () => {
@@ -138,8 +144,8 @@ describe("a relay", () => {
   });
 
   it.each<[Policy, string]>([
-    [{ returnPath: "direct" }, "--return direct"],
-    [{ unknown: "drop" }, "--unknown"],
+    [{ returnPath: "direct" }, "policy.returnPath=direct"],
+    [{ unknown: "drop" }, "policy.unknown"],
   ])("refuses %o", async (policy, option) => {
     expect(refusals(await idle(), "vm-b", { ...steered, ...policy })).toEqual([expect.stringContaining(option)]);
   });
