@@ -1,6 +1,7 @@
 /** Converts every exception of a command into an error message and an exit code. */
 import type { CallFailed } from "../../src/rpc/client/failover.ts";
 import { type ExitCode, exitCodeOf, exitCodes } from "./exit-code.ts";
+import { withOptionNames } from "./option-names.ts";
 
 export interface Failure {
   readonly exitCode: ExitCode;
@@ -47,5 +48,5 @@ function isCallFailed(error: unknown): error is CallFailed {
 }
 
 function failure(exitCode: ExitCode, message: string, next?: string): Failure {
-  return { exitCode, lines: [`baton: ${message}`, ...(next === undefined ? [] : [`next: ${next}`])] };
+  return { exitCode, lines: [`baton: ${withOptionNames(message)}`, ...(next === undefined ? [] : [`next: ${next}`])] };
 }

@@ -93,7 +93,7 @@ function channelTo(
   if (!haveIpip(owner.ownerPrivate, targetPrivate, holdings.rememberedOf(request.address)))
     return chooseChannel(request.policy.channel, ...ends, clientMtu);
   if (request.policy.channel === "ipip") {
-    const message = `an ipip channel between ${owner.ownerPrivate} and ${targetPrivate} is in use, and a kernel supports only one: use --channel gre`;
+    const message = `an ipip channel between ${owner.ownerPrivate} and ${targetPrivate} is in use, and a kernel supports only one: use policy.channel=gre`;
     return { ok: false, error: { code: "CHANNEL_UNAVAILABLE", message } };
   }
   const [ownerEnd, targetEnd] = ends;

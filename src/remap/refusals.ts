@@ -64,17 +64,17 @@ const exclusions: readonly Exclusion[] = [
         stayingAt(remaps, source) !== undefined),
     code: "INVALID_ARGUMENT",
     why: ({ source, address }) =>
-      `${source} still receives packets for ${address} after this remap: omit --offline-source`,
+      `${source} still receives packets for ${address} after this remap: omit policy.offlineSource`,
   },
   {
     applies: ({ policy }, edge) => policy.returnPath === "direct" && edge.entry === "same",
     code: "UNSUPPORTED",
-    why: ({ entry }) => `the gateways translate only the private address of ${entry}: omit --return direct`,
+    why: ({ entry }) => `the gateways translate only the private address of ${entry}: omit policy.returnPath=direct`,
   },
   {
     applies: ({ policy, entry, target }) => policy.unknown !== "follow" && entry !== target,
     code: "UNSUPPORTED",
-    why: ({ entry }) => `${entry} passes on every packet that it does not know: omit --unknown`,
+    why: ({ entry }) => `${entry} passes on every packet that it does not know: omit policy.unknown`,
   },
 ];
 
@@ -116,7 +116,7 @@ function agentRefusals({ source, target, policy, world }: Proposal): BatonError[
   return [...new Set(policy.follow ? [target, source] : [target])]
     .filter((name) => world.agents.get(name)?.connected !== true)
     .map((name) => {
-      const hint = name === source ? "; use --no-follow to move the address without its connections" : "";
+      const hint = name === source ? "; use policy.follow=false to move the address without its connections" : "";
       return { code: "INSTANCE_DOWN", message: `the agent of ${name} is not connected${hint}` };
     });
 }
@@ -126,7 +126,7 @@ function offlineRefusals({ source, target, policy, world, holdings }: Proposal):
   const refusals: BatonError[] = [];
   const hello = world.agents.get(source)?.hello;
   if (policy.offlineSource && hello !== undefined && hello.offlineHook !== true) {
-    const message = `the agent of ${source} has no command to take it offline: set offlineHook in its configuration, or omit --offline-source and take ${source} offline yourself`;
+    const message = `the agent of ${source} has no command to take it offline: set offlineHook in its configuration, or omit policy.offlineSource and take ${source} offline yourself`;
     refusals.push({ code: "NO_OFFLINE_HOOK", message });
   }
   const leaving = holdings.takesOffline(target);

@@ -35,7 +35,7 @@ export function isUnheard(world: World, name: string): boolean {
 }
 
 const featureTexts: Readonly<Record<NodeFeature, string>> = {
-  relay: "--steer source",
+  relay: "policy.steer=source",
   ports: "port mappings",
   "relay-options": "a relay with affinity or port mappings",
 };

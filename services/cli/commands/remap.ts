@@ -13,6 +13,7 @@ import { isUnknownCall } from "../../../src/rpc/client/leader-calls.ts";
 import { action, addCommand, addressArgument, type Example, type Host } from "../command.ts";
 import { type ExitCode, exitCodeOf, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { previewWithOptionNames } from "../option-names.ts";
 import { addPolicyOptions, choice, type PolicyOptions, policyOf, portOption, steerOption } from "../policy-options.ts";
 import { movedText, previewDetails, previewJson } from "../render/remap.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
@@ -100,9 +101,9 @@ async function preview(
   options: CommonOptions,
 ): Promise<ExitCode> {
   const previews = await Promise.all(requests.map((request) => coordinators.previewRemap(request)));
-  for (const found of previews)
+  for (const [index, found] of previews.map(previewWithOptionNames).entries())
     if (options.json) terminal.json(previewJson(found));
-    else terminal.lines([...(found === previews[0] ? [] : [[]]), ...previewDetails(found)]);
+    else terminal.lines([...(index === 0 ? [] : [[]]), ...previewDetails(found)]);
   return previews.some(({ refusals }) => refusals.length > 0) ? exitCodes.refused : exitCodes.done;
 }
 

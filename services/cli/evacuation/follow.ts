@@ -1,8 +1,10 @@
 /** Follows an evacuation that the coordinators carry out, and each of its remaps. */
+
 import { type EvacuationMove, type Move, movesIn } from "../../../src/api/evacuation.ts";
 import { hasReached, type RemapGoal } from "../../../src/api/goal.ts";
 import type { Remap } from "../../../src/api/remap.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import { withOptionNames } from "../option-names.ts";
 
 /** The state of one remap. `move` is the same object in all its states; an address can have several remaps. */
 export type Progress =
@@ -52,7 +54,7 @@ export async function follow(
         const move = first[index] ?? now;
         if (now.remap !== undefined) watch(move, now.remap);
         else if (now.error === undefined) onProgress({ kind: "gone", move });
-        else onProgress({ kind: "refused", move, message: `${now.error.code}: ${now.error.message}` });
+        else onProgress({ kind: "refused", move, message: `${now.error.code}: ${withOptionNames(now.error.message)}` });
       }
       stopReason = evacuation.stopReason;
       if (movesIn("waiting", evacuation).length === 0) break;

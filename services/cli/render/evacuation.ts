@@ -5,6 +5,7 @@ import type { Json } from "../../../src/api/json.ts";
 import { timeText } from "../../../src/api/json.ts";
 import type { RemapPhase } from "../../../src/api/remap.ts";
 import type { Progress } from "../evacuation/follow.ts";
+import { withOptionNames } from "../option-names.ts";
 import { labelled, phasePiece } from "./remap.ts";
 import { table } from "./table.ts";
 import { type Line, paint } from "./text.ts";
@@ -84,7 +85,7 @@ export function evacuationDetails(evacuation: Evacuation): Line[] {
   const { id, source, phase, requestedBy, startedAtMs, stopReason, moves } = evacuation;
   const rows = moves.map(({ address, target, state, remap = "", error }) => [
     ...[address, target, state, remap],
-    error === undefined ? "" : paint(`${error.code}: ${error.message}`, "red"),
+    error === undefined ? "" : paint(`${error.code}: ${withOptionNames(error.message)}`, "red"),
   ]);
   return [
     [paint(`Evacuation ${id}`, "bold"), `  of ${source}`],

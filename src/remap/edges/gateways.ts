@@ -51,7 +51,7 @@ function portRefusals({ policy, remaps, world }: Proposal): BatonError[] {
 function remarks({ address, relay }: Proposal): string[] {
   if (relay === undefined) return [];
   return [
-    `the gateways stop sending ${address} to its relay ${relay.instance}; --steer source leaves them as they are`,
+    `the gateways stop sending ${address} to its relay ${relay.instance}; policy.steer=source leaves them as they are`,
   ];
 }
 

@@ -45,11 +45,11 @@ function relayRefusals({ address, target, entry, policy, remaps, world }: Propos
     ({ record }) => record.source === target && stillHolds(record) && answersDirectly(record),
   );
   if (direct !== undefined) {
-    const message = `${target} drains with --return direct: wait until remap ${direct.record.id} ends, or cut it`;
+    const message = `${target} drains with policy.returnPath=direct: wait until remap ${direct.record.id} ends, or cut it`;
     refusals.push({ code: "REMAP_IN_PROGRESS", message });
   }
   if (world.agents.get(entry)?.connected !== true) {
-    const message = `the agent of ${entry}, which has to relay ${address}, is not connected: start it, or omit --steer source`;
+    const message = `the agent of ${entry}, which has to relay ${address}, is not connected: start it, or omit policy.steer=source`;
     refusals.push({ code: "INSTANCE_DOWN", message });
   }
   const isCombined = policy.clientAffinityMs !== undefined || remaps.split !== undefined;
