@@ -57,6 +57,10 @@ const formats = {
 } as const satisfies Record<AddressFamily, unknown>;
 const protocolNumbers = { tcp: 6, udp: 17 } as const;
 
+export function isIcmpError(family: AddressFamily): string {
+  return formats[family].isError;
+}
+
 /**
  * Gateway: a condition for the errors that {@link errorsFromPublic} and {@link errorsToPublic} translate. It also ensures
  * that the packet has the fields which they write, so that no rule stops halfway.

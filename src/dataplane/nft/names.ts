@@ -194,7 +194,7 @@ export function counterName(kind: CounterKind, link: LinkId): string {
   return `${kind}_packets_${link}`;
 }
 
-function addressKey(address: IpAddress): string {
+export function addressKey(address: IpAddress): string {
   return address.replaceAll(/[.:]/g, "_");
 }
 

@@ -5,26 +5,40 @@ import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
 import { rawAddress } from "../routing/rtnetlink.ts";
 import { requireDevice } from "./device.ts";
 
-const addressCreate = 20;
+const message = { create: 20, remove: 21 } as const;
 const field = { address: 1, local: 2, flags: 8 } as const;
-const linkScope = 253;
+const scopes = { link: 253, host: 254 } as const;
 /** IFA_F_NOPREFIXROUTE: the kernel adds no route for the address. */
 const noPrefixRoute = 0x200;
 const ipv4Family = 2;
 
 /** Adds an IPv4 address without a route to a device, unless the device already has it. */
-export function ensureHostAddress(socket: NetlinkSocket, device: string, address: IpAddress): void {
-  const { index } = requireDevice(socket, device);
-  const header = new Uint8Array(8);
-  header.set([ipv4Family, 32, 0, linkScope]);
-  new DataView(header.buffer).setUint32(4, index, true);
-  const bytes = rawAddress(address);
+export function ensureHostAddress(
+  socket: NetlinkSocket,
+  device: string,
+  address: IpAddress,
+  scope: keyof typeof scopes = "link",
+): void {
   const payload = concatBytes([
-    header,
-    attribute(field.local, bytes),
-    attribute(field.address, bytes),
+    ...about(socket, device, address, scopes[scope]),
     u32Attribute(field.flags, noPrefixRoute),
   ]);
   const flags = messageFlags.create | messageFlags.replace;
-  socket.request(addressCreate, flags, payload, `add address ${address} to ${device}`);
+  socket.request(message.create, flags, payload, `add address ${address} to ${device}`);
+}
+
+export function deleteHostAddress(socket: NetlinkSocket, device: string, address: IpAddress): void {
+  socket.request(
+    message.remove,
+    0,
+    concatBytes(about(socket, device, address, 0)),
+    `delete address ${address} of ${device}`,
+  );
+}
+
+function about(socket: NetlinkSocket, device: string, address: IpAddress, scope: number): Uint8Array[] {
+  const header = Uint8Array.of(ipv4Family, 32, 0, scope, 0, 0, 0, 0);
+  new DataView(header.buffer).setUint32(4, requireDevice(socket, device).index, true);
+  const bytes = rawAddress(address);
+  return [header, attribute(field.local, bytes), attribute(field.address, bytes)];
 }

@@ -11,13 +11,16 @@ export const listField = { set: 2, elements: 3 } as const;
 export const elementField = { element: 1, key: 1, timeout: 4, value: 1 } as const;
 
 /**
- * Yields the key of each element of a set in an `inet` table. The caller may do other work between the steps. If the
+ * Yields the key of each element of a set of a table: "inet baton", or "baton" for short. The caller may do other work between the steps. If the
  * set changes meanwhile, elements may be missing or occur twice. `netlink` must not be used otherwise until the
  * generator ends.
  * @throws KernelError ENOENT if there is no such set
  */
 export function* streamSetKeys(netlink: NetlinkSocket, table: string, set: string): Generator<Uint8Array> {
-  const request = concatBytes([aboutTable(`inet ${table}`), textAttribute(listField.set, set)]);
+  const request = concatBytes([
+    aboutTable(table.includes(" ") ? table : `inet ${table}`),
+    textAttribute(listField.set, set),
+  ]);
   for (const { payload } of netlink.stream(nftMessage.getElements, request, `list the elements of set ${set}`))
     yield* keysOf(payload);
 }

@@ -1,7 +1,7 @@
 /**
  * Routes in baton's own routing tables.
  *
- * Every call names a table. Only routes with {@link batonProtocol} are changed.
+ * Every call names a table. Only routes with {@link batonProtocol} are changed, except by {@link deleteLocalRoute}.
  */
 import { type AddressFamily, familyOf, type IpAddress, type Prefix, parsePrefix } from "../../flow/address.ts";
 import { listBareDevices, requireDevice } from "../devices/device.ts";
@@ -17,7 +17,7 @@ import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
 import { addressFromRaw, batonProtocol, familyNumber, familyOfNumber, rawAddress } from "./rtnetlink.ts";
 
 /** "throw" ends the look-up in this table and continues with the next rule. */
-export type RouteKind = "unicast" | "blackhole" | "unreachable" | "throw";
+export type RouteKind = "unicast" | "local" | "blackhole" | "unreachable" | "throw";
 
 export interface Route {
   readonly table: number;
@@ -41,8 +41,15 @@ export interface ListedRoute extends Route {
 const message = { create: 24, remove: 25, get: 26 } as const;
 const field = { destination: 1, output: 4, via: 5, preferredSource: 7, metrics: 8, table: 15 } as const;
 const metric = { lock: 1, mtu: 2 } as const;
-const kindNumber: Readonly<Record<RouteKind, number>> = { unicast: 1, blackhole: 6, unreachable: 7, throw: 9 };
-const scope = { universe: 0, link: 253, nowhere: 255 } as const;
+const kindNumber: Readonly<Record<RouteKind, number>> = {
+  unicast: 1,
+  local: 2,
+  blackhole: 6,
+  unreachable: 7,
+  throw: 9,
+};
+const scope = { universe: 0, link: 253, host: 254, nowhere: 255 } as const;
+const localTable = 255;
 const onLinkFlag = 4;
 const routeHeaderBytes = 12;
 
@@ -111,13 +118,36 @@ export function reconcileRoutes(
 
 /** The address from which a socket that names none would send to `destination`; undefined if there is no route. */
 export function sourceTowards(socket: NetlinkSocket, destination: IpAddress): IpAddress | undefined {
+  const route = routeTowards(socket, destination)?.subarray(routeHeaderBytes);
+  return route && addressFromRaw(decodeAttributes(route)?.bytes(field.preferredSource));
+}
+
+/** Whether this host delivers packets for the address to itself. */
+export function isLocal(socket: NetlinkSocket, address: IpAddress): boolean {
+  return routeTowards(socket, address)?.[7] === kindNumber.local;
+}
+
+/** Removes the route that the kernel has added for an IPv4 address of a device. Returns false if there is none. */
+export function deleteLocalRoute(socket: NetlinkSocket, address: IpAddress, device: string): boolean {
+  const header = Uint8Array.of(familyNumber[4], 32, 0, 0, localTable, 0, scope.nowhere, kindNumber.local, 0, 0, 0, 0);
+  const { index } = requireDevice(socket, device);
+  const payload = concatBytes([
+    header,
+    attribute(field.destination, rawAddress(address)),
+    u32Attribute(field.output, index),
+  ]);
+  const outcome = socket.tryRequest(message.remove, 0, payload, `delete the local route to ${address}`);
+  if (outcome.ok || outcome.error.errno === "ESRCH") return outcome.ok;
+  throw outcome.error;
+}
+
+function routeTowards(socket: NetlinkSocket, destination: IpAddress): Uint8Array | undefined {
   const raw = rawAddress(destination);
   const header = new Uint8Array(routeHeaderBytes);
   header.set([familyNumber[familyOf(destination)], 8 * raw.length]);
   const request = concatBytes([header, attribute(field.destination, raw)]);
   const outcome = socket.tryRequest(message.get, 0, request, `find the route to ${destination}`);
-  const route = outcome.ok ? outcome.messages[0]?.payload.subarray(routeHeaderBytes) : undefined;
-  return route && addressFromRaw(decodeAttributes(route)?.bytes(field.preferredSource));
+  return outcome.ok ? outcome.messages[0]?.payload : undefined;
 }
 
 function ownRoutes(socket: NetlinkSocket, table: number, family: AddressFamily): readonly ListedRoute[] {
@@ -152,7 +182,7 @@ function encodeRoute(socket: NetlinkSocket, route: Route): Uint8Array {
   const header = routeHeader({
     target,
     kind: kindNumber[route.kind],
-    scope: linkScope ? scope.link : scope.universe,
+    scope: route.kind === "local" ? scope.host : linkScope ? scope.link : scope.universe,
     flags: route.via !== undefined && route.device !== undefined ? onLinkFlag : 0,
   });
   return concatBytes([header, ...attributes]);
@@ -189,7 +219,7 @@ function decodeRoute(payload: Uint8Array, table: number, names: ReadonlyMap<numb
     destination: address === undefined ? "default" : `${address}/${payload[1]}`,
     family,
     kind,
-    ...(device !== undefined && kind === "unicast" && { device }),
+    ...(device !== undefined && (kind === "unicast" || kind === "local") && { device }),
     ...(via !== undefined && { via }),
     ...(mtu !== undefined && { mtu }),
     ...(locked && { mtuLocked: true }),

@@ -1,0 +1,221 @@
+/**
+ * The rules for floating addresses. They are the same whichever host holds an address, so a move needs no reaction.
+ *
+ * A packet stays at the host that knows its connection. A new connection goes to the holder. Sockets say which TCP
+ * connections a host knows, and a set says which UDP flows. So the rules need no connection tracking.
+ */
+import { type AddressFamily, familyOf, type IpAddress } from "../../flow/address.ts";
+import { isIcmpError } from "../nft/icmp-errors.ts";
+import { formatMark, keptMark, type MarkLayout } from "../nft/mark.ts";
+import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
+import type { Chain, TableContent } from "../nft/table-update.ts";
+import {
+  type FloatingAddress,
+  type FloatingLayout,
+  familiesOf,
+  handedCounter,
+  peerSet,
+  peerSets,
+  peersOf,
+  sharedWith,
+  straySet,
+  udpSet,
+} from "./layout.ts";
+import {
+  copyTo,
+  fromPeer,
+  isHolder,
+  isNoHolder,
+  noteAsking,
+  peerChain,
+  peerChains,
+  type RuledPeer,
+  search,
+} from "./peer-rules.ts";
+import { hops } from "./reports.ts";
+
+export const udpFlowsMax = 262_144;
+/** Each DNS question stands alone, so it goes to the holder. */
+const dnsPort = 53;
+const strayMs = 3_000;
+const errorLimit = "limit rate 1000/second burst 1000 packets";
+
+const opensConnection = "tcp flags & (syn | ack) == syn";
+const withinConnection = "tcp flags & (syn | ack) != syn";
+/** Turns an address into one that no host has, and back. */
+const inversion: Readonly<Record<AddressFamily, string>> = { 4: "255.255.255.255", 6: "ffff:ffff::" };
+
+interface Scope {
+  readonly words: FamilyWords;
+  readonly layout: FloatingLayout;
+  readonly peers: readonly RuledPeer[];
+  /** The floating addresses, as the right side of a match. */
+  readonly floating: string;
+}
+
+/** The content of the family's table. The layout must have an address of the family. */
+export function floatingRules(layout: FloatingLayout, family: AddressFamily): TableContent {
+  const words = familyWords[family];
+  const addresses = ofFamily(layout.addresses, family);
+  const peers = layout.peers.flatMap((peer, index) =>
+    familyOf(peer.address) === family ? [{ ...peer, index, shared: matchOf(sharedWith(peer.address, addresses)) }] : [],
+  );
+  const scope = { words, layout, peers, floating: matchOf(addresses.map(({ address }) => address)) };
+  const type = words.addressType;
+  const ofAddresses = `type ${type}; size 1024; flags dynamic,timeout`;
+  return {
+    chains: [...incoming(scope), ...connections(scope), ...outgoing(scope)],
+    sets: new Map([
+      [udpSet, `type ${type} . ${type} . inet_service . inet_service; size ${udpFlowsMax}; flags dynamic,timeout`],
+      [straySet, ofAddresses],
+      ...peersOf(addresses).flatMap((peer) => peerSets.map((kind) => [peerSet(kind, peer), ofAddresses] as const)),
+    ]),
+    counters: peersOf(addresses).map(handedCounter),
+  };
+}
+
+/** Decides before the host's NAT about everything but the packets within a TCP connection. */
+function incoming({ words, layout, peers, floating }: Scope): Chain[] {
+  const { family, saddr, daddr, ttl } = words;
+  const knownFlow = `${daddr} . ${saddr} . udp sport . udp dport @${udpSet} accept`;
+  const isError = isIcmpError(family);
+  const prerouting = [
+    `${daddr} != ${floating} accept`,
+    ...(family === 6 ? ["icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept"] : []),
+    // The mark selects a routing table in which the address is local, also at a host that does not hold it.
+    `${setKept(layout.marks)} ${ttl} >= ${hops.returned} jump from_peers`,
+    `${withinConnection} accept`,
+    "goto outside",
+    // Never reached. The kernel reassembles fragments while such a rule exists, and only the first fragment has the ports.
+    "meta l4proto udp tproxy to :1",
+  ];
+  const fromPeers = peers.flatMap((peer) => [
+    `${fromPeer(peer)} ${ttl} ${hops.returned} goto ${peerChain.returned(peer)}`,
+    `${fromPeer(peer)} ${ttl} { ${hops.askedByOther}, ${hops.askedByHolder} } goto ${peerChain.asked(peer)}`,
+  ]);
+  const outside = [
+    `${withinConnection} accept`,
+    knownFlow,
+    `udp dport != ${dnsPort} goto search`,
+    `${isError} goto errors`,
+    `${isHolder} accept`,
+    "goto search",
+  ];
+  // Every host that may have the connection gets the error. Kernels ignore errors about connections that they don't have.
+  const errors = peers.map(
+    (peer) =>
+      `${daddr} ${peer.shared} ${daddr} != @${peerSet("idle", peer.address)} ${errorLimit} ${copyTo(words, peer, hops.askedByHolder)}`,
+  );
+  const stray = `${isNoHolder} update @${straySet} { ${daddr} timeout ${strayMs}ms }`;
+  return [
+    { name: "prerouting", hook: "type filter hook prerouting priority mangle", rules: prerouting },
+    { name: "from_peers", rules: fromPeers },
+    { name: "outside", rules: outside },
+    { name: "errors", rules: [...errors, "accept"] },
+    { name: "search", rules: [stray, ...search(words, peers)] },
+    ...peerChains(words, peers, [`${withinConnection} accept`, knownFlow, `${isError} accept`]),
+  ];
+}
+
+/**
+ * Decides about the packets within a TCP connection. By now the kernel has looked for the connection's socket (early
+ * demultiplexing), and the host's NAT has taken the packets of its containers elsewhere.
+ */
+function connections({ words, layout, peers, floating }: Scope): Chain[] {
+  const { family, saddr, daddr, ttl } = words;
+  const invert = `${daddr} set ${daddr} ^ ${inversion[family]}`;
+  const input = [
+    // Nearly all packets of all connections.
+    "meta skuid >= 0 accept",
+    `${daddr} != ${floating} accept`,
+    "meta l4proto != tcp accept",
+    `${opensConnection} accept`,
+    `${ttl} ${hops.returned} accept`,
+    `iif lo ${saddr} ${floating} accept`,
+    // Finds sockets without an owner, such as closed ones that still send. If the kernel has found none, `socket` searches
+    // again. With another destination it can find only a listener on all addresses.
+    invert,
+    "socket wildcard 1 goto unknown",
+    `socket transparent { 0, 1 } ${invert} accept`,
+    "goto unknown",
+  ];
+  const unknown = [
+    invert,
+    ...peers.flatMap((peer) => [
+      `${fromPeer(peer)} ${ttl} ${hops.askedByHolder} goto ${peerChain.refuse(peer)}`,
+      `${fromPeer(peer)} ${ttl} ${hops.askedByOther} ${isNoHolder} goto ${peerChain.refuse(peer)}`,
+    ]),
+    "goto search",
+  ];
+  // Connection tracking would take such a packet for a new connection, and the host's NAT would send it to a container.
+  const untranslated = [
+    `${daddr} != ${floating} accept`,
+    `${ttl} ${hops.returned} accept`,
+    `${peers.map(({ address }) => `${daddr} @${peerSet("idle", address)} `).join("")}${isHolder} accept`,
+    `${withinConnection} dnat to ${daddr}`,
+  ];
+  return [
+    { name: "input", hook: "type filter hook input priority mangle", rules: input },
+    { name: "unknown", rules: unknown },
+    ...(layout.isTracking
+      ? [{ name: "untranslated", hook: "type nat hook prerouting priority dstnat - 20", rules: untranslated }]
+      : []),
+  ];
+}
+
+/** Runs after the host's NAT, which gives the replies of containers the floating address. */
+function outgoing({ words, layout, peers, floating }: Scope): Chain[] {
+  const { saddr, daddr } = words;
+  const sent = [
+    "tcp flags & (syn | rst) == 0 accept",
+    ...refusals(words).map((refusal) => `${refusal} ${setKept(layout.marks)} accept`),
+    `${daddr} ${floating} accept`,
+    // A handshake that the move has interrupted belongs to the new holder.
+    "tcp flags & (syn | ack) == (syn | ack) fib saddr type != local drop",
+    `udp sport != ${dnsPort} update @${udpSet} { ${saddr} . ${daddr} . udp dport . udp sport timeout ${layout.udpIdleMs}ms }`,
+  ];
+  const postrouting = [`${saddr} ${floating} goto sent`, `${daddr} ${floating} goto reports`];
+  return [
+    { name: "postrouting", hook: "type filter hook postrouting priority srcnat + 20", rules: postrouting },
+    { name: "sent", rules: sent },
+    { name: "reports", rules: peers.flatMap((peer) => noteAsking(words, peer)) },
+  ];
+}
+
+/**
+ * The guard, which other programs can't remove (see guard-table.ts). Without the main table a holder would refuse the
+ * packets of its peers' connections. The guard drops refusals that the main table has not marked.
+ */
+export function floatingGuard({ addresses, marks }: Pick<FloatingLayout, "addresses" | "marks">): string {
+  const table = "inet baton_guard";
+  const unmarked = `meta mark & ${formatMark(marks.mask)} != ${formatMark(keptMark(marks))}`;
+  const rules = familiesOf(addresses).flatMap((family) => {
+    const words = familyWords[family];
+    const floating = matchOf(ofFamily(addresses, family).map(({ address }) => address));
+    return refusals(words).map((refusal) => `${refusal} ${words.saddr} ${floating} ${unmarked} drop`);
+  });
+  return [
+    `add table ${table} { flags owner; }`,
+    `add chain ${table} postrouting { type filter hook postrouting priority srcnat + 30; policy accept; }`,
+    `flush chain ${table} postrouting`,
+    ...rules.map((rule) => `add rule ${table} postrouting ${rule}`),
+    "",
+  ].join("\n");
+}
+
+function refusals({ icmp }: FamilyWords): string[] {
+  return ["tcp flags & rst == rst", `${icmp} type destination-unreachable`];
+}
+
+function setKept(marks: MarkLayout): string {
+  return `meta mark set meta mark & ${formatMark(~marks.mask)} | ${formatMark(keptMark(marks))}`;
+}
+
+function ofFamily(addresses: readonly FloatingAddress[], family: AddressFamily): FloatingAddress[] {
+  return addresses.filter(({ address }) => familyOf(address) === family);
+}
+
+/** A single address is not written as a set, because it is compared much faster. */
+function matchOf(addresses: readonly IpAddress[]): string {
+  return addresses.length === 1 ? `${addresses[0]}` : `{ ${addresses.join(", ")} }`;
+}

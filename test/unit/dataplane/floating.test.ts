@@ -1,0 +1,62 @@
+import { describe, expect, test } from "vitest";
+import { floatingConfigSchema } from "../../../src/agent/floating/config.ts";
+import { type FloatingLayout, floatingTable } from "../../../src/dataplane/floating/layout.ts";
+import { floatingRules } from "../../../src/dataplane/floating/ruleset.ts";
+import { defaultMarks } from "../../../src/dataplane/nft/mark.ts";
+import { noObjects, renderUpdate } from "../../../src/dataplane/nft/table-update.ts";
+import { ip } from "./agent-states.ts";
+
+const peer = (address: string, local: string) => ({
+  address: ip(address),
+  device: "eth0",
+  linkAddress: `02:00:00:00:00:${address.slice(-2)}`,
+  local: ip(local),
+  mtu: 1500,
+});
+
+const layout: FloatingLayout = {
+  addresses: [
+    { address: ip("10.0.1.100"), peers: [ip("10.0.1.12"), ip("10.0.1.13")] },
+    { address: ip("10.0.1.101"), peers: [ip("10.0.1.12")] },
+    { address: ip("2001:db8:1::100"), peers: [ip("2001:db8:1::12")] },
+  ],
+  peers: [peer("10.0.1.12", "10.0.1.11"), peer("10.0.1.13", "10.0.1.11"), peer("2001:db8:1::12", "2001:db8:1::11")],
+  marks: defaultMarks,
+  udpIdleMs: 120_000,
+  isTracking: true,
+};
+
+describe.each([4, 6] as const)("the rules for floating IPv%i addresses", (family) => {
+  const render = (changed: FloatingLayout) =>
+    renderUpdate(floatingTable(family), floatingRules(changed, family), noObjects);
+
+  test("equal their golden file", async () => {
+    await expect(render(layout)).toMatchFileSnapshot(`./golden/floating.ipv${family}.nft`);
+  });
+
+  test("don't turn on connection tracking", () => {
+    expect(render({ ...layout, isTracking: false })).not.toMatch(/\bct\b|\bdnat\b|type nat/);
+  });
+});
+
+test.each([
+  [
+    [
+      ["10.0.1.100", "10.0.1.12"],
+      ["10.0.1.100", "10.0.1.13"],
+    ],
+    "each address only once",
+  ],
+  [
+    [
+      ["10.0.1.100", "10.0.1.101"],
+      ["10.0.1.101", "10.0.1.12"],
+    ],
+    "not a floating one",
+  ],
+  [[["2001:db8::100", "fe80::1"]], "neither link-local"],
+])("the floating addresses %j are refused", (entries, message) => {
+  const floating = entries.map(([address, ...peers]) => ({ address, peers }));
+  const parsed = floatingConfigSchema.safeParse({ name: "lb1", stateDirectory: "/tmp", floating });
+  expect(parsed.error?.issues[0]?.message).toContain(message);
+});
