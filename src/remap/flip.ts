@@ -1,4 +1,7 @@
-/** The flip, which is the first stage of the switch: the edge begins to deliver new connections to the target. */
+/**
+ * The flip, which is the first stage of the switch: the edge begins to deliver new connections to the target.
+ * For the gateways, edges/gateway-orders.ts changes the mapping.
+ */
 import { edgeOf } from "./edges/edges.ts";
 import type { RemapState } from "./record.ts";
 import { awaiting, type Context, enter, passTo, type Step, stay } from "./transition.ts";
