@@ -10,8 +10,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "Connections continue, but this service changes nothing. Read its log, and start it again."
+      - alert: BatonFloatingPeerDown
+        expr: baton_floating_peer_up == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.peer }} returns no test packets for {{ $labels.address }}"
+          description: "The next move may break connections. Run baton floating on {{ $labels.instance }}, which names the cause."
       - alert: BatonNoLeader
-        expr: sum(baton_leading) == 0 or absent(baton_leading)
+        expr: sum(baton_leading) == 0 or (absent(baton_leading) unless on () baton_floating_holder)
         for: 1m
         labels: { severity: critical }
         annotations:

@@ -50,8 +50,8 @@ export function addCommand(
     );
 }
 
-export function addGroup(parent: Command, text: CommandText): Command {
-  return withText(parent.command(text.usage), text);
+export function addGroup(parent: Command, text: CommandText, options: { readonly isDefault?: boolean } = {}): Command {
+  return withText(parent.command(text.usage, options), text);
 }
 
 function withText(command: Command, { summary, details, exitCodes, examples }: CommandText): Command {

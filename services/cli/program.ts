@@ -9,6 +9,7 @@ import { registerConfig } from "./commands/config.ts";
 import { registerDoctor } from "./commands/doctor.ts";
 import { registerEvacuate } from "./commands/evacuate.ts";
 import { registerEvacuations } from "./commands/evacuations.ts";
+import { registerFloating } from "./commands/floating.ts";
 import { registerFlows } from "./commands/flows.ts";
 import { registerLab } from "./commands/lab.ts";
 import { registerMembers } from "./commands/members.ts";
@@ -60,6 +61,7 @@ export function buildProgram(host: Host): Command {
   registerEvacuate(program, host);
   registerRemaps(program, host);
   registerEvacuations(program, host);
+  registerFloating(program, host);
   registerFlows(program, host);
   registerCluster(program, host);
   registerMembers(program, host);

@@ -1,12 +1,12 @@
 /** Configuration of an agent. */
 import { z } from "zod";
 import { defaultBufferedMax } from "../bus/flow-publisher.ts";
-import { defaultMarkMask, markLayout } from "../dataplane/nft/mark.ts";
 import { defaultFlushLimits } from "../flow/flush-window.ts";
 import { conntrackReceiveBufferBytes } from "../kernel/conntrack/conntrack.ts";
 import { addressField, endpointField, identityField, listenField, nameField, natsField } from "../rpc/config-fields.ts";
 import { logLevels } from "../runtime/log.ts";
 import { hostingField, seedsOf } from "./hosting/config.ts";
+import { markMaskField } from "./mark-mask.ts";
 
 const settings = z.strictObject({
   /** Name of the instance, unique in the cluster. */
@@ -31,10 +31,7 @@ const settings = z.strictObject({
   /** Number of shards of the cluster's flow table. It must be the same on all services and can't be changed later. */
   shards: z.int().min(1).max(4096).default(32),
   /** Bits of the packet mark that baton uses: 12 contiguous bits. */
-  markMask: z
-    .int()
-    .refine((mask) => markLayout(mask) !== undefined, { error: "a mask of 12 contiguous bits, like 0x0fff0000" })
-    .default(defaultMarkMask),
+  markMask: markMaskField,
   /** How flow events are published. */
   events: z
     .strictObject({

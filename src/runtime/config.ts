@@ -33,6 +33,12 @@ export function loadConfig<T>(schema: z.ZodType<T>, file: string, env: NodeJS.Pr
   return parseConfig(schema, { file, text: text.value, env });
 }
 
+/** Whether the file has this setting at its top level. False if it can't be read. */
+export function hasSetting(file: string, name: string): boolean {
+  const text = readConfigText(file);
+  return text.ok && parseDocument(text.value).has(name);
+}
+
 /** Like {@link loadConfig}, for a text that was already read. */
 export function parseConfig<T>(
   schema: z.ZodType<T>,

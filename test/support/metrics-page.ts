@@ -10,6 +10,7 @@ export interface DocumentedMetric {
 const sections = {
   agent: ["Agent"],
   "hosting agent": ["Agent", "Hosting agent", "Gossip"],
+  "floating agent": ["Agent with floating addresses"],
   gateway: ["Gateway"],
   tracker: ["Tracker", "Gossip"],
   coordinator: ["Coordinator", "Gossip"],

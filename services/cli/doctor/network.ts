@@ -22,7 +22,7 @@ import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts"
 import { type IpAddress, type Prefix, parseIpAddress, prefixContains } from "../../../src/flow/address.ts";
 import type { GatewayConfig } from "../../../src/gateway/config.ts";
 import { deviceSysctlPath, readSysctl } from "../../../src/kernel/sysctl.ts";
-import { loadConfig } from "../../../src/runtime/config.ts";
+import { hasSetting, loadConfig } from "../../../src/runtime/config.ts";
 import type { CheckResult } from "./check.ts";
 
 const run = promisify(execFile);
@@ -200,8 +200,11 @@ async function readServices(directory: string): Promise<HostChecks> {
     else results.push({ name, state: "failed", found: loaded.errors.join("; "), next: `correct ${file}` });
     return loaded.ok ? loaded.value : undefined;
   };
+  const agentFile = join(directory, "agent.yaml");
+  const isFloating = hasSetting(agentFile, "floating");
+  if (isFloating) results.push(...(await import("./floating.ts")).checkFloating(agentFile));
   const found = {
-    agent: read("agent", agent.agentConfigSchema),
+    agent: isFloating ? undefined : read("agent", agent.agentConfigSchema),
     gateway: read("gateway", gateway.gatewayConfigSchema),
     coordinator: read("coordinator", coordinator.coordinatorConfigSchema),
   };

@@ -155,6 +155,12 @@ export function startServices(files: HostFiles, commands: Readonly<Record<string
   return { units: started.map((name) => `baton-${name}`), commands: others };
 }
 
+/** Stops the agent and its boot gate for good, if systemd runs them. */
+export function stopAgent(files: HostFiles): void {
+  if (files === systemFiles && existsSync(systemdDirectory))
+    systemctl("disable", "--now", "baton-agent", "baton-agent-gate");
+}
+
 /**
  * Lets the nats-server that this host already runs read its key, and write its process id where the coordinator reads it.
  * Debian's service runs as the user `nats`.

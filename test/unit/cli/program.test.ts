@@ -23,7 +23,8 @@ const labPrograms = ["demo", "lab"];
 /** They begin before there is a cluster to ask. */
 const first = ["init", "join"];
 const asking = commands.filter(
-  ([name]) => ![...services, ...labPrograms, ...first, "completion", "config"].includes(name.split(" ")[1] ?? ""),
+  ([name]) =>
+    ![...services, ...labPrograms, ...first, "completion", "config", "floating"].includes(name.split(" ")[1] ?? ""),
 );
 
 function helpOf(command: Command): string {
@@ -56,6 +57,10 @@ describe("the command tree", () => {
       "baton evacuations show",
       "baton evacuations watch",
       "baton evacuations stop",
+      "baton floating list",
+      "baton floating add",
+      "baton floating wait",
+      "baton floating rm",
       "baton flows",
       "baton cluster members",
       "baton cluster begin-anew",

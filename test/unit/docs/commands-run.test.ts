@@ -18,6 +18,21 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["npm test", ".ci/run", " npm test >"],
   ["npm run demo", ".ci/run", " npm run demo;"],
   ["baton demo", "package.json", '"demo": "sh bin/setup lab && bin/baton demo"'],
+  [
+    "baton floating add 10.0.1.100 --peer 10.0.1.12",
+    "test/system/floating-commands.test.ts",
+    '"add", lan.address, "--peer"',
+  ],
+  ["baton floating", "test/system/floating-commands.test.ts", 'lan.floating("lb1")'],
+  ["baton floating list", "test/system/floating/lan.ts", 'this.floating(host, "list"'],
+  ["baton floating wait 10.0.1.100", "test/system/floating-commands.test.ts", '"wait", lan.address'],
+  ["baton floating wait", "test/system/floating-commands.test.ts", 'lan.floating("lb1", "wait")'],
+  [
+    "baton floating wait --deadline 10m --on-deadline cut",
+    "test/system/floating-commands.test.ts",
+    '"--on-deadline", "cut"',
+  ],
+  ["baton floating rm 10.0.1.100", "test/system/floating-commands.test.ts", '"rm", lan.address'],
   ["npm run test:containers", "test/soak/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];

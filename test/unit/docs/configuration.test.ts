@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { z } from "zod";
 import { trackerConfigSchema } from "../../../services/tracker/config.ts";
 import { agentConfigSchema } from "../../../src/agent/config.ts";
+import { floatingConfigSchema } from "../../../src/agent/floating/config.ts";
 import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
 import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
 import { codeIn, pageAt, rowsBelow } from "./pages.ts";
@@ -15,6 +16,7 @@ const shared = ["gossip", "stream", "rebuild"];
 
 const services: readonly (readonly [string, z.ZodType, readonly string[]])[] = [
   ["agent", agentConfigSchema, ["Agent", "Trackers beside agents", ...shared.map((name) => `Section ${name}`)]],
+  ["floating agent", floatingConfigSchema, ["Agent with floating addresses"]],
   ["gateway", gatewayConfigSchema, ["Gateway"]],
   ["tracker", trackerConfigSchema, ["Tracker", ...shared.map((name) => `Section ${name}`)]],
   ["coordinator", coordinatorConfigSchema, ["Coordinator", "Section gossip"]],

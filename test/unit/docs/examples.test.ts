@@ -12,6 +12,7 @@ import { createShell } from "../../../services/cli/shell.ts";
 import { processTerminal } from "../../../services/cli/terminal.ts";
 import { trackerConfigSchema } from "../../../services/tracker/config.ts";
 import { agentConfigSchema } from "../../../src/agent/config.ts";
+import { floatingConfigSchema } from "../../../src/agent/floating/config.ts";
 import { decodeEpoch } from "../../../src/bus/epoch-record.ts";
 import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
 import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
@@ -55,7 +56,7 @@ describe("a configuration in the documents", () => {
 
   it.each(inLanguage("yaml"))("at %s is accepted by the service that it names", (at, { info, text }) => {
     const [service = "", part] = info;
-    const schema = schemas[service];
+    const schema = service === "floating" ? floatingConfigSchema : schemas[service];
     if (schema === undefined) throw new Error(`${at}: write \`\`\`yaml SERVICE, or \`\`\`yaml SERVICE part`);
     const full = part === "part" ? stringify({ ...parse(whole(service)), ...parse(text) }) : text;
     expect(parseConfig<unknown>(schema, { file: at, text: full, env: {} })).toMatchObject({ ok: true });
@@ -102,6 +103,7 @@ describe("a command in the documents", () => {
     SERVICE: "agent",
     SHARD: "7",
     SHELL: "bash",
+    "[addresses...]": "10.0.1.100",
   };
 
   it.each(pages.map((page) => [page.path, page] as const))("in the text of %s is valid", (_path, page) => {

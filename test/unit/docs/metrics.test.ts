@@ -1,12 +1,14 @@
 /** docs/metrics.md lists what the services register, with type and labels. */
 import { Registry } from "prom-client";
 import { describe, expect, it } from "vitest";
+import { floatingMetrics } from "../../../services/agent/floating-metrics.ts";
 import { hostingMetrics } from "../../../services/agent/hosting-metrics.ts";
 import { type AgentMetricsParts, agentMetrics } from "../../../services/agent/metrics.ts";
 import { coordinatorMetrics } from "../../../services/coordinator/metrics.ts";
 import { gatewayMetrics, type MetricSources } from "../../../services/gateway/metrics.ts";
 import { trackerMetrics } from "../../../services/tracker/metrics.ts";
 import type { Agent } from "../../../src/agent/agent.ts";
+import type { FloatingAgent } from "../../../src/agent/floating/floating-agent.ts";
 import { type FlowEvents, flowEventMetrics } from "../../../src/agent/flows/flow-events.ts";
 import type { Hosting } from "../../../src/agent/hosting/hosting.ts";
 import { gossipField } from "../../../src/cluster/config.ts";
@@ -34,6 +36,7 @@ const registries: Readonly<Record<MeasuredService, (membership: ClusterMembershi
     hostingMetrics(registry, { registerGossip } as Hosting);
     return registry;
   },
+  "floating agent": () => floatingMetrics([], unread as FloatingAgent),
   gateway: () => gatewayMetrics(unread as MetricSources),
   tracker: (membership) => {
     const { registry } = trackerMetrics({ shards: () => [], epoch: () => undefined });

@@ -1,0 +1,223 @@
+/** The process of an agent in a cluster: loads the configuration, starts the agent's parts in order, and stops them. */
+
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { Registry } from "prom-client";
+import type { Agent } from "../../src/agent/agent.ts";
+import { removeSshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
+import { type AgentConfig, agentConfigSchema } from "../../src/agent/config.ts";
+import { flowEventMetrics } from "../../src/agent/flows/flow-events.ts";
+import { hostedPorts, planHosting } from "../../src/agent/hosting/config.ts";
+import { Hosting } from "../../src/agent/hosting/hosting.ts";
+import { ControlPeers } from "../../src/agent/kernel/control-peers.ts";
+import { KernelState } from "../../src/agent/kernel/kernel-state.ts";
+import { loadWireguardKeys } from "../../src/agent/kernel/wireguard-key.ts";
+import { markLayout } from "../../src/dataplane/nft/mark.ts";
+import { claimHost, explainKernelError } from "../../src/kernel/host-claim.ts";
+import { findMarkConflict } from "../../src/kernel/marks-in-use.ts";
+import { Nftables } from "../../src/kernel/nftables/nftables.ts";
+import { openRouteSocket } from "../../src/kernel/routing/rtnetlink.ts";
+import { adoptIdentity, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
+import type { NodeClient } from "../../src/rpc/client/node-client.ts";
+import { serveAdmin } from "../../src/runtime/admin.ts";
+import { loadConfig, printConfig } from "../../src/runtime/config.ts";
+import { onDrainSignal } from "../../src/runtime/lifetime.ts";
+import { createLog, type Logger } from "../../src/runtime/log.ts";
+import { isAbort, sleep } from "../../src/runtime/retry.ts";
+import { ServiceError } from "../../src/runtime/service-error.ts";
+import { prepareStateDirectory, readStateFile } from "../../src/runtime/state-file.ts";
+import { assemble, stateCodec, subscribe } from "./assembly.ts";
+import { hostingMetrics } from "./hosting-metrics.ts";
+import { agentMetrics } from "./metrics.ts";
+import type { RunOptions } from "./run-options.ts";
+
+const tickMs = 250;
+/** How often the agent looks for notifications that the kernel's rules or routing have changed. */
+const kernelCheckMs = 25;
+
+export async function run(options: RunOptions): Promise<number> {
+  const loaded = loadConfig(agentConfigSchema, options.configFile, process.env);
+  if (!loaded.ok) {
+    for (const error of loaded.errors) process.stderr.write(`${error}\n`);
+    return 2;
+  }
+  const config = loaded.value;
+  if (options.printConfig) {
+    process.stdout.write(printConfig(agentConfigSchema, config));
+    return 0;
+  }
+  const log = createLog({ service: "agent", name: config.name, level: config.log.level });
+  try {
+    await using _claim = await claimHost(`agent ${config.name}`);
+    prepareStateDirectory(config.stateDirectory);
+    using controlPeers = new ControlPeers(() => [...config.coordinators, ...config.trackers, ...config.nats.servers]);
+    using kernel = openKernel(config, controlPeers, log);
+    if (options.cleanup === true) await cleanUp(config, kernel, log);
+    else await serve(config, kernel, log, options.signal);
+    return 0;
+  } catch (error) {
+    throw explainKernelError(error);
+  }
+}
+
+/** Removes the files last, so that an interrupted clean-up can be repeated. */
+async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): Promise<void> {
+  removeSshTunnels(join(config.stateDirectory, "ssh"));
+  kernel.cleanup();
+  for (const file of [stateFile(config), sysctlFile(config), wireguardFile(config)]) await rm(file, { force: true });
+  log.info("removed everything that baton had added to the kernel");
+}
+
+function stateFile(config: AgentConfig): string {
+  return join(config.stateDirectory, "state");
+}
+
+function sysctlFile(config: AgentConfig): string {
+  return join(config.stateDirectory, "sysctls.json");
+}
+
+function wireguardFile(config: AgentConfig): string {
+  return join(config.stateDirectory, "wireguard.key");
+}
+
+function openKernel(config: AgentConfig, controlPeers: ControlPeers, log: Logger): KernelState {
+  const marks = markLayout(config.markMask);
+  if (marks === undefined) throw new RangeError(`not a mark mask: ${config.markMask}`);
+  return new KernelState({
+    marks,
+    trackExternalOnly: config.conntrack.scope === "external",
+    hostedPorts: config.hosting.enabled ? hostedPorts(planHosting(config)) : [],
+    controlPeers: () => controlPeers.addresses,
+    fastPath: config.fastPath,
+    sysctlFile: sysctlFile(config),
+    wireguardKeys: loadWireguardKeys(wireguardFile(config)),
+    onSysctlsLost: (message) => log.error(message),
+    onUnguarded: (message) =>
+      log.warn(
+        { message },
+        "this kernel refused the guard table: if another program removes baton's rules, connections may break",
+      ),
+  });
+}
+
+async function serve(config: AgentConfig, kernel: KernelState, log: Logger, signal: AbortSignal): Promise<void> {
+  await using resources = new AsyncDisposableStack();
+  const failed = new AbortController();
+  const ended = AbortSignal.any([signal, failed.signal]);
+  // First come the steps that can fail without having changed the host.
+  const registry = new Registry();
+  let reasons = (): string[] => ["the agent is starting"];
+  if (config.admin !== undefined)
+    resources.use(await serveAdmin({ listen: config.admin.listen, ready: () => reasons(), registry }));
+  let drain = (): void => log.warn("this agent hosts no tracker: there is nothing to drain");
+  onDrainSignal(log, () => drain());
+  const { hosting, fault } = await openMember(config, log, resources);
+  kernel.begin();
+  warnOfMarkConflict(config, log);
+  const fail = (error: Error): void => failed.abort(error);
+  const parts = assemble({ config, kernel, log, stateFile: stateFile(config), hosting, fail }, resources);
+  await subscribe(parts, fail, resources);
+  await resume(parts.agent, kernel, stateFile(config), log);
+  // Fail only now: if the gossip port is taken or the identity can't be used, followed connections must still be forwarded (SPEC H14).
+  if (fault !== undefined) throw fault;
+  const client = parts.connect();
+  flowEventMetrics(registry, parts.flowEvents);
+  agentMetrics(registry, { ...parts, connected: () => client.endpoint !== undefined });
+  if (hosting !== undefined) {
+    hostingMetrics(registry, hosting);
+    hosting.begin(fail);
+    drain = () => hosting.drain();
+  }
+  reasons = () => [...notReady(parts.agent, client), ...parts.agent.troubles, ...(hosting?.troubles() ?? [])];
+  log.info({ privateAddresses: config.privateAddresses }, "agent started");
+
+  const work = [
+    take(parts.agent, client, ended),
+    tick(parts.agent, ended),
+    guardKernel(parts.agent, ended),
+    parts.unknownPackets.run(ended),
+    keepIdentity({ log, known: () => config.coordinators }, ended),
+  ];
+  await Promise.all(work).catch((error: unknown) => {
+    if (!isAbort(error, ended)) throw error;
+  });
+  if (failed.signal.aborted) throw failed.signal.reason;
+  log.info("agent stops; its rules stay in the kernel and keep forwarding");
+}
+
+function warnOfMarkConflict(config: AgentConfig, log: Logger): void {
+  using nftables = new Nftables();
+  using routes = openRouteSocket();
+  const conflict = findMarkConflict(config.markMask, { nftables, routes });
+  if (conflict !== undefined)
+    log.warn(`packets may be routed wrongly during a remap: ${conflict.found}; ${conflict.next}`);
+}
+
+interface OpenedHosting {
+  readonly hosting?: Hosting;
+  readonly fault?: ServiceError;
+}
+
+/** A fault keeps the agent from the cluster, but not from applying its last state. */
+async function openMember(config: AgentConfig, log: Logger, resources: AsyncDisposableStack): Promise<OpenedHosting> {
+  try {
+    adoptIdentity({ file: config.identity, listen: [], log });
+    if (!config.hosting.enabled) return {};
+    return { hosting: resources.use(await Hosting.open(planHosting(config), log)) };
+  } catch (error) {
+    if (!(error instanceof ServiceError)) throw error;
+    return { fault: error };
+  }
+}
+
+/**
+ * Applies the saved state before any coordinator is contacted. If the saved state is damaged, the boot gate stays until
+ * the coordinator's next state.
+ */
+async function resume(agent: Agent, kernel: KernelState, file: string, log: Logger): Promise<void> {
+  const content = await readStateFile(file, stateCodec);
+  switch (content.kind) {
+    case "found":
+      return agent.resume(content.value);
+    case "missing":
+      return kernel.openGate();
+    case "damaged":
+      return log.error(
+        { message: content.message },
+        "can't use the saved state: waiting for a coordinator to send the next one",
+      );
+    default:
+      content satisfies never;
+  }
+}
+
+function notReady(agent: Agent, client: NodeClient<"agent">): string[] {
+  return [
+    ...(agent.fence === undefined ? ["no state from a coordinator yet"] : []),
+    ...(agent.hasRules ? [] : ["another program removed baton's rules from the kernel"]),
+    ...(agent.unrestored === undefined ? [] : [`the kernel lacks what baton needs: ${agent.unrestored}`]),
+    ...agent.interruptions,
+    ...(agent.unkept
+      ? ["the current state is not saved to disk: after a reboot this host would apply an older one"]
+      : []),
+    ...(client.endpoint === undefined ? ["no connection to a coordinator"] : []),
+  ];
+}
+
+async function take(agent: Agent, client: NodeClient<"agent">, signal: AbortSignal): Promise<void> {
+  for await (const desired of client.states(signal)) await agent.take(desired);
+}
+
+async function tick(agent: Agent, signal: AbortSignal): Promise<void> {
+  for (;;) {
+    await sleep(tickMs, signal);
+    agent.tick();
+  }
+}
+
+async function guardKernel(agent: Agent, signal: AbortSignal): Promise<void> {
+  for (;;) {
+    await sleep(kernelCheckMs, signal);
+    agent.restore();
+  }
+}

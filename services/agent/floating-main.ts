@@ -1,0 +1,56 @@
+/** The process of an agent for floating addresses. When it exits, its rules stay in the kernel. */
+import { rm } from "node:fs/promises";
+import { type FloatingConfig, floatingConfigSchema } from "../../src/agent/floating/config.ts";
+import { FloatingAgent, tickMs } from "../../src/agent/floating/floating-agent.ts";
+import { removeFloating, sysctlFile } from "../../src/agent/floating/removal.ts";
+import { claimHost, explainKernelError } from "../../src/kernel/host-claim.ts";
+import { SavedSysctls } from "../../src/kernel/sysctl.ts";
+import { loadConfig, printConfig } from "../../src/runtime/config.ts";
+import { createLog, type Logger } from "../../src/runtime/log.ts";
+import { isAbort, sleep } from "../../src/runtime/retry.ts";
+import { prepareStateDirectory } from "../../src/runtime/state-file.ts";
+import type { RunOptions } from "./run-options.ts";
+
+export async function run(options: RunOptions): Promise<number> {
+  const loaded = loadConfig(floatingConfigSchema, options.configFile, process.env);
+  if (!loaded.ok) {
+    for (const error of loaded.errors) process.stderr.write(`${error}\n`);
+    return 2;
+  }
+  const config = loaded.value;
+  if (options.printConfig) {
+    process.stdout.write(printConfig(floatingConfigSchema, config));
+    return 0;
+  }
+  const log = createLog({ service: "agent", name: config.name, level: config.log.level });
+  try {
+    await using _claim = await claimHost(`agent ${config.name}`);
+    prepareStateDirectory(config.stateDirectory);
+    const sysctls = new SavedSysctls(sysctlFile(config), (message) => log.error(message));
+    if (options.cleanup !== true) return await serve(config, sysctls, log, options.signal);
+    removeFloating(sysctls);
+    await rm(sysctlFile(config), { force: true });
+    log.info("removed everything that baton had added to the kernel");
+    return 0;
+  } catch (error) {
+    throw explainKernelError(error);
+  }
+}
+
+async function serve(config: FloatingConfig, sysctls: SavedSysctls, log: Logger, signal: AbortSignal): Promise<number> {
+  using agent = new FloatingAgent(config, sysctls, log);
+  await using _admin =
+    config.admin &&
+    (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, config.floating, agent));
+  log.info({ floating: config.floating.map(({ address }) => address) }, "agent started");
+  try {
+    for (;;) {
+      await sleep(tickMs, signal);
+      agent.tick();
+    }
+  } catch (error) {
+    if (!isAbort(error, signal)) throw error;
+  }
+  log.info("agent stops; its rules stay in the kernel and keep forwarding");
+  return 0;
+}

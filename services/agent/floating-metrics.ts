@@ -1,0 +1,55 @@
+/** Metrics and readiness of an agent for floating addresses. */
+import { Counter, Gauge, Registry } from "prom-client";
+import type { FloatingAgent } from "../../src/agent/floating/floating-agent.ts";
+import { surveyPeers } from "../../src/agent/floating/survey.ts";
+import { type FloatingAddress, familiesOf, floatingTable } from "../../src/dataplane/floating/layout.ts";
+import { readCounters } from "../../src/kernel/nftables/nft-objects.ts";
+import { type AdminOptions, type AdminServer, serveAdmin } from "../../src/runtime/admin.ts";
+
+export function serveFloatingAdmin(
+  listen: AdminOptions["listen"],
+  addresses: readonly FloatingAddress[],
+  agent: FloatingAgent,
+): Promise<AdminServer> {
+  return serveAdmin({ listen, ready: () => agent.troubles(), registry: floatingMetrics(addresses, agent) });
+}
+
+export function floatingMetrics(addresses: readonly FloatingAddress[], agent: FloatingAgent): Registry {
+  const registry = new Registry();
+  const gauge = (name: string, help: string, labelNames: string[], read: () => [string[], number][]): Gauge =>
+    new Gauge({
+      name: `baton_floating_${name}`,
+      help,
+      labelNames,
+      registers: [registry],
+      collect() {
+        for (const [labels, value] of read()) this.labels(...labels).set(value);
+      },
+    });
+  gauge("holder", "1 if this host holds the address", ["address"], () =>
+    addresses.map(({ address }) => [[address], Number(agent.roles.of(address) === "holder")]),
+  );
+  gauge(
+    "connections_left",
+    "Connections and UDP flows here of an address that this host does not hold",
+    ["address"],
+    () => addresses.map(({ address }) => [[address], agent.roles.left(address)]),
+  );
+  gauge("peer_up", "1 if the peer returns test packets for the address", ["address", "peer"], () =>
+    [...surveyPeers(agent.census, addresses)].flatMap(([address, peers]) =>
+      peers.map((peer): [string[], number] => [[address, peer.address], Number(peer.trouble === undefined)]),
+    ),
+  );
+  new Counter({
+    name: "baton_floating_handed_packets_total",
+    help: "Packets that this host has handed to its peers",
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const family of familiesOf(addresses))
+        for (const { packets } of readCounters(agent.census.netfilter, floatingTable(family)).values())
+          this.inc(Number(packets));
+    },
+  });
+  return registry;
+}

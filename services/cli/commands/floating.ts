@@ -1,0 +1,106 @@
+/** `baton floating`: addresses that other software moves between this host and its peers. These commands need no cluster. */
+import { type Command, InvalidArgumentError } from "commander";
+import { type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
+import { action, addGroup, type CommandText, durationArgument, type Host, removeAliases } from "../command.ts";
+import type { RemoveOptions } from "../floating/edit.ts";
+import type { FloatingOptions } from "../floating/host-config.ts";
+import type { WaitOptions } from "../floating/wait.ts";
+import { choice } from "../policy-options.ts";
+
+export function registerFloating(program: Command, host: Host): void {
+  const { shell } = host;
+  const group = addGroup(program, {
+    usage: "floating",
+    summary: "keep the connections of an address that keepalived or other software moves",
+    examples: [
+      { command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "once on each host" },
+      { command: "baton floating", what: "list the addresses, their holders and the peers' health" },
+      { command: "baton floating wait", what: "wait until this host has no connection of them" },
+    ],
+  });
+  const command = (text: CommandText, isDefault = false): Command =>
+    addGroup(group, text, { isDefault })
+      .option("--json", "print JSON: one object or list per line")
+      .option(
+        "--directory <directory>",
+        "keep the configuration and the state below this directory, and start nothing",
+      );
+
+  command(
+    {
+      usage: "list",
+      summary: "list the floating addresses of this host",
+      examples: [{ command: "baton floating list --json", what: "for scripts" }],
+    },
+    true,
+  ).action(
+    action(host, async (options: FloatingOptions) => (await import("../floating/list.ts")).list(shell, options)),
+  );
+
+  command({
+    usage: "add",
+    summary: "add a floating address, or replace its peers, and start the agent",
+    examples: [{ command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "10.0.1.12 is the other host" }],
+  })
+    .argument("<address>", "the address that moves", floatingArgument)
+    .requiredOption(
+      "--peer <addresses>",
+      "own address of each other host that may hold it, separated by commas",
+      peersArgument,
+    )
+    .action(
+      action(host, async (address: IpAddress, options: FloatingOptions & { readonly peer: readonly IpAddress[] }) =>
+        (await import("../floating/edit.ts")).add(shell, { address, peers: options.peer }, options),
+      ),
+    );
+
+  command({
+    usage: "wait",
+    summary: "wait until this host neither holds a floating address nor has a connection of one",
+    exitCodes: "0 this host is free, 1 the deadline has passed",
+    examples: [
+      { command: "baton floating wait --deadline 10m --on-deadline cut", what: "reset what is left after ten minutes" },
+    ],
+  })
+    .argument("[addresses...]", "wait only for these", (text, earlier: IpAddress[] = []) => [
+      ...earlier,
+      floatingArgument(text),
+    ])
+    .option("--deadline <duration>", "stop waiting after this time (default: no limit)", durationArgument)
+    .addOption(
+      choice("--on-deadline <what>", "exit with 1 (fail, the default), or reset the connections (cut)", [
+        "fail",
+        "cut",
+      ]),
+    )
+    .action(
+      action(host, async (addresses: readonly IpAddress[], options: WaitOptions) =>
+        (await import("../floating/wait.ts")).wait(shell, addresses, options),
+      ),
+    );
+
+  command({
+    usage: "rm",
+    summary: "remove a floating address; the last one leaves the host as it was",
+    examples: [{ command: "baton floating rm 10.0.1.100", what: "the address itself stays where it is" }],
+  })
+    .aliases(removeAliases)
+    .argument("<address>", "the floating address", floatingArgument)
+    .option("--force", "remove it although that breaks connections")
+    .action(
+      action(host, async (address: IpAddress, options: RemoveOptions) =>
+        (await import("../floating/edit.ts")).remove(shell, address, options),
+      ),
+    );
+}
+
+/** keepalived's configuration has the address with a prefix length. */
+function floatingArgument(text: string): IpAddress {
+  const address = parseIpAddress(text.trim().replace(/\/\d{1,3}$/, ""));
+  if (address === undefined) throw new InvalidArgumentError("Expected an IP address like 10.0.1.100.");
+  return address;
+}
+
+function peersArgument(text: string, earlier: readonly IpAddress[] = []): readonly IpAddress[] {
+  return [...new Set([...earlier, ...text.split(",").map(floatingArgument)])];
+}

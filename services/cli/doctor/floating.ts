@@ -1,0 +1,27 @@
+/** The checks of `baton doctor` for an agent with floating addresses. */
+import { Census } from "../../../src/agent/floating/census.ts";
+import { floatingConfigSchema } from "../../../src/agent/floating/config.ts";
+import { surveyPeers, troublesOf } from "../../../src/agent/floating/survey.ts";
+import type { FloatingAddress } from "../../../src/dataplane/floating/layout.ts";
+import { loadConfig } from "../../../src/runtime/config.ts";
+import type { CheckResult } from "./check.ts";
+
+export function checkFloating(file: string): CheckResult[] {
+  const loaded = loadConfig(floatingConfigSchema, file, process.env);
+  if (!loaded.ok)
+    return [{ name: "agent configuration", state: "failed", found: loaded.errors.join("; "), next: `correct ${file}` }];
+  return [{ name: "agent configuration", state: "ok", found: file }, ...checkPeers(loaded.value.floating)];
+}
+
+function checkPeers(addresses: readonly FloatingAddress[]): CheckResult[] {
+  const name = "floating peers";
+  try {
+    using census = new Census();
+    const troubles = troublesOf(surveyPeers(census, addresses));
+    if (troubles.length === 0) return [{ name, state: "ok", found: "all return test packets of full size" }];
+    return troubles.map((trouble) => ({ name, state: "failed", ...trouble }));
+  } catch (error) {
+    const found = error instanceof Error ? error.message : String(error);
+    return [{ name, state: "unknown", found, next: "run baton doctor as root" }];
+  }
+}

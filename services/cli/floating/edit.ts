@@ -1,0 +1,129 @@
+/** `baton floating add` and `baton floating rm`: change the agent's configuration, and start or stop the agent. */
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { Document, isSeq, parseDocument } from "yaml";
+import { Census, countOf } from "../../../src/agent/floating/census.ts";
+import { type FloatingConfig, floatingConfigSchema } from "../../../src/agent/floating/config.ts";
+import { removeFloating, sysctlFile } from "../../../src/agent/floating/removal.ts";
+import { segmentOf } from "../../../src/agent/floating/segments.ts";
+import { surveyPeers } from "../../../src/agent/floating/survey.ts";
+import type { FloatingAddress } from "../../../src/dataplane/floating/layout.ts";
+import type { IpAddress } from "../../../src/flow/address.ts";
+import { listDevices } from "../../../src/kernel/devices/device.ts";
+import { claimHost } from "../../../src/kernel/host-claim.ts";
+import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
+import { SavedSysctls } from "../../../src/kernel/sysctl.ts";
+import { parseConfig } from "../../../src/runtime/config.ts";
+import { decodeConfigText } from "../../../src/runtime/config-text.ts";
+import { prepareStateDirectory } from "../../../src/runtime/state-file.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { hostFiles, prepareFiles, startServices, stopAgent } from "../setup/host-files.ts";
+import type { Shell } from "../shell.ts";
+import { agentFile, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
+
+export function add(shell: Shell, entry: FloatingAddress, options: FloatingOptions): ExitCode {
+  const config = readFloating(options);
+  const others = (config?.floating ?? []).filter(({ address }) => address !== entry.address);
+  const document = config === undefined ? newDocument(options) : without(entry.address, config, options);
+  document.addIn(["floating"], document.createNode(entry, { flow: true }));
+  const text = validText(document, options);
+  using routes = openRouteSocket();
+  const devices = listDevices(routes);
+  const locals = entry.peers.map((peer) => {
+    const segment = segmentOf(peer, [...others, entry], devices);
+    if (!segment.ok) throw new CommandFailed(exitCodes.refused, segment.error.found, segment.error.next);
+    return segment.value.local;
+  });
+  prepareFiles(hostFiles(options.directory));
+  const atPeers = entry.peers.map((peer, index) => {
+    const peers = [locals[index], ...entry.peers.filter((other) => other !== peer)];
+    return `On ${peer}, if you have not yet: baton floating add ${entry.address} --peer ${peers.join(",")}`;
+  });
+  return apply(shell, text, options, { added: entry.address }, atPeers);
+}
+
+export interface RemoveOptions extends FloatingOptions {
+  readonly force?: true;
+}
+
+export async function remove(shell: Shell, address: IpAddress, options: RemoveOptions): Promise<ExitCode> {
+  const config = readFloating(options);
+  const entry = requireFloating(config, address);
+  if (config === undefined) return exitCodes.refused;
+  if (!options.force) expectNoDrain(entry);
+  if (config.floating.length > 1)
+    return apply(shell, validText(without(address, config, options), options), options, { removed: address }, []);
+  stopAgent(hostFiles(options.directory));
+  await using _claim = await claimHost("baton floating rm");
+  prepareStateDirectory(config.stateDirectory);
+  removeFloating(new SavedSysctls(sysctlFile(config), (message) => shell.terminal.note(message)));
+  for (const file of [sysctlFile(config), agentFile(options)]) rmSync(file, { force: true });
+  if (options.json) shell.terminal.json({ removed: address, agent: "stopped" });
+  else
+    shell.terminal.lines([
+      [`Removed ${address}, the agent's configuration, and everything that baton had added to the kernel.`],
+    ]);
+  return exitCodes.done;
+}
+
+/** Connections that are not at the holder need the rules of both hosts. */
+function expectNoDrain(entry: FloatingAddress): void {
+  const { address } = entry;
+  using census = new Census();
+  const own = census.connections([entry]).get(address);
+  const peers = surveyPeers(census, [entry]).get(address) ?? [];
+  const peer = peers.find(({ role, trouble }) => role === "busy" && trouble === undefined)?.address;
+  const draining = census.holds(address) ? peer : own && countOf(own) > 0 && "this host";
+  if (!draining) return;
+  const next = `run baton floating wait on ${draining}, or break the connections with --force`;
+  throw new CommandFailed(exitCodes.refused, `${draining} may still have connections of ${address}`, next);
+}
+
+/** Writes the configuration and restarts the agent. Its rules stay in the kernel meanwhile. */
+function apply(
+  { terminal }: Shell,
+  text: string,
+  options: FloatingOptions,
+  change: Readonly<Record<string, IpAddress>>,
+  notes: readonly string[],
+): ExitCode {
+  const file = agentFile(options);
+  writeFileSync(file, text);
+  const [command] = startServices(hostFiles(options.directory), { agent: `baton agent --config ${file}` }).commands;
+  const agent = command === undefined ? "The agent runs." : `Start or restart the agent: ${command}`;
+  if (options.json) terminal.json({ ...change, file, agent: command === undefined ? "started" : "not-started" });
+  else terminal.lines([`Wrote ${file}.`, agent, ...notes].map((line) => [line]));
+  return exitCodes.done;
+}
+
+function newDocument({ directory }: FloatingOptions): Document {
+  const name = (hostname().split(".")[0] ?? "")
+    .toLowerCase()
+    .replace(/[^a-z0-9-]/g, "-")
+    .replace(/^-+/, "")
+    .slice(0, 63);
+  return new Document({
+    name: name || "host",
+    stateDirectory: join(hostFiles(directory).state, "agent"),
+    floating: [],
+  });
+}
+
+/** The file without this address. Other settings and comments stay. */
+function without(address: IpAddress, config: FloatingConfig, options: FloatingOptions): Document {
+  const document = parseDocument(decodeConfigText(readFileSync(agentFile(options))));
+  const index = config.floating.findIndex((each) => each.address === address);
+  const list = document.get("floating");
+  if (index >= 0 && isSeq(list)) list.delete(index);
+  return document;
+}
+
+function validText(document: Document, options: FloatingOptions): string {
+  const text = document.toString({ lineWidth: 0 });
+  const parsed = parseConfig(floatingConfigSchema, { file: agentFile(options), text, env: {} });
+  if (!parsed.ok)
+    throw new CommandFailed(exitCodes.wrongUsage, parsed.errors.map((error) => error.replace(/^\S+ /, "")).join("\n"));
+  return text;
+}

@@ -1,0 +1,41 @@
+/** `baton floating list` */
+import { Census, countOf } from "../../../src/agent/floating/census.ts";
+import { surveyPeers, troublesOf } from "../../../src/agent/floating/survey.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { table } from "../render/table.ts";
+import { paint } from "../render/text.ts";
+import type { Shell } from "../shell.ts";
+import { addHint, type FloatingOptions, readFloating } from "./host-config.ts";
+
+export function list({ terminal }: Shell, options: FloatingOptions): ExitCode {
+  const addresses = readFloating(options)?.floating ?? [];
+  using census = new Census();
+  const surveyed = surveyPeers(census, addresses);
+  const views = [...census.connections(addresses)].map(([address, connections]) => {
+    const peers = surveyed.get(address) ?? [];
+    const holders = peers.filter(({ role }) => role === "holder").map((peer) => peer.address);
+    return {
+      address,
+      holdsHere: census.holds(address),
+      holders,
+      connectionsHere: countOf(connections),
+      peers: peers.map(({ trouble, ...peer }) => ({ ...peer, healthy: trouble === undefined, ...trouble })),
+    };
+  });
+  if (options.json) terminal.json(views);
+  else if (views.length === 0) terminal.lines([[`No floating addresses. Add one: ${addHint}`]]);
+  else {
+    const rows = views.map(({ address, holdsHere, holders, connectionsHere, peers }) => [
+      address,
+      [...(holdsHere ? ["this host"] : []), ...holders].join(", ") || "not known",
+      String(connectionsHere),
+      peers.map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}`).join(", "),
+    ]);
+    const troubles = troublesOf(surveyed).flatMap(({ found, next }) => [[], [paint(found, "red")], [`next: ${next}`]]);
+    terminal.lines([
+      ...table(["ADDRESS", "HOLDER", "CONNECTIONS HERE", "PEERS"], rows, ["CONNECTIONS HERE"]),
+      ...troubles,
+    ]);
+  }
+  return exitCodes.done;
+}

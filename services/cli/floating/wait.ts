@@ -1,0 +1,100 @@
+/** `baton floating wait` */
+import { Census, type Connections, countOf } from "../../../src/agent/floating/census.ts";
+import { cutConnections } from "../../../src/agent/floating/removal.ts";
+import { straySet } from "../../../src/dataplane/floating/layout.ts";
+import { familyOf, type IpAddress } from "../../../src/flow/address.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { counted } from "../render/units.ts";
+import type { Shell } from "../shell.ts";
+import { addHint, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
+
+export interface WaitOptions extends FloatingOptions {
+  readonly deadline?: number;
+  readonly onDeadline?: "fail" | "cut";
+}
+
+const pollMs = 500;
+
+/** Why an address keeps this host busy. */
+type Busy = { address: IpAddress; holdsHere: boolean; tcp: number; udp: number; stillAddressed: boolean };
+
+export async function wait(shell: Shell, named: readonly IpAddress[], options: WaitOptions): Promise<ExitCode> {
+  const { terminal, clock, signal } = shell;
+  const config = readFloating(options);
+  if (config === undefined) throw new CommandFailed(exitCodes.refused, "this host has no floating addresses", addHint);
+  if (options.onDeadline !== undefined && options.deadline === undefined)
+    throw new CommandFailed(exitCodes.wrongUsage, "--on-deadline needs a --deadline");
+  const addresses = named.length === 0 ? config.floating : named.map((address) => requireFloating(config, address));
+  const endMs = clock.monotonicMs() + (options.deadline ?? Number.POSITIVE_INFINITY);
+  using census = new Census();
+  let shown = "";
+  for (;;) {
+    const connections = census.connections(addresses);
+    const busy = [...connections].flatMap(([address, own]) => busyOf(census, address, own) ?? []);
+    const text = busy.map(busyText).join("; ");
+    if (text !== shown && text !== "") options.json ? terminal.json({ free: false, busy }) : terminal.lines([[text]]);
+    shown = text;
+    const isLate = clock.monotonicMs() >= endMs;
+    if (busy.length === 0 || isLate) {
+      const cut = busy.length === 0 ? 0 : cutAtDeadline(census, busy, [...connections.values()], options);
+      if (options.json) terminal.json({ free: true, cut });
+      else terminal.lines([[`This host is free${cut === 0 ? "" : `, after ${counted(cut, "connection")} were cut`}.`]]);
+      return exitCodes.done;
+    }
+    await clock.sleep(Math.min(pollMs, endMs - clock.monotonicMs()), signal);
+  }
+}
+
+function busyOf(census: Census, address: IpAddress, { sockets, translated, udp }: Connections): Busy | undefined {
+  const stillAddressed = census.addressesIn(familyOf(address), straySet)?.has(address) === true;
+  const busy = {
+    address,
+    holdsHere: census.holds(address),
+    tcp: sockets.length + translated.length,
+    udp: udp.length,
+    stillAddressed,
+  };
+  return busy.holdsHere || busy.tcp + busy.udp > 0 || stillAddressed ? busy : undefined;
+}
+
+function busyText({ address, holdsHere, tcp, udp, stillAddressed }: Busy): string {
+  const reasons = [
+    ...(holdsHere ? ["this host still holds it"] : []),
+    `${counted(tcp, "connection")} and ${counted(udp, "UDP flow")} here`,
+    ...(stillAddressed ? ["a neighbour still sends to this host"] : []),
+  ];
+  return `${address}: ${reasons.join(", ")}`;
+}
+
+/** Returns the number of connections and flows that were cut. Throws if the host is not free afterwards. */
+function cutAtDeadline(
+  census: Census,
+  busy: readonly Busy[],
+  all: readonly Connections[],
+  options: WaitOptions,
+): number {
+  const held = busy.find(({ holdsHere }) => holdsHere);
+  if (held !== undefined)
+    throw new CommandFailed(
+      exitCodes.failed,
+      `the deadline has passed, and this host still holds ${held.address}`,
+      "move the address first",
+    );
+  const stray = busy.find(({ stillAddressed }) => stillAddressed);
+  if (stray !== undefined)
+    throw new CommandFailed(
+      exitCodes.failed,
+      `the deadline has passed, and a neighbour still sends packets for ${stray.address} to this host`,
+      "let the holder announce the address again",
+    );
+  if (options.onDeadline !== "cut")
+    throw new CommandFailed(
+      exitCodes.failed,
+      "the deadline has passed",
+      "wait longer, or reset the connections with --on-deadline cut",
+    );
+  if (!all.map((connections) => cutConnections(census, connections)).every(Boolean))
+    throw new CommandFailed(exitCodes.failed, "this kernel can't reset connections", "stop the application instead");
+  return all.reduce((sum, connections) => sum + countOf(connections), 0);
+}

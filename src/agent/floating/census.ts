@@ -1,0 +1,98 @@
+/** Reads from the kernel what this host has of its floating addresses, and what it knows of its peers. */
+import { type FloatingAddress, familiesOf, floatingTable, udpSet } from "../../dataplane/floating/layout.ts";
+import type { AddressFamily, IpAddress } from "../../flow/address.ts";
+import { type ConntrackRecord, isTranslated } from "../../flow/observe.ts";
+import { conntrackUsage, dumpConntrack, openConntrack } from "../../kernel/conntrack/conntrack.ts";
+import { KernelError } from "../../kernel/kernel-error.ts";
+import { streamSetKeys } from "../../kernel/nftables/set-elements.ts";
+import { isLocal } from "../../kernel/routing/route.ts";
+import { addressFromRaw, openRouteSocket } from "../../kernel/routing/rtnetlink.ts";
+import { listTcpSockets, openSockDiag } from "../../kernel/sockets/sock-diag.ts";
+import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
+
+export interface UdpFlow {
+  readonly address: IpAddress;
+  readonly client: IpAddress;
+  readonly clientPort: number;
+  readonly port: number;
+}
+
+/** What this host has of one floating address. */
+export interface Connections {
+  readonly sockets: readonly TcpSocket[];
+  /** TCP connections that the host's NAT passes on, for example to a container. */
+  readonly translated: readonly ConntrackRecord[];
+  readonly udp: readonly UdpFlow[];
+}
+
+export const countOf = ({ sockets, translated, udp }: Connections): number =>
+  sockets.length + translated.length + udp.length;
+
+const endedStates: readonly (string | undefined)[] = ["TIME_WAIT", "CLOSE", "NONE"];
+
+export class Census implements Disposable {
+  readonly #resources = new DisposableStack();
+  readonly routes = this.#resources.use(openRouteSocket());
+  readonly netfilter = this.#resources.use(openConntrack());
+  readonly diag = this.#resources.use(openSockDiag());
+
+  holds(address: IpAddress): boolean {
+    return isLocal(this.routes, address);
+  }
+
+  /** Reads each of the kernel's tables once, however many addresses there are. */
+  connections(addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, Connections> {
+    if (addresses.length === 0) return new Map();
+    const only = addresses.length === 1 ? { localAddress: addresses[0]?.address as IpAddress } : {};
+    const open = listTcpSockets(this.diag, only).filter(({ state }) => state !== "TIME_WAIT");
+    const tracked =
+      (conntrackUsage()?.count ?? 0) > 0 ? [...dumpConntrack(this.netfilter, { protocol: "tcp", ...only })] : [];
+    const translated = tracked.filter((record) => isTranslated(record) && !endedStates.includes(record.tcpState));
+    const sockets = Map.groupBy(open, ({ local }) => local);
+    const accepted = Map.groupBy(translated, ({ original }) => original.destination);
+    const opened = Map.groupBy(translated, ({ reply }) => reply.destination);
+    const udp = Map.groupBy(
+      familiesOf(addresses).flatMap((family) => this.#udpFlows(family)),
+      ({ address }) => address,
+    );
+    return new Map(
+      addresses.map(({ address }) => [
+        address,
+        {
+          sockets: sockets.get(address) ?? [],
+          translated: [...new Set([...(accepted.get(address) ?? []), ...(opened.get(address) ?? [])])],
+          udp: udp.get(address) ?? [],
+        },
+      ]),
+    );
+  }
+
+  /** The elements of a set of addresses; undefined if the kernel lacks the set. */
+  addressesIn(family: AddressFamily, set: string): ReadonlySet<IpAddress> | undefined {
+    const keys = this.#keys(family, set);
+    return keys && new Set(keys.flatMap((key) => addressFromRaw(key) ?? []));
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+
+  /** Each field of a key takes a multiple of four bytes. */
+  #udpFlows(family: AddressFamily): UdpFlow[] {
+    const size = family === 4 ? 4 : 16;
+    return (this.#keys(family, udpSet) ?? []).flatMap((key) => {
+      const [address, client] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
+      const portAt = (at: number): number => ((key[at] ?? 0) << 8) | (key[at + 1] ?? 0);
+      return address && client ? [{ address, client, clientPort: portAt(2 * size), port: portAt(2 * size + 4) }] : [];
+    });
+  }
+
+  #keys(family: AddressFamily, set: string): Uint8Array[] | undefined {
+    try {
+      return Array.from(streamSetKeys(this.netfilter, floatingTable(family), set), (key) => key.slice());
+    } catch (error) {
+      if (error instanceof KernelError && error.errno === "ENOENT") return undefined;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,158 @@
+/**
+ * The agent for floating addresses. The kernel decides about every packet without it. The agent keeps the rules in place, and
+ * tells the peers its role for each address.
+ */
+import { type FloatingLayout, type Peer, peersOf, sharedWith } from "../../dataplane/floating/layout.ts";
+import { buildReport } from "../../dataplane/floating/reports.ts";
+import { defaultMarks, markLayout } from "../../dataplane/nft/mark.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import { listDevices } from "../../kernel/devices/device.ts";
+import { othersNeedTracking } from "../../kernel/nftables/tracking-rules.ts";
+import { findNeighbour, resolveNeighbour } from "../../kernel/routing/neighbour.ts";
+import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
+import { RawIpSocket } from "../../kernel/sockets/raw-socket.ts";
+import type { SavedSysctls } from "../../kernel/sysctl.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { Census } from "./census.ts";
+import type { FloatingConfig } from "./config.ts";
+import { Roles } from "./roles.ts";
+import { applyRouting, floatingSysctls } from "./routing.ts";
+import { segmentOf } from "./segments.ts";
+import { surveyPeers, troublesOf } from "./survey.ts";
+import { FloatingTables } from "./tables.ts";
+
+/** Time between two calls of {@link FloatingAgent.tick}. */
+export const tickMs = 50;
+/** Ticks between reports, between counts of a drain, and between complete checks of the kernel. */
+const every = { report: 10, count: 20, check: 40 } as const;
+
+export class FloatingAgent implements Disposable {
+  readonly #resources = new DisposableStack();
+  readonly census = this.#resources.use(new Census());
+  readonly #tables = this.#resources.use(new FloatingTables(this.census.netfilter));
+  readonly #events = this.#resources.use(new RoutingEvents());
+  readonly #socket = this.#resources.use(new RawIpSocket());
+  readonly #config: FloatingConfig;
+  readonly #sysctls: SavedSysctls;
+  readonly #log: Logger;
+  readonly roles: Roles;
+  /** What the rules in the kernel were rendered from. */
+  #layout: FloatingLayout | undefined;
+  #ticks = 0;
+  /** Why the last tick has failed. */
+  #fault: string | undefined;
+  #logged: readonly string[] = [];
+
+  /** Writes the rules. @throws KernelError, or Error with nft's message */
+  constructor(config: FloatingConfig, sysctls: SavedSysctls, log: Logger) {
+    this.#config = config;
+    this.#sysctls = sysctls;
+    this.#log = log;
+    this.roles = new Roles(this.census, config.floating);
+    this.#reconcile(true);
+    this.#updateRoles(true);
+  }
+
+  /** Why connections may break at the next move, each with its remedy. */
+  troubles(): string[] {
+    const ofPeers = troublesOf(surveyPeers(this.census, this.#config.floating));
+    return [
+      ...(this.#fault === undefined ? [] : [this.#fault]),
+      ...ofPeers.map(({ found, next }) => `${found}: ${next}`),
+    ];
+  }
+
+  /** A failure is logged, and the next complete check tries again. */
+  tick(): void {
+    const ticks = ++this.#ticks;
+    const isCheck = ticks % every.check === 0;
+    if (ticks % every.report === 0) this.#report(this.#config.floating.map(({ address }) => address));
+    try {
+      const [tables, isRerouted] = [this.#tables.check(), this.#events.take()];
+      const isUrgent = this.#fault === undefined && (tables !== "quiet" || isRerouted);
+      const lacksPeer =
+        ticks % every.report === 0 && this.#layout?.peers.length !== peersOf(this.#config.floating).length;
+      if (isCheck || isUrgent || lacksPeer) this.#reconcile(tables === "damaged");
+      if (isRerouted || ticks % every.count === 0) this.#updateRoles(isRerouted);
+      if (isCheck) this.#logTroubles();
+    } catch (error) {
+      const fault = `the kernel lacks what baton needs: ${error instanceof Error ? error.message : String(error)}`;
+      if (fault !== this.#fault) this.#log.error({ error }, "could not restore what baton needs in the kernel");
+      this.#fault = fault;
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+
+  #reconcile(isDamaged: boolean): void {
+    const { floating: addresses, udpIdleMs, markMask } = this.#config;
+    // A firewall that reloads its rules tracks nothing for a moment.
+    const isTracking = this.#layout?.isTracking === true || othersNeedTracking(this.census.netfilter);
+    const layout = {
+      addresses,
+      peers: this.#peers(),
+      marks: markLayout(markMask) ?? defaultMarks,
+      udpIdleMs,
+      isTracking,
+    };
+    applyRouting(this.census.routes, layout);
+    this.#sysctls.apply(floatingSysctls(layout));
+    if (isDamaged || JSON.stringify(layout) !== JSON.stringify(this.#layout)) {
+      const unguarded = this.#tables.write(layout, this.roles.udpFlows);
+      if (unguarded !== undefined)
+        this.#log.warn(
+          { message: unguarded },
+          "this kernel refused the guard table: if another program removes baton's rules, connections may break",
+        );
+      if (isDamaged && this.#layout !== undefined)
+        this.#log.warn("another program changed baton's rules: they are restored");
+      this.#layout = layout;
+      this.#report(addresses.map(({ address }) => address));
+    }
+    this.#fault = undefined;
+  }
+
+  /** A peer that does not answer keeps its last link-layer address. */
+  #peers(): Peer[] {
+    const { routes } = this.census;
+    const devices = listDevices(routes);
+    return peersOf(this.#config.floating).flatMap((address) => {
+      const segment = segmentOf(address, this.#config.floating, devices);
+      if (!segment.ok) return [];
+      const linkAddress = resolveNeighbour(routes, segment.value)
+        ? findNeighbour(routes, segment.value)?.linkAddress
+        : this.#layout?.peers.find((peer) => peer.address === address)?.linkAddress;
+      return linkAddress ? [{ ...segment.value, linkAddress }] : [];
+    });
+  }
+
+  #updateRoles(mayHaveHeld: boolean): void {
+    const changed = this.roles.update(mayHaveHeld);
+    this.#report(changed);
+    for (const address of changed)
+      this.#log.info({ address, role: this.roles.of(address), left: this.roles.left(address) }, "the role has changed");
+  }
+
+  /** Each peer also gets one report of full size. The network may refuse a packet, which the missing answer shows. */
+  #report(addresses: readonly IpAddress[]): void {
+    const wanted = new Set(addresses);
+    for (const [index, peer] of (this.#layout?.peers ?? []).entries()) {
+      const shared = sharedWith(peer.address, this.#config.floating).filter((address) => wanted.has(address));
+      const reports = [...shared, ...shared.slice(0, 1)].map((address, at) => ({
+        address,
+        role: this.roles.of(address),
+        isFullSize: at === shared.length,
+      }));
+      for (const report of reports) this.#socket.send(buildReport(report, peer, index), peer.address);
+    }
+  }
+
+  #logTroubles(): void {
+    const troubles = this.troubles();
+    for (const trouble of troubles) if (!this.#logged.includes(trouble)) this.#log.warn(trouble);
+    if (troubles.length === 0 && this.#logged.length > 0) this.#log.info("all peers return test packets");
+    this.#logged = troubles;
+  }
+}

@@ -1,0 +1,44 @@
+/** Ends the connections of a floating address, and removes from the kernel what baton has added for such addresses. */
+import { join } from "node:path";
+import { floatingTable, udpSet } from "../../dataplane/floating/layout.ts";
+import { removeGate } from "../../dataplane/nft/boot-gate.ts";
+import { defaultMarks } from "../../dataplane/nft/mark.ts";
+import { addressFamilies, familyOf } from "../../flow/address.ts";
+import { deleteConntrack } from "../../kernel/conntrack/conntrack.ts";
+import { Nftables } from "../../kernel/nftables/nftables.ts";
+import { openRouteSocket } from "../../kernel/routing/rtnetlink.ts";
+import { destroyTcpSocket } from "../../kernel/sockets/sock-diag.ts";
+import type { SavedSysctls } from "../../kernel/sysctl.ts";
+import type { Census, Connections } from "./census.ts";
+import type { FloatingConfig } from "./config.ts";
+import { applyRouting } from "./routing.ts";
+import { removeTable, udpElement } from "./tables.ts";
+
+export const sysctlFile = ({ stateDirectory }: FloatingConfig): string => join(stateDirectory, "sysctls.json");
+
+/** Resets the sockets. Other clients reach the holder with their next packet. Returns false if the kernel can't reset. */
+export function cutConnections(census: Census, { sockets, translated, udp }: Connections): boolean {
+  const outcomes = sockets.map((socket) => destroyTcpSocket(census.diag, socket));
+  for (const record of translated) deleteConntrack(census.netfilter, record);
+  if (udp[0] !== undefined) {
+    using nftables = new Nftables();
+    const set = `${floatingTable(familyOf(udp[0].address))} ${udpSet} { ${udp.map(udpElement).join(", ")} }`;
+    // A flow may have expired meanwhile, and deleting a missing element fails.
+    run(nftables, `add element ${set}\ndelete element ${set}\n`);
+  }
+  return !outcomes.includes("unsupported");
+}
+
+/** @throws KernelError, or Error with nft's message */
+export function removeFloating(sysctls: SavedSysctls): void {
+  using nftables = new Nftables();
+  using routes = openRouteSocket();
+  run(nftables, addressFamilies.map(removeTable).join("") + removeGate);
+  applyRouting(routes, { addresses: [], marks: defaultMarks });
+  sysctls.restore();
+}
+
+function run(nftables: Nftables, commands: string): void {
+  const outcome = nftables.run(commands);
+  if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
+}

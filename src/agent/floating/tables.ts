@@ -1,0 +1,67 @@
+/** Keeps the tables for floating addresses in the kernel. */
+import { type FloatingLayout, familiesOf, floatingTable, udpSet } from "../../dataplane/floating/layout.ts";
+import { floatingGuard, floatingRules } from "../../dataplane/floating/ruleset.ts";
+import { gateTableName, removeGate } from "../../dataplane/nft/boot-gate.ts";
+import { renderUpdate } from "../../dataplane/nft/table-update.ts";
+import { type AddressFamily, addressFamilies, familyOf } from "../../flow/address.ts";
+import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
+import { hasTable } from "../../kernel/nftables/fence-table.ts";
+import { Guard } from "../../kernel/nftables/guard.ts";
+import { listObjects } from "../../kernel/nftables/nft-objects.ts";
+import { Nftables } from "../../kernel/nftables/nftables.ts";
+import { TableWatch } from "../../kernel/nftables/table-watch.ts";
+import type { UdpFlow } from "./census.ts";
+
+export function removeTable(family: AddressFamily): string {
+  return `add table ${floatingTable(family)}\ndelete table ${floatingTable(family)}\n`;
+}
+
+/** An element of the set of UDP flows. */
+export function udpElement({ address, client, clientPort, port }: UdpFlow): string {
+  return `${address} . ${client} . ${clientPort} . ${port}`;
+}
+
+export class FloatingTables implements Disposable {
+  readonly #resources = new DisposableStack();
+  readonly #nftables = this.#resources.use(new Nftables());
+  readonly #guard = this.#resources.use(new Guard());
+  readonly #watch = this.#resources.use(new TableWatch(this.#nftables, addressFamilies.map(floatingTable)));
+  readonly #netfilter: NetlinkSocket;
+
+  constructor(netfilter: NetlinkSocket) {
+    this.#netfilter = netfilter;
+  }
+
+  /** `damaged`: another program has changed baton's tables, or has loaded the boot gate. `disturbed`: it has changed only others. */
+  check(): "damaged" | "disturbed" | "quiet" {
+    if (this.#watch.hasChanged()) return "damaged";
+    if (!this.#watch.wasDisturbed) return "quiet";
+    return hasTable(this.#nftables, gateTableName) ? "damaged" : "disturbed";
+  }
+
+  /**
+   * Writes all rules in one transaction, which also removes the boot gate. Sets keep their elements. If the set of UDP
+   * flows was lost, it gets `flows`. Returns why the kernel has refused the guard, if it has.
+   * @throws Error with nft's message
+   */
+  write(layout: FloatingLayout, flows: readonly UdpFlow[]): string | undefined {
+    const unguarded = this.#watch.during(() => this.#guard.set(floatingGuard(layout)));
+    const commands = addressFamilies.map((family) => {
+      if (!familiesOf(layout.addresses).includes(family)) return removeTable(family);
+      const table = floatingTable(family);
+      const present = listObjects(this.#netfilter, table);
+      const lost = present.sets.includes(udpSet) ? [] : flows.filter(({ address }) => familyOf(address) === family);
+      const elements = lost.map((flow) => `${udpElement(flow)} timeout ${layout.udpIdleMs}ms`);
+      const refill = lost.length === 0 ? "" : `add element ${table} ${udpSet} { ${elements.join(", ")} }\n`;
+      return renderUpdate(table, floatingRules(layout, family), present) + refill;
+    });
+    const outcome = this.#watch.run(commands.join("") + removeGate);
+    if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
+    this.#watch.accept();
+    return unguarded;
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+}

@@ -1,0 +1,187 @@
+/** A floating address that is moved with `ip`, under live connections. */
+import { describe, expect, it } from "vitest";
+import { Lan, withinMs } from "./floating/lan.ts";
+import { Traffic } from "./floating/traffic.ts";
+import { until } from "./lab-fixture.ts";
+import { expectWhole } from "./live-remap.ts";
+
+async function started(lan: Lan, from?: string[]): Promise<Traffic> {
+  lan.move("lb1");
+  await Promise.all([lan.install(), ...lan.hosts.map((host) => lan.serve(host, { bound: true }))]);
+  const traffic = new Traffic(lan, from && { from, udp: false });
+  await traffic.open("old", "lb1");
+  return traffic;
+}
+
+const handed = (lan: Lan, host: string) =>
+  [...lan.sh(host, "nft list counters").matchAll(/packets (\d+)/g)].reduce(
+    (sum, [, packets]) => sum + Number(packets),
+    0,
+  );
+
+/** Sends a datagram that needs three fragments for each line of input, and prints who answers. */
+const largeDatagram = (address: string) => `
+const socket = require("node:dgram").createSocket("${address.includes(":") ? "udp6" : "udp4"}");
+socket.on("message", (data) => { console.log(String(data).slice(0, 3), data.length); process.exit(0); });
+socket.bind(20000, () => setInterval(() => socket.send("x".repeat(4000), 7003, "${address}"), 200));`;
+
+describe.each([4, 6] as const)("a floating IPv%i address", { timeout: 180_000 }, (family) => {
+  it("keeps the connections of three hosts, also for neighbours that miss the move (Z1, Z2, Z3)", async () => {
+    await using lan = new Lan(family, ["lb1", "lb2", "lb3"]);
+    const traffic = await started(lan);
+    const large = async () => (await lan.run("far", process.execPath, "-e", largeDatagram(lan.address))).stdout.trim();
+    expect(await large()).toBe("lb1 4004");
+    lan.move("lb2", ["near"]);
+    await traffic.open("second", "lb2");
+    lan.move("lb3", ["router"]);
+    await traffic.open("third", "lb3");
+    expect(await large()).toBe("lb1 4004");
+
+    lan.sh("router", `ip route add ${lan.at(2, 2)} dev eth1 mtu lock 1300`);
+    const download = lan.client("far");
+    lan.move("lb1");
+    await download.open({ group: "down", kind: "download", to: lan.address, count: 1, bytesPerSecond: 200_000 });
+    lan.move("lb3");
+    lan.sh("router", `ip route replace ${lan.at(2, 2)} dev eth1 mtu lock 1280`);
+    await until("lb1 to learn the path's MTU", withinMs, () =>
+      lan.sh("lb1", `ss -Hti sport = :8080`).includes("pmtu:1280"),
+    );
+    for (const group of ["old", "second", "third"]) await traffic.close(group);
+    expect(lan.sh("lb3", "cat /proc/sys/net/netfilter/nf_conntrack_count").trim()).toBe("0");
+  });
+
+  it("keeps the connections that the hosts themselves have opened to it (Z1)", async () => {
+    await using lan = new Lan(family);
+    const traffic = await started(lan, ["lb1", "lb2"]);
+    lan.move("lb2");
+    await traffic.open("new", "lb2");
+    lan.move("lb1");
+    for (const group of ["old", "new"]) await traffic.close(group);
+  });
+
+  it("delivers what a server has written before it closed its socket (Z1)", async () => {
+    await using lan = new Lan(family);
+    lan.move("lb1");
+    await lan.install();
+    const listen = (then: string) =>
+      `require("node:net").createServer((socket) => { ${then} }).listen(6000, "${lan.address}")`;
+    for (const host of lan.hosts) {
+      lan.sh(
+        host,
+        "sysctl -qw net.ipv4.ip_nonlocal_bind=1 net.ipv6.ip_nonlocal_bind=1 net.ipv4.tcp_wmem='4096 4000000 4000000'",
+      );
+      lan.start(
+        `server-${host}`,
+        host,
+        process.execPath,
+        "-e",
+        listen("socket.write(Buffer.alloc(1e6), () => socket.destroy())"),
+      );
+      await until("the listener", withinMs, () => lan.sh(host, "ss -Hltn").includes(":6000"));
+    }
+    const slow = `let bytes = 0; const socket = require("node:net").connect(6000, "${lan.address}").pause();
+process.on("SIGUSR2", () => socket.on("data", (data) => { bytes += data.length; }).resume());
+socket.on("close", (failed) => { console.log("read", bytes, failed); process.exit(0); }).on("error", () => {}); setInterval(() => {}, 1000);`;
+    lan.start("reader", "near", process.execPath, "-e", slow);
+    await until("the socket to close", withinMs, () => lan.sh("lb1", "ss -Htn state fin-wait-1") !== "");
+    lan.move("lb2");
+    lan.signal("reader", "SIGUSR2");
+    await until("the end", withinMs, () => lan.log("reader") !== "");
+    expect(lan.log("reader").trim()).toBe("read 1000000 false");
+    expect(await lan.floating("lb1", "wait", "--deadline", "30s")).toMatchObject({ code: 0 });
+  });
+
+  it("keeps the connections of containers behind the hosts' NAT (Z1)", async () => {
+    await using lan = new Lan(family);
+    const ip = family === 4 ? "ip" : "ip6";
+    for (const host of lan.hosts) {
+      lan.add(`in-${host}`);
+      lan.behind(host, `in-${host}`, 9);
+      const published = `fib daddr type local th dport 7000-7003 dnat to ${lan.at(9, 2)}`;
+      lan.sh(host, `nft 'table ${ip} nat { chain c { type nat hook prerouting priority dstnat; ${published}; }; }'`);
+      await lan.serve(`in-${host}`, { name: host });
+    }
+    lan.move("lb1");
+    await lan.install();
+    const traffic = new Traffic(lan);
+    await traffic.open("old", "lb1");
+    lan.move("lb2");
+    await traffic.open("new", "lb2");
+    expect((await lan.listed("lb1")).connectionsHere).toBe(2 * (31 + 3));
+    lan.move("lb1");
+    for (const group of ["old", "new"]) await traffic.close(group);
+  });
+});
+
+describe("a floating address", { timeout: 180_000 }, () => {
+  it("keeps connections while several hosts hold it and neighbours change between them (Z1, Z3)", async () => {
+    await using lan = new Lan(4, ["lb1", "lb2", "lb3"]);
+    const traffic = await started(lan);
+    for (const host of ["lb2", "lb3"]) {
+      lan.sh(host, `ip address add ${lan.address}/32 dev lo`);
+      for (const neighbour of ["near", "router"]) lan.point(neighbour, host);
+      await traffic.open(host, host);
+    }
+    for (const neighbour of ["near", "router"]) lan.point(neighbour, "lb1");
+    for (const group of ["old", "lb2", "lb3"]) await traffic.close(group);
+  });
+
+  it("keeps connections whose ports an earlier connection at the other host had (Z1)", async () => {
+    await using lan = new Lan(4);
+    for (const host of lan.hosts) lan.firewall(host);
+    await started(lan, []);
+    const client = lan.client("near");
+    for (const [round, host] of ["lb1", "lb2", "lb1", "lb2"].entries()) {
+      const group = `round ${round}`;
+      await client.open({ group, kind: "echo", to: lan.address, count: 50, fromPort: 20_000 });
+      lan.move(host === "lb1" ? "lb2" : "lb1");
+      for (const kind of await client.ping(group)) expectWhole(kind, "open", host);
+      await client.reset(group);
+    }
+  });
+
+  it("keeps connections when agents are killed and rules are flushed (Z5)", async () => {
+    await using lan = new Lan(4);
+    const traffic = await started(lan);
+    for (const host of lan.hosts) await lan.kill(`agent-${host}`, "SIGKILL");
+    await until(
+      "the last reports to expire",
+      withinMs,
+      async () => (await lan.listed("lb1")).peers[0]?.role === "busy",
+    );
+    lan.move("lb2");
+    await traffic.open("new", "lb2");
+    for (const host of lan.hosts) lan.startAgent(host);
+    for (const host of lan.hosts) await lan.untilHealthy(host);
+    await traffic.close("old");
+    const tcp = new Traffic(lan, { udp: false });
+    await traffic.close("new");
+    await tcp.open("tcp", "lb2");
+    lan.move("lb1");
+    for (const host of ["lb1", "lb2", "lb1"]) {
+      lan.sh(host, "nft flush ruleset; ip rule del preference 1; ip link del baton-floating");
+      await until("the rules", withinMs, () => lan.sh(host, "nft list tables").includes("baton_floating"));
+      await tcp.expectProgress();
+    }
+    await tcp.close("tcp");
+  });
+
+  it("does not depend on an idle peer, and resets the clients of a dead one (Z4)", async () => {
+    await using lan = new Lan(4);
+    const traffic = await started(lan);
+    await until("lb2 to report", withinMs, async () => (await lan.listed("lb1")).peers[0]?.role === "idle");
+    const before = handed(lan, "lb1");
+    lan.sh("switch", "ip link set to-lb2 nomaster");
+    const client = lan.client("near");
+    await client.datagrams({ group: "udp", to: lan.address, count: 40, intervalMs: 200, apartMs: 100 });
+    await until("all flows", withinMs, async () => (await client.collect("udp", { end: false })).servers["lb1"] === 40);
+    expect((await client.collect("udp", { end: true })).lostAtMs).toEqual([]);
+    expect(handed(lan, "lb1")).toBe(before);
+
+    lan.sh("switch", "ip link set to-lb2 master br0");
+    await lan.untilHealthy("lb2");
+    lan.sh("switch", "ip link set to-lb1 nomaster");
+    lan.move("lb2");
+    await traffic.expectReset("old");
+  });
+});

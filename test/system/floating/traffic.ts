@@ -1,0 +1,75 @@
+/** Groups of checked connections and UDP flows to a floating address. */
+import { expect } from "vitest";
+import type { Client } from "../../../services/lab/traffic/driver.ts";
+import { until } from "../lab-fixture.ts";
+import { expectWhole } from "../live-remap.ts";
+import { type Lan, withinMs } from "./lan.ts";
+
+const count = 10;
+
+export class Traffic {
+  readonly #lan: Lan;
+  readonly #clients: readonly Client[];
+  readonly #hasUdp: boolean;
+  /** The server of each group. */
+  readonly #groups = new Map<string, string>();
+
+  /** `udp`: the servers answer datagrams from the floating address. */
+  constructor(lan: Lan, { from = ["near", "far"], udp = true } = {}) {
+    this.#lan = lan;
+    this.#clients = from.map((name) => lan.client(name));
+    this.#hasUdp = udp;
+  }
+
+  /** Opens connections that ask, that are pushed to and that stay idle, and expects this server to answer them. */
+  async open(group: string, server: string): Promise<void> {
+    const common = { group, to: this.#lan.address, count };
+    for (const client of this.#clients) {
+      if (this.#hasUdp) await client.datagrams({ ...common, count: 3, intervalMs: 100 });
+      await client.open({ ...common, kind: "echo", intervalMs: 100 });
+      await client.open({ ...common, kind: "push", intervalMs: 100 });
+      await client.open({ ...common, kind: "upload", count: 1, bytesPerSecond: 500_000 });
+      await client.open({ ...common, group: `${group} idle`, kind: "echo" });
+    }
+    this.#groups.set(group, server);
+    await this.expectProgress();
+  }
+
+  async expectProgress(): Promise<void> {
+    for (const client of this.#clients)
+      for (const [group, server] of this.#groups) {
+        const report = () => client.report({ group, records: true });
+        const before = await report();
+        await until(`the connections of ${group} to continue`, withinMs, async () => {
+          const { kinds, records } = await report();
+          for (const kind of kinds) expectWhole(kind, "open", server);
+          return records.every(({ bytes }, index) => bytes > (before.records[index]?.bytes ?? 0));
+        });
+      }
+  }
+
+  /** Ends a group, and expects that none of its connections has broken and no flow has changed its server. */
+  async close(group: string): Promise<void> {
+    await this.expectProgress();
+    const server = this.#groups.get(group) ?? "";
+    this.#groups.delete(group);
+    for (const client of this.#clients) {
+      for (const kind of await client.ping(`${group} idle`)) expectWhole(kind, "open", server);
+      for (const name of [group, `${group} idle`])
+        for (const kind of await client.close(name)) expectWhole(kind, "closed", server);
+      if (!this.#hasUdp) continue;
+      const { foreign, servers } = await client.collect(group, { end: true });
+      expect({ foreign, servers }).toEqual({ foreign: 0, servers: { [server]: 3 } });
+    }
+  }
+
+  /** Waits until all connections of the group that send have been reset. */
+  async expectReset(group: string): Promise<void> {
+    this.#groups.delete(group);
+    for (const client of this.#clients)
+      await until(`the resets of ${group}`, withinMs, async () => {
+        const asking = (await client.report({ group })).kinds.find(({ kind }) => kind === "echo");
+        return asking?.failures["reset"] === count;
+      });
+  }
+}
