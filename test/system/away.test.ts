@@ -26,7 +26,7 @@ const caseMs = 240_000;
 const unreachable = 4;
 /** The cause and the next step. */
 const outageMessage =
-  /^baton: .*(?:no connection to NATS|no other coordinator leads yet).*\nnext: check that the coordinators reach NATS/m;
+  /^baton: .*(?:no connection to NATS|no other coordinator leads yet).*\nnext: check that the coordinators can reach NATS/m;
 
 const phases = ["before", "preparing", "arming", "switching", "draining", "finalizing"] as const;
 type When = (typeof phases)[number];
