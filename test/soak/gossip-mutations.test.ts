@@ -103,7 +103,14 @@ describe("gossip without one of its rules", () => {
 
   beforeAll(() => {
     copy = mkdtempSync(join(tmpdir(), "baton-mutations-"));
-    for (const path of ["src", unit, "package.json", "tsconfig.json", "vitest.config.ts"])
+    for (const path of [
+      "src",
+      unit,
+      "test/support/property-seed.ts",
+      "package.json",
+      "tsconfig.json",
+      "vitest.config.ts",
+    ])
       cpSync(join(repositoryRoot, path), join(copy, path), { recursive: true });
     symlinkSync(join(repositoryRoot, "node_modules"), join(copy, "node_modules"));
   });
