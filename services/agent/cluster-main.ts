@@ -17,6 +17,7 @@ import { claimHost, explainKernelError } from "../../src/kernel/host-claim.ts";
 import { findMarkConflict } from "../../src/kernel/marks-in-use.ts";
 import { Nftables } from "../../src/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../../src/kernel/routing/rtnetlink.ts";
+import { notifyReady } from "../../src/kernel/systemd-notify.ts";
 import { adoptIdentity, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import type { NodeClient } from "../../src/rpc/client/node-client.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
@@ -130,6 +131,7 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
   }
   reasons = () => [...notReady(parts.agent, client), ...parts.agent.troubles, ...(hosting?.troubles() ?? [])];
   log.info({ privateAddresses: config.privateAddresses }, "agent started");
+  notifyReady(log);
 
   const work = [
     take(parts.agent, client, ended),

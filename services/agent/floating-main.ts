@@ -5,11 +5,15 @@ import { FloatingAgent, tickMs } from "../../src/agent/floating/floating-agent.t
 import { removeFloating, sysctlFile } from "../../src/agent/floating/removal.ts";
 import { claimHost, explainKernelError } from "../../src/kernel/host-claim.ts";
 import { SavedSysctls } from "../../src/kernel/sysctl.ts";
+import { notifyReady } from "../../src/kernel/systemd-notify.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort, sleep } from "../../src/runtime/retry.ts";
 import { prepareStateDirectory } from "../../src/runtime/state-file.ts";
 import type { RunOptions } from "./run-options.ts";
+
+/** The longest time for which the agent lets keepalived wait for a peer that does not answer. */
+const peersWaitMs = 2_000;
 
 export async function run(options: RunOptions): Promise<number> {
   const loaded = loadConfig(floatingConfigSchema, options.configFile, process.env);
@@ -43,11 +47,16 @@ async function serve(config: FloatingConfig, sysctls: SavedSysctls, log: Logger,
     config.admin &&
     (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, config.floating, agent));
   log.info({ floating: config.floating.map(({ address }) => address) }, "agent started");
+  const tick = async (): Promise<void> => {
+    await sleep(tickMs, signal);
+    agent.tick();
+  };
   try {
-    for (;;) {
-      await sleep(tickMs, signal);
-      agent.tick();
-    }
+    // After a boot the kernel must first find the peers. Until then this host would refuse the packets of their connections.
+    const endMs = performance.now() + peersWaitMs;
+    while (agent.troubles().length > 0 && performance.now() < endMs) await tick();
+    notifyReady(log);
+    for (;;) await tick();
   } catch (error) {
     if (!isAbort(error, signal)) throw error;
   }

@@ -26,8 +26,8 @@ const cControlBytes = libc.func("int ioctl(int fd, unsigned long request, void *
 const cControlNumber = libc.func("int ioctl(int fd, unsigned long request, size_t number)");
 const cClose = libc.func("int close(int fd)");
 
-export const addressFamily = { inet: 2, inet6: 10, netlink: 16 } as const;
-export const socketType = { raw: 3 } as const;
+export const addressFamily = { unix: 1, inet: 2, inet6: 10, netlink: 16 } as const;
+export const socketType = { datagram: 2, raw: 3 } as const;
 export const messageFlag = { truncate: 0x20, dontWait: 0x40 } as const;
 export const optionLevel = { socket: 1, netlink: 270 } as const;
 export const socketOption = {

@@ -19,7 +19,7 @@ import { decodeConfigText } from "../../../src/runtime/config-text.ts";
 import { prepareStateDirectory } from "../../../src/runtime/state-file.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { hostFiles, prepareFiles, startServices, stopAgent } from "../setup/host-files.ts";
+import { hostFiles, prepareFiles, restartAgent, stopAgent } from "../setup/host-files.ts";
 import type { Shell } from "../shell.ts";
 import { agentFile, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
 
@@ -91,7 +91,7 @@ function apply(
 ): ExitCode {
   const file = agentFile(options);
   writeFileSync(file, text);
-  const [command] = startServices(hostFiles(options.directory), { agent: `baton agent --config ${file}` }).commands;
+  const command = restartAgent(hostFiles(options.directory)) ? undefined : `baton agent --config ${file}`;
   const agent = command === undefined ? "The agent runs." : `Start or restart the agent: ${command}`;
   if (options.json) terminal.json({ ...change, file, agent: command === undefined ? "started" : "not-started" });
   else terminal.lines([`Wrote ${file}.`, agent, ...notes].map((line) => [line]));

@@ -155,6 +155,31 @@ export function startServices(files: HostFiles, commands: Readonly<Record<string
   return { units: started.map((name) => `baton-${name}`), commands: others };
 }
 
+/** Lines of the journal that explain a failed start. */
+const journalLinesMax = 12;
+
+/**
+ * Enables and restarts the agent, and returns when it has written its rules. Returns false if systemd has no unit for it.
+ * @throws CommandFailed with the agent's last messages
+ */
+export function restartAgent(files: HostFiles): boolean {
+  if (files !== systemFiles || !existsSync(systemdDirectory) || !systemctl("cat", "baton-agent")) return false;
+  const since = `@${Date.now() / 1000}`;
+  for (const verb of ["enable", "restart"]) {
+    const { status, stderr } = spawnSync("systemctl", [verb, "baton-agent"], { encoding: "utf8" });
+    if (status === 0) continue;
+    spawnSync("journalctl", ["--sync"]);
+    const options = [`--since=${since}`, `--lines=${journalLinesMax}`, "--output=cat", "--quiet"];
+    const journal = spawnSync("journalctl", ["--unit=baton-agent", ...options], { encoding: "utf8" }).stdout ?? "";
+    throw new CommandFailed(
+      exitCodes.failed,
+      `${configFile(files, "agent")} is written, but the agent has not started. ${stderr.split("\n")[0]}\n${journal}`.trim(),
+      "remove the cause, and run: systemctl enable --now baton-agent",
+    );
+  }
+  return true;
+}
+
 /** Stops the agent and its boot gate for good, if systemd runs them. */
 export function stopAgent(files: HostFiles): void {
   if (files === systemFiles && existsSync(systemdDirectory))

@@ -12,7 +12,7 @@ trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
 
 packages=linux-image-amd64,initramfs-tools,zstd,systemd-sysv,udev,dbus,kmod,procps,qemu-guest-agent,adduser,netbase
-packages+=,iproute2,iputils-ping,nftables,ufw,nats-server,wireguard-tools,socat,curl,tcpdump,conntrack
+packages+=,iproute2,iputils-ping,nftables,ufw,nats-server,wireguard-tools,socat,curl,tcpdump,conntrack,keepalived
 # A mount namespace of its own, so that an interrupted build leaves no mount behind.
 # shellcheck disable=SC2016 # mmdebstrap's shell expands the hooks
 unshare --mount mmdebstrap --quiet --variant=apt --include="$packages" \

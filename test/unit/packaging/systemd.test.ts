@@ -46,6 +46,12 @@ describe("the systemd units", () => {
     },
   );
 
+  it("let a restart of the agent finish its stop before the programs that wait for it start anyway", () => {
+    const seconds = (name: string) =>
+      Number(new RegExp(`^${name}=(\\d+)s$`, "m").exec(text("baton-agent.service"))?.[1]);
+    expect(seconds("JobRunningTimeoutSec")).toBeGreaterThan(seconds("TimeoutStopSec"));
+  });
+
   it.skipIf(!hasAnalyze)("pass `systemd-analyze verify`", () => {
     const files = units.map((name) => join(folder, name));
     const { stderr } = spawnSync("systemd-analyze", ["verify", ...files], { encoding: "utf8" });
