@@ -2,6 +2,7 @@
 import { parseArgs } from "node:util";
 import { armDefaults, armTable, benchArm } from "./arm.ts";
 import { benchEvents, eventsDefaults, eventsTable } from "./events.ts";
+import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
 import { loads } from "./follow/loads.ts";
 import { benchFollow, followTable } from "./follow.ts";
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
@@ -20,6 +21,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
 
   follow   followed connections, compared with plain routing over the same extra hop
              --pairs ${defaultPairs}  --seconds ${defaultSeconds}  --only ${Object.keys(loads).join("|")}
+  floating floating addresses: processor time of packets, the agent's memory, resets after a peer's death
+             --rounds ${floatingDefaults.rounds}  --seconds ${floatingDefaults.seconds} (of the idle agent)  --deaths ${floatingDefaults.deaths}
   arm      a target that loads many flows: time, memory, verdicts on unknown packets
              --flows ${armDefaults.flows}
   udp      cost of many UDP flows in a remap, compared with as many TCP connections
@@ -66,6 +69,18 @@ const measurements: Readonly<
       const chosen = Object.entries(loads).flatMap(([name, some]) => ((values["only"] ?? name) === name ? some : []));
       if (chosen.length === 0) throw new RangeError(`there is no load ${values["only"]}`);
       return (surroundings) => follow({ loads: chosen, pairs, seconds, ...surroundings });
+    },
+  },
+  floating: {
+    options: ["rounds", "seconds", "deaths"],
+    of: (values) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? floatingDefaults.rounds, 1, 1_000));
+      const seconds = within(values["seconds"] ?? floatingDefaults.seconds, 1, 60);
+      const deaths = Math.trunc(within(values["deaths"] ?? floatingDefaults.deaths, 1, 100));
+      return async (surroundings) => {
+        const result = await benchFloating({ rounds, seconds, deaths, ...surroundings });
+        return { result, table: floatingTable(result) };
+      };
     },
   },
   arm: {
@@ -153,6 +168,8 @@ function readArguments(): { json: boolean; measure: Measurement } | undefined {
       options: {
         json: { type: "boolean" },
         pairs: option,
+        rounds: option,
+        deaths: option,
         seconds: option,
         only: option,
         rate: option,

@@ -1,0 +1,160 @@
+/** What the agent for floating addresses and its rules cost, beside the same hosts without baton. */
+import { readdirSync, readFileSync } from "node:fs";
+import { sleep } from "../../src/runtime/retry.ts";
+import { Actor } from "../system/kernel/actor.ts";
+import { type LoadName, loads } from "./cost/loads.ts";
+import { Meter } from "./cost/meter.ts";
+import { type Cost, formatQuartiles } from "./cost/rounds.ts";
+import { Installation } from "./floating/installation.ts";
+import type { ResetCalls } from "./floating/resets.script.ts";
+import { floatingAddress, Segment } from "./floating/segment.ts";
+import { type Spread, spread } from "./ratio.ts";
+
+export const floatingDefaults = { rounds: 301, seconds: 20, deaths: 3 } as const;
+
+interface FloatingOptions {
+  readonly rounds: number;
+  /** How long the idle agent is watched. */
+  readonly seconds: number;
+  readonly deaths: number;
+  readonly say: (line: string) => void;
+  readonly signal: AbortSignal;
+}
+
+interface Row {
+  readonly load: LoadName;
+  readonly baton: Cost;
+  /** A second segment without baton. */
+  readonly control: Cost;
+}
+
+interface Memory {
+  readonly residentBytes: number;
+  /** The part that is not read from files, such as the program of Node.js. */
+  readonly anonymousBytes: number;
+  readonly peakBytes: number;
+}
+
+export interface FloatingResult {
+  readonly bench: "floating";
+  readonly atRest: readonly Row[];
+  readonly handedOn: readonly Row[];
+  readonly idle: Memory & { readonly processorShare: number };
+  /** The first host's agent after all loads, when it counts the flows that it has left. */
+  readonly draining: Memory;
+  readonly resetMs: Spread;
+}
+
+const handedLoads: readonly LoadName[] = ["udpIn", "tcpEcho", "tcpIn"];
+/** Connections of a host that dies. They open one after the other, so that their timers differ. */
+const dying = { connections: 20, apartMs: 50 } as const;
+
+export async function benchFloating(options: FloatingOptions): Promise<FloatingResult> {
+  options.say("compiling the package");
+  using installation = new Installation();
+  installation.build();
+  const costs = await measureCosts(installation, options);
+  const resetsMs: number[] = [];
+  for (let death = 0; death < options.deaths; death++) resetsMs.push(...(await measureResets(installation, options)));
+  return { bench: "floating", ...costs, resetMs: spread(resetsMs) };
+}
+
+async function measureCosts(
+  installation: Installation,
+  { rounds, seconds, say, signal }: FloatingOptions,
+): Promise<Omit<FloatingResult, "bench" | "resetMs">> {
+  await using plain = new Segment("plain");
+  await using control = new Segment("control");
+  await using baton = new Segment("baton");
+  await baton.startAgents(installation);
+  await baton.untilPeerIs("idle", "first", installation, signal);
+  await using meter = await Meter.start(plain.path, [control.path, baton.path]);
+  const measure = async (names: readonly LoadName[], where: string): Promise<Row[]> => {
+    const rows: Row[] = [];
+    for (const load of names) {
+      signal.throwIfAborted();
+      say(`${where}: ${loads[load].title}`);
+      const costOf = await meter.measure(load, rounds);
+      rows.push({ load, baton: costOf(baton.path.name), control: costOf(control.path.name) });
+    }
+    return rows;
+  };
+  const atRest = await measure(Object.keys(loads) as LoadName[], "at the holder");
+
+  say("the idle agent");
+  const pid = baton.agentPid("first");
+  const beforeNs = processorNsOf(pid);
+  await sleep(seconds * 1_000, signal);
+  const idle = { ...memoryOf(pid), processorShare: (processorNsOf(pid) - beforeNs) / (seconds * 1e9) };
+
+  baton.moveToSecond();
+  for (const segment of [plain, control]) segment.routeThroughSecond();
+  await baton.untilPeerIs("busy", "second", installation, signal);
+  const handedOn = await measure(handedLoads, "handed on");
+  return { atRest, handedOn, idle, draining: memoryOf(pid) };
+}
+
+/** The time from the death of a host that drains until each of its clients has a reset. */
+async function measureResets(installation: Installation, { say, signal }: FloatingOptions): Promise<number[]> {
+  say("a peer dies");
+  await using segment = new Segment("death");
+  await segment.startAgents(installation);
+  await segment.untilPeerIs("idle", "first", installation, signal);
+  const script = "../../bench/floating/resets.script.ts";
+  await using server = await Actor.start<ResetCalls>(segment.namespaces.first, script);
+  await using client = await Actor.start<ResetCalls>(segment.namespaces.client, script);
+  await server.call("serve");
+  for (let opened = 0; opened < dying.connections; opened++) {
+    await client.call("open", floatingAddress);
+    await sleep(dying.apartMs, signal);
+  }
+  segment.moveToSecond();
+  await segment.untilPeerIs("busy", "second", installation, signal);
+  // The death may come at any time between two of the agent's reports.
+  await sleep(2_000 + Math.random() * 1_000, signal);
+  const diedAtMs = Date.now();
+  segment.disconnect("first");
+  return (await client.call("resets")).map((atMs) => atMs - diedAtMs);
+}
+
+function memoryOf(pid: number): Memory {
+  const status = readFileSync(`/proc/${pid}/status`, "utf8");
+  const bytes = (field: string): number => Number(new RegExp(`^${field}:\\s*(\\d+)`, "m").exec(status)?.[1]) * 1_024;
+  return { residentBytes: bytes("VmRSS"), anonymousBytes: bytes("RssAnon"), peakBytes: bytes("VmHWM") };
+}
+
+/** The sum over the process's threads. /proc/PID/stat counts in steps of 10 ms, which is too coarse for an idle process. */
+function processorNsOf(pid: number): number {
+  const ofThread = (thread: string): number =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8"), 10);
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + ofThread(thread), 0);
+}
+
+export function floatingTable({ atRest, handedOn, idle, draining, resetMs }: FloatingResult): string {
+  const line = (title: string, ...cells: readonly string[]): string =>
+    title.padEnd(40) + cells.map((cell) => cell.padStart(22)).join("");
+  const costs = (title: string, rows: readonly Row[]): string[] => [
+    line(title, "without baton", "baton adds", "ratio (quartiles)", "control"),
+    ...rows.map(({ load, baton, control }) =>
+      line(
+        `  ${loads[load].title}`,
+        ...[baton.baselineNs, baton.extraNs].map((timeNs) => `${(timeNs / 1_000).toFixed(2)} µs`),
+        ...[baton.ratio, control.ratio].map(formatQuartiles),
+      ),
+    ),
+    "",
+  ];
+  const memory = (title: string, { residentBytes, anonymousBytes, peakBytes }: Memory): string =>
+    line(title, ...[residentBytes, anonymousBytes, peakBytes].map((bytes) => `${(bytes / 1e6).toFixed(1)} MB`));
+  const inSeconds = (timeMs: number): string => `${(timeMs / 1_000).toFixed(1)} s`;
+  return [
+    ...costs("at the holder", atRest),
+    ...costs("handed on, beside plain routing", handedOn),
+    line("memory of the agent", "resident", "of that anonymous", "peak"),
+    memory("  idle", idle),
+    memory("  draining", draining),
+    "",
+    `The idle agent uses ${(idle.processorShare * 100).toFixed(2)} % of a processor.`,
+    `Clients of a dead peer get resets after ${inSeconds(resetMs.min)} to ${inSeconds(resetMs.max)}, median ${inSeconds(resetMs.median)}.`,
+  ].join("\n");
+}
