@@ -26,6 +26,24 @@ export interface AddressView {
   readonly remap?: string;
 }
 
+/** An address that other software moves between instances. */
+export interface FloatingAddressView {
+  readonly address: IpAddress;
+  /** The instances that have it in their configuration, by name. */
+  readonly hosts: readonly FloatingHostView[];
+}
+
+export interface FloatingHostView {
+  readonly instance: string;
+  /** If not, the other fields are from the agent's last report. */
+  readonly connected: boolean;
+  readonly holds: boolean;
+  /** Connections and UDP flows at an instance that does not hold the address. */
+  readonly connectionsLeft: number;
+  /** Its addresses that the other hosts have among their peers. */
+  readonly ownAddresses: readonly IpAddress[];
+}
+
 export interface InstanceView {
   readonly name: string;
   readonly privateAddresses: readonly IpAddress[];

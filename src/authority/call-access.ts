@@ -38,6 +38,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.InventoryService/ListAddresses": people,
   "baton.v1.InventoryService/AddAddress": operators,
   "baton.v1.InventoryService/RemoveAddress": operators,
+  "baton.v1.InventoryService/ListFloatingAddresses": [...people, "agent"],
   "baton.v1.InventoryService/ListInstances": people,
   "baton.v1.InventoryService/RemoveInstance": operators,
   "baton.v1.InventoryService/ListGateways": people,

@@ -25,7 +25,16 @@ export type {
   WaitingFor,
 } from "../api/remap.ts";
 export type { CreateRemapRequest, CreateRemapsRequest, FlowFilter, RemapRequest } from "../api/requests.ts";
-export type { AddressView, GatewayView, InstanceView, MemberView, ShardsView, ShardView } from "../api/views.ts";
+export type {
+  AddressView,
+  FloatingAddressView,
+  FloatingHostView,
+  GatewayView,
+  InstanceView,
+  MemberView,
+  ShardsView,
+  ShardView,
+} from "../api/views.ts";
 export type { Flow, FlowKey, FlowState, Protocol } from "../flow/flow.ts";
 export type { Port } from "../flow/port.ts";
 export type { ClientOptions } from "../rpc/client/baton-client.ts";

@@ -18,7 +18,7 @@ import type {
   RemapQuery,
 } from "../api/requests.ts";
 import type { Result } from "../api/result.ts";
-import type { AddressView, GatewayView, InstanceView } from "../api/views.ts";
+import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../api/views.ts";
 import type { KvBucket } from "../bus/kv.ts";
 import { replicationVersionMin } from "../bus/nats-version.ts";
 import type { IpAddress } from "../flow/address.ts";
@@ -288,6 +288,10 @@ export class Coordinator {
 
   removeAddress(address: IpAddress, by: string): Promise<Result<void>> {
     return this.#led((leader) => leader.inventory.removeAddress(address, by));
+  }
+
+  listFloatingAddresses(instance: string): Promise<Result<readonly FloatingAddressView[]>> {
+    return this.#led(async (leader) => ({ ok: true, value: leader.cluster.floating.views(instance) }));
   }
 
   listInstances(query: PageQuery): Promise<Result<Page<InstanceView>>> {

@@ -63,12 +63,20 @@ const clusterEvents = [
   z.object({ event: z.literal("shard-move"), ...shard, by: z.string(), to: z.string() }),
   z.object({ event: z.literal("shard-unpin"), ...shard, by: z.string() }),
   z.object({ event: z.enum(["address-buckets", "address-settled"]), ...buckets }),
+  z.object({
+    event: z.literal("floating-moved"),
+    at: time,
+    address: z.string(),
+    to: z.string().describe("instance that has begun to hold the address"),
+    from: z.string().optional().describe("instance that held it before, if its name is known"),
+    fromAddress: z.string().optional().describe("own address of the host that held it before, if one is known"),
+  }),
 ] as const;
 
 /** One message on `baton.cluster.EVENT`, in the stream BATON_CLUSTER. */
 export const clusterMessage = z
   .discriminatedUnion("event", clusterEvents)
-  .describe("A change of members, shards or buckets; later versions add events");
+  .describe("A change of members, shards, buckets or floating addresses; later versions add events");
 export type ClusterMessage = z.infer<typeof clusterMessage>;
 
 /** Whether {@link clusterMessage} accepts events of this name. */

@@ -106,7 +106,7 @@ export class BatonEvents implements AsyncDisposable {
     });
   }
 
-  /** Changes of members and shards. Skips events that this version does not know. */
+  /** Changes of members and shards, and moves of floating addresses. Skips events that this version does not know. */
   cluster(options: SubscribeOptions = {}): AsyncGenerator<Received<ClusterMessage>, void> {
     const read = json(clusterMessage);
     return this.#read("BATON_CLUSTER", "baton.cluster.*", options, (message) =>

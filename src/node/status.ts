@@ -69,6 +69,14 @@ export interface NodeStatus {
   readonly flowsUnpublished?: boolean;
   /** Next hops of the host's IPv4 default routes. */
   readonly defaultHops?: readonly IpAddress[];
+  readonly floating?: readonly FloatingReport[];
+}
+
+export interface FloatingReport {
+  readonly address: IpAddress;
+  readonly holds: boolean;
+  readonly connectionsLeft: number;
+  readonly peers: readonly IpAddress[];
 }
 
 export interface HostingReport {

@@ -1,13 +1,15 @@
 /** `baton addresses`: lists, adds and removes public addresses. */
 import type { Command } from "commander";
 import type { IpAddress } from "../../../src/flow/address.ts";
+import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { action, addCommand, addGroup, addressArgument, type Host, removeAliases } from "../command.ts";
 import { exitCodes } from "../exit-code.ts";
-import { addressJson, addressTable } from "../render/inventory.ts";
-import { type CommonOptions, withCoordinators } from "../shell.ts";
+import { addressJson, addressTable, floatingJson, floatingTable } from "../render/inventory.ts";
+import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
 
 interface ListOptions extends CommonOptions {
   readonly instance?: string;
+  readonly floating?: true;
 }
 
 interface AddOptions extends CommonOptions {
@@ -32,18 +34,20 @@ export function registerAddresses(program: Command, host: Host): void {
     {
       usage: "list",
       summary: "list the public addresses and the instances that they are mapped to",
-      examples: [{ command: "baton addresses list --json", what: "print the list as JSON" }],
+      details: "Floating addresses follow in a table of their own. The JSON has them only with --floating.",
+      examples: [
+        { command: "baton addresses list --json", what: "print the mapped addresses as JSON" },
+        { command: "baton addresses list --floating --json", what: "print the floating addresses as JSON" },
+      ],
     },
     { isDefault: true },
   )
     .option("--instance <name>", "only addresses of this instance")
+    .option("--floating", "only floating addresses, with their holders and the connections that are left")
     .action(
       action(host, (options: ListOptions) =>
         withCoordinators(shell, options, async (coordinators) => {
-          const filter = options.instance === undefined ? {} : { instance: options.instance };
-          const views = await coordinators.listAddresses(filter);
-          if (options.json) terminal.json(views.map(addressJson));
-          else terminal.lines(addressTable(views));
+          await list(terminal, coordinators, options);
           return exitCodes.done;
         }),
       ),
@@ -90,4 +94,15 @@ export function registerAddresses(program: Command, host: Host): void {
         }),
       ),
     );
+}
+
+/** Programs expect a mapping in each entry of the JSON, so it never mixes the two kinds. */
+async function list(terminal: Shell["terminal"], coordinators: BatonClient, options: ListOptions): Promise<void> {
+  const filter = options.instance === undefined ? {} : { instance: options.instance };
+  const mapped = options.floating ? [] : await coordinators.listAddresses(filter);
+  if (options.json && !options.floating) return terminal.json(mapped.map(addressJson));
+  const floating = await coordinators.listFloatingAddresses(filter);
+  if (options.json) terminal.json(floating.map(floatingJson));
+  else if (floating.length === 0 && !options.floating) terminal.lines(addressTable(mapped));
+  else terminal.lines([...(mapped.length === 0 ? [] : [...addressTable(mapped), [""]]), ...floatingTable(floating)]);
 }

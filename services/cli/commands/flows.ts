@@ -22,7 +22,7 @@ const tableRowsDefault = 1_000;
 export function registerFlows(program: Command, host: Host): void {
   addCommand(program, {
     usage: "flows",
-    summary: "list the open connections of a public address and the instances that own them",
+    summary: "list the open connections of a public or floating address and the instances that own them",
     details:
       "If the agent of an instance can't publish its connections, baton says so, and the list may lack some of them.",
     exitCodes: "1 failed, or the list is empty but connections may be missing",
@@ -32,7 +32,7 @@ export function registerFlows(program: Command, host: Host): void {
       { command: "baton flows 203.0.113.10 --json", what: "print all connections as JSON" },
     ],
   })
-    .argument("<address>", "public address", addressArgument)
+    .argument("<address>", "public or floating address", addressArgument)
     .option("--owner <instance>", "only connections that this instance owns")
     .option("--peer <address>", "only connections of this client", addressArgument)
     .option(
@@ -70,13 +70,18 @@ async function unknownInstances(
   address: IpAddress,
   owner: string | undefined,
 ): Promise<readonly string[]> {
-  const [instances, remaps] = await Promise.all([
+  const [instances, remaps, floating] = await Promise.all([
     coordinators.listInstances(),
     coordinators.listRemaps({ address, openOnly: true }),
+    coordinators.listFloatingAddresses(),
   ]);
-  const moving = new Set(remaps.flatMap(({ source, target }) => [source, target]));
+  const hosts = floating.find((view) => view.address === address)?.hosts ?? [];
+  const others = new Set([
+    ...remaps.flatMap(({ source, target }) => [source, target]),
+    ...hosts.map((host) => host.instance),
+  ]);
   return instances
-    .filter(({ name, addresses }) => (addresses.includes(address) || moving.has(name)) && (owner ?? name) === name)
+    .filter(({ name, addresses }) => (addresses.includes(address) || others.has(name)) && (owner ?? name) === name)
     .filter(({ flowsUnknown }) => flowsUnknown === true)
     .map(({ name, connected, troubles = [] }) => {
       const reason = connected ? (troubles[0] ?? "its agent can't publish them") : "its agent is not connected";

@@ -1,7 +1,7 @@
 /** Renders addresses, instances and gateways as tables and as JSON. */
 import type { Json } from "../../../src/api/json.ts";
 import { timeText } from "../../../src/api/json.ts";
-import type { AddressView, GatewayView, InstanceView } from "../../../src/api/views.ts";
+import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../src/api/views.ts";
 import { formatDuration } from "../duration.ts";
 import { table } from "./table.ts";
 import { type Line, paint, type Span } from "./text.ts";
@@ -35,6 +35,33 @@ export function addressTable(views: readonly AddressView[]): Line[] {
 
 function holderText({ instance, relay }: Pick<AddressView, "instance" | "relay">): string {
   return relay === undefined ? instance : `${instance} via ${relay}`;
+}
+
+export function floatingJson({ address, hosts }: FloatingAddressView): Json {
+  return {
+    address,
+    holders: holdersOf(hosts),
+    hosts: hosts.map((host) => ({ ...host, ownAddresses: [...host.ownAddresses] })),
+  };
+}
+
+export function floatingTable(views: readonly FloatingAddressView[]): Line[] {
+  if (views.length === 0)
+    return [["No floating addresses. Add one on each host: baton floating add ADDRESS --peer PEER"]];
+  const rows = views.map(({ address, hosts }) => [
+    address,
+    holdersOf(hosts).join(", ") || paint("not known", "yellow"),
+    hosts
+      .filter(({ connected, connectionsLeft }) => connected && connectionsLeft > 0)
+      .map(({ instance, connectionsLeft }) => `${connectionsLeft} at ${instance}`)
+      .join(", ") || "0",
+    hosts.map(({ instance, connected }) => (connected ? instance : `${instance} (offline)`)).join(", "),
+  ]);
+  return table(["FLOATING ADDRESS", "HOLDER", "CONNECTIONS LEFT", "HOSTS"], rows);
+}
+
+function holdersOf(hosts: FloatingAddressView["hosts"]): string[] {
+  return hosts.filter(({ connected, holds }) => connected && holds).map(({ instance }) => instance);
 }
 
 export function instanceJson(view: InstanceView): Json {

@@ -65,6 +65,7 @@ export class ClusterCalls {
       listAddresses: (query) => coordinator.listAddresses(query),
       addAddress: (request, by) => coordinator.addAddress(request, by),
       removeAddress: (address, by) => coordinator.removeAddress(address, by),
+      listFloatingAddresses: (instance) => coordinator.listFloatingAddresses(instance),
       listInstances: (query) => coordinator.listInstances(query),
       removeInstance: (name, by) => coordinator.removeInstance(name, by),
       listGateways: () => coordinator.listGateways(),

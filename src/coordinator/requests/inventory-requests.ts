@@ -42,6 +42,8 @@ export class InventoryRequests {
   addAddress(request: AddressRequest, by: string): Promise<Result<AddressView>> {
     return this.#turns.take(async () => {
       const { inventory, config } = this.#cluster;
+      const floating = this.#cluster.floating.refusal(request.address, "ADDRESS_EXISTS");
+      if (floating !== undefined) return reject(floating);
       const reserved = this.#cluster.reservedAt(request.instance);
       const plan = planAddress(inventory, request, reserved, config.publicPrefixes);
       if (!plan.ok) return reject(plan.error);
@@ -58,8 +60,12 @@ export class InventoryRequests {
   removeAddress(address: IpAddress, by: string): Promise<Result<void>> {
     return this.#turns.take(async () => {
       const addressRemaps = this.#cluster.addressRemaps(address);
-      if (addressRemaps === undefined)
-        return refuse("UNKNOWN_ADDRESS", `${address} is not mapped: run "baton addresses list" to see all addresses`);
+      if (addressRemaps === undefined) {
+        const message = `${address} is not mapped: run "baton addresses list" to see all addresses`;
+        return reject(
+          this.#cluster.floating.refusal(address, "UNKNOWN_ADDRESS") ?? { code: "UNKNOWN_ADDRESS", message },
+        );
+      }
       const open = this.#cluster.rememberedOf(address).find(({ record }) => !hasEnded(record));
       if (open !== undefined)
         return refuse(
@@ -162,9 +168,18 @@ export class InventoryRequests {
       ...(node?.lastSeenMs !== undefined && { lastSeenMs: node.lastSeenMs }),
       version,
       ...heldBackOf(node),
-      troubles: claims.troubles(name),
+      troubles: [...claims.troubles(name), ...this.#mappedFloating(name)],
       flowsUnknown: node?.connected !== true || this.#cluster.world.agents.get(name)?.status.flowsUnpublished === true,
     };
+  }
+
+  /** `baton floating add` asks no coordinator, so it can't refuse an address that is mapped. */
+  #mappedFloating(instance: string): readonly string[] {
+    const { floating, inventory } = this.#cluster;
+    return floating
+      .addressesOf(instance)
+      .filter((address) => inventory.addresses.has(address))
+      .map((address) => `its floating address ${address} is also mapped: run baton floating rm or baton addresses rm`);
   }
 
   /** Undefined if the address is not mapped. */

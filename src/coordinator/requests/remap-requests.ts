@@ -122,7 +122,9 @@ export class RemapRequests {
     );
     const { targetPrivate } = plan;
     const claim = targetPrivate && this.#cluster.claims.fault(request.target, targetPrivate);
-    const first = heldBack ?? claim;
+    const floating =
+      plan.source === "" ? this.#cluster.floating.refusal(request.address, "UNKNOWN_ADDRESS") : undefined;
+    const first = floating ?? heldBack ?? claim;
     if (first !== undefined) return { ...plan, refusals: [first, ...plan.refusals] };
     return { ...plan, ...(draft && { draft }) };
   }

@@ -25,6 +25,7 @@ import type { AgentFacts, GatewayFacts, World } from "../../remap/world.ts";
 import { type Content, FencedNode, type Leadership } from "../nodes/fenced-node.ts";
 import { endedRemapsMax } from "../store/stored-steps.ts";
 import { AddressIndex } from "./address-index.ts";
+import { FloatingIndex } from "./floating-index.ts";
 import { GatewayProjection } from "./gateway-projection.ts";
 import { HostClaims } from "./host-claims.ts";
 import { HostIndex } from "./host-index.ts";
@@ -37,6 +38,7 @@ const loadedAtOnce = 200;
 
 export class ClusterState implements Holdings {
   readonly config: ProjectionConfig;
+  readonly floating = new FloatingIndex();
   readonly #leadership: Leadership;
   readonly #nodes = new Map<string, FencedNode>();
   readonly #agents = new Map<string, AgentFacts>();
@@ -229,6 +231,7 @@ export class ClusterState implements Holdings {
         this.#nodes.delete(entry.name);
         this.#hosts.set(entry.name, undefined);
         this.#agents.delete(entry.name);
+        this.floating.set(entry.name, undefined);
         this.#gateways.delete(entry.name);
         return;
       default:
@@ -262,6 +265,7 @@ export class ClusterState implements Holdings {
     this.#hosts.set(node.name, node.kind === "agent" ? node.hello : undefined);
     if (node.kind === "agent") this.#agents.set(node.name, node.facts() as AgentFacts);
     else this.#gateways.set(node.name, node.facts() as GatewayFacts);
+    this.floating.set(node.name, this.#agents.get(node.name));
   }
 
   /** Updates the desired states of these agents first, then those of all gateways if `gateways` is true. */

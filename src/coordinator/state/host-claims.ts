@@ -48,7 +48,8 @@ export class HostClaims {
     const claims = agent.hello.privateAddresses.flatMap((own) => this.fault(instance, own)?.message ?? []);
     const { troubles = [], defaultHops = [] } = agent.status;
     const faults = agent.faults.map(({ message }) => message);
-    return [...new Set([...troubles, ...claims, ...faults, ...this.#strayHops(defaultHops)])];
+    const needsNoGateway = agent.status.floating !== undefined && (agent.applied?.addresses.length ?? 0) === 0;
+    return [...new Set([...troubles, ...claims, ...faults, ...(needsNoGateway ? [] : this.#strayHops(defaultHops))])];
   }
 
   #holdersOf(address: IpAddress): readonly string[] {

@@ -26,6 +26,7 @@ import type {
 import type {
   AddressView,
   BucketsSet,
+  FloatingAddressView,
   GatewayView,
   InstanceView,
   MemberView,
@@ -44,7 +45,7 @@ import { addressShardsFromProto, memberFromProto, shardFromProto } from "../code
 import { evacuationFromProto, planFromProto, queryToProto } from "../codec/evacuation-codec.ts";
 import { decode, readList, readName, readPresent } from "../codec/fields.ts";
 import { readFlow } from "../codec/flow-codec.ts";
-import { addressFromProto, gatewayFromProto, instanceFromProto } from "../codec/inventory-codec.ts";
+import { addressFromProto, floatingFromProto, gatewayFromProto, instanceFromProto } from "../codec/inventory-codec.ts";
 import { readLayout } from "../codec/layout-codec.ts";
 import { policyRequestToProto } from "../codec/policy-codec.ts";
 import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
@@ -55,6 +56,7 @@ import {
   type CallOptions,
   expectKnownOptions,
   isRefusedRepeat,
+  isUnknownCall,
   LeaderCalls,
   removed,
   throwFailedChange,
@@ -279,6 +281,23 @@ export class BatonClient implements Disposable {
   async removeAddress(address: string, options?: CallOptions): Promise<void> {
     const request = { address, requestedBy: this.#requestedBy };
     await removed(this.#calls.change(InventoryServiceClient, "removeAddress", request, options), "UNKNOWN_ADDRESS");
+  }
+
+  /**
+   * Addresses that other software moves, in the order of their numbers. `instance`: only those that this instance may hold.
+   * A coordinator of an earlier version knows none.
+   */
+  async listFloatingAddresses(
+    { instance = "" }: { readonly instance?: string } = {},
+    options?: CallOptions,
+  ): Promise<FloatingAddressView[]> {
+    try {
+      const answer = await this.#calls.ask(InventoryServiceClient, "listFloatingAddresses", { instance }, options);
+      return answer.addresses.map((address) => valid(floatingFromProto(address)));
+    } catch (error) {
+      if (isUnknownCall(error)) return [];
+      throw error;
+    }
   }
 
   async listInstances(options?: CallOptions): Promise<InstanceView[]> {

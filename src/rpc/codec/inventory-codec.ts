@@ -1,14 +1,15 @@
 /** Converts the addresses, instances and gateways of InventoryService to and from protobuf messages. */
 
 import type { Result } from "../../api/result.ts";
-import type { AddressView, GatewayView, InstanceView } from "../../api/views.ts";
+import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../api/views.ts";
 import { portsPerAddressMax } from "../../flow/port.ts";
 import type {
   Address as AddressMessage,
+  FloatingAddress as FloatingAddressMessage,
   Gateway as GatewayMessage,
   Instance as InstanceMessage,
 } from "../../gen/baton/v1/inventory.ts";
-import { addressesMax, addressesPerDeviceMax } from "../limits.ts";
+import { addressesMax, addressesPerDeviceMax, nodesMax } from "../limits.ts";
 import { decode, readAddress, readCount, readId, readList, readName, readText, readTroubles } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 
@@ -34,6 +35,32 @@ export function addressFromProto(message: AddressMessage): Result<AddressView, s
         ...(mapping.relay !== "" && { relay: readName(`${field}.relay`, mapping.relay) }),
       })),
     }),
+  }));
+}
+
+export function floatingToProto({ address, hosts }: FloatingAddressView): FloatingAddressMessage {
+  return {
+    address,
+    hosts: hosts.map((host) => ({
+      ...host,
+      connectionsLeft: BigInt(host.connectionsLeft),
+      ownAddresses: [...host.ownAddresses],
+    })),
+  };
+}
+
+export function floatingFromProto(message: FloatingAddressMessage): Result<FloatingAddressView, string> {
+  return decode(() => ({
+    address: readAddress("address", message.address),
+    hosts: readList("hosts", message.hosts, nodesMax, (host, field) => ({
+      instance: readName(`${field}.instance`, host.instance),
+      connected: host.connected,
+      holds: host.holds,
+      connectionsLeft: readCount(`${field}.connections_left`, host.connectionsLeft),
+      ownAddresses: readList(`${field}.own_addresses`, host.ownAddresses, addressesMax, (text, at) =>
+        readAddress(at, text),
+      ),
+    })),
   }));
 }
 

@@ -8,6 +8,7 @@ import { parseIpAddress, parsePrefix } from "../../flow/address.ts";
 import type {
   Device as DeviceMessage,
   DrainReport as DrainReportMessage,
+  FloatingReport as FloatingReportMessage,
   HostingReport as HostingReportMessage,
   LinkReport as LinkReportMessage,
   NodeFault as NodeFaultMessage,
@@ -17,6 +18,7 @@ import type {
 import type {
   Device,
   DrainReport,
+  FloatingReport,
   HookReport,
   HostingReport,
   LinkReport,
@@ -135,6 +137,11 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
     troubles: [...(status.troubles ?? [])],
     flowsUnpublished: status.flowsUnpublished ?? false,
     defaultHops: [...(status.defaultHops ?? [])],
+    floating: (status.floating ?? []).map((report) => ({
+      ...report,
+      connectionsLeft: BigInt(report.connectionsLeft),
+      peers: [...report.peers],
+    })),
   };
 }
 
@@ -169,7 +176,17 @@ export function statusFromProto(message: NodeStatusMessage): Result<NodeStatus, 
         readAddress(field, text),
       ),
     }),
+    ...(message.floating.length > 0 && { floating: readList("floating", message.floating, max, readFloating) }),
   }));
+}
+
+function readFloating(message: FloatingReportMessage, field: string): FloatingReport {
+  return {
+    address: readAddress(`${field}.address`, message.address),
+    holds: message.holds,
+    connectionsLeft: readCount(`${field}.connections_left`, message.connectionsLeft),
+    peers: readList(`${field}.peers`, message.peers, limits.addressesPerDeviceMax, (text, at) => readAddress(at, text)),
+  };
 }
 
 function readHosting(field: string, message: HostingReportMessage): HostingReport {

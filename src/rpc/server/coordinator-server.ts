@@ -16,7 +16,15 @@ import type {
 } from "../../api/requests.ts";
 import { keyInGroup } from "../../api/requests.ts";
 import type { Result } from "../../api/result.ts";
-import type { AddressView, BucketsSet, GatewayView, InstanceView, MemberView, ShardsView } from "../../api/views.ts";
+import type {
+  AddressView,
+  BucketsSet,
+  FloatingAddressView,
+  GatewayView,
+  InstanceView,
+  MemberView,
+  ShardsView,
+} from "../../api/views.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { shardsMax } from "../../flow/events.ts";
 import { bucketsMax } from "../../flow/layout.ts";
@@ -44,7 +52,7 @@ import {
   readName,
   readText,
 } from "../codec/fields.ts";
-import { addressToProto, gatewayToProto, instanceToProto } from "../codec/inventory-codec.ts";
+import { addressToProto, floatingToProto, gatewayToProto, instanceToProto } from "../codec/inventory-codec.ts";
 import { layoutToProto } from "../codec/layout-codec.ts";
 import { readPolicy } from "../codec/policy-codec.ts";
 import { previewToProto, readIdempotencyKey, remapToProto } from "../codec/remap-codec.ts";
@@ -68,6 +76,8 @@ export interface CoordinatorApi {
   listAddresses(query: AddressQuery): Promise<Result<Page<AddressView>>>;
   addAddress(asked: AddressRequest, requestedBy: string): Promise<Result<AddressView>>;
   removeAddress(address: IpAddress, requestedBy: string): Promise<Result<void>>;
+  /** `instance`: only addresses that it may hold; empty: all. */
+  listFloatingAddresses(instance: string): Promise<Result<readonly FloatingAddressView[]>>;
   listInstances(query: PageQuery): Promise<Result<Page<InstanceView>>>;
   removeInstance(name: string, requestedBy: string): Promise<Result<void>>;
   listGateways(): Promise<Result<readonly GatewayView[]>>;
@@ -200,6 +210,11 @@ function inventoryService(api: CoordinatorApi, onBug: OnBug): Service {
         }),
         ({ address, by }) => api.removeAddress(address, by),
         empty,
+      ),
+      listFloatingAddresses: answer(
+        ({ instance }: { instance: string }) => (instance === "" ? "" : readName("instance", instance)),
+        (instance) => api.listFloatingAddresses(instance),
+        (list) => ({ addresses: list.map(floatingToProto) }),
       ),
       listInstances: answer(
         (page: ListInstancesRequest) => readPage(page, nodesMax),

@@ -56,6 +56,25 @@ describe("list commands", () => {
     );
   });
 
+  it("show floating addresses in a second table, and in JSON only on request", async () => {
+    const host = { connected: true, holds: false, connectionsLeft: 0, ownAddresses: [] };
+    const hosts = [
+      { ...host, instance: "lb1", connectionsLeft: 31 },
+      { ...host, instance: "lb2", holds: true },
+      { ...host, instance: "lb3", holds: true, connected: false },
+    ];
+    await using setup = await setUp({ floating: [{ address: ip("10.0.1.100"), hosts }] });
+    expect(lines((await baton(["addresses"], setup.env)).out).slice(1)).toEqual([
+      "203.0.113.10  vm-a      10.77.0.11           1",
+      "FLOATING ADDRESS  HOLDER  CONNECTIONS LEFT  HOSTS",
+      "10.0.1.100        lb2     31 at lb1         lb1, lb2, lb3 (offline)",
+    ]);
+    expect(JSON.parse((await baton(["addresses", "--json"], setup.env)).out)).toMatchObject([{ address }]);
+    expect(JSON.parse((await baton(["addresses", "--floating", "--json"], setup.env)).out)).toEqual([
+      { address: "10.0.1.100", holders: ["lb2"], hosts },
+    ]);
+  });
+
   it("list instances, gateways, members, shards and remaps", async () => {
     await using setup = await setUp();
     const ids = async (...args: string[]) => JSON.parse((await baton([...args, "--json"], setup.env)).out) as object[];

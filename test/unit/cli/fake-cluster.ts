@@ -3,7 +3,7 @@
 import type { DetailedError } from "../../../src/api/error.ts";
 import type { Remap, RemapPreview } from "../../../src/api/remap.ts";
 import type { Result } from "../../../src/api/result.ts";
-import type { InstanceView } from "../../../src/api/views.ts";
+import type { FloatingAddressView, InstanceView } from "../../../src/api/views.ts";
 import { parseIpAddress } from "../../../src/flow/address.ts";
 import type { Flow } from "../../../src/flow/flow.ts";
 import { ClusterServiceService, type MoveShardRequest } from "../../../src/gen/baton/v1/cluster.ts";
@@ -12,13 +12,19 @@ import { type CreateRemapRequest, RemapServiceService } from "../../../src/gen/b
 import { type ListFlowsRequest, TrackerServiceService } from "../../../src/gen/baton/v1/tracker.ts";
 import { addressShardsToProto, memberToProto, shardToProto } from "../../../src/rpc/codec/cluster-codec.ts";
 import { flowToProto } from "../../../src/rpc/codec/flow-codec.ts";
-import { addressToProto, gatewayToProto, instanceToProto } from "../../../src/rpc/codec/inventory-codec.ts";
+import {
+  addressToProto,
+  floatingToProto,
+  gatewayToProto,
+  instanceToProto,
+} from "../../../src/rpc/codec/inventory-codec.ts";
 import { previewToProto, remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
 import { type CallContext, Refusal, streamHandler, unaryHandler } from "../../../src/rpc/server/handler.ts";
 import { type GrpcServer, serveGrpc } from "../../../src/rpc/server/server.ts";
 import { freshRemap, ip, startMs } from "../rpc/remap-samples.ts";
 
 export interface FakeCluster {
+  readonly floating?: readonly FloatingAddressView[];
   /** Errors that calls return, by the name of the method. */
   readonly refuse?: Readonly<Record<string, DetailedError>>;
   /** Remaps that a watch sends, in order. The watch then stays open unless the last remap has ended. */
@@ -119,7 +125,7 @@ function remapMethods(fake: FakeCluster, unary: Unary, asked: Asked[], bugs: unk
   };
 }
 
-function inventoryMethods({ holder = "vm-a", instance: more }: FakeCluster, unary: Unary) {
+function inventoryMethods({ holder = "vm-a", instance: more, floating }: FakeCluster, unary: Unary) {
   const address = { address: ip("203.0.113.10"), instance: holder, private: ip("10.77.0.11"), generation: 1n };
   const instance = {
     name: "vm-a",
@@ -138,6 +144,10 @@ function inventoryMethods({ holder = "vm-a", instance: more }: FakeCluster, unar
         instance: request.instance,
       }),
     ),
+    // A coordinator of an earlier version lacks the call.
+    ...(floating && {
+      listFloatingAddresses: unary("listFloatingAddresses", () => ({ addresses: floating.map(floatingToProto) })),
+    }),
     removeAddress: unary("removeAddress", () => ({})),
     listInstances: unary("listInstances", () => ({ instances: [instanceToProto(instance)], nextPageToken: "" })),
     removeInstance: unary("removeInstance", () => ({})),

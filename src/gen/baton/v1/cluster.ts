@@ -70,6 +70,16 @@ import { BucketLayout } from "./flow.ts";
  *
  * These events are best effort and may be missing from the stream. ListShards returns the current state.
  *
+ * An agent publishes an event when its host begins to hold a floating address:
+ *
+ *   {"event": "floating-moved", "at": "2026-01-31T12:00:00.000Z", "address": "10.0.1.100", "to": "lb2",
+ *     "from": "lb1", "fromAddress": "10.0.1.11"}
+ *
+ * - "fromAddress" is the peer that held the address last; it is omitted if the agent knows of none. "from" is its name;
+ *   it is also omitted if the agent knows no instance with that address.
+ * - The agent repeats an event until NATS has stored it, so events of different hosts may be late and out of order.
+ *   "at" is the time of the move by the clock of "to". A move to a host whose agent does not run has no event.
+ *
  * Subscribers should ignore events and fields that they don't know.
  */
 

@@ -58,6 +58,33 @@ export interface ListAddressesResponse {
   nextPageToken: string;
 }
 
+export interface FloatingAddress {
+  address: string;
+  /** The instances that have the address in their configuration, by name. */
+  hosts: FloatingHost[];
+}
+
+export interface FloatingHost {
+  instance: string;
+  /** False: the other fields are from the agent's last report, and may be outdated. */
+  connected: boolean;
+  /** The instance has the address, and accepts its new connections. With ECMP several do. */
+  holds: boolean;
+  /** Connections and UDP flows that are left at an instance that does not hold the address. */
+  connectionsLeft: bigint;
+  /** Addresses of the instance that the other hosts have among their peers. */
+  ownAddresses: string[];
+}
+
+export interface ListFloatingAddressesRequest {
+  /** Only addresses that this instance may hold; empty: all. */
+  instance: string;
+}
+
+export interface ListFloatingAddressesResponse {
+  addresses: FloatingAddress[];
+}
+
 export interface AddAddressRequest {
   address: string;
   instance: string;
@@ -516,6 +543,293 @@ export const ListAddressesResponse: MessageFns<ListAddressesResponse> = {
     const message = createBaseListAddressesResponse();
     message.addresses = object.addresses?.map((e) => Address.fromPartial(e)) || [];
     message.nextPageToken = object.nextPageToken ?? "";
+    return message;
+  },
+};
+
+function createBaseFloatingAddress(): FloatingAddress {
+  return { address: "", hosts: [] };
+}
+
+export const FloatingAddress: MessageFns<FloatingAddress> = {
+  encode(message: FloatingAddress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    for (const v of message.hosts) {
+      FloatingHost.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FloatingAddress {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFloatingAddress();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.hosts.push(FloatingHost.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<FloatingAddress>, I>>(base?: I): FloatingAddress {
+    return FloatingAddress.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<FloatingAddress>, I>>(object: I): FloatingAddress {
+    const message = createBaseFloatingAddress();
+    message.address = object.address ?? "";
+    message.hosts = object.hosts?.map((e) => FloatingHost.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseFloatingHost(): FloatingHost {
+  return { instance: "", connected: false, holds: false, connectionsLeft: 0n, ownAddresses: [] };
+}
+
+export const FloatingHost: MessageFns<FloatingHost> = {
+  encode(message: FloatingHost, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.instance !== "") {
+      writer.uint32(10).string(message.instance);
+    }
+    if (message.connected !== false) {
+      writer.uint32(16).bool(message.connected);
+    }
+    if (message.holds !== false) {
+      writer.uint32(24).bool(message.holds);
+    }
+    if (message.connectionsLeft !== 0n) {
+      if (BigInt.asUintN(64, message.connectionsLeft) !== message.connectionsLeft) {
+        throw new globalThis.Error("value provided for field message.connectionsLeft of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.connectionsLeft);
+    }
+    for (const v of message.ownAddresses) {
+      writer.uint32(42).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FloatingHost {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFloatingHost();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.instance = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.connected = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.holds = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.connectionsLeft = reader.uint64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.ownAddresses.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<FloatingHost>, I>>(base?: I): FloatingHost {
+    return FloatingHost.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<FloatingHost>, I>>(object: I): FloatingHost {
+    const message = createBaseFloatingHost();
+    message.instance = object.instance ?? "";
+    message.connected = object.connected ?? false;
+    message.holds = object.holds ?? false;
+    message.connectionsLeft = (object.connectionsLeft !== undefined && object.connectionsLeft !== null)
+      ? BigInt(object.connectionsLeft)
+      : 0n;
+    message.ownAddresses = object.ownAddresses?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseListFloatingAddressesRequest(): ListFloatingAddressesRequest {
+  return { instance: "" };
+}
+
+export const ListFloatingAddressesRequest: MessageFns<ListFloatingAddressesRequest> = {
+  encode(message: ListFloatingAddressesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.instance !== "") {
+      writer.uint32(10).string(message.instance);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListFloatingAddressesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListFloatingAddressesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.instance = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ListFloatingAddressesRequest>, I>>(base?: I): ListFloatingAddressesRequest {
+    return ListFloatingAddressesRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ListFloatingAddressesRequest>, I>>(object: I): ListFloatingAddressesRequest {
+    const message = createBaseListFloatingAddressesRequest();
+    message.instance = object.instance ?? "";
+    return message;
+  },
+};
+
+function createBaseListFloatingAddressesResponse(): ListFloatingAddressesResponse {
+  return { addresses: [] };
+}
+
+export const ListFloatingAddressesResponse: MessageFns<ListFloatingAddressesResponse> = {
+  encode(message: ListFloatingAddressesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.addresses) {
+      FloatingAddress.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListFloatingAddressesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListFloatingAddressesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.addresses.push(FloatingAddress.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ListFloatingAddressesResponse>, I>>(base?: I): ListFloatingAddressesResponse {
+    return ListFloatingAddressesResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ListFloatingAddressesResponse>, I>>(
+    object: I,
+  ): ListFloatingAddressesResponse {
+    const message = createBaseListFloatingAddressesResponse();
+    message.addresses = object.addresses?.map((e) => FloatingAddress.fromPartial(e)) || [];
     return message;
   },
 };
@@ -1614,6 +1928,21 @@ export const InventoryServiceService = {
       Buffer.from(RemoveAddressResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RemoveAddressResponse => RemoveAddressResponse.decode(value),
   },
+  /**
+   * Addresses that other software moves between instances, as their agents report them. ListAddresses has none of them.
+   * A new leader lists an instance when its agent has connected.
+   */
+  listFloatingAddresses: {
+    path: "/baton.v1.InventoryService/ListFloatingAddresses" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListFloatingAddressesRequest): Buffer =>
+      Buffer.from(ListFloatingAddressesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListFloatingAddressesRequest => ListFloatingAddressesRequest.decode(value),
+    responseSerialize: (value: ListFloatingAddressesResponse): Buffer =>
+      Buffer.from(ListFloatingAddressesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListFloatingAddressesResponse => ListFloatingAddressesResponse.decode(value),
+  },
   listInstances: {
     path: "/baton.v1.InventoryService/ListInstances" as const,
     requestStream: false as const,
@@ -1679,6 +2008,11 @@ export interface InventoryServiceServer extends UntypedServiceImplementation {
   addAddress: handleUnaryCall<AddAddressRequest, Address>;
   /** Refused while a remap of the address has not ended. */
   removeAddress: handleUnaryCall<RemoveAddressRequest, RemoveAddressResponse>;
+  /**
+   * Addresses that other software moves between instances, as their agents report them. ListAddresses has none of them.
+   * A new leader lists an instance when its agent has connected.
+   */
+  listFloatingAddresses: handleUnaryCall<ListFloatingAddressesRequest, ListFloatingAddressesResponse>;
   listInstances: handleUnaryCall<ListInstancesRequest, ListInstancesResponse>;
   /** Removes a dead instance, so that nothing waits for it any more. Refused while an address is mapped to it. */
   removeInstance: handleUnaryCall<RemoveInstanceRequest, RemoveInstanceResponse>;
@@ -1740,6 +2074,25 @@ export interface InventoryServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RemoveAddressResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Addresses that other software moves between instances, as their agents report them. ListAddresses has none of them.
+   * A new leader lists an instance when its agent has connected.
+   */
+  listFloatingAddresses(
+    request: ListFloatingAddressesRequest,
+    callback: (error: ServiceError | null, response: ListFloatingAddressesResponse) => void,
+  ): ClientUnaryCall;
+  listFloatingAddresses(
+    request: ListFloatingAddressesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListFloatingAddressesResponse) => void,
+  ): ClientUnaryCall;
+  listFloatingAddresses(
+    request: ListFloatingAddressesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListFloatingAddressesResponse) => void,
   ): ClientUnaryCall;
   listInstances(
     request: ListInstancesRequest,

@@ -402,6 +402,19 @@ export interface NodeStatus {
   flowsUnpublished: boolean;
   /** Next hops of the host's IPv4 default routes. Agents only; empty: not known. */
   defaultHops: string[];
+  /** The floating addresses in the agent's configuration. Agents only. */
+  floating: FloatingReport[];
+}
+
+/** What a host has of an address that other software moves. */
+export interface FloatingReport {
+  address: string;
+  /** The host has the address, and accepts its new connections. */
+  holds: boolean;
+  /** Connections and UDP flows that are left at a host that does not hold the address. */
+  connectionsLeft: bigint;
+  /** Own addresses of the other hosts that may hold it. */
+  peers: string[];
 }
 
 /** The tracker that an agent may run beside itself. */
@@ -2732,6 +2745,7 @@ function createBaseNodeStatus(): NodeStatus {
     troubles: [],
     flowsUnpublished: false,
     defaultHops: [],
+    floating: [],
   };
 }
 
@@ -2775,6 +2789,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.defaultHops) {
       writer.uint32(106).string(v!);
+    }
+    for (const v of message.floating) {
+      FloatingReport.encode(v!, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -2896,6 +2913,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.defaultHops.push(reader.string());
             continue;
           }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.floating.push(FloatingReport.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2930,6 +2955,103 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.troubles = object.troubles?.map((e) => e) || [];
     message.flowsUnpublished = object.flowsUnpublished ?? false;
     message.defaultHops = object.defaultHops?.map((e) => e) || [];
+    message.floating = object.floating?.map((e) => FloatingReport.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseFloatingReport(): FloatingReport {
+  return { address: "", holds: false, connectionsLeft: 0n, peers: [] };
+}
+
+export const FloatingReport: MessageFns<FloatingReport> = {
+  encode(message: FloatingReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.holds !== false) {
+      writer.uint32(16).bool(message.holds);
+    }
+    if (message.connectionsLeft !== 0n) {
+      if (BigInt.asUintN(64, message.connectionsLeft) !== message.connectionsLeft) {
+        throw new globalThis.Error("value provided for field message.connectionsLeft of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.connectionsLeft);
+    }
+    for (const v of message.peers) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FloatingReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFloatingReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.holds = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.connectionsLeft = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.peers.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<FloatingReport>, I>>(base?: I): FloatingReport {
+    return FloatingReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<FloatingReport>, I>>(object: I): FloatingReport {
+    const message = createBaseFloatingReport();
+    message.address = object.address ?? "";
+    message.holds = object.holds ?? false;
+    message.connectionsLeft = (object.connectionsLeft !== undefined && object.connectionsLeft !== null)
+      ? BigInt(object.connectionsLeft)
+      : 0n;
+    message.peers = object.peers?.map((e) => e) || [];
     return message;
   },
 };
