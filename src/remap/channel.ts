@@ -54,7 +54,7 @@ type Tunnel = Exclude<ChannelKind, "direct">;
  * for gre a header with a key (RFC 2890), for wireguard UDP header, message header and authentication tag. OpenSSH sends
  * packets over TCP, which divides them as needed.
  */
-const overheadBytes: Readonly<Record<Tunnel, Readonly<Record<AddressFamily, number>>>> = {
+export const overheadBytes: Readonly<Record<Tunnel, Readonly<Record<AddressFamily, number>>>> = {
   vxlan: { 4: 50, 6: 70 },
   gre: { 4: 28, 6: 48 },
   ipip: { 4: 20, 6: 40 },

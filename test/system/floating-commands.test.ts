@@ -3,7 +3,8 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { repositoryRoot } from "../check/files.ts";
-import { Lan, withinMs } from "./floating/lan.ts";
+import { Lan } from "./floating/lan.ts";
+import { withinMs } from "./floating/site.ts";
 import { Traffic } from "./floating/traffic.ts";
 import { until } from "./lab-fixture.ts";
 
@@ -76,7 +77,6 @@ describe("baton floating", { timeout: 180_000 }, () => {
     const refusals = [
       [lan.own("lb1"), lan.own("lb2"), 3, "only address on the network"],
       [lan.address, lan.own("lb1"), 3, "an address of this host"],
-      [lan.address, "10.9.9.9", 3, "on no network of this host"],
       [lan.address, "2001:db8::1", 2, "peers with IPv4 addresses"],
     ] as const;
     for (const [address, peer, code, text] of refusals)

@@ -1,6 +1,7 @@
 /** A floating address that is moved with `ip`, under live connections. */
 import { describe, expect, it } from "vitest";
-import { Lan, withinMs } from "./floating/lan.ts";
+import { Lan } from "./floating/lan.ts";
+import { withinMs } from "./floating/site.ts";
 import { Traffic } from "./floating/traffic.ts";
 import { until } from "./lab-fixture.ts";
 import { expectWhole } from "./live-remap.ts";

@@ -1,11 +1,15 @@
 /** `baton floating`: addresses that other software moves between this host and its peers. These commands need no cluster. */
 import { type Command, InvalidArgumentError } from "commander";
+import type { ChannelSettings } from "../../../src/dataplane/floating/layout.ts";
+import { tunnelKinds } from "../../../src/dataplane/floating/tunnel.ts";
 import { type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
 import { action, addGroup, type CommandText, durationArgument, type Host, removeAliases } from "../command.ts";
 import type { RemoveOptions } from "../floating/edit.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
 import type { WaitOptions } from "../floating/wait.ts";
 import { choice } from "../policy-options.ts";
+
+type AddOptions = FloatingOptions & ChannelSettings & { readonly peer: readonly IpAddress[] };
 
 export function registerFloating(program: Command, host: Host): void {
   const { shell } = host;
@@ -37,20 +41,17 @@ export function registerFloating(program: Command, host: Host): void {
     action(host, async (options: FloatingOptions) => (await import("../floating/list.ts")).list(shell, options)),
   );
 
-  command({
-    usage: "add",
-    summary: "add a floating address, or replace its peers, and start the agent",
-    examples: [{ command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "10.0.1.12 is the other host" }],
-  })
+  withPeerOptions(
+    command({
+      usage: "add",
+      summary: "add a floating address, or replace its peers, and start the agent",
+      examples: [{ command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "10.0.1.12 is the other host" }],
+    }),
+  )
     .argument("<address>", "the address that moves", floatingArgument)
-    .requiredOption(
-      "--peer <addresses>",
-      "own address of each other host that may hold it, separated by commas",
-      peersArgument,
-    )
     .action(
-      action(host, async (address: IpAddress, options: FloatingOptions & { readonly peer: readonly IpAddress[] }) =>
-        (await import("../floating/edit.ts")).add(shell, { address, peers: options.peer }, options),
+      action(host, async (address: IpAddress, { peer: peers, channel, return: way, local, ...options }: AddOptions) =>
+        (await import("../floating/edit.ts")).add(shell, { address, peers, channel, return: way, local }, options),
       ),
     );
 
@@ -91,6 +92,33 @@ export function registerFloating(program: Command, host: Host): void {
       action(host, async (address: IpAddress, options: RemoveOptions) =>
         (await import("../floating/edit.ts")).remove(shell, address, options),
       ),
+    );
+}
+
+function withPeerOptions(command: Command): Command {
+  return command
+    .requiredOption(
+      "--peer <addresses>",
+      "own address of each other host that may hold it, separated by commas",
+      peersArgument,
+    )
+    .addOption(
+      choice("--channel <kind>", "how packets reach the peers (default: direct on one segment, otherwise vxlan)", [
+        "auto",
+        "direct",
+        ...tunnelKinds,
+      ]),
+    )
+    .addOption(
+      choice("--return <way>", "replies take the tunnel to the holder (channel, the default), or not (direct)", [
+        "channel",
+        "direct",
+      ]),
+    )
+    .option(
+      "--local <address>",
+      "the address by which the peers know this host (default: by the route)",
+      floatingArgument,
     );
 }
 

@@ -1,16 +1,19 @@
 /** `baton floating add` and `baton floating rm`: change the agent's configuration, and start or stop the agent. */
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+
+import { randomBytes } from "node:crypto";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { Document, isSeq, parseDocument } from "yaml";
 import { Census, countOf } from "../../../src/agent/floating/census.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../../src/agent/floating/config.ts";
+import { readHostNetwork } from "../../../src/agent/floating/peers.ts";
 import { removeFloating, sysctlFile } from "../../../src/agent/floating/removal.ts";
-import { segmentOf } from "../../../src/agent/floating/segments.ts";
 import { surveyPeers } from "../../../src/agent/floating/survey.ts";
-import type { FloatingAddress } from "../../../src/dataplane/floating/layout.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { listDevices } from "../../../src/kernel/devices/device.ts";
+import { settingsOf, wayTo } from "../../../src/agent/floating/ways.ts";
+import type { ChannelSettings, FloatingAddress, Way } from "../../../src/dataplane/floating/layout.ts";
+import { tunnelTraffic } from "../../../src/dataplane/floating/tunnel.ts";
+import { familyOf, type IpAddress } from "../../../src/flow/address.ts";
 import { claimHost } from "../../../src/kernel/host-claim.ts";
 import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
 import { SavedSysctls } from "../../../src/kernel/sysctl.ts";
@@ -23,25 +26,48 @@ import { hostFiles, prepareFiles, restartAgent, stopAgent } from "../setup/host-
 import type { Shell } from "../shell.ts";
 import { agentFile, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
 
-export function add(shell: Shell, entry: FloatingAddress, options: FloatingOptions): ExitCode {
+export function add(shell: Shell, wanted: FloatingAddress, options: FloatingOptions): ExitCode {
+  const keyFile = join(hostFiles(options.directory).configuration, "floating.key");
+  const entry = wanted.channel === "wireguard" ? { ...wanted, keyFile } : wanted;
   const config = readFloating(options);
   const others = (config?.floating ?? []).filter(({ address }) => address !== entry.address);
   const document = config === undefined ? newDocument(options) : without(entry.address, config, options);
   document.addIn(["floating"], document.createNode(entry, { flow: true }));
   const text = validText(document, options);
   using routes = openRouteSocket();
-  const devices = listDevices(routes);
-  const locals = entry.peers.map((peer) => {
-    const segment = segmentOf(peer, [...others, entry], devices);
-    if (!segment.ok) throw new CommandFailed(exitCodes.refused, segment.error.found, segment.error.next);
-    return segment.value.local;
+  const [host, addresses] = [readHostNetwork(routes), [...others, entry]];
+  const ways = entry.peers.map((peer) => {
+    const way = wayTo(peer, addresses, host);
+    if (!way.ok) throw new CommandFailed(exitCodes.refused, way.error.found, way.error.next);
+    return way.value;
   });
   prepareFiles(hostFiles(options.directory));
-  const atPeers = entry.peers.map((peer, index) => {
-    const peers = [locals[index], ...entry.peers.filter((other) => other !== peer)];
-    return `On ${peer}, if you have not yet: baton floating add ${entry.address} --peer ${peers.join(",")}`;
-  });
-  return apply(shell, text, options, { added: entry.address }, atPeers);
+  const hasNewKey = entry.keyFile !== undefined && !existsSync(keyFile);
+  if (hasNewKey) writeFileSync(keyFile, `${randomBytes(32).toString("base64")}\n`, { mode: 0o600 });
+  return apply(shell, text, options, { added: entry.address }, [
+    ...(hasNewKey ? [`Wrote the secret ${keyFile}. Copy it to each peer before you run the command there.`] : []),
+    ...ways.flatMap((way) => stepsAtPeer(way, entry, settingsOf(way.address, addresses))),
+  ]);
+}
+
+function stepsAtPeer(
+  { address: peer, local, tunnel }: Way,
+  entry: FloatingAddress,
+  settings: ChannelSettings,
+): string[] {
+  const options = [
+    `--peer ${[local, ...entry.peers.filter((other) => other !== peer)].join(",")}`,
+    ...(settings.channel === undefined ? [] : [`--channel ${settings.channel}`]),
+    ...(settings.return === undefined ? [] : [`--return ${settings.return}`]),
+    ...(tunnel === undefined ? [] : [`--local ${peer}`]),
+  ];
+  const open =
+    tunnel &&
+    `Packets reach ${peer} through a ${tunnel.kind} tunnel. Both firewalls must accept ${tunnelTraffic(tunnel, familyOf(peer))}.`;
+  return [
+    ...(open ? [open] : []),
+    `On ${peer}, if you have not yet: baton floating add ${entry.address} ${options.join(" ")}`,
+  ];
 }
 
 export interface RemoveOptions extends FloatingOptions {

@@ -2,22 +2,19 @@
  * The agent for floating addresses. The kernel decides about every packet without it. The agent keeps the rules in place, and
  * tells the peers its role for each address.
  */
-import { type FloatingLayout, type Peer, peersOf, sharedWith } from "../../dataplane/floating/layout.ts";
-import { buildReport } from "../../dataplane/floating/reports.ts";
+import { type FloatingLayout, peersOf } from "../../dataplane/floating/layout.ts";
 import { defaultMarks, markLayout } from "../../dataplane/nft/mark.ts";
 import type { IpAddress } from "../../flow/address.ts";
-import { listDevices } from "../../kernel/devices/device.ts";
 import { othersNeedTracking } from "../../kernel/nftables/tracking-rules.ts";
-import { findNeighbour, resolveNeighbour } from "../../kernel/routing/neighbour.ts";
 import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
-import { RawIpSocket } from "../../kernel/sockets/raw-socket.ts";
 import type { SavedSysctls } from "../../kernel/sysctl.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
+import { preparePeers } from "./peers.ts";
+import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
 import { applyRouting, floatingSysctls } from "./routing.ts";
-import { segmentOf } from "./segments.ts";
 import { surveyPeers, troublesOf } from "./survey.ts";
 import { FloatingTables } from "./tables.ts";
 
@@ -26,13 +23,18 @@ export const tickMs = 50;
 /** Ticks between reports, between counts of a drain, and between complete checks of the kernel. */
 const every = { report: 10, count: 20, check: 40 } as const;
 
+export interface FloatingSettings extends Pick<FloatingConfig, "floating" | "udpIdleMs" | "markMask"> {
+  /** The caller fills each peer's set of owned flows. */
+  readonly hasOwnerSets?: boolean;
+}
+
 export class FloatingAgent implements Disposable {
   readonly #resources = new DisposableStack();
   readonly census = this.#resources.use(new Census());
   readonly #tables = this.#resources.use(new FloatingTables(this.census.netfilter));
   readonly #events = this.#resources.use(new RoutingEvents());
-  readonly #socket = this.#resources.use(new RawIpSocket());
-  readonly #config: FloatingConfig;
+  readonly #reporter = this.#resources.use(new Reporter(this.census));
+  readonly #config: FloatingSettings;
   readonly #sysctls: SavedSysctls;
   readonly #log: Logger;
   readonly roles: Roles;
@@ -41,10 +43,11 @@ export class FloatingAgent implements Disposable {
   #ticks = 0;
   /** Why the last tick has failed. */
   #fault: string | undefined;
+  #tunnelFaults: readonly string[] = [];
   #logged: readonly string[] = [];
 
   /** Writes the rules. @throws KernelError, or Error with nft's message */
-  constructor(config: FloatingConfig, sysctls: SavedSysctls, log: Logger) {
+  constructor(config: FloatingSettings, sysctls: SavedSysctls, log: Logger) {
     this.#config = config;
     this.#sysctls = sysctls;
     this.#log = log;
@@ -58,6 +61,7 @@ export class FloatingAgent implements Disposable {
     const ofPeers = troublesOf(surveyPeers(this.census, this.#config.floating));
     return [
       ...(this.#fault === undefined ? [] : [this.#fault]),
+      ...this.#tunnelFaults,
       ...ofPeers.map(({ found, next }) => `${found}: ${next}`),
     ];
   }
@@ -87,15 +91,18 @@ export class FloatingAgent implements Disposable {
   }
 
   #reconcile(isDamaged: boolean): void {
-    const { floating: addresses, udpIdleMs, markMask } = this.#config;
+    const { floating: addresses, udpIdleMs, markMask, hasOwnerSets = false } = this.#config;
+    const { peers, faults } = preparePeers(this.census.routes, addresses, this.#layout?.peers ?? []);
+    this.#tunnelFaults = faults;
     // A firewall that reloads its rules tracks nothing for a moment.
     const isTracking = this.#layout?.isTracking === true || othersNeedTracking(this.census.netfilter);
     const layout = {
       addresses,
-      peers: this.#peers(),
+      peers,
       marks: markLayout(markMask) ?? defaultMarks,
       udpIdleMs,
       isTracking,
+      hasOwnerSets,
     };
     applyRouting(this.census.routes, layout);
     this.#sysctls.apply(floatingSysctls(layout));
@@ -114,20 +121,6 @@ export class FloatingAgent implements Disposable {
     this.#fault = undefined;
   }
 
-  /** A peer that does not answer keeps its last link-layer address. */
-  #peers(): Peer[] {
-    const { routes } = this.census;
-    const devices = listDevices(routes);
-    return peersOf(this.#config.floating).flatMap((address) => {
-      const segment = segmentOf(address, this.#config.floating, devices);
-      if (!segment.ok) return [];
-      const linkAddress = resolveNeighbour(routes, segment.value)
-        ? findNeighbour(routes, segment.value)?.linkAddress
-        : this.#layout?.peers.find((peer) => peer.address === address)?.linkAddress;
-      return linkAddress ? [{ ...segment.value, linkAddress }] : [];
-    });
-  }
-
   #updateRoles(mayHaveHeld: boolean): void {
     const changed = this.roles.update(mayHaveHeld);
     this.#report(changed);
@@ -135,18 +128,8 @@ export class FloatingAgent implements Disposable {
       this.#log.info({ address, role: this.roles.of(address), left: this.roles.left(address) }, "the role has changed");
   }
 
-  /** Each peer also gets one report of full size. The network may refuse a packet, which the missing answer shows. */
   #report(addresses: readonly IpAddress[]): void {
-    const wanted = new Set(addresses);
-    for (const [index, peer] of (this.#layout?.peers ?? []).entries()) {
-      const shared = sharedWith(peer.address, this.#config.floating).filter((address) => wanted.has(address));
-      const reports = [...shared, ...shared.slice(0, 1)].map((address, at) => ({
-        address,
-        role: this.roles.of(address),
-        isFullSize: at === shared.length,
-      }));
-      for (const report of reports) this.#socket.send(buildReport(report, peer, index), peer.address);
-    }
+    if (this.#layout !== undefined) this.#reporter.send(this.#layout, addresses, (address) => this.roles.of(address));
   }
 
   #logTroubles(): void {

@@ -5,6 +5,7 @@ import { removeGate } from "../../dataplane/nft/boot-gate.ts";
 import { defaultMarks } from "../../dataplane/nft/mark.ts";
 import { addressFamilies, familyOf } from "../../flow/address.ts";
 import { deleteConntrack } from "../../kernel/conntrack/conntrack.ts";
+import { listDevices } from "../../kernel/devices/device.ts";
 import { Nftables } from "../../kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../../kernel/routing/rtnetlink.ts";
 import { destroyTcpSocket } from "../../kernel/sockets/sock-diag.ts";
@@ -13,8 +14,10 @@ import type { Census, Connections } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
 import { applyRouting } from "./routing.ts";
 import { removeTable, udpElement } from "./tables.ts";
+import { removeTunnels } from "./tunnels.ts";
 
-export const sysctlFile = ({ stateDirectory }: FloatingConfig): string => join(stateDirectory, "sysctls.json");
+export const sysctlFile = ({ stateDirectory }: Pick<FloatingConfig, "stateDirectory">): string =>
+  join(stateDirectory, "floating-sysctls.json");
 
 /** Resets the sockets. Other clients reach the holder with their next packet. Returns false if the kernel can't reset. */
 export function cutConnections(census: Census, { sockets, translated, udp }: Connections): boolean {
@@ -34,7 +37,8 @@ export function removeFloating(sysctls: SavedSysctls): void {
   using nftables = new Nftables();
   using routes = openRouteSocket();
   run(nftables, addressFamilies.map(removeTable).join("") + removeGate);
-  applyRouting(routes, { addresses: [], marks: defaultMarks });
+  applyRouting(routes, { addresses: [], peers: [], marks: defaultMarks });
+  removeTunnels(routes, listDevices(routes), []);
   sysctls.restore();
 }
 

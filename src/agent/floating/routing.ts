@@ -1,7 +1,13 @@
 /** The device, routes and sysctls with which a host serves a floating address that it does not hold. */
 import { firstPreference } from "../../dataplane/agent/routing.ts";
-import { type FloatingLayout, familiesOf } from "../../dataplane/floating/layout.ts";
-import { keptMark } from "../../dataplane/nft/mark.ts";
+import {
+  type FloatingLayout,
+  familiesOf,
+  isFloatingTable,
+  localTable,
+  tunnelTable,
+} from "../../dataplane/floating/layout.ts";
+import { detourMark, keptMark } from "../../dataplane/nft/mark.ts";
 import { addressFamilies, familyOf, type IpAddress } from "../../flow/address.ts";
 import { deleteDevice, listDevices, setDeviceUp } from "../../kernel/devices/device.ts";
 import { deleteHostAddress, ensureHostAddress } from "../../kernel/devices/device-address.ts";
@@ -12,26 +18,32 @@ import { reconcileRules } from "../../kernel/routing/rule.ts";
 import { deviceSysctlPath, readSysctl, type Sysctl } from "../../kernel/sysctl.ts";
 
 export const copyDevice = "baton-floating";
-/** The table before those of the channels. */
-const table = 7_000;
 
-type Wanted = Pick<FloatingLayout, "addresses" | "marks">;
+type Wanted = Pick<FloatingLayout, "addresses" | "peers" | "marks">;
 
 /** Changes only what differs. Without addresses it removes everything. */
-export function applyRouting(socket: NetlinkSocket, { addresses, marks }: Wanted): void {
+export function applyRouting(socket: NetlinkSocket, { addresses, peers, marks }: Wanted): void {
   for (const family of addressFamilies) {
     const own = addresses.map(({ address }) => address).filter((address) => familyOf(address) === family);
     const routes = own.map(
       (address): Route => ({
-        table,
+        table: localTable,
         destination: `${address}/${family === 4 ? 32 : 128}`,
         kind: "local",
         device: "lo",
       }),
     );
-    reconcileRoutes(socket, table, routes, family);
-    const rule = { family, preference: firstPreference, mark: keptMark(marks), mask: marks.mask, table };
-    reconcileRules(socket, own.length === 0 ? [] : [rule], family);
+    reconcileRoutes(socket, localTable, routes, family);
+    const rule = { family, preference: firstPreference, mark: keptMark(marks), mask: marks.mask, table: localTable };
+    const detours = peers
+      .filter(({ address, tunnel }) => tunnel !== undefined && familyOf(address) === family)
+      .map(({ index }) => ({
+        ...rule,
+        preference: firstPreference + 1,
+        mark: detourMark(marks, index),
+        table: tunnelTable(index),
+      }));
+    reconcileRules(socket, own.length === 0 ? [] : [rule, ...detours], family, isFloatingTable);
     if (family === 4) keepCopies(socket, own);
   }
 }
@@ -61,15 +73,18 @@ function keepCopies(socket: NetlinkSocket, addresses: readonly IpAddress[]): voi
  * - early demultiplexing: the rules learn from it whether a packet has a socket
  * - `accept_local`: a holder gets packets from its own address, as answers to connections that it opened before the move
  * - `ip_nonlocal_bind`: a UDP server may name the address as its source after the move
+ * - `rp_filter` 2 on a tunnel: the route to the client uses another device
  */
 export function floatingSysctls({ addresses, peers }: Pick<FloatingLayout, "addresses" | "peers">): Sysctl[] {
-  const paths = [
+  const ipv4Peers = peers.filter(({ address }) => familyOf(address) === 4);
+  const on = [
     "net/ipv4/ip_early_demux",
     "net/ipv4/tcp_early_demux",
-    ...peers
-      .filter(({ address }) => familyOf(address) === 4)
-      .map(({ device }) => deviceSysctlPath(4, device, "accept_local")),
+    ...new Set(ipv4Peers.map(({ device }) => deviceSysctlPath(4, device, "accept_local"))),
     ...(familiesOf(addresses).includes(6) ? ["net/ipv6/ip_nonlocal_bind"] : []),
   ];
-  return [...new Set(paths)].filter((path) => readSysctl(path) !== undefined).map((path) => ({ path, value: "1" }));
+  const loose = ipv4Peers.flatMap(({ device, tunnel }) => (tunnel ? [deviceSysctlPath(4, device, "rp_filter")] : []));
+  return [...on.map((path) => ({ path, value: "1" })), ...loose.map((path) => ({ path, value: "2" }))].filter(
+    ({ path }) => readSysctl(path) !== undefined,
+  );
 }

@@ -1,15 +1,25 @@
 /** The state of the floating addresses as this host's kernel knows it. The agent and the command line both read it. */
-import { type FloatingAddress, type PeerSet, peerSet, peerSets, peersOf } from "../../dataplane/floating/layout.ts";
+import {
+  type FloatingAddress,
+  type PeerSet,
+  peerSet,
+  peerSets,
+  peersOf,
+  type Way,
+} from "../../dataplane/floating/layout.ts";
+import { tunnelTraffic } from "../../dataplane/floating/tunnel.ts";
 import { familyOf, type IpAddress } from "../../flow/address.ts";
-import { listDevices } from "../../kernel/devices/device.ts";
 import { findNeighbour } from "../../kernel/routing/neighbour.ts";
 import type { Census } from "./census.ts";
-import { segmentOf, type Trouble } from "./segments.ts";
+import { readHostNetwork } from "./peers.ts";
+import { type Trouble, wayTo } from "./ways.ts";
 
 export interface PeerView {
   readonly address: IpAddress;
   /** `busy`: it has connections of the address, or has not reported lately. */
   readonly role: "holder" | "idle" | "busy";
+  /** The kind of channel; absent if no way leads to the peer. */
+  readonly channel?: string;
   /** Absent if packets reach the peer and come back. */
   readonly trouble?: Trouble;
 }
@@ -18,18 +28,23 @@ type PeerSets = Readonly<Record<PeerSet, ReadonlySet<IpAddress> | undefined>>;
 
 /** The peers of each floating address. */
 export function surveyPeers(census: Census, addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, PeerView[]> {
-  const devices = listDevices(census.routes);
+  const host = readHostNetwork(census.routes);
   const views = new Map<IpAddress, PeerView[]>(addresses.map(({ address }) => [address, []]));
   for (const peer of peersOf(addresses)) {
     const entries = peerSets.map((kind) => [kind, census.addressesIn(familyOf(peer), peerSet(kind, peer))]);
     const sets = Object.fromEntries(entries) as PeerSets;
-    const segment = segmentOf(peer, addresses, devices);
-    const isNeighbour = segment.ok && (findNeighbour(census.routes, segment.value)?.linkAddress ?? "") !== "";
+    const way = wayTo(peer, addresses, host);
+    const isPrepared =
+      way.ok &&
+      (way.value.tunnel === undefined
+        ? Boolean(findNeighbour(census.routes, way.value)?.linkAddress)
+        : host.devices.some(({ name }) => name === way.value.device));
+    const channel = way.ok ? { channel: way.value.tunnel?.kind ?? "direct" } : {};
     for (const { address, peers } of addresses) {
       if (!peers.includes(peer)) continue;
-      const trouble = segment.ok ? troubleOf(address, peer, sets, isNeighbour, segment.value.local) : segment.error;
+      const trouble = way.ok ? troubleOf(address, way.value, sets, isPrepared) : way.error;
       const role = sets.holding?.has(address) ? "holder" : sets.idle?.has(address) ? "idle" : "busy";
-      views.get(address)?.push({ address: peer, role, ...(trouble && { trouble }) });
+      views.get(address)?.push({ address: peer, role, ...channel, ...(trouble && { trouble }) });
     }
   }
   return views;
@@ -37,14 +52,18 @@ export function surveyPeers(census: Census, addresses: readonly FloatingAddress[
 
 function troubleOf(
   address: IpAddress,
-  peer: IpAddress,
+  { address: peer, local, tunnel, mtu }: Way,
   { asking, answering, full_size: fullSize }: PeerSets,
-  isNeighbour: boolean,
-  local: IpAddress,
+  isPrepared: boolean,
 ): Trouble | undefined {
   if (asking === undefined)
     return { found: `baton has no rules for the peer ${peer}`, next: "start or restart baton's agent" };
-  if (!isNeighbour)
+  if (!isPrepared && tunnel !== undefined)
+    return {
+      found: `this host has no ${tunnel.kind} tunnel to ${peer}`,
+      next: "start baton's agent; if it runs, its log has the cause",
+    };
+  if (!isPrepared)
     return {
       found: `no host answers at ${peer}`,
       next: "start the peer, or correct its address with baton floating add",
@@ -54,15 +73,23 @@ function troubleOf(
       found: `no test packet for ${address} leaves this host for ${peer}`,
       next: "start or restart baton's agent, and let this host's firewall send TCP packets to port 9 of the address",
     };
+  const add = `baton floating add ${address} --peer ${local}`;
   if (!answering?.has(address))
     return {
       found: `${peer} does not return test packets for ${address}`,
-      next: `run  baton floating add ${address} --peer ${local}  there, and let its firewall send untracked packets`,
+      next:
+        tunnel === undefined
+          ? `run  ${add}  there, and let its firewall send untracked packets`
+          : `check the peer's address, run  ${add} --channel ${tunnel.kind}  there` +
+            `${tunnel.kind === "wireguard" ? " with the same key file" : ""}, ` +
+            `and let both firewalls accept ${tunnelTraffic(tunnel, familyOf(peer))} and send untracked packets`,
     };
   if ((fullSize?.size ?? 0) === 0)
     return {
       found: `${peer} does not return test packets of full size`,
-      next: "give both hosts and the network between them the same MTU",
+      next: `give both hosts and the network between them the same MTU${
+        mtu > (tunnel?.roomBytes ?? mtu) ? ", and let the network pass fragments" : ""
+      }`,
     };
   return undefined;
 }

@@ -1,6 +1,7 @@
 /** Applies the routing that src/dataplane/agent/routing.ts has computed to the kernel. */
 
 import { type ChannelDevice, isLinkTable, type Routing, vxlanPort } from "../../dataplane/agent/routing.ts";
+import { isFloatingTable } from "../../dataplane/floating/layout.ts";
 import { isChannelDevice } from "../../dataplane/nft/names.ts";
 import { addressFamilies, type IpAddress, ipAddressFromBytes } from "../../flow/address.ts";
 import { deleteDevice, listBareDevices, listDevices } from "../../kernel/devices/device.ts";
@@ -86,7 +87,7 @@ export function removeRouting(socket: NetlinkSocket, wanted: Pick<Routing, "devi
       reconcileRoutes(socket, table, routes, family);
     }
     const rules = wanted.rules.filter((rule) => rule.family === family);
-    reconcileRules(socket, rules, family);
+    reconcileRules(socket, rules, family, (table) => !isFloatingTable(table));
   }
   const names = new Set(wanted.devices.map((device) => device.name));
   for (const link of listBareDevices(socket))

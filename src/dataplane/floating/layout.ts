@@ -3,35 +3,62 @@ import { type AddressFamily, familyOf, type IpAddress } from "../../flow/address
 import type { MarkLayout } from "../nft/mark.ts";
 import { addressKey } from "../nft/names.ts";
 import { familyWords } from "../nft/rule-family.ts";
+import type { Tunnel, TunnelKind } from "./tunnel.ts";
 
 export const floatingAddressesMax = 256;
 export const peersMax = 7;
 
+/** Peers of all addresses of a host together. */
+export const allPeersMax = 64;
+
+/** How packets reach a peer. Addresses with a common peer must not differ in these. */
+export interface ChannelSettings {
+  /** `auto`: `direct` on a network segment of this host, otherwise `vxlan`. */
+  readonly channel?: "auto" | "direct" | TunnelKind | undefined;
+  /** Whether replies take the tunnel to the holder, or go to the clients directly. */
+  readonly return?: "channel" | "direct" | undefined;
+  /** The address by which the peers know this host. */
+  readonly local?: IpAddress | undefined;
+  /** File with the secret from which the hosts compute their WireGuard keys. */
+  readonly keyFile?: string | undefined;
+}
+
 /** An address that other software moves between this host and its peers. */
-export interface FloatingAddress {
+export interface FloatingAddress extends ChannelSettings {
   readonly address: IpAddress;
   readonly peers: readonly IpAddress[];
 }
 
-/** A peer on a network segment of this host. */
-export interface Peer {
+/** The way from this host to a peer. */
+export interface Way {
   readonly address: IpAddress;
-  readonly device: string;
-  readonly linkAddress: string;
-  /** This host's own address on that segment. */
+  /** The peer's position in {@link peersOf}. */
+  readonly index: number;
+  /** The address by which the peer knows this host. */
   readonly local: IpAddress;
+  /** The device of the common network segment, or that of the tunnel. */
+  readonly device: string;
   readonly mtu: number;
+  readonly tunnel?: Tunnel;
+  readonly returnPath: "channel" | "direct";
+}
+
+export interface Peer extends Way {
+  /** Of a peer on a common network segment. */
+  readonly linkAddress?: string;
 }
 
 export interface FloatingLayout {
   readonly addresses: readonly FloatingAddress[];
-  /** The peers whose link-layer address is known. */
+  /** The peers that have a tunnel or a known link-layer address. */
   readonly peers: readonly Peer[];
   readonly marks: MarkLayout;
   /** A UDP flow ends when this host has sent nothing in it for this long. */
   readonly udpIdleMs: number;
   /** Other software has turned on connection tracking, so this host may translate addresses. baton never turns it on. */
   readonly isTracking: boolean;
+  /** The agent fills each peer's {@link ownedSet}. */
+  readonly hasOwnerSets: boolean;
 }
 
 /** The statement `dup` exists only in tables of one family. */
@@ -47,16 +74,38 @@ export const peerSets = [
   "answering",
   /** It returns those of full size, too. */
   "full_size",
+  /** A report or a probe has left, and nothing has come from the peer since. */
+  "unanswered",
+  /** The first of these has left just now. */
+  "awaited",
+  /** This host's kernel has just sent a probe. */
+  "probed",
   /** The peer has reported that it neither holds the address nor has connections of it. */
   "idle",
   /** The peer has reported that it holds the address. */
   "holding",
+  /** The peer has reported that it does not. */
+  "released",
+  /** The peer's source test has arrived: its router takes packets from the address. */
+  "routed",
+  /** The peer has returned this host's source test. */
+  "heard",
 ] as const;
 export type PeerSet = (typeof peerSets)[number];
 
 export const peerSet = (kind: PeerSet, peer: IpAddress): string => `${kind}_${addressKey(peer)}`;
 /** Counts the packets that this host has handed to the peer. */
 export const handedCounter = (peer: IpAddress): string => `handed_${addressKey(peer)}`;
+
+/**
+ * Flows that the trackers name as the peer's: floating address, client, protocol, client's port, port. The kernel deletes a
+ * flow that the peer refuses.
+ */
+export const ownedSet = (peer: IpAddress): string => `owned_${addressKey(peer)}`;
+/** Flows whose last packet the peer has handed on as the holder. The key is that of {@link ownedSet}. */
+export const viaSet = (peer: IpAddress): string => `via_${addressKey(peer)}`;
+/** Floating addresses that have such flows. */
+export const detouredSet = "detoured";
 
 /** UDP flows in which this host has sent: floating address, client, client's port, port. */
 export const udpSet = "udp_flows";
@@ -74,3 +123,9 @@ export function peersOf(addresses: readonly FloatingAddress[]): IpAddress[] {
 export function sharedWith(peer: IpAddress, addresses: readonly FloatingAddress[]): IpAddress[] {
   return addresses.filter(({ peers }) => peers.includes(peer)).map(({ address }) => address);
 }
+
+/** The routing table in which the floating addresses are local. It is the one before those of a cluster's channels. */
+export const localTable = 7_000;
+/** The routing table of a peer's tunnel. */
+export const tunnelTable = (peerIndex: number): number => localTable - allPeersMax + peerIndex;
+export const isFloatingTable = (table: number): boolean => table >= tunnelTable(0) && table <= localTable;

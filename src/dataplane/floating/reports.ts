@@ -29,6 +29,9 @@ export const hops = {
   askedByOther: 249,
   /** The answer is no. */
   returned: 244,
+  /** A copy of a client's packet, by which a kernel without its agent tests the peer. */
+  probe: 239,
+  probeReturned: 234,
 } as const;
 
 /** The source port of the reports for a peer. */
@@ -40,13 +43,13 @@ export interface Report {
   readonly isFullSize: boolean;
 }
 
-export function buildReport({ address, role, isFullSize }: Report, peer: Peer, peerIndex: number): Uint8Array {
+export function buildReport({ address, role, isFullSize }: Report, peer: Peer): Uint8Array {
   const room = Math.min(peer.mtu, 65_535) - tcpPacketHeaderBytes(familyOf(address));
   return buildTcpPacket(
     {
       source: peer.local,
       destination: address,
-      sourcePort: sourcePortOf(peerIndex),
+      sourcePort: sourcePortOf(peer.index),
       destinationPort: reportPort,
       sequence: roleNumbers[role],
       acknowledgement: 0,
@@ -55,4 +58,21 @@ export function buildReport({ address, role, isFullSize }: Report, peer: Peer, p
     },
     { timeToLive: hops.askedByHolder, ...(isFullSize && { window: fullSizeWindow }) },
   );
+}
+
+/**
+ * A source test goes from the floating address to the peer, outside their tunnel. It arrives only if the routers take packets
+ * from that address at this host.
+ */
+export function buildSourceTest(address: IpAddress, peer: Peer): Uint8Array {
+  return buildTcpPacket({
+    source: address,
+    destination: peer.address,
+    sourcePort: sourcePortOf(peer.index),
+    destinationPort: reportPort,
+    sequence: peer.tunnel?.id ?? 0,
+    acknowledgement: 0,
+    flags: tcpFlags.syn,
+    payload: new Uint8Array(0),
+  });
 }

@@ -4,37 +4,35 @@
  * A packet stays at the host that knows its connection. A new connection goes to the holder. Sockets say which TCP
  * connections a host knows, and a set says which UDP flows. So the rules need no connection tracking.
  */
-import { type AddressFamily, familyOf, type IpAddress } from "../../flow/address.ts";
+import { type AddressFamily, familyOf } from "../../flow/address.ts";
 import { isIcmpError } from "../nft/icmp-errors.ts";
-import { formatMark, keptMark, type MarkLayout } from "../nft/mark.ts";
+import { formatMark, keptMark } from "../nft/mark.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
 import {
+  detouredSet,
   type FloatingAddress,
   type FloatingLayout,
   familiesOf,
   handedCounter,
+  ownedSet,
   peerSet,
   peerSets,
   peersOf,
   sharedWith,
   straySet,
   udpSet,
+  viaSet,
 } from "./layout.ts";
-import {
-  copyTo,
-  fromPeer,
-  isHolder,
-  isNoHolder,
-  noteAsking,
-  peerChain,
-  peerChains,
-  type RuledPeer,
-  search,
-} from "./peer-rules.ts";
+import { noteAsking, probesOf } from "./liveness-rules.ts";
+import { askOwners, peerChain, peerChains, search } from "./peer-rules.ts";
 import { hops } from "./reports.ts";
+import { copyTo, fromPeer, isHolder, isNoHolder, matchOf, type Scope, setMark } from "./scope.ts";
+import { type TunnelRules, tunnelRules } from "./tunnel-rules.ts";
 
 export const udpFlowsMax = 262_144;
+/** Flows in each peer's {@link ownedSet} and {@link viaSet}. */
+export const peerFlowsMax = 262_144;
 /** Each DNS question stands alone, so it goes to the holder. */
 const dnsPort = 53;
 const strayMs = 3_000;
@@ -45,29 +43,30 @@ const withinConnection = "tcp flags & (syn | ack) != syn";
 /** Turns an address into one that no host has, and back. */
 const inversion: Readonly<Record<AddressFamily, string>> = { 4: "255.255.255.255", 6: "ffff:ffff::" };
 
-interface Scope {
-  readonly words: FamilyWords;
-  readonly layout: FloatingLayout;
-  readonly peers: readonly RuledPeer[];
-  /** The floating addresses, as the right side of a match. */
-  readonly floating: string;
-}
-
 /** The content of the family's table. The layout must have an address of the family. */
 export function floatingRules(layout: FloatingLayout, family: AddressFamily): TableContent {
   const words = familyWords[family];
   const addresses = ofFamily(layout.addresses, family);
-  const peers = layout.peers.flatMap((peer, index) =>
-    familyOf(peer.address) === family ? [{ ...peer, index, shared: matchOf(sharedWith(peer.address, addresses)) }] : [],
-  );
+  const peers = layout.peers
+    .filter((peer) => familyOf(peer.address) === family)
+    .map((peer) => ({ ...peer, addresses: sharedWith(peer.address, addresses) }))
+    .map((peer) => ({ ...peer, shared: matchOf(peer.addresses) }));
   const scope = { words, layout, peers, floating: matchOf(addresses.map(({ address }) => address)) };
   const type = words.addressType;
   const ofAddresses = `type ${type}; size 1024; flags dynamic,timeout`;
+  const ofFlows = `type ${type} . ${type} . inet_proto . inet_service . inet_service; size ${peerFlowsMax}; flags dynamic,timeout`;
+  const tunnels = tunnelRules(scope);
+  const flowSets = [
+    ...(layout.hasOwnerSets ? peersOf(addresses).map(ownedSet) : []),
+    ...peers.filter(({ returnPath }) => returnPath === "channel").map(({ address }) => viaSet(address)),
+  ];
   return {
-    chains: [...incoming(scope), ...connections(scope), ...outgoing(scope)],
+    chains: [...incoming(scope, tunnels), ...connections(scope), ...outgoing(scope, tunnels), ...tunnels.chains],
     sets: new Map([
       [udpSet, `type ${type} . ${type} . inet_service . inet_service; size ${udpFlowsMax}; flags dynamic,timeout`],
       [straySet, ofAddresses],
+      [detouredSet, ofAddresses],
+      ...flowSets.map((name) => [name, ofFlows] as const),
       ...peersOf(addresses).flatMap((peer) => peerSets.map((kind) => [peerSet(kind, peer), ofAddresses] as const)),
     ]),
     counters: peersOf(addresses).map(handedCounter),
@@ -75,15 +74,18 @@ export function floatingRules(layout: FloatingLayout, family: AddressFamily): Ta
 }
 
 /** Decides before the host's NAT about everything but the packets within a TCP connection. */
-function incoming({ words, layout, peers, floating }: Scope): Chain[] {
+function incoming(scope: Scope, tunnels: TunnelRules): Chain[] {
+  const { words, layout, peers, floating } = scope;
   const { family, saddr, daddr, ttl } = words;
   const knownFlow = `${daddr} . ${saddr} . udp sport . udp dport @${udpSet} accept`;
   const isError = isIcmpError(family);
   const prerouting = [
+    ...tunnels.foreign,
     `${daddr} != ${floating} accept`,
     ...(family === 6 ? ["icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept"] : []),
     // The mark selects a routing table in which the address is local, also at a host that does not hold it.
-    `${setKept(layout.marks)} ${ttl} >= ${hops.returned} jump from_peers`,
+    `${setKept(layout)} ${ttl} >= ${hops.probeReturned} jump from_peers`,
+    ...tunnels.arriving,
     `${withinConnection} accept`,
     "goto outside",
     // Never reached. The kernel reassembles fragments while such a rule exists, and only the first fragment has the ports.
@@ -92,6 +94,7 @@ function incoming({ words, layout, peers, floating }: Scope): Chain[] {
   const fromPeers = peers.flatMap((peer) => [
     `${fromPeer(peer)} ${ttl} ${hops.returned} goto ${peerChain.returned(peer)}`,
     `${fromPeer(peer)} ${ttl} { ${hops.askedByOther}, ${hops.askedByHolder} } goto ${peerChain.asked(peer)}`,
+    ...probesOf(words, peer),
   ]);
   const outside = [
     `${withinConnection} accept`,
@@ -112,8 +115,13 @@ function incoming({ words, layout, peers, floating }: Scope): Chain[] {
     { name: "from_peers", rules: fromPeers },
     { name: "outside", rules: outside },
     { name: "errors", rules: [...errors, "accept"] },
-    { name: "search", rules: [stray, ...search(words, peers)] },
-    ...peerChains(words, peers, [`${withinConnection} accept`, knownFlow, `${isError} accept`]),
+    { name: "search", rules: [stray, ...askOwners(scope), ...search(words, peers)] },
+    ...peerChains(scope, (peer) => [
+      ...tunnels.asked(peer),
+      `${withinConnection} accept`,
+      knownFlow,
+      `${isError} accept`,
+    ]),
   ];
 }
 
@@ -164,17 +172,18 @@ function connections({ words, layout, peers, floating }: Scope): Chain[] {
 }
 
 /** Runs after the host's NAT, which gives the replies of containers the floating address. */
-function outgoing({ words, layout, peers, floating }: Scope): Chain[] {
+function outgoing({ words, layout, peers, floating }: Scope, tunnels: TunnelRules): Chain[] {
   const { saddr, daddr } = words;
   const sent = [
     "tcp flags & (syn | rst) == 0 accept",
-    ...refusals(words).map((refusal) => `${refusal} ${setKept(layout.marks)} accept`),
+    ...refusals(words).map((refusal) => `${refusal} ${setKept(layout)} accept`),
+    ...tunnels.sent,
     `${daddr} ${floating} accept`,
     // A handshake that the move has interrupted belongs to the new holder.
     "tcp flags & (syn | ack) == (syn | ack) fib saddr type != local drop",
     `udp sport != ${dnsPort} update @${udpSet} { ${saddr} . ${daddr} . udp dport . udp sport timeout ${layout.udpIdleMs}ms }`,
   ];
-  const postrouting = [`${saddr} ${floating} goto sent`, `${daddr} ${floating} goto reports`];
+  const postrouting = [...tunnels.leaving, `${saddr} ${floating} goto sent`, `${daddr} ${floating} goto reports`];
   return [
     { name: "postrouting", hook: "type filter hook postrouting priority srcnat + 20", rules: postrouting },
     { name: "sent", rules: sent },
@@ -187,7 +196,7 @@ function outgoing({ words, layout, peers, floating }: Scope): Chain[] {
  * packets of its peers' connections. The guard drops refusals that the main table has not marked.
  */
 export function floatingGuard({ addresses, marks }: Pick<FloatingLayout, "addresses" | "marks">): string {
-  const table = "inet baton_guard";
+  const table = "inet baton_floating_guard";
   const unmarked = `meta mark & ${formatMark(marks.mask)} != ${formatMark(keptMark(marks))}`;
   const rules = familiesOf(addresses).flatMap((family) => {
     const words = familyWords[family];
@@ -207,15 +216,10 @@ function refusals({ icmp }: FamilyWords): string[] {
   return ["tcp flags & rst == rst", `${icmp} type destination-unreachable`];
 }
 
-function setKept(marks: MarkLayout): string {
-  return `meta mark set meta mark & ${formatMark(~marks.mask)} | ${formatMark(keptMark(marks))}`;
+function setKept({ marks }: FloatingLayout): string {
+  return setMark(marks, keptMark(marks));
 }
 
 function ofFamily(addresses: readonly FloatingAddress[], family: AddressFamily): FloatingAddress[] {
   return addresses.filter(({ address }) => familyOf(address) === family);
-}
-
-/** A single address is not written as a set, because it is compared much faster. */
-function matchOf(addresses: readonly IpAddress[]): string {
-  return addresses.length === 1 ? `${addresses[0]}` : `{ ${addresses.join(", ")} }`;
 }

@@ -59,6 +59,19 @@ export function keptMark(layout: MarkLayout): number {
 /** Mark of packets that a gateway sends back into the fabric, because an instance has sent them to a public address. */
 export const hairpinMark = compose(defaultMarks, packetRoles.followed, 0);
 
+/**
+ * Mark of packets that take the tunnel to a peer of a floating address. A probe of a link may have the same mark. Its routing
+ * rule comes first, and its table has no other route than that to the link's owner.
+ */
+export function detourMark(layout: MarkLayout, peerIndex: number): number {
+  return compose(layout, packetRoles.probe, peerIndex + 1);
+}
+
+/** Mark of replies from a floating address that a host sends for its peer. */
+export function relayedReplyMark(layout: MarkLayout): number {
+  return compose(layout, packetRoles.followed, 0);
+}
+
 export function connectionMark(layout: MarkLayout, role: keyof typeof connectionRoles, generation: bigint): number {
   return compose(layout, connectionRoles[role], Number(generation & BigInt(idMask)));
 }

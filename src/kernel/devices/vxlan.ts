@@ -16,6 +16,8 @@ export interface Vxlan extends Tunnel {
   readonly remote: IpAddress;
   /** UDP destination port. */
   readonly port: number;
+  /** UDP source ports, without `to`; the ephemeral ones by default. */
+  readonly sourcePorts?: { readonly from: number; readonly to: number };
   /** Whether the outer UDP header has a checksum; true by default. */
   readonly checksum?: boolean;
 }
@@ -25,6 +27,7 @@ const field = {
   remote4: 2,
   local4: 4,
   learning: 7,
+  sourcePorts: 10,
   port: 15,
   remote6: 16,
   local6: 17,
@@ -35,7 +38,7 @@ const field = {
 const maxVni = 0xffffff;
 
 export function vxlanType(wanted: Vxlan): TunnelType {
-  const { vni, local, remote, port, checksum = true } = wanted;
+  const { vni, local, remote, port, sourcePorts, checksum = true } = wanted;
   if (vni < 0 || vni > maxVni) throw new RangeError(`a VNI must be 0 to ${maxVni}, not ${vni}`);
   const ends =
     familyOf(remote) === 4
@@ -48,6 +51,7 @@ export function vxlanType(wanted: Vxlan): TunnelType {
       attribute(ends.local, rawAddress(local)),
       attribute(ends.remote, rawAddress(remote)),
       be16Attribute(field.port, port),
+      ...(sourcePorts === undefined ? [] : [attribute(field.sourcePorts, portRange(sourcePorts))]),
       u8Attribute(field.learning, 0),
       u8Attribute(field.checksum, checksum ? 1 : 0),
       u8Attribute(field.zeroChecksum6Send, checksum ? 0 : 1),
@@ -61,4 +65,9 @@ export function vxlanType(wanted: Vxlan): TunnelType {
       data.u8(field.learning) === 0 &&
       data.u8(field.checksum) === (checksum ? 1 : 0),
   };
+}
+
+/** struct ifla_vxlan_port_range */
+function portRange({ from, to }: NonNullable<Vxlan["sourcePorts"]>): Uint8Array {
+  return Uint8Array.of(from >> 8, from & 0xff, to >> 8, to & 0xff);
 }

@@ -116,10 +116,30 @@ export function reconcileRoutes(
   for (const route of found) if (!destinations.has(destinationKey(route))) deleteRoute(socket, route);
 }
 
-/** The address from which a socket that names none would send to `destination`; undefined if there is no route. */
-export function sourceTowards(socket: NetlinkSocket, destination: IpAddress): IpAddress | undefined {
+/** How a socket that names no source reaches a destination. */
+export interface Path {
+  readonly source: IpAddress | undefined;
+  /** Index of the device. */
+  readonly device: number | undefined;
+  /** Set if the route has an MTU, or if the kernel has learnt one. */
+  readonly mtu: number | undefined;
+}
+
+/** Undefined if there is no route. */
+export function pathTowards(socket: NetlinkSocket, destination: IpAddress): Path | undefined {
   const route = routeTowards(socket, destination)?.subarray(routeHeaderBytes);
-  return route && addressFromRaw(decodeAttributes(route)?.bytes(field.preferredSource));
+  const attributes = route && decodeAttributes(route);
+  return (
+    attributes && {
+      source: addressFromRaw(attributes.bytes(field.preferredSource)),
+      device: attributes.u32(field.output),
+      mtu: attributes.nested(field.metrics)?.u32(metric.mtu),
+    }
+  );
+}
+
+export function sourceTowards(socket: NetlinkSocket, destination: IpAddress): IpAddress | undefined {
+  return pathTowards(socket, destination)?.source;
 }
 
 /** Whether this host delivers packets for the address to itself. */

@@ -107,9 +107,17 @@ export function missingRules(listed: readonly ListedRule[], wanted: readonly Rul
   return wanted.filter((rule) => !found.has(ruleKey(rule)));
 }
 
-/** Makes baton's rules of a family equal to `wanted`. New rules are added before old ones are deleted. */
-export function reconcileRules(socket: NetlinkSocket, wanted: readonly Rule[], family: AddressFamily = 4): void {
-  const listed = listRules(socket, family);
+/**
+ * Makes baton's rules of a family equal to `wanted`. New rules are added before old ones are deleted.
+ * @param covers the tables whose rules the caller owns
+ */
+export function reconcileRules(
+  socket: NetlinkSocket,
+  wanted: readonly Rule[],
+  family: AddressFamily = 4,
+  covers = (_table: number): boolean => true,
+): void {
+  const listed = listRules(socket, family).filter(({ table }) => covers(table));
   const wantedKeys = new Set(wanted.map(ruleKey));
   for (const rule of missingRules(listed, wanted)) addRule(socket, rule);
   for (const rule of listed)

@@ -3,19 +3,19 @@ import { expect } from "vitest";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
 import { until } from "../lab-fixture.ts";
 import { expectWhole } from "../live-remap.ts";
-import { type Lan, withinMs } from "./lan.ts";
+import { type Site, withinMs } from "./site.ts";
 
 const count = 10;
 
 export class Traffic {
-  readonly #lan: Lan;
+  readonly #lan: Site;
   readonly #clients: readonly Client[];
   readonly #hasUdp: boolean;
   /** The server of each group. */
   readonly #groups = new Map<string, string>();
 
   /** `udp`: the servers answer datagrams from the floating address. */
-  constructor(lan: Lan, { from = ["near", "far"], udp = true } = {}) {
+  constructor(lan: Site, { from = ["near", "far"], udp = true } = {}) {
     this.#lan = lan;
     this.#clients = from.map((name) => lan.client(name));
     this.#hasUdp = udp;

@@ -2,11 +2,14 @@ import { describe, expect, test } from "vitest";
 import { floatingConfigSchema } from "../../../src/agent/floating/config.ts";
 import { type FloatingLayout, floatingTable } from "../../../src/dataplane/floating/layout.ts";
 import { floatingRules } from "../../../src/dataplane/floating/ruleset.ts";
+import { planTunnel } from "../../../src/dataplane/floating/tunnel.ts";
 import { defaultMarks } from "../../../src/dataplane/nft/mark.ts";
 import { noObjects, renderUpdate } from "../../../src/dataplane/nft/table-update.ts";
 import { ip } from "./agent-states.ts";
 
-const peer = (address: string, local: string) => ({
+const peer = (address: string, local: string, index: number) => ({
+  index,
+  returnPath: "direct" as const,
   address: ip(address),
   device: "eth0",
   linkAddress: `02:00:00:00:00:${address.slice(-2)}`,
@@ -20,7 +23,12 @@ const layout: FloatingLayout = {
     { address: ip("10.0.1.101"), peers: [ip("10.0.1.12")] },
     { address: ip("2001:db8:1::100"), peers: [ip("2001:db8:1::12")] },
   ],
-  peers: [peer("10.0.1.12", "10.0.1.11"), peer("10.0.1.13", "10.0.1.11"), peer("2001:db8:1::12", "2001:db8:1::11")],
+  peers: [
+    peer("10.0.1.12", "10.0.1.11", 0),
+    peer("10.0.1.13", "10.0.1.11", 1),
+    peer("2001:db8:1::12", "2001:db8:1::11", 2),
+  ],
+  hasOwnerSets: false,
   marks: defaultMarks,
   udpIdleMs: 120_000,
   isTracking: true,
@@ -34,8 +42,23 @@ describe.each([4, 6] as const)("the rules for floating IPv%i addresses", (family
     await expect(render(layout)).toMatchFileSnapshot(`./golden/floating.ipv${family}.nft`);
   });
 
+  const tunnelled: FloatingLayout = {
+    ...layout,
+    hasOwnerSets: true,
+    peers: layout.peers.map(({ linkAddress: _, ...ends }) => ({
+      ...ends,
+      ...planTunnel("vxlan", ends, 1500),
+      returnPath: "channel",
+    })),
+  };
+
+  test("equal their golden file with tunnels and sets of owners", async () => {
+    await expect(render(tunnelled)).toMatchFileSnapshot(`./golden/floating-tunnels.ipv${family}.nft`);
+  });
+
   test("don't turn on connection tracking", () => {
-    expect(render({ ...layout, isTracking: false })).not.toMatch(/\bct\b|\bdnat\b|type nat/);
+    for (const each of [layout, tunnelled])
+      expect(render({ ...each, isTracking: false })).not.toMatch(/\bct\b|\bdnat\b|type nat/);
   });
 });
 

@@ -1,0 +1,50 @@
+/** Prepares the way to each peer: finds its link-layer address, or creates its tunnel. */
+import { type FloatingAddress, type Peer, peersOf, type Way } from "../../dataplane/floating/layout.ts";
+import { listDevices } from "../../kernel/devices/device.ts";
+import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
+import { findNeighbour, resolveNeighbour } from "../../kernel/routing/neighbour.ts";
+import { pathTowards } from "../../kernel/routing/route.ts";
+import { keepTunnel, removeTunnels } from "./tunnels.ts";
+import { type HostNetwork, settingsOf, wayTo } from "./ways.ts";
+
+export function readHostNetwork(routes: NetlinkSocket): HostNetwork {
+  return { devices: listDevices(routes), pathTo: (address) => pathTowards(routes, address) };
+}
+
+export interface PreparedPeers {
+  readonly peers: readonly Peer[];
+  /** Why the kernel has refused tunnels. */
+  readonly faults: readonly string[];
+}
+
+/** A peer keeps its link-layer address while it does not answer, and its tunnel while no route leads to it. */
+export function preparePeers(
+  routes: NetlinkSocket,
+  addresses: readonly FloatingAddress[],
+  before: readonly Peer[],
+): PreparedPeers {
+  const host = readHostNetwork(routes);
+  const faults: string[] = [];
+  const peers = peersOf(addresses).flatMap((address): Peer[] => {
+    const known = before.find((peer) => peer.address === address);
+    const found = wayTo(address, addresses, host);
+    const way = found.ok ? found.value : known?.tunnel && known;
+    if (way === undefined) return [];
+    const { tunnel } = way;
+    if (tunnel === undefined) return neighbourOf(routes, way, known);
+    try {
+      keepTunnel(routes, { ...way, tunnel }, host.devices, settingsOf(address, addresses).keyFile);
+      return [way];
+    } catch (error) {
+      faults.push(`the ${tunnel.kind} tunnel to ${address} failed: ${error instanceof Error ? error.message : error}`);
+      return [];
+    }
+  });
+  removeTunnels(routes, readHostNetwork(routes).devices, peers);
+  return { peers, faults };
+}
+
+function neighbourOf(routes: NetlinkSocket, way: Way, known: Peer | undefined): Peer[] {
+  const linkAddress = resolveNeighbour(routes, way) ? findNeighbour(routes, way)?.linkAddress : known?.linkAddress;
+  return linkAddress ? [{ ...way, linkAddress }] : [];
+}
