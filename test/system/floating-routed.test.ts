@@ -29,6 +29,24 @@ describe.each([4, 6] as const)("when BGP moves an IPv%i address", { timeout: 180
     for (const kind of await silent.close("down")) expectWhole(kind, "closed", "lb1");
   });
 
+  it("connections from before baton's start survive, although their segments exceed the tunnel's room (Z1)", async () => {
+    await using site = new Routed(family);
+    site.hold("lb1", true);
+    site.startBgp({ checksSources: true });
+    await Promise.all([site.untilRouted("lb1", "lb1"), site.serve("lb1", { bound: true })]);
+    const client = site.client("far");
+    for (const kind of ["download", "upload"] as const)
+      await client.open({ group: "old", kind, to: site.address, count: 1, bytesPerSecond: 500_000 });
+    // IPv4 needs no ICMP errors, because the tunnel sends fragments.
+    site.sh("far", "nft 'table ip t { chain c { type filter hook input priority 0; ip protocol icmp drop; }; }'");
+    await site.install();
+    site.hold("lb2", true);
+    site.hold("lb1", false);
+    await site.untilRouted("lb2", "lb2");
+    await until("both directions", withinMs, () => site.hosts.every((host) => site.tunnelled(host) > 1_000_000));
+    for (const kind of await client.close("old")) expectWhole(kind, "closed", "lb1");
+  });
+
   it("containers behind NAT and the hosts' own clients keep their connections (Z1, Z8)", async () => {
     await using site = new Routed(family);
     for (const host of site.hosts) await site.serveInContainer(host);
