@@ -24,7 +24,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
     '"add", lan.address, "--peer"',
   ],
   ["baton floating", "test/system/floating-commands.test.ts", 'lan.floating("lb1")'],
-  ["baton floating list", "test/system/floating/lan.ts", 'this.floating(host, "list"'],
+  ["baton floating list", "test/system/floating/site.ts", 'this.floating(host, "list"'],
   ["baton floating wait 10.0.1.100", "test/system/floating-commands.test.ts", '"wait", lan.address'],
   ["baton floating wait", "test/system/floating-commands.test.ts", 'lan.floating("lb1", "wait")'],
   [
