@@ -16,6 +16,8 @@ import { dupTo, flowKey, hasMark, isNoHolder, matchOf, type RuledPeer, type Scop
 
 /** How long a host remembers the holder that has handed on a flow's last packet. */
 const viaMs = 600_000;
+/** Stands for the address of a tunnel's receiving end. No host has an address of this prefix (RFC 6666). */
+const otherEnd = "100::1";
 
 const tunnelled = ({ peers }: Scope): RuledPeer[] => peers.filter(({ tunnel }) => tunnel !== undefined);
 const devicesOf = (peers: readonly RuledPeer[]): string => matchOf(peers.map(({ device }) => `"${device}"`));
@@ -71,8 +73,31 @@ export function tunnelRules(scope: Scope): TunnelRules {
       { name: "foreign", rules: foreign },
       { name: "relay", rules: relay },
       ...ifDetours([...lastWay(scope), ...detour(scope)]),
+      ...disguise(scope),
     ],
   };
+}
+
+/**
+ * The kernel's IPv6 tunnels of the kinds gre and ipip refuse a packet whose source is their other end. A returned report is
+ * such a packet, and so are those of the peer's own clients. Within the tunnel they have another source.
+ */
+function disguise(scope: Scope): Chain[] {
+  const peers = tunnelled(scope).filter(({ tunnel }) => tunnel?.kind === "gre" || tunnel?.kind === "ipip");
+  if (scope.words.family === 4 || peers.length === 0) return [];
+  const replace = (from: string, to: string): string => `ip6 saddr ${from} ip6 saddr set ${to}`;
+  return [
+    {
+      name: "disguise",
+      hook: "type filter hook postrouting priority srcnat + 40",
+      rules: peers.map(({ device, address }) => `oifname "${device}" ${replace(address, otherEnd)}`),
+    },
+    {
+      name: "undisguise",
+      hook: "type filter hook prerouting priority raw",
+      rules: peers.map(({ device, local }) => `iifname "${device}" ${replace(otherEnd, local)}`),
+    },
+  ];
 }
 
 /** Both ends of a connection agree on segments that fit into the tunnels, before any move. */
