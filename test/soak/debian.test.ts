@@ -2,23 +2,18 @@
  * The Debian package on Debian's own kernels and systemd, in QEMU. It needs the packages that `bin/setup soak` installs,
  * and Debian's package mirror. The variable DEB names a package to test instead of building one.
  */
-import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { promisify } from "node:util";
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { fabricPrefixes } from "../../services/lab/addresses.ts";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import { ports } from "../../services/lab/traffic/protocol.ts";
-import { repositoryRoot } from "../check/files.ts";
 import { addressesOf, publicAddress } from "../system/lab-fixture.ts";
 import { filterBetween, instances, narrowScript, tunnelAddressOf, uplinkScript } from "../system/separate-networks.ts";
+import { explainFailures } from "./debian/journal.ts";
 import { eventually, LabMachine } from "./debian/lab-machine.ts";
 import { Machine, stepMs } from "./debian/machine.ts";
-import { installedSystem } from "./debian/system.ts";
+import { installedSystem, packageUnderTest } from "./debian/system.ts";
 
 const testMs = 6 * stepMs;
 vi.setConfig({ testTimeout: testMs, hookTimeout: testMs });
@@ -31,15 +26,13 @@ const restarts = ["systemctl restart systemd-networkd", "systemctl restart nftab
 /** The administrator allows the application's ports, and nothing for baton. */
 const allowServer = `ufw allow ${Object.values(ports).join(",")}/tcp`;
 
-let packageFile = process.env["DEB"] ?? "";
+let packageFile: string;
 let system: string;
 
 beforeAll(async () => {
-  if (packageFile !== "") return undefined;
-  const directory = mkdtempSync(join(tmpdir(), "baton-deb-"));
-  await promisify(execFile)("sh", [join(repositoryRoot, "packaging/deb/build"), directory]);
-  packageFile = join(directory, readdirSync(directory)[0] ?? "");
-  return () => rmSync(directory, { recursive: true, force: true });
+  const built = await packageUnderTest();
+  packageFile = built.file;
+  return () => built[Symbol.dispose]();
 });
 
 describe.each(releases)("Debian $version", ({ suite, kernel }) => {
@@ -68,14 +61,6 @@ function useLab(own: string, ...nested: readonly string[]): void {
     return () => lab[Symbol.asyncDispose]();
   });
   explainFailures(() => lab.machine);
-}
-
-function explainFailures(machine: () => Machine): void {
-  afterEach(async ({ task }) => {
-    if (task.result?.state !== "fail") return;
-    const { stdout } = await machine().attempt("journalctl --unit 'baton-*' --lines 40 --output cat | cut -c 1-500");
-    process.stderr.write(`${task.result.errors?.[0]?.message}\n${stdout}`);
-  });
 }
 
 /** The remap that drains. The connections from before and after its switch are the groups `old` and `fresh`. */

@@ -21,7 +21,7 @@ export interface MachinePlan {
    */
   readonly clock: "real" | "instructions";
   /** The ports of the cables are tap devices in the namespace. The machine's devices are eth0, eth1 and so on. */
-  readonly network?: { readonly namespace: string; readonly cables: readonly Cable[] };
+  readonly network?: { readonly namespace: string; readonly cables: readonly Pick<Cable, "port" | "linkAddress">[] };
 }
 
 export class Machine implements AsyncDisposable {

@@ -8,14 +8,17 @@ import { type Site, withinMs } from "./site.ts";
 const count = 10;
 
 export class Traffic {
-  readonly #lan: Site;
+  readonly #lan: Pick<Site, "address">;
   readonly #clients: readonly Client[];
   readonly #hasUdp: boolean;
+  readonly #slowness: number;
   /** The server of each group. */
   readonly #groups = new Map<string, string>();
+  readonly #groupsWithFlows = new Set<string>();
 
-  /** `udp`: the servers answer datagrams from the floating address. */
-  constructor(lan: Site, { from = ["near", "far"], udp = true } = {}) {
+  /** `udp`: the servers answer datagrams from the floating address. `slowness`: divides the rates, for an emulated server. */
+  constructor(lan: Pick<Site, "address" | "client">, { from = ["near", "far"], udp = true, slowness = 1 } = {}) {
+    this.#slowness = slowness;
     this.#lan = lan;
     this.#clients = from.map((name) => lan.client(name));
     this.#hasUdp = udp;
@@ -23,15 +26,17 @@ export class Traffic {
 
   /** Opens connections that ask, that are pushed to and that stay idle, and expects this server to answer them. */
   async open(group: string, server: string): Promise<void> {
-    const common = { group, to: this.#lan.address, count };
+    const common = { group, to: this.#lan.address, count, timeoutMs: withinMs };
+    const intervalMs = 100 * this.#slowness;
     for (const client of this.#clients) {
-      if (this.#hasUdp) await client.datagrams({ ...common, count: 3, intervalMs: 100 });
-      await client.open({ ...common, kind: "echo", intervalMs: 100 });
-      await client.open({ ...common, kind: "push", intervalMs: 100 });
-      await client.open({ ...common, kind: "upload", count: 1, bytesPerSecond: 500_000 });
+      if (this.#hasUdp) await client.datagrams({ ...common, count: 3, intervalMs });
+      await client.open({ ...common, kind: "echo", intervalMs });
+      await client.open({ ...common, kind: "push", intervalMs });
+      await client.open({ ...common, kind: "upload", count: 1, bytesPerSecond: 500_000 / this.#slowness });
       await client.open({ ...common, group: `${group} idle`, kind: "echo" });
     }
     this.#groups.set(group, server);
+    if (this.#hasUdp) this.#groupsWithFlows.add(group);
     await this.expectProgress();
   }
 
@@ -51,15 +56,22 @@ export class Traffic {
   /** Ends a group, and expects that none of its connections has broken and no flow has changed its server. */
   async close(group: string): Promise<void> {
     await this.expectProgress();
+    await this.closeFlows(group);
     const server = this.#groups.get(group) ?? "";
     this.#groups.delete(group);
     for (const client of this.#clients) {
       for (const kind of await client.ping(`${group} idle`)) expectWhole(kind, "open", server);
       for (const name of [group, `${group} idle`])
         for (const kind of await client.close(name)) expectWhole(kind, "closed", server);
-      if (!this.#hasUdp) continue;
+    }
+  }
+
+  /** Ends only the UDP flows of a group, and expects that none has changed its server. */
+  async closeFlows(group: string): Promise<void> {
+    if (!this.#groupsWithFlows.delete(group)) return;
+    for (const client of this.#clients) {
       const { foreign, servers } = await client.collect(group, { end: true });
-      expect({ foreign, servers }).toEqual({ foreign: 0, servers: { [server]: 3 } });
+      expect({ foreign, servers }).toEqual({ foreign: 0, servers: { [this.#groups.get(group) ?? ""]: 3 } });
     }
   }
 

@@ -5,6 +5,7 @@ import { describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
 import { building } from "../../walkthrough/building.ts";
 import { composing } from "../../walkthrough/composing.ts";
+import { floating } from "../../walkthrough/floating.ts";
 import { installing } from "../../walkthrough/installing.ts";
 import { measuring } from "../../walkthrough/measuring.ts";
 import { firstSteps, operating } from "../../walkthrough/operating.ts";
@@ -18,21 +19,6 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["npm test", ".ci/run", " npm test >"],
   ["npm run demo", ".ci/run", " npm run demo;"],
   ["baton demo", "package.json", '"demo": "sh bin/setup lab && bin/baton demo"'],
-  [
-    "baton floating add 10.0.1.100 --peer 10.0.1.12",
-    "test/system/floating-commands.test.ts",
-    '"add", lan.address, "--peer"',
-  ],
-  ["baton floating", "test/system/floating-commands.test.ts", 'lan.floating("lb1")'],
-  ["baton floating list", "test/system/floating/site.ts", 'this.floating(host, "list"'],
-  ["baton floating wait 10.0.1.100", "test/system/floating-commands.test.ts", '"wait", lan.address'],
-  ["baton floating wait", "test/system/floating-commands.test.ts", 'lan.floating("lb1", "wait")'],
-  [
-    "baton floating wait --deadline 10m --on-deadline cut",
-    "test/system/floating-commands.test.ts",
-    '"--on-deadline", "cut"',
-  ],
-  ["baton floating rm 10.0.1.100", "test/system/floating-commands.test.ts", '"rm", lan.address'],
   ["npm run test:containers", "test/soak/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];
@@ -51,6 +37,7 @@ const steps = [
   tutorial,
   firstSteps,
   composing,
+  Object.values(floating),
   ...[operating, building, installing, measuring].flatMap((all) => Object.values(all)),
 ].flat();
 const exceptions = [...elsewhere.map(([command]) => command), ...notRun];
