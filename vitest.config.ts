@@ -57,6 +57,7 @@ const unmeasured = [
   "host-conditions",
   "kv-contract",
   "lab",
+  "lab-pair",
   "malformed",
   "nats-access",
   "nats-accounts",

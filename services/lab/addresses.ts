@@ -4,6 +4,7 @@
  *
  * Fabric: 10.77.0.0/24 and fd77::/64. The last group of an IPv6 address has the digits of the last part of the IPv4
  * address. Client network: 198.51.100.0/24 and 2001:db8:c::/64. Public addresses: 203.0.113.0/24 and 2001:db8:f::/64.
+ * A pair with keepalived shares 10.0.1.0/24 and 2001:db8:1::/64 with its clients.
  */
 import type { LabFamily } from "./options.ts";
 
@@ -61,6 +62,17 @@ export function clientNumber(index: number): Numbered {
 export function gatewayPublicNumber(index: number): Numbered {
   return clientSide(index === 0 ? 1 : laterGatewayOffset + 1 + index);
 }
+
+const firstOnSegment = { server: 11, client: 51 } as const;
+
+/** A host on the network of a pair with keepalived. `index` starts at 0. */
+export function segmentNumber(role: keyof typeof firstOnSegment, index: number): Numbered {
+  const last = firstOnSegment[role] + index;
+  return { ipv4: `10.0.1.${last}`, ipv6: `2001:db8:1::${last}` };
+}
+
+/** The address that keepalived moves. */
+export const floatingNumber = { ipv4: "10.0.1.100", ipv6: "2001:db8:1::100" } as const satisfies Numbered;
 
 function clientSide(last: number): Numbered {
   return { ipv4: `198.51.100.${last}`, ipv6: `2001:db8:c::${last}` };

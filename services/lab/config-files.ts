@@ -1,9 +1,9 @@
-/** Generates the configuration of every service in a lab. Only this file knows the services' settings and ports. */
+/** Generates the configuration of every service of a cluster. Only this file knows the services' settings and ports. */
 import { basename } from "node:path";
 import { stringify } from "yaml";
 import { fabricPrefixes, firstPublicAddresses, mappedAddresses, probeSource, publicPrefixes } from "./addresses.ts";
 import type { LabDirectory } from "./directory.ts";
-import { fabricEndpoint, type Host, hostsOf, type LabPlan, type Service } from "./plan.ts";
+import { type ClusterKind, fabricEndpoint, type Host, hostsOf, type LabPlan, type Service } from "./plan.ts";
 import type { HealthPort } from "./readiness.ts";
 
 const coordinatorPort = 7400;
@@ -15,8 +15,8 @@ const natsClusterPort = 6222;
 const natsMonitorPort = 8222;
 
 /** The port that reports whether the service is ready, on loopback in the host's namespace. */
-export function healthPortOf(service: Service): HealthPort {
-  return service.kind === "nats" ? { port: natsMonitorPort, path: "/healthz" } : { port: adminPort, path: "/readyz" };
+export function healthPortOf(kind: ClusterKind): HealthPort {
+  return kind === "nats" ? { port: natsMonitorPort, path: "/healthz" } : { port: adminPort, path: "/readyz" };
 }
 
 /** Returns the endpoints of all coordinators for programs outside the namespaces. */
@@ -24,7 +24,9 @@ export function outsideEndpoints(plan: LabPlan, directory: LabDirectory): readon
   return hostsOf(plan, "coordinator").map((host) => `unix:${directory.socket(host.name)}`);
 }
 
-export function renderConfig(plan: LabPlan, directory: LabDirectory, service: Service, host: Host): string {
+export type ClusterService = Service & { readonly kind: ClusterKind };
+
+export function renderConfig(plan: LabPlan, directory: LabDirectory, service: ClusterService, host: Host): string {
   switch (service.kind) {
     case "nats":
       return natsConfig(plan, directory, host);
@@ -135,7 +137,7 @@ function prefixesOf({ options }: LabPlan, [ipv4, ipv6]: readonly [string, string
   return options.family === "ipv6" ? [ipv6] : [ipv4, ipv6];
 }
 
-const admin = { listen: `127.0.0.1:${adminPort}` };
+export const admin = { listen: `127.0.0.1:${adminPort}` };
 
 /** All trackers and coordinators are seeds, so they find each other in any start order. */
 function gossip(plan: LabPlan, host: Host): object {

@@ -8,7 +8,7 @@ import { coordinatorEndpoints, natsAccessOf } from "./config-files.ts";
 import type { OpenLab } from "./directory.ts";
 import { fabricAddress, hostsOf, type ServiceKind } from "./plan.ts";
 
-const roleOf: Readonly<Record<Exclude<ServiceKind, "nats">, Role>> = {
+const roleOf: Readonly<Partial<Record<ServiceKind, Role>>> = {
   agent: "agent",
   gateway: "gateway",
   tracker: "tracker",
@@ -21,8 +21,9 @@ export async function secureLab({ plan, directory }: OpenLab, nowMs: number): Pr
   const cluster = plan.options.name;
   const enrolment = await Enrolment.begin({ cluster, plainAccepted: false, coordinators, nowMs });
   for (const { name, kind, host } of plan.services) {
-    if (kind === "nats") continue;
-    const identity = await enrolment.enrol({ role: roleOf[kind], name: host });
+    const role = roleOf[kind];
+    if (role === undefined) continue;
+    const identity = await enrolment.enrol({ role, name: host });
     writeSecretFile(directory.identity(name), JSON.stringify(identity));
   }
   const access = natsAccessOf(directory);

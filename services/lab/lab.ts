@@ -4,7 +4,6 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { dirname } from "node:path";
 import { sleep } from "../../src/runtime/retry.ts";
 import { runCommand } from "./command.ts";
-import { renderConfig } from "./config-files.ts";
 import { areNeighbours, type Cut, cutBetween, cutRuleset, withCut, withoutCut } from "./cut.ts";
 import type { OpenLab } from "./directory.ts";
 import {
@@ -15,19 +14,30 @@ import {
   readOptions,
   removeLabDirectory,
 } from "./directory.ts";
+import { edges } from "./edges.ts";
 import { LabError, labCommand } from "./lab-error.ts";
 import { buildNetwork, existingNamespaces, rebuildHost, removeNamespaces } from "./network.ts";
 import type { LabOptions } from "./options.ts";
 import { type Host, hostNamed, planLab, type Service, type ServiceKind, serviceNamed } from "./plan.ts";
 import { killAllIn, readProcessFile, signalProcess } from "./process.ts";
+import { programs } from "./programs.ts";
 import { logExcerpt, raisePriority, readinessOf, serviceState, startService } from "./services.ts";
 
 /** Time from the start of a service until it must be ready. */
 const readyTimeoutMs = 30_000;
 const readyPollMs = 50;
 
-/** Services can start in any order. In this order they need not retry their connections. */
-const startOrder: readonly (readonly ServiceKind[])[] = [["nats"], ["coordinator", "tracker"], ["gateway", "agent"]];
+/**
+ * Services can start in any order. In this order they need not retry their connections, and keepalived takes an address only
+ * when baton's rules and the web server are there.
+ */
+const startOrder: readonly (readonly ServiceKind[])[] = [
+  ["nats"],
+  ["coordinator", "tracker"],
+  ["gateway", "agent"],
+  ["floating-agent", "web"],
+  ["keepalived"],
+];
 
 /**
  * Returns when every service is ready. After a failure, everything that was created stays for inspection until `down`.
@@ -46,16 +56,9 @@ export async function createLab(
     const { secureLab } = await import("./lab-authority.ts");
     await secureLab(lab, Date.now());
   }
-  for (const service of lab.plan.services) writeConfig(lab, service);
-  for (const kinds of startOrder) {
-    const group = lab.plan.services.filter((service) => kinds.includes(service.kind));
-    say(`starting ${group.map((service) => service.name).join(", ")}`);
-    for (const service of group) startService(lab, service);
-    await untilReady(lab, group, signal);
-  }
-  // Imported here, because all other commands start twice as fast without gRPC.
-  const { untilHealthy } = await import("./healthy.ts");
-  await untilHealthy(lab, readyTimeoutMs, signal);
+  await Promise.all(lab.plan.services.map(async (service) => await configure(lab, service)));
+  await startInOrder(lab, lab.plan.services, say, signal);
+  await edges[options.edge].untilHealthy(lab, readyTimeoutMs, signal);
   return lab;
 }
 
@@ -95,8 +98,8 @@ export async function powerCycle(lab: OpenLab, host: Host, signal: AbortSignal):
 export async function rebootHost(lab: OpenLab, host: Host, wait: boolean, signal: AbortSignal): Promise<void> {
   await powerCycle(lab, host, signal);
   const services = lab.plan.services.filter((service) => service.host === host.name);
-  for (const service of services) startService(lab, service);
-  if (wait) await untilReady(lab, services, signal);
+  if (wait) await startInOrder(lab, services, () => undefined, signal);
+  else for (const service of services) startService(lab, service);
 }
 
 export function readCuts(lab: OpenLab): readonly Cut[] {
@@ -157,7 +160,7 @@ async function untilOneReady(lab: OpenLab, service: Service, endMs: number, sign
     const readiness = await readinessOf(lab, service);
     if (readiness.kind === "ready") return;
     if (performance.now() >= endMs) {
-      const why = readiness.kind === "silent" ? "its admin port does not answer" : readiness.reasons.join("; ");
+      const why = readiness.kind === "silent" ? "it does not answer" : readiness.reasons.join("; ");
       throw new LabError(
         `${service.name} is not ready after ${readyTimeoutMs / 1000} s: ${why}. The end of its log:\n${logExcerpt(lab, service)}`,
       );
@@ -166,11 +169,25 @@ async function untilOneReady(lab: OpenLab, service: Service, endMs: number, sign
   }
 }
 
-function writeConfig(lab: OpenLab, service: Service): void {
+async function configure(lab: OpenLab, service: Service): Promise<void> {
   mkdirSync(lab.directory.data(service.host), { recursive: true });
-  const file = lab.directory.config(service.name);
-  mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, renderConfig(lab.plan, lab.directory, service, hostOf(lab, service.host)));
+  await programs[service.kind].configure(lab, service, hostOf(lab, service.host));
+}
+
+/** Starts one group after the other, and returns when all are ready. */
+async function startInOrder(
+  lab: OpenLab,
+  services: readonly Service[],
+  say: (line: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  for (const kinds of startOrder) {
+    const group = services.filter((service) => kinds.includes(service.kind));
+    if (group.length === 0) continue;
+    say(`starting ${group.map((service) => service.name).join(", ")}`);
+    for (const service of group) startService(lab, service);
+    await untilReady(lab, group, signal);
+  }
 }
 
 function processFiles(directory: LabDirectory): readonly string[] {

@@ -90,6 +90,7 @@ function sysctlsOf(host: Host): readonly (readonly [string, string | number])[] 
     ["ipv6/conf/all/forwarding", forwarding],
     ["ipv4/fib_multipath_hash_policy", 1],
     ["ipv6/fib_multipath_hash_policy", 1],
+    ...(host.bindsAnyAddress ? ["ipv4", "ipv6"].map((family) => [`${family}/ip_nonlocal_bind`, 1] as const) : []),
     ...devices.flatMap((device) => [
       [`ipv4/conf/${device}/rp_filter`, 2] as const,
       [`ipv4/conf/${device}/send_redirects`, 1] as const,

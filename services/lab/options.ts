@@ -7,6 +7,10 @@
 export const labFamilies = ["ipv4", "dual", "ipv6"] as const;
 export type LabFamily = (typeof labFamilies)[number];
 
+/** What brings the clients' packets to a server: baton's gateways, or keepalived with or without baton's agents. */
+export const labEdges = ["gateways", "keepalived", "keepalived-alone"] as const;
+export type LabEdge = (typeof labEdges)[number];
+
 export interface LabOptions {
   /** Prefix of the names of all namespaces. */
   readonly name: string;
@@ -25,6 +29,7 @@ export interface LabOptions {
   /** All connections between services are encrypted and authenticated. */
   readonly secure: boolean;
   readonly family: LabFamily;
+  readonly edge: LabEdge;
 }
 
 export const defaultOptions: LabOptions = {
@@ -40,9 +45,10 @@ export const defaultOptions: LabOptions = {
   clientMtu: 1500,
   secure: false,
   family: "ipv4",
+  edge: "gateways",
 };
 
-type Count = Exclude<keyof LabOptions, "name" | "secure" | "family">;
+type Count = Exclude<keyof LabOptions, "name" | "secure" | "family" | "edge">;
 
 interface Bound {
   readonly min: number;
@@ -81,6 +87,6 @@ export function checkOptions(options: LabOptions): CheckedOptions {
   return { ok: true, options };
 }
 
-function flagOf(key: string): string {
+export function flagOf(key: string): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }

@@ -3,10 +3,18 @@
  * there. The same options always give the same plan, so only the options are stored.
  */
 import { formatEndpoint } from "../../src/rpc/endpoint.ts";
-import { clientNumber, fabricNumbers, gatewayPublicNumber, linkAddressFor, type Numbered } from "./addresses.ts";
-import type { LabOptions } from "./options.ts";
+import {
+  clientNumber,
+  fabricNumbers,
+  gatewayPublicNumber,
+  linkAddressFor,
+  type Numbered,
+  segmentNumber,
+} from "./addresses.ts";
+import type { LabEdge, LabOptions } from "./options.ts";
 
-export type HostRole = "client" | "gateway" | "instance" | "nats" | "tracker" | "coordinator";
+/** An `instance` has an agent, and a `server` has no part of baton. */
+export type HostRole = "client" | "gateway" | "instance" | "server" | "nats" | "tracker" | "coordinator";
 export type NetworkName = "fabric" | "clients";
 
 /** A veth pair that connects a host to a network. */
@@ -30,11 +38,14 @@ export interface Host {
   /** The gateways of its default route; empty if it has no default route. */
   readonly defaultVia: readonly Numbered[];
   readonly forwards: boolean;
+  /** Its programs may listen at an address that the host does not have. */
+  readonly bindsAnyAddress?: true;
   /** The families of its addresses. Its services listen on the first one. */
   readonly families: readonly [keyof Numbered, ...(keyof Numbered)[]];
 }
 
-export type ServiceKind = "agent" | "gateway" | "tracker" | "coordinator" | "nats";
+export type ClusterKind = "agent" | "gateway" | "tracker" | "coordinator" | "nats";
+export type ServiceKind = ClusterKind | "floating-agent" | "keepalived" | "web";
 
 export interface Service {
   /** Name that users give to commands, such as agent-vm-a. */
@@ -54,7 +65,22 @@ export interface LabPlan {
 
 const instanceLetters = "abcdefghi";
 
+/** The hosts of a pair with keepalived. The first has the higher priority. */
+export const pairHosts = ["lb1", "lb2"] as const;
+
+type Layout = Pick<LabPlan, "hosts" | "services">;
+
+const layouts: Readonly<Record<LabEdge, (options: LabOptions) => Layout>> = {
+  gateways: clusterLayout,
+  keepalived: (options) => pairLayout(options, "instance", ["floating-agent", "keepalived", "web"]),
+  "keepalived-alone": (options) => pairLayout(options, "server", ["keepalived", "web"]),
+};
+
 export function planLab(options: LabOptions): LabPlan {
+  return { options, fabricNamespace: `${options.name}-fabric`, ...layouts[options.edge](options) };
+}
+
+function clusterLayout(options: LabOptions): Layout {
   const gateways = counted(options.gateways);
   const publicSides = gateways.map(gatewayPublicNumber);
   const fabricSides = gateways.flatMap((index) => fabricNumbers("gateway", index));
@@ -66,12 +92,27 @@ export function planLab(options: LabOptions): LabPlan {
       counted(options[countOf[role]]).map((index) => controlHost(options, role, index)),
     ),
   ];
-  return {
-    options,
-    fabricNamespace: `${options.name}-fabric`,
-    hosts,
-    services: hosts.flatMap((host) => servicesOf(host)),
-  };
+  return { hosts, services: hosts.flatMap((host) => servicesOf(host)) };
+}
+
+/** Two hosts with these services, and their clients on the same network. */
+function pairLayout(options: LabOptions, role: HostRole, kinds: readonly ServiceKind[]): Layout {
+  const onSegment = (name: string, number: Numbered): Omit<Host, "role"> => ({
+    ...named(options, name),
+    cables: [fabricCable(options, name, "eth0", [number])],
+    defaultVia: [],
+    forwards: false,
+  });
+  const clients = counted(options.clients).map(
+    (index): Host => ({ ...onSegment(`client${index + 1}`, segmentNumber("client", index)), role: "client" }),
+  );
+  const pair = pairHosts.map(
+    (name, index): Host => ({ ...onSegment(name, segmentNumber("server", index)), role, bindsAnyAddress: true }),
+  );
+  const services = pairHosts.flatMap((host) =>
+    kinds.map((kind) => ({ name: `${kind.replace("floating-", "")}-${host}`, kind, host })),
+  );
+  return { hosts: [...clients, ...pair], services };
 }
 
 const countOf = { nats: "nats", tracker: "trackers", coordinator: "coordinators" } as const;
@@ -102,7 +143,7 @@ export function fabricEndpoint(host: Host, port: number): string {
 /** Reports whether a namespace can belong to the lab of that name, whatever the lab's options were. */
 export function isNamespaceOf(lab: string, namespace: string): boolean {
   if (!namespace.startsWith(`${lab}-`)) return false;
-  return /^(?:fabric|vm-[a-i]|(?:client|gw|nats|tracker|coordinator)[1-9])$/.test(namespace.slice(lab.length + 1));
+  return /^(?:fabric|vm-[a-i]|(?:client|gw|lb|nats|tracker|coordinator)[1-9])$/.test(namespace.slice(lab.length + 1));
 }
 
 function clientHost(options: LabOptions, index: number, defaultVia: readonly Numbered[]): Host {
@@ -154,6 +195,7 @@ function cableEnds(numbers: readonly Numbered[]): { numbers: readonly Numbered[]
 function servicesOf(host: Host): Service[] {
   switch (host.role) {
     case "client":
+    case "server":
       return [];
     case "instance":
       return [{ name: `agent-${host.name}`, kind: "agent", host: host.name }];

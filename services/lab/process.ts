@@ -88,9 +88,17 @@ export function setSessionNice(identity: ProcessIdentity, nice: number): void {
 
 /** Does nothing if the process has ended. */
 export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals): void {
-  if (stateOf(identity) === "gone") return;
+  if (stateOf(identity) !== "gone") send(identity.pid, signal);
+}
+
+/** Signals a launched process and its children. keepalived does its work in a child. */
+export function signalGroup(identity: ProcessIdentity, signal: NodeJS.Signals): void {
+  if (stateOf(identity) !== "gone") send(-identity.pid, signal);
+}
+
+function send(target: number, signal: NodeJS.Signals): void {
   try {
-    process.kill(identity.pid, signal);
+    process.kill(target, signal);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
   }

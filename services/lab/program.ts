@@ -2,12 +2,15 @@
 
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
+import { dirname } from "node:path";
 import { Command, CommanderError, Option } from "commander";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { outsideEndpoints } from "./config-files.ts";
+import { edges } from "./edges.ts";
 import { createLab, hostOf, openLab, rebootHost, removeLab, serviceOf, setCut, untilReady } from "./lab.ts";
 import { LabError, labCommand as launcher } from "./lab-error.ts";
-import { checkOptions, defaultOptions, type LabOptions, labFamilies } from "./options.ts";
+import { checkOptions, defaultOptions, flagOf, type LabOptions, labEdges, labFamilies } from "./options.ts";
+import { batonProgram } from "./program-kind.ts";
 import { isHealthy, statusOf, statusText } from "./report.ts";
 import { killService, pauseService, resumeService, startService, stopService } from "./services.ts";
 
@@ -44,7 +47,17 @@ function addLifeCommands(program: Command, signal: AbortSignal): void {
       .choices(labFamilies)
       .default(defaultOptions.family),
   );
-  up.action(async (flags: UpFlags) => await bringUp(flags, signal));
+  up.addOption(
+    new Option("--edge <edge>", "what moves addresses: a cluster's gateways, or keepalived with or without baton")
+      .choices(labEdges)
+      .default(defaultOptions.edge),
+  );
+  up.action(async (flags: UpFlags) => {
+    const unused = edges[flags.edge].unusedOptions.find((key) => up.getOptionValueSource(key) === "cli");
+    if (unused !== undefined)
+      throw new CommanderError(wrongUsage, "lab.up", `--${flagOf(unused)} does not apply to --edge ${flags.edge}`);
+    await bringUp(flags, signal);
+  });
   labCommand(program, "down", "stop and remove a lab, also after a crash", "down").action(async ({ name }: Named) => {
     say((await removeLab(name, signal)) ? `lab ${name} is removed` : `there was no lab ${name}`);
   });
@@ -67,7 +80,10 @@ function addLifeCommands(program: Command, signal: AbortSignal): void {
     "env",
   ).action(({ name }: Named) => {
     const lab = openLab(name);
-    say(`export BATON_ENDPOINT=${outsideEndpoints(lab.plan, lab.directory).join(",")}`);
+    const endpoints = outsideEndpoints(lab.plan, lab.directory);
+    if (endpoints.length === 0)
+      throw new LabError(`lab ${name} has no coordinator: run commands on its hosts with  ${launcher} exec`);
+    say(`export BATON_ENDPOINT=${endpoints.join(",")}`);
   });
 }
 
@@ -115,7 +131,11 @@ function addHostCommands(program: Command, signal: AbortSignal): void {
   ).action(async (host: string, command: readonly string[], { name }: Named) => {
     if (command.length === 0)
       throw new CommanderError(wrongUsage, "lab.exec", "no command is given: use  exec HOST -- COMMAND");
-    await runHere("ip", ["netns", "exec", hostOf(openLab(name), host).namespace, ...command]);
+    const lab = openLab(name);
+    const at = hostOf(lab, host);
+    const PATH = [process.env["PATH"] ?? [], dirname(batonProgram)].flat().join(":");
+    const env = { ...process.env, PATH, ...edges[lab.plan.options.edge].environment(lab, at) };
+    await runHere("ip", ["netns", "exec", at.namespace, ...command], env);
   });
   labCommand(
     program,
@@ -168,6 +188,7 @@ async function bringUp({ secure = false, ...flags }: UpFlags, signal: AbortSigna
     say(
       `lab ${flags.name} is up after ${seconds} s with ${plan.hosts.length} hosts and ${plan.services.length} services`,
     );
+    for (const line of edges[flags.edge].advice(plan)) say(line);
   } catch (error) {
     if (signal.aborted) await removeLab(flags.name, systemClock.timeout(cleanUpTimeoutMs));
     throw error;
@@ -190,8 +211,8 @@ function wholeNumber(text: string): number {
 }
 
 /** Runs a program on this terminal, and makes its exit code that of this process. */
-async function runHere(file: string, args: readonly string[]): Promise<void> {
-  const child = spawn(file, [...args], { stdio: "inherit" });
+async function runHere(file: string, args: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<void> {
+  const child = spawn(file, [...args], { stdio: "inherit", env });
   const { promise, resolve, reject } = Promise.withResolvers<number>();
   child.on("error", reject);
   child.on("close", (code, signal) => resolve(code ?? (signal === null ? 1 : interrupted)));

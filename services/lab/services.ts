@@ -4,22 +4,25 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { installationDirectory } from "../../src/runtime/installation.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
-import { healthPortOf } from "./config-files.ts";
 import type { OpenLab } from "./directory.ts";
 import { LabError, labCommand } from "./lab-error.ts";
-import { hostNamed, type Service } from "./plan.ts";
-import { launch, type ProcessState, readProcessFile, setSessionNice, signalProcess, stateOf } from "./process.ts";
-import { askReadiness, type Readiness } from "./readiness.ts";
+import { type Host, hostNamed, type Service } from "./plan.ts";
+import {
+  launch,
+  type ProcessState,
+  readProcessFile,
+  setSessionNice,
+  signalGroup,
+  signalProcess,
+  stateOf,
+} from "./process.ts";
+import { serviceNice } from "./program-kind.ts";
+import { programs } from "./programs.ts";
+import type { Readiness } from "./readiness.ts";
 
 /** Time for a service to stop. The service itself exits after 10 s at the latest. */
 const stopTimeoutMs = 12_000;
 const killTimeoutMs = 5_000;
-
-/**
- * The priority that the systemd units set. A switch consists of a few short steps, and lasts as long as these wait for
- * a processor.
- */
-const serviceNice = -10;
 
 /** Lines of the log that are shown when a service has failed. */
 const excerptLines = 12;
@@ -38,9 +41,10 @@ export function serviceState(lab: OpenLab, service: Service): ServiceState {
 export function startService(lab: OpenLab, service: Service): void {
   const state = serviceState(lab, service);
   if (state === "running" || state === "paused") throw new LabError(`${service.name} is already ${state}`);
+  const host = hostOfService(lab, service);
   launch({
-    namespace: namespaceOf(lab, service),
-    command: commandOf(lab, service),
+    namespace: host.namespace,
+    command: programs[service.kind].command(lab, service, host),
     env: serviceEnv(),
     logFile: lab.directory.log(service.name),
     processFile: lab.directory.processFile(service.name),
@@ -60,7 +64,7 @@ export function raisePriority(lab: OpenLab, service: Service): void {
 export async function stopService(lab: OpenLab, service: Service, signal: AbortSignal): Promise<void> {
   const identity = aliveIdentity(lab, service);
   signalProcess(identity, "SIGTERM");
-  signalProcess(identity, "SIGCONT");
+  signalGroup(identity, "SIGCONT");
   await waitFor(() => stateOf(identity) === "gone", {
     signal,
     timeoutMs: stopTimeoutMs,
@@ -71,7 +75,7 @@ export async function stopService(lab: OpenLab, service: Service, signal: AbortS
 
 export async function killService(lab: OpenLab, service: Service, signal: AbortSignal): Promise<void> {
   const identity = aliveIdentity(lab, service);
-  signalProcess(identity, "SIGKILL");
+  signalGroup(identity, "SIGKILL");
   await waitFor(() => stateOf(identity) === "gone", {
     signal,
     timeoutMs: killTimeoutMs,
@@ -83,7 +87,7 @@ export async function killService(lab: OpenLab, service: Service, signal: AbortS
 /** Suspends the process. It cannot react to the signal, and its connections stay open. */
 export async function pauseService(lab: OpenLab, service: Service, signal: AbortSignal): Promise<void> {
   const identity = aliveIdentity(lab, service);
-  signalProcess(identity, "SIGSTOP");
+  signalGroup(identity, "SIGSTOP");
   await waitFor(() => stateOf(identity) === "paused", {
     signal,
     timeoutMs: killTimeoutMs,
@@ -92,11 +96,11 @@ export async function pauseService(lab: OpenLab, service: Service, signal: Abort
 }
 
 export function resumeService(lab: OpenLab, service: Service): void {
-  signalProcess(aliveIdentity(lab, service), "SIGCONT");
+  signalGroup(aliveIdentity(lab, service), "SIGCONT");
 }
 
 export async function readinessOf(lab: OpenLab, service: Service): Promise<Readiness> {
-  return await askReadiness(namespaceOf(lab, service), healthPortOf(service));
+  return await programs[service.kind].readiness(hostOfService(lab, service));
 }
 
 /** Returns the last lines of a service's log, and truncates long lines. */
@@ -114,24 +118,10 @@ function aliveIdentity(lab: OpenLab, service: Service) {
   return identity;
 }
 
-function namespaceOf(lab: OpenLab, service: Service): string {
+export function hostOfService(lab: OpenLab, service: Service): Host {
   const host = hostNamed(lab.plan, service.host);
   if (host === undefined) throw new Error(`${service.name} runs on ${service.host}, which is not a host of the lab`);
-  return host.namespace;
-}
-
-function commandOf(lab: OpenLab, service: Service): readonly string[] {
-  const config = lab.directory.config(service.name);
-  if (service.kind === "nats") return ["nats-server", "--config", config];
-  return [
-    "nice",
-    "-n",
-    String(serviceNice),
-    join(installationDirectory, "bin/baton"),
-    service.kind,
-    "--config",
-    config,
-  ];
+  return host;
 }
 
 /**

@@ -41,6 +41,27 @@ export const firstSteps: readonly Step[] = [
   run("ip netns list", empty),
 ];
 
+const curlFloating = (path: string): string =>
+  `npm run lab -- exec client1 -- curl --noproxy '*' -sSN 10.0.1.100:8080/${path}`;
+const floatingAtLb1 = "npm run lab -- exec lb1 -- baton floating";
+
+/** The pair of docs/lab.md. The output of a command in the background goes to /run/output. */
+export const pairSteps: readonly Step[] = [
+  run("npm run lab -- up --edge keepalived", /lab baton is up.*lab -- stop keepalived-lb1/s),
+  start(curlFloating("lines")),
+  retry("cat /run/output", /^lb1, line 1$/m),
+  run("npm run lab -- stop keepalived-lb1", /has stopped/),
+  retry(curlFloating("whoami"), /^lb2$/m),
+  run("timeout 60 grep -m 2 lb1 <(tail -n 0 -f /run/output)", /^lb1, line \d+\nlb1, line \d+$/),
+  retry(floatingAtLb1, /10\.0\.1\.100 +10\.0\.1\.12 +1 +10\.0\.1\.12 ok/),
+  run("kill $(ip netns pids baton-client1)"),
+  run(`${floatingAtLb1} wait`, /This host is free/),
+  run("npm run lab -- reboot lb1", /has restarted/),
+  retry(curlFloating("whoami"), /^lb1$/m),
+  run("npm run lab -- down", /is removed/),
+  run("ip netns list", empty),
+];
+
 /** Does what the `nats kv create` of docs/shards.md does, with its arguments, through NATS's library. */
 const createEpoch = blockWith("docs/shards.md", "nats kv create").replace(
   "nats kv create",
@@ -70,6 +91,11 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     retry(pingVmB),
     run("npm run lab -- reboot vm-a"),
     retry("npm run lab -- status"),
+    run("baton lab down", /is removed/),
+  ],
+  "compare keepalived without baton and with it": [
+    run("npm run demo -- floating", /^PASSED/m),
+    run("baton lab up --edge keepalived", /is up/),
     run("baton lab down", /is removed/),
   ],
   "move addresses": [

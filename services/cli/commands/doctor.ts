@@ -1,5 +1,5 @@
 /** `baton doctor`: checks this host, and the coordinators and NATS servers that it must reach. */
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { action, addCommand, type Host } from "../command.ts";
 import type { CheckResult } from "../doctor/check.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -30,7 +30,11 @@ export function registerDoctor(program: Command, host: Host): void {
       "--nats <list>",
       "comma-separated NATS servers (default: $BATON_NATS_SERVERS, else those of the configuration)",
     )
-    .option("--config <directory>", "directory of the services' configuration files", "/etc/baton")
+    .addOption(
+      new Option("--config <directory>", "directory of the services' configuration files")
+        .default("/etc/baton")
+        .env("BATON_DIRECTORY"),
+    )
     .action(
       action(host, async (options: DoctorOptions) => {
         const [hostChecks, clusterChecks, memberChecks, networkChecks, { checkStorage }] = await Promise.all([

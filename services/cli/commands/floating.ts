@@ -1,5 +1,5 @@
 /** `baton floating`: addresses that other software moves between this host and its peers. These commands need no cluster. */
-import { type Command, InvalidArgumentError } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import type { ChannelSettings } from "../../../src/dataplane/floating/layout.ts";
 import { tunnelKinds } from "../../../src/dataplane/floating/tunnel.ts";
 import { type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
@@ -25,10 +25,7 @@ export function registerFloating(program: Command, host: Host): void {
   const command = (text: CommandText, isDefault = false): Command =>
     addGroup(group, text, { isDefault })
       .option("--json", "print JSON: one object or list per line")
-      .option(
-        "--directory <directory>",
-        "keep the configuration and the state below this directory, and start nothing",
-      );
+      .addOption(directoryOption());
 
   command(
     {
@@ -120,6 +117,11 @@ function withPeerOptions(command: Command): Command {
       "the address by which the peers know this host (default: by the route)",
       floatingArgument,
     );
+}
+
+function directoryOption(): Option {
+  const text = "keep the configuration and the state below this directory, and start nothing";
+  return new Option("--directory <directory>", text).env("BATON_DIRECTORY");
 }
 
 /** keepalived's configuration has the address with a prefix length. */

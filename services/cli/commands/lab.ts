@@ -13,8 +13,11 @@ const programs: readonly LabProgram[] = [
   {
     name: "demo",
     summary: "move an address in a lab on this machine, and show every connection",
-    examples: [{ command: "baton demo", what: "takes about 40 s; needs root" }],
-    run: async () => await (await import("../../lab/demo/demo.ts")).runDemo(),
+    examples: [
+      { command: "baton demo", what: "takes about 40 s; needs root" },
+      { command: "baton demo floating", what: "keepalived without baton and with it" },
+    ],
+    run: async (args) => await (await import("../../lab/demo/program.ts")).runDemo(args),
   },
   {
     name: "lab",

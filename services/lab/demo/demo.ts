@@ -7,19 +7,19 @@
  */
 
 import { availableParallelism } from "node:os";
-import { systemClock } from "../../../src/runtime/clock.ts";
-import { isAbort, sleep, waitFor } from "../../../src/runtime/retry.ts";
+import { sleep, waitFor } from "../../../src/runtime/retry.ts";
 import { fabricPrefixes, firstPublicAddresses } from "../addresses.ts";
 import type { OpenLab } from "../directory.ts";
-import { createLab, hostOf, removeLab } from "../lab.ts";
+import { createLab, hostOf } from "../lab.ts";
 import { LabError } from "../lab-error.ts";
 import { defaultOptions } from "../options.ts";
 import { startServer } from "../traffic/driver.ts";
 import { Http3, hasHttp3Programs, http3Packages } from "../traffic/http3.ts";
 import { type RemapJson, runBaton } from "./baton.ts";
 import { Clients } from "./clients.ts";
+import { reserveLabs } from "./labs.ts";
 import { bytesPerSecondAt, intervalMsFor, measureRoundTripMs, overflowedDatagrams } from "./pace.ts";
-import { Screen } from "./screen.ts";
+import type { Screen } from "./screen.ts";
 import {
   clientHost,
   connectionSets,
@@ -42,8 +42,6 @@ const sideBySideMs = 3_000;
 const betweenEndsMs = 400;
 const beforeRemapMs = 1_500;
 const phaseTimeoutMs = 60_000;
-const cleanUpTimeoutMs = 20_000;
-const interrupted = 130;
 
 /** Draws the state of the demo, which it reads from the measuring client. */
 class Progress {
@@ -153,27 +151,9 @@ function isDecided(remap: RemapJson | undefined): boolean {
 }
 
 /** Returns the exit code. */
-export async function runDemo(): Promise<number> {
-  const controller = new AbortController();
-  for (const name of ["SIGINT", "SIGTERM"] as const) process.once(name, () => controller.abort());
-  const { signal } = controller;
-  using screen = new Screen(process.stdout);
-  try {
-    return await run(screen, signal);
-  } catch (error) {
-    if (isAbort(error, signal)) return interrupted;
-    process.stderr.write(`demo: ${error instanceof Error ? error.message : String(error)}\n`);
-    return signal.aborted ? interrupted : 1;
-  }
-}
-
-async function run(screen: Screen, signal: AbortSignal): Promise<number> {
-  await removeLab(labName, signal);
+export async function runRemapDemo(screen: Screen, signal: AbortSignal): Promise<number> {
   await using cleanUp = new AsyncDisposableStack();
-  cleanUp.defer(async () => {
-    await removeLab(labName, systemClock.timeout(cleanUpTimeoutMs));
-    screen.say("The lab is removed.");
-  });
+  cleanUp.use(await reserveLabs([labName], screen, signal));
   screen.title(
     `baton: moves an IPv4 and an IPv6 address from ${oldServer} to ${newServer} while their connections stay open`,
   );

@@ -45,8 +45,11 @@ export class Screen implements Disposable {
   }
 
   report(state: DemoState, faults: readonly string[]): void {
-    this.#erase();
-    this.#write(`${reportLines(state, faults, this.#paint).join("\n")}\n`);
+    this.print((paint) => reportLines(state, faults, paint));
+  }
+
+  print(render: (paint: Paint) => readonly string[]): void {
+    this.say(render(this.#paint).join("\n"));
   }
 
   [Symbol.dispose](): void {

@@ -19,7 +19,7 @@ type Process = ChildProcessByStdio<Writable, Readable, Readable>;
 /** TypeScript in a checkout, JavaScript in the package. */
 const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
 const clientProgram = fileURLToPath(new URL(`client.${extension}`, import.meta.url));
-const serverProgram = fileURLToPath(new URL(`server.${extension}`, import.meta.url));
+export const serverProgram: string = fileURLToPath(new URL(`server.${extension}`, import.meta.url));
 const startTimeoutMs = 15_000;
 const mostErrorBytes = 65_536;
 

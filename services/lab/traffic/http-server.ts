@@ -1,8 +1,10 @@
-/** The HTTP part of the measured server: /whoami, /content with ranges, and WebSocket push. */
+/** The HTTP part of the measured server: /whoami, /lines, /content with ranges, and WebSocket push. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import { pump } from "./pump.ts";
 import { acceptKey, encodeFrame, Frames, opcodes } from "./websocket.ts";
+
+const lineEveryMs = 1_000;
 
 export function createHttpServer(name: string): Server {
   const server = createServer({ keepAlive: true, noDelay: true }, (request, response) =>
@@ -22,6 +24,7 @@ function answer(name: string, request: IncomingMessage, response: ServerResponse
   const url = new URL(request.url ?? "/", "http://server");
   response.setHeader("x-server", name);
   if (url.pathname === "/whoami") return void response.end(`${name}\n`);
+  if (url.pathname === "/lines") return void sendLines(name, response);
   const range = /^bytes=(\d{1,15})-(\d{1,15})$/.exec(request.headers.range ?? "");
   const [from, last] = [Number(range?.[1]), Number(range?.[2])];
   if (url.pathname !== "/content" || !(from <= last)) {
@@ -31,6 +34,14 @@ function answer(name: string, request: IncomingMessage, response: ServerResponse
   response.writeHead(206, { "content-length": last + 1 - from, "content-range": `bytes ${from}-${last}/*` });
   const bytesPerSecond = Number(url.searchParams.get("rate") ?? 0);
   pump(response, { from, to: last + 1, bytesPerSecond, done: () => response.end() });
+}
+
+function sendLines(name: string, response: ServerResponse): void {
+  let count = 0;
+  const send = (): boolean => response.write(`${name}, line ${++count}\n`);
+  const timer = setInterval(send, lineEveryMs);
+  response.on("close", () => clearInterval(timer));
+  send();
 }
 
 function pushFrames(name: string, request: IncomingMessage, socket: Duplex): void {

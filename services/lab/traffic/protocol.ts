@@ -8,7 +8,8 @@
  * - push: receives "push <milliseconds>\n", then sends "<number>\n" at that interval, starting with 0
  * - upload: receives the content of content.ts, answers "<bytes so far>\n" at least once every 64 KiB, and
  *   "bad <position>\n" at the first wrong byte
- * - http: GET /whoami (returns the name), GET /content?rate=<bytes per second, 0 for full speed> with a Range, and
+ * - http: GET /whoami (returns the name), GET /lines (for people: an endless response with the name and a number each second),
+ *   GET /content?rate=<bytes per second, 0 for full speed> with a Range, and
  *   GET /push?every=<ms> with an upgrade to WebSocket: a text frame with the name, then frames with numbers from 0
  * - datagrams (UDP): answers each datagram with "<name> <datagram>"
  */

@@ -1,11 +1,12 @@
 /**
  * The measured server: one process that serves all ports of protocol.ts.
  *
- *   node services/lab/traffic/server.ts NAME [ADDRESS]     (ADDRESS: listen address, by default all)
+ *   node services/lab/traffic/server.ts NAME [ADDRESS…]     (ADDRESS: listen address, by default all)
  *
- * It prints {"ready":NAME} when it listens, and exits on SIGTERM or when stdin ends.
+ * It prints {"ready":NAME} when it listens, and exits on SIGTERM or when the pipe at its stdin ends.
  */
 import { createSocket } from "node:dgram";
+import { fstatSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";
 import { firstDifference } from "./content.ts";
 import { createHttpServer } from "./http-server.ts";
@@ -16,25 +17,30 @@ const backlog = 4096;
 const shortestIntervalMs = 1;
 const longestIntervalMs = 3_600_000;
 
-const [, , name, address] = process.argv;
+const [, , name, ...named] = process.argv;
 if (name === undefined) {
-  process.stderr.write("usage: server.ts NAME [ADDRESS]\n");
+  process.stderr.write("usage: server.ts NAME [ADDRESS...]\n");
   process.exit(2);
 }
 
-const servers: [number, Server][] = [
-  [ports.echo, streamServer(echo)],
-  [ports.push, streamServer(push)],
-  [ports.upload, streamServer(takeUpload)],
-  [ports.http, createHttpServer(name)],
-];
-await Promise.all([...servers.map(([port, server]) => listening(server, port)), answerDatagrams(name)]);
+for (const address of named.length === 0 ? [undefined] : named) {
+  const servers: [number, Server][] = [
+    [ports.echo, streamServer(echo)],
+    [ports.push, streamServer(push)],
+    [ports.upload, streamServer(takeUpload)],
+    [ports.http, createHttpServer(name)],
+  ];
+  await Promise.all([
+    ...servers.map(([port, server]) => listening(server, port, address)),
+    answerDatagrams(name, address),
+  ]);
+}
 process.stdout.write(`${JSON.stringify({ ready: name })}\n`);
 process.on("SIGTERM", () => process.exit(0));
-process.stdin.on("end", () => process.exit(0)).resume();
+if (!fstatSync(0).isCharacterDevice()) process.stdin.on("end", () => process.exit(0)).resume();
 
 /** Listens on all addresses without naming one in the answer, as most simple UDP servers do. */
-function answerDatagrams(own: string): Promise<void> {
+function answerDatagrams(own: string, address: string | undefined): Promise<void> {
   const socket = createSocket({ type: address?.includes(":") === false ? "udp4" : "udp6", recvBufferSize: 1 << 22 });
   socket.on("message", (message, from) => socket.send(`${own} ${message.toString()}`, from.port, from.address));
   return new Promise((resolve, reject) => {
@@ -46,7 +52,7 @@ function answerDatagrams(own: string): Promise<void> {
   });
 }
 
-function listening(server: Server, port: number): Promise<void> {
+function listening(server: Server, port: number, address: string | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once("error", reject);
     server.listen({ port, backlog, ...(address === undefined ? {} : { host: address }) }, resolve);

@@ -8,7 +8,7 @@ import { composing } from "../../walkthrough/composing.ts";
 import { floating } from "../../walkthrough/floating.ts";
 import { installing } from "../../walkthrough/installing.ts";
 import { measuring } from "../../walkthrough/measuring.ts";
-import { firstSteps, operating } from "../../walkthrough/operating.ts";
+import { firstSteps, operating, pairSteps } from "../../walkthrough/operating.ts";
 import { blockWith } from "../../walkthrough/quotes.ts";
 import { tutorial } from "../../walkthrough/tutorial.ts";
 import { commandsOf, documentedCommands, isTypedAs } from "./documented-commands.ts";
@@ -19,6 +19,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["npm test", ".ci/run", " npm test >"],
   ["npm run demo", ".ci/run", " npm run demo;"],
   ["baton demo", "package.json", '"demo": "sh bin/setup lab && bin/baton demo"'],
+  ["baton demo floating", "test/system/lab-pair.test.ts", '["demo", "floating"]'],
   ["npm run test:containers", "test/soak/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];
@@ -36,6 +37,7 @@ const notRun = [
 const steps = [
   tutorial,
   firstSteps,
+  pairSteps,
   composing,
   Object.values(floating),
   ...[operating, building, installing, measuring].flatMap((all) => Object.values(all)),

@@ -1,16 +1,16 @@
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import type { z } from "zod";
-import { outsideEndpoints, renderConfig } from "../../../services/lab/config-files.ts";
+import { type ClusterService, outsideEndpoints, renderConfig } from "../../../services/lab/config-files.ts";
 import { labDirectory } from "../../../services/lab/directory.ts";
 import { defaultOptions } from "../../../services/lab/options.ts";
-import { hostNamed, type LabPlan, planLab, type ServiceKind } from "../../../services/lab/plan.ts";
+import { type ClusterKind, hostNamed, type LabPlan, planLab } from "../../../services/lab/plan.ts";
 import { trackerConfigSchema } from "../../../services/tracker/config.ts";
 import { agentConfigSchema } from "../../../src/agent/config.ts";
 import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
 import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
 
-const schemas: Record<Exclude<ServiceKind, "nats">, z.ZodType> = {
+const schemas: Record<Exclude<ClusterKind, "nats">, z.ZodType> = {
   agent: agentConfigSchema,
   gateway: gatewayConfigSchema,
   tracker: trackerConfigSchema,
@@ -25,7 +25,7 @@ function configOf(plan: LabPlan, name: string): string {
   const service = plan.services.find((candidate) => candidate.name === name);
   const host = service === undefined ? undefined : hostNamed(plan, service.host);
   if (service === undefined || host === undefined) throw new Error(`no service ${name}`);
-  return renderConfig(plan, directory, service, host);
+  return renderConfig(plan, directory, service as ClusterService, host);
 }
 
 describe("configuration of the lab's services", () => {
@@ -34,7 +34,7 @@ describe("configuration of the lab's services", () => {
     ["a large lab", large],
     ["a secure lab", planLab({ ...defaultOptions, secure: true })],
   ])("is valid for every service, in %s", (_, plan) => {
-    for (const { name, kind } of plan.services) {
+    for (const { name, kind } of plan.services as readonly ClusterService[]) {
       if (kind === "nats") continue;
       const { success, error } = schemas[kind].safeParse(parse(configOf(plan, name)));
       expect({ name, success, error }).toEqual({ name, success: true, error: undefined });

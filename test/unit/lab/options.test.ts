@@ -18,6 +18,7 @@ describe("options of a lab", () => {
         clientMtu: 1500,
         secure: false,
         family: "ipv4",
+        edge: "gateways",
       },
     });
   });

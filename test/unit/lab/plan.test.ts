@@ -19,6 +19,7 @@ const large = planLab({
   clientMtu: 1400,
   secure: false,
   family: "ipv4",
+  edge: "gateways",
 });
 
 function addressesOf(plan: typeof small, name: string): readonly string[] {

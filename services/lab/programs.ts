@@ -1,0 +1,30 @@
+/** The program behind each kind of service. */
+import { writeFileSync } from "node:fs";
+import { healthPortOf, renderConfig } from "./config-files.ts";
+import { floatingAgent, keepalived, webServer } from "./pair/programs.ts";
+import type { ClusterKind, ServiceKind } from "./plan.ts";
+import { batonService, type ProgramKind } from "./program-kind.ts";
+import { askReadiness } from "./readiness.ts";
+
+export const programs: Readonly<Record<ServiceKind, ProgramKind>> = {
+  agent: ofCluster("agent"),
+  gateway: ofCluster("gateway"),
+  tracker: ofCluster("tracker"),
+  coordinator: ofCluster("coordinator"),
+  nats: {
+    ...ofCluster("nats"),
+    command: ({ directory }, { name }) => ["nats-server", "--config", directory.config(name)],
+  },
+  "floating-agent": floatingAgent,
+  keepalived,
+  web: webServer,
+};
+
+function ofCluster(kind: ClusterKind): ProgramKind {
+  return {
+    configure: ({ plan, directory }, service, host) =>
+      writeFileSync(directory.config(service.name), renderConfig(plan, directory, { ...service, kind }, host)),
+    command: ({ directory }, { name }) => batonService(kind, directory.config(name)),
+    readiness: ({ namespace }) => askReadiness(namespace, healthPortOf(kind)),
+  };
+}
