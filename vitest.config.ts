@@ -27,6 +27,7 @@ const long = [
   "test/system/remap-buckets.test.ts",
   "test/system/remap-direct-drain.test.ts",
   "test/system/remap-lookups.test.ts",
+  "test/system/remap-reuse-back.test.ts",
   "test/system/tracker-placement.test.ts",
   "test/soak/*.test.ts",
 ];

@@ -121,6 +121,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     removals: new Removals({ clock: systemClock, log }),
     channels,
     kept: resources.use(keptStateOf(surroundings)),
+    forgetEnded: (address) => listings.forgetEnded(address),
     boundPorts: (address) => listings.boundPorts(address),
     sockets: (address) => listings.sockets(address),
     trackedConnections: conntrackUsage,

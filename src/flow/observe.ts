@@ -293,8 +293,13 @@ function flowStateOfConntrack(record: ConntrackRecord): FlowState | undefined {
   }
 }
 
+/** The kernel keeps the entry of a TCP connection for up to two minutes after its end. */
+export function isEndedConnection({ tcpState }: ConntrackRecord): boolean {
+  return tcpState === "TIME_WAIT" || tcpState === "CLOSE";
+}
+
 function endedBefore(record: ConntrackRecord): boolean {
-  return record.protocol === "udp" || record.tcpState === "TIME_WAIT" || record.tcpState === "CLOSE";
+  return record.protocol === "udp" || isEndedConnection(record);
 }
 
 function flowStateOfSocket(state: TcpSocketState): FlowState | undefined {

@@ -1,7 +1,7 @@
-/** Lists this host's tracking entries, TCP sockets and listeners on demand. */
+/** Lists this host's tracking entries, TCP sockets and listeners on demand, and removes single ones. */
 import type { IpAddress } from "../../flow/address.ts";
-import type { ConntrackRecord } from "../../flow/observe.ts";
-import { dumpConntrack, openConntrack } from "../../kernel/conntrack/conntrack.ts";
+import { type ConntrackRecord, isEndedConnection } from "../../flow/observe.ts";
+import { conntrackUsage, deleteConntrack, dumpConntrack, openConntrack } from "../../kernel/conntrack/conntrack.ts";
 import { KernelListing } from "../../kernel/conntrack/listing.ts";
 import { destroyTcpSocket, listTcpListeners, listTcpSockets, openSockDiag } from "../../kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
@@ -35,6 +35,13 @@ export class HostListings implements Listings, Disposable {
 
   connections(local: IpAddress): readonly ConntrackRecord[] {
     return [...dumpConntrack(this.#conntrack, { localAddress: local })];
+  }
+
+  /** Deletes the tracking entries of TCP connections that have ended. */
+  forgetEnded(local: IpAddress): void {
+    if (conntrackUsage()?.count === 0) return;
+    for (const record of dumpConntrack(this.#conntrack, { protocol: "tcp", localAddress: local }))
+      if (isEndedConnection(record)) deleteConntrack(this.#conntrack, record);
   }
 
   /** Ports with a listener bound to exactly this address. */

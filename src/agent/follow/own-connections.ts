@@ -15,6 +15,8 @@ export interface OwnConnectionsParts {
   boundPorts(address: IpAddress): readonly number[];
   /** Connections of this address, with any peer. */
   sockets(address: IpAddress): readonly SocketSighting[];
+  /** Deletes the tracking entries of this address's TCP connections that have ended. */
+  forgetEnded(address: IpAddress): void;
 }
 
 export class OwnConnections {
@@ -26,8 +28,14 @@ export class OwnConnections {
     this.#parts = parts;
   }
 
-  /** Records the existing connections as this host's own, even if the kernel drops their tracking entries later. */
+  /**
+   * Records the existing connections as this host's own, even if the kernel drops their tracking entries later.
+   *
+   * A client may have reused the ports of an ended connection at the owner. The old tracking entry would claim the new
+   * connection's packets (decision rule 6), so it is deleted. A relay needs no deletion: it has seen every SYN.
+   */
   keep(address: AgentAddress): void {
+    if (address.follows.length > 0 && address.egress.kind !== "relay") this.#parts.forgetEnded(address.private);
     const sockets = this.#parts.sockets(address.private).filter((socket) => socket.state !== "TIME_WAIT");
     this.#parts.kernel.changeSets(address.follows.map(({ link }) => keepSockets(link, sockets)));
   }
