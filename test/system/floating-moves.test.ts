@@ -1,5 +1,7 @@
 /** A floating address that is moved with `ip`, under live connections. */
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { Http3 } from "../../services/lab/traffic/http3.ts";
 import { Lan } from "./floating/lan.ts";
 import { withinMs } from "./floating/site.ts";
 import { Traffic } from "./floating/traffic.ts";
@@ -58,6 +60,39 @@ describe.each([4, 6] as const)("a floating IPv%i address", { timeout: 180_000 },
     await traffic.open("new", "lb2");
     lan.move("lb1");
     for (const group of ["old", "new"]) await traffic.close(group);
+  });
+
+  it("keeps the connections that a host opens from it, before the move and after it (Z1)", async () => {
+    await using lan = new Lan(family);
+    lan.move("lb1");
+    for (const host of lan.hosts) {
+      lan.firewall(host);
+      lan.sh(host, "sysctl -qw net.ipv4.ip_nonlocal_bind=1");
+    }
+    await Promise.all([lan.install(), lan.serve("far")]);
+    const [first, second] = lan.hosts.map((host) => new Traffic(lan, { from: [host], outside: lan.at(2, 2) }));
+    await first?.open("before", "far");
+    lan.move("lb2");
+    await first?.open("after", "far");
+    await second?.open("holder", "far");
+    lan.move("lb1");
+    await second?.close("holder");
+    for (const group of ["before", "after"]) await first?.close(group);
+  });
+
+  it("keeps the flows of a QUIC server that listens on all addresses (Z1)", async () => {
+    await using lan = new Lan(family);
+    await using http3 = new Http3(200);
+    lan.move("lb1");
+    await Promise.all([lan.install(), ...lan.hosts.map((host) => http3.serve(lan.inside(host), host))]);
+    const download = () => http3.download(lan.inside("far"), lan.address);
+    const old = await download();
+    lan.move("lb2");
+    const fresh = await download();
+    await old.finish();
+    lan.move("lb1");
+    await fresh.finish();
+    expect([old, fresh]).toMatchObject(lan.hosts.map((server) => ({ server, state: "closed" })));
   });
 
   it("delivers what a server has written before it closed its socket (Z1)", async () => {
@@ -139,6 +174,82 @@ describe("a floating address", { timeout: 180_000 }, () => {
       for (const kind of await client.ping(group)) expectWhole(kind, "open", host);
       await client.reset(group);
     }
+  });
+
+  it("opens connections all the time while it moves, and tracks none of them (Z2)", async () => {
+    await using lan = new Lan(4);
+    const traffic = await started(lan);
+    await traffic.visit(5);
+    for (const host of ["lb2", "lb1", "lb2", "lb1"]) {
+      lan.move(host);
+      await traffic.untilVisited(host, 100);
+    }
+    await traffic.endVisits();
+    // A table that gets no entries can't fill up, so it can't drop a packet.
+    for (const host of lan.hosts) expect(lan.sh(host, "sysctl -n net.netfilter.nf_conntrack_count")).toBe("0\n");
+    await traffic.close("old");
+  });
+
+  it("completes handshakes at the new holder if the old one's answer was lost (Z2)", async () => {
+    await using lan = new Lan(4);
+    await started(lan, []);
+    const [client, count] = [lan.client("far"), 20];
+    const synAck = "tcp sport 7000 tcp flags & syn == syn";
+    const lose = (hosts: readonly string[]) => {
+      const rules = hosts.map((host) => `iifname "to-${host}" ${synAck} drop;`).join(" ");
+      const chain = `chain c { type filter hook forward priority 0; ${rules} }`;
+      lan.sh("switch", `nft 'add table bridge loss; flush table bridge loss; table bridge loss { ${chain}; }'`);
+    };
+    const untilHalfOpen = (host: string, sockets: number) =>
+      until(
+        `handshakes at ${host}`,
+        withinMs,
+        () => Number(lan.sh(host, "ss -Htn state syn-recv | wc -l")) === sockets,
+      );
+    lose(lan.hosts);
+    const opening = client.open({ group: "new", kind: "echo", to: lan.address, count, timeoutMs: withinMs });
+    await untilHalfOpen("lb1", count);
+    lan.move("lb2");
+    // The client repeats its SYN to lb2. If it acknowledged lb1's repeated answer, lb2 would reset the connection.
+    lose(["lb2"]);
+    await untilHalfOpen("lb1", 0);
+    for (const { states } of (await client.report()).kinds) expect(states).toEqual({ connecting: count });
+    await untilHalfOpen("lb2", count);
+    lose([]);
+    await opening;
+    for (const kind of await client.close("new")) expectWhole(kind, "closed", "lb2");
+  });
+
+  it("keeps connections that the hosts exempt from connection tracking (Z1)", async () => {
+    await using lan = new Lan(4);
+    for (const host of lan.hosts) {
+      lan.firewall(host);
+      const exempt = (hook: string, port: string) =>
+        `chain ${hook} { type filter hook ${hook} priority raw; th ${port} 7000-7003 notrack; }`;
+      lan.sh(host, `nft 'table inet raw { ${exempt("prerouting", "dport")}; ${exempt("output", "sport")}; }'`);
+    }
+    const traffic = await started(lan);
+    lan.move("lb2");
+    await traffic.open("new", "lb2");
+    lan.move("lb1");
+    for (const group of ["old", "new"]) await traffic.close(group);
+  });
+
+  it("keeps connections that are older than baton's rules, and that a firewall has forgotten (Z1)", async () => {
+    await using lan = new Lan(4);
+    lan.move("lb1");
+    for (const host of lan.hosts) lan.firewall(host);
+    await Promise.all(lan.hosts.map((host) => lan.serve(host, { bound: true })));
+    const traffic = new Traffic(lan);
+    await traffic.open("old", "lb1");
+    await lan.install();
+    lan.move("lb2");
+    await traffic.expectProgress();
+    const forget = (host: string) =>
+      lan.run(host, process.execPath, join(import.meta.dirname, "forget-connections.ts"), lan.address);
+    const [owner] = await Promise.all(lan.hosts.map(forget));
+    expect(JSON.parse(owner?.stdout ?? "").forgotten).toBeGreaterThanOrEqual(2 * 31);
+    await traffic.close("old");
   });
 
   it("keeps connections when agents are killed and rules are flushed (Z5)", async () => {

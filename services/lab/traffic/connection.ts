@@ -29,6 +29,7 @@ export class Connection {
       host: command.to,
       port: portOf[command.kind],
       noDelay: true,
+      ...(command.from === undefined ? {} : { localAddress: command.from }),
       ...(command.fromPort === undefined ? {} : { localPort: command.fromPort + index }),
     });
     this.#conversation = converse(command, this.#socket, this.#ledger);

@@ -24,14 +24,14 @@ class DatagramFlow {
   foreign = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor({ to, port = ports.datagrams, intervalMs }: DatagramsCommand) {
+  constructor({ to, from, port = ports.datagrams, intervalMs }: DatagramsCommand) {
     this.#to = to;
     this.#port = port;
     this.#socket = createSocket(to.includes(":") ? "udp6" : "udp4");
     this.#socket.on("message", (message, from) => this.#take(message.toString(), `${from.address} ${from.port}`));
     // An ICMP error does not end the flow. A missing answer counts as lost.
     this.#socket.on("error", () => undefined);
-    this.#socket.bind(0, () => {
+    this.#socket.bind(0, from, () => {
       this.#send();
       this.#timer = setInterval(() => this.#send(), intervalMs);
     });

@@ -41,6 +41,8 @@ export interface OpenCommand {
   readonly intervalMs?: number;
   /** download, upload: bytes per second for each connection; 0 or absent for full speed. */
   readonly bytesPerSecond?: number;
+  /** Local address. If absent, the kernel chooses. */
+  readonly from?: string;
   /** Local port of the first connection; the others use the ports after it. If absent, the kernel chooses. */
   readonly fromPort?: number;
   /** Time within which the server must greet a new connection. */
@@ -53,6 +55,8 @@ export interface DatagramsCommand {
   readonly do: "datagrams";
   readonly group: string;
   readonly to: string;
+  /** Local address. If absent, the kernel chooses. */
+  readonly from?: string;
   /** By default the server's own. */
   readonly port?: number;
   readonly count: number;

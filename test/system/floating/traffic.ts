@@ -8,7 +8,7 @@ import { type Site, withinMs } from "./site.ts";
 const count = 10;
 
 export class Traffic {
-  readonly #lan: Pick<Site, "address">;
+  readonly #ends: { readonly to: string; readonly from?: string };
   readonly #clients: readonly Client[];
   readonly #hasUdp: boolean;
   readonly #slowness: number;
@@ -16,17 +16,23 @@ export class Traffic {
   readonly #groups = new Map<string, string>();
   readonly #groupsWithFlows = new Set<string>();
 
-  /** `udp`: the servers answer datagrams from the floating address. `slowness`: divides the rates, for an emulated server. */
-  constructor(lan: Pick<Site, "address" | "client">, { from = ["near", "far"], udp = true, slowness = 1 } = {}) {
+  /**
+   * `udp`: the servers answer datagrams from the floating address. `slowness`: divides the rates, for an emulated server.
+   * `outside`: the clients connect from the floating address to this one.
+   */
+  constructor(
+    lan: Pick<Site, "address" | "client">,
+    { from = ["near", "far"], udp = true, slowness = 1, outside = "" } = {},
+  ) {
     this.#slowness = slowness;
-    this.#lan = lan;
+    this.#ends = outside === "" ? { to: lan.address } : { to: outside, from: lan.address };
     this.#clients = from.map((name) => lan.client(name));
     this.#hasUdp = udp;
   }
 
   /** Opens connections that ask, that are pushed to and that stay idle, and expects this server to answer them. */
   async open(group: string, server: string): Promise<void> {
-    const common = { group, to: this.#lan.address, count, timeoutMs: withinMs };
+    const common = { group, ...this.#ends, count, timeoutMs: withinMs };
     const intervalMs = 100 * this.#slowness;
     for (const client of this.#clients) {
       if (this.#hasUdp) await client.datagrams({ ...common, count: 3, intervalMs });
@@ -72,6 +78,32 @@ export class Traffic {
     for (const client of this.#clients) {
       const { foreign, servers } = await client.collect(group, { end: true });
       expect({ foreign, servers }).toEqual({ foreign: 0, servers: { [this.#groups.get(group) ?? ""]: 3 } });
+    }
+  }
+
+  /** Opens short connections all the time, until {@link endVisits}. */
+  async visit(everyMs = 25): Promise<void> {
+    for (const client of this.#clients) await client.visit(this.#ends.to, everyMs);
+  }
+
+  /** Waits until this server has answered so many further short connections of each client. */
+  async untilVisited(server: string, visits = 1): Promise<void> {
+    const served = async (client: Client) =>
+      (await client.report()).visits.filter((visit) => visit.server === server).length;
+    await Promise.all(
+      this.#clients.map(async (client) => {
+        const before = await served(client);
+        await until(`short connections to ${server}`, withinMs, async () => (await served(client)) >= before + visits);
+      }),
+    );
+  }
+
+  /** Expects that none of the short connections has failed. */
+  async endVisits(): Promise<void> {
+    for (const client of this.#clients) {
+      const visits = await client.rest();
+      expect(visits).not.toEqual([]);
+      expect(visits.filter(({ failure }) => failure !== undefined)).toEqual([]);
     }
   }
 
