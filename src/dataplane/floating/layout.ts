@@ -74,6 +74,8 @@ export const peerSets = [
   "answering",
   /** It returns those of full size, too. */
   "full_size",
+  /** It has returned a report or a probe within the last day, so it has baton's rules. */
+  "known",
   /** A report or a probe has left, and nothing has come from the peer since. */
   "unanswered",
   /** The first of these has left just now. */

@@ -13,6 +13,7 @@ const timeoutsMs: Readonly<Record<PeerSet, number>> = {
   asking: 1_250,
   answering: 2_000,
   full_size: 10_000,
+  known: 86_400_000,
   unanswered: 86_400_000,
   // Short, because a peer without baton loses the packets that it is asked about meanwhile.
   awaited: 250,
@@ -25,14 +26,17 @@ const timeoutsMs: Readonly<Record<PeerSet, number>> = {
   heard: 1_250,
 };
 
+/** Replaces the timeout of `awaited` for a known peer. A late answer must not make this host reset the peer's connections. */
+const knownAwaitedMs = 1_500;
+
 export const inSet = (kind: PeerSet, { address }: Peer): string => `@${peerSet(kind, address)}`;
 
-const note = ({ daddr }: FamilyWords, kind: PeerSet, peer: Peer): string =>
-  `update ${inSet(kind, peer)} { ${daddr} timeout ${timeoutsMs[kind]}ms }`;
+const note = ({ daddr }: FamilyWords, kind: PeerSet, peer: Peer, timeoutMs = timeoutsMs[kind]): string =>
+  `update ${inSet(kind, peer)} { ${daddr} timeout ${timeoutMs}ms }`;
 const forget = ({ daddr }: FamilyWords, kind: PeerSet, peer: Peer): string =>
   `delete ${inSet(kind, peer)} { ${daddr} }`;
 const answered = (words: FamilyWords, peer: Peer): string =>
-  `${note(words, "answering", peer)} ${forget(words, "unanswered", peer)}`;
+  `${note(words, "answering", peer)} ${note(words, "known", peer)} ${forget(words, "unanswered", peer)}`;
 
 /** @param floatingEnd the packet's field that has the floating address */
 export function isDead(floatingEnd: string, peer: Peer): string {
@@ -100,8 +104,10 @@ export function noteRole(words: FamilyWords, peer: Peer): string[] {
 
 /** After a pause, the peer counts as alive until it has had time to answer. */
 function noteQuestion(words: FamilyWords, peer: Peer, match: string): string[] {
+  const isFirst = `${match}${words.daddr} != ${inSet("unanswered", peer)}`;
   return [
-    `${match}${words.daddr} != ${inSet("unanswered", peer)} ${note(words, "awaited", peer)}`,
+    `${isFirst} ${words.daddr} != ${inSet("known", peer)} ${note(words, "awaited", peer)}`,
+    `${isFirst} ${words.daddr} ${inSet("known", peer)} ${note(words, "awaited", peer, knownAwaitedMs)}`,
     `${match}${note(words, "unanswered", peer)}`,
   ];
 }
