@@ -23,7 +23,8 @@ export const listenField = textField<{ host: string; port: number }>({
 
 export const addressField = textField<IpAddress>({
   expected: "an IP address",
-  read: parseIpAddress,
+  // A prefix of full length is one address.
+  read: (text) => parseIpAddress(text.replace(text.includes(":") ? /\/128$/ : /\/32$/, "")),
   write: (address) => address,
 });
 

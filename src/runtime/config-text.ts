@@ -3,9 +3,9 @@
  * like them. Pure.
  */
 
-/** Decodes UTF-8, and UTF-16 with or without a byte order mark, as YAML 1.2 section 5.2 describes. */
+/** Decodes UTF-8, and UTF-16 with or without a byte order mark, as YAML 1.2 section 5.2 describes. A CR alone ends a line, too. */
 export function decodeConfigText(bytes: Uint8Array): string {
-  return new TextDecoder(encodingOf(bytes)).decode(bytes);
+  return new TextDecoder(encodingOf(bytes)).decode(bytes).replace(/\r(?!\n)/g, "\n");
 }
 
 /** Without a mark, UTF-16 shows by a zero byte in the first character, which is always ASCII in a configuration. */

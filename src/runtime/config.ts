@@ -4,10 +4,11 @@
  * Each error states the file with line and column, the setting, the expected value and the found one.
  */
 import { readFileSync, statSync } from "node:fs";
-import { type Document, isMap, isScalar, LineCounter, parseDocument, stringify } from "yaml";
+import { type Document, isMap, isScalar, LineCounter, stringify } from "yaml";
 import { z } from "zod";
 import { type EnvOverride, envOverrides } from "./config-env.ts";
 import { decodeConfigText, findLookalikes } from "./config-text.ts";
+import { readYaml } from "./config-yaml.ts";
 
 export type LoadedConfig<T> =
   | { readonly ok: true; readonly value: T }
@@ -18,8 +19,8 @@ type Path = readonly PropertyKey[];
 
 const configBytesMax = 1_048_576;
 const foundCharactersMax = 60;
-/** Maximum number of YAML aliases. No configuration needs any. */
-const aliasesMax = 100;
+/** Further errors are only counted. */
+const errorsMax = 30;
 
 /** Names of settings whose values must not be printed. `seeds` is not among them: gossip seeds are addresses. */
 const secretName = /password|secret|token|credential|seed$|keys?$/i;
@@ -36,7 +37,8 @@ export function loadConfig<T>(schema: z.ZodType<T>, file: string, env: NodeJS.Pr
 /** Whether the file has this setting at its top level. False if it can't be read. */
 export function hasSetting(file: string, name: string): boolean {
   const text = readConfigText(file);
-  return text.ok && parseDocument(text.value).has(name);
+  const yaml = text.ok ? readYaml(text.value) : undefined;
+  return yaml?.ok === true && yaml.document.has(name) === true;
 }
 
 /** Like {@link loadConfig}, for a text that was already read. */
@@ -45,44 +47,64 @@ export function parseConfig<T>(
   source: { readonly file: string; readonly text: string; readonly env: NodeJS.ProcessEnv },
 ): LoadedConfig<T> {
   const lines = new LineCounter();
-  const document = parseDocument(source.text, { lineCounter: lines, prettyErrors: false });
+  const yaml = readYaml(source.text, lines);
   const at = (offset: number): string => {
     const { line, col } = lines.linePos(offset);
     return `${source.file}:${line}:${col}`;
   };
   // A wrong character can cause errors in later lines, so it is reported first.
-  const refuse = (errors: readonly string[]): LoadedConfig<T> => {
+  const refuse = <Fault>(faults: readonly Fault[], explain: (fault: Fault) => string): LoadedConfig<T> => {
     const causes = findLookalikes(source.text).map(({ offset, message }) => `${at(offset)}: ${message}`);
-    return { ok: false, errors: [...causes, ...errors] };
+    const more = faults.length > errorsMax ? [`${source.file}: ${faults.length - errorsMax} more errors`] : [];
+    return { ok: false, errors: [...causes, ...faults.slice(0, errorsMax).map(explain), ...more].map(printable) };
   };
-  if (document.errors.length > 0)
-    return refuse(document.errors.map((error) => `${at(error.pos[0])}: not YAML: ${error.message}`));
+  if (!yaml.ok) return refuse(yaml.faults, ({ offset, message }) => `${at(offset)}: ${message}`);
+  const { document } = yaml;
   if (document.contents !== null && !isMap(document.contents))
-    return refuse([`${at(0)}: expected a map of settings, found ${show(document.toJS(), [])}`]);
+    return refuse([yaml.value], (value) => `${at(0)}: expected a map of settings, found ${show(value, [])}`);
 
   const overrides = envOverrides(schema, source.env);
-  const settings: unknown = document.toJS({ maxAliasCount: aliasesMax }) ?? {};
+  const settings: unknown = yaml.value ?? {};
   for (const override of overrides) setAt(settings, override.path, override.value);
-  const result = parseChoices(schema, settings);
+  const result = parseTolerantly(schema, settings);
   if (result.success) return { ok: true, value: result.data };
   const place = (path: Path): string => overridden(path, overrides) ?? at(offsetOf(document, path));
-  return refuse(result.error.issues.flatMap((issue) => describe(issue, place)));
+  return refuse(
+    result.error.issues.flatMap(faultsOf),
+    ({ path, text }) => `${place(path)}: ${pathText(path)}: ${text}`,
+  );
 }
 
-/** Accepts settings with a fixed list of values in upper and lower case: `level: INFO`. */
-function parseChoices<T>(schema: z.ZodType<T>, settings: unknown) {
+/** Accepts values whose meaning is clear, although they have another form: `level: INFO`, `fastPath: no`, `shards: "32"`. */
+function parseTolerantly<T>(schema: z.ZodType<T>, settings: unknown) {
   const result = schema.safeParse(settings, { reportInput: true });
   if (result.success) return result;
   let changed = false;
   for (const issue of result.error.issues) {
-    if (issue.code !== "invalid_value" || typeof issue.input !== "string") continue;
-    const wanted = issue.input.trim().toLowerCase();
-    const choice = issue.values.find((value) => typeof value === "string" && value.toLowerCase() === wanted);
-    if (choice === undefined) continue;
-    setAt(settings, issue.path.map(String), choice);
+    const meant = typeof issue.input === "string" ? meantBy(issue.input.trim().toLowerCase(), issue) : undefined;
+    if (meant === undefined) continue;
+    setAt(settings, issue.path.map(String), meant);
     changed = true;
   }
   return changed ? schema.safeParse(settings, { reportInput: true }) : result;
+}
+
+const truthWords: ReadonlyMap<string, boolean> = new Map([
+  ...["true", "yes", "on"].map((word) => [word, true] as const),
+  ...["false", "no", "off"].map((word) => [word, false] as const),
+]);
+
+/** The value that the setting accepts and that this text means; undefined if there is none. */
+function meantBy(text: string, issue: z.core.$ZodIssue): unknown {
+  if (issue.code === "invalid_value") return issue.values.find((value) => String(value).toLowerCase() === text);
+  if (issue.code !== "invalid_type") return undefined;
+  if (issue.expected === "boolean") return truthWords.get(text);
+  return issue.expected === "number" && /^(-?\d+(\.\d+)?|0x[\da-f]+)$/.test(text) ? Number(text) : undefined;
+}
+
+/** Keys and values may contain line ends and a terminal's escape codes. */
+function printable(text: string): string {
+  return text.replace(/\p{Cc}/gu, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
 /** Prints the configuration as a file that can be loaded again, without its secrets. */
@@ -124,15 +146,15 @@ function readConfigText(file: string): { ok: true; value: string } | { ok: false
   }
 }
 
-function describe(issue: z.core.$ZodIssue, place: (path: Path) => string): string[] {
+function faultsOf(issue: z.core.$ZodIssue): { readonly path: Path; readonly text: string }[] {
   if (issue.code === "unrecognized_keys")
-    return issue.keys.map((key) => {
-      const path = [...issue.path, key];
-      return `${place(path)}: ${pathText(path)}: unknown setting; the documentation lists the valid ones`;
-    });
+    return issue.keys.map((key) => ({
+      path: [...issue.path, key],
+      text: "unknown setting; the documentation lists the valid ones",
+    }));
   const missing = issue.input === undefined && issue.code === "invalid_type";
   const found = missing ? "nothing" : show(issue.input, issue.path);
-  return [`${place(issue.path)}: ${pathText(issue.path)}: expected ${expectation(issue)}, found ${found}`];
+  return [{ path: issue.path, text: `expected ${expectation(issue)}, found ${found}` }];
 }
 
 function expectation(issue: z.core.$ZodIssue): string {

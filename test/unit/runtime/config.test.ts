@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import { nameField } from "../../../src/rpc/config-fields.ts";
+import { addressField, nameField } from "../../../src/rpc/config-fields.ts";
 import { loadConfig, parseConfig, printConfig } from "../../../src/runtime/config.ts";
 
 const schema = z.strictObject({
@@ -196,5 +196,50 @@ describe("a printed configuration", () => {
     expect(lines).toContain("nats://(hidden)@a:1");
     expect(lines).toContain("password: (hidden)");
     expect(lines).toContain("name: gw1");
+  });
+});
+
+describe("a configuration whose meaning is clear", () => {
+  const lenient = z.strictObject({ fastPath: z.boolean(), shards: z.int(), address: addressField });
+  const read = (text: string) => parseConfig(lenient, { file: "a.yaml", text, env: {} });
+
+  it("may have no for false, a number in quotes, and an address with /32", () => {
+    expect(read('fastPath: No\nshards: "32"\naddress: 203.0.113.10/32\n')).toEqual({
+      ok: true,
+      value: { fastPath: false, shards: 32, address: "203.0.113.10" },
+    });
+  });
+
+  it("is refused with a network for an address, or another word for a truth value", () => {
+    expect(read('fastPath: maybe\nshards: ""\naddress: 2001:db8::/32\n')).toMatchObject({ errors: { length: 3 } });
+  });
+
+  it("may end its lines with CR alone", () => {
+    const directory = mkdtempSync(join(tmpdir(), "baton-config-"));
+    const file = join(directory, "gw.yaml");
+    writeFileSync(file, whole.replaceAll("\n", "\r"));
+    const loaded = loadConfig(schema, file, {});
+    rmSync(directory, { recursive: true });
+    expect(loaded).toEqual(parse(whole));
+  });
+});
+
+describe("a malformed configuration", () => {
+  const nested = Array.from({ length: 11 }, (_, at) => `a${at + 1}: &a${at + 1} [${Array(9).fill(`*a${at}`)}]`);
+
+  it.each([
+    ["nested aliases", ["a0: &a0 [x]", ...nested].join("\n"), "repeats more than 100 values"],
+    ["an alias within its anchor", "name: &a [*a]", "lies within it"],
+    ["an alias without an anchor", "name: *a", "has no anchor"],
+    ["a repeated key", `${whole}name: gw2`, "gw.yaml:6:1: not YAML: Map keys must be unique"],
+    ["a second document", `${whole}---\n`, "gw.yaml:6:1: a second document"],
+    ["escape codes in a key", `${whole}"k\\e[2J\\nx": 1`, "k\\u001b[2J\\u000ax: unknown setting"],
+  ])("is refused with one line for %s", (_, text, message) => {
+    expect(parse(text)).toEqual({ ok: false, errors: [expect.stringContaining(message)] });
+  });
+
+  it("is refused with the first errors and the number of the others", () => {
+    const loaded = parse(whole + Array.from({ length: 20_000 }, (_, at) => `k${at}: v\n`).join(""));
+    expect(loaded).toMatchObject({ errors: { length: 31, 30: "gw.yaml: 19970 more errors" } });
   });
 });
