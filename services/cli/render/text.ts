@@ -38,7 +38,8 @@ export function renderLine(line: Line, { colours, width }: TextStyle): string {
   let left = width > 0 ? width : Number.POSITIVE_INFINITY;
   let rendered = "";
   for (const span of line) {
-    const text = cut(textOf(span), left);
+    // Text from users must neither add lines nor control the terminal.
+    const text = cut(textOf(span).replace(/\p{Cc}/gu, " "), left);
     left -= text.length;
     rendered += colours && typeof span !== "string" && text !== "" ? coloured(text, span.paint) : text;
   }

@@ -11,6 +11,10 @@ describe("a line", () => {
     expect(renderLine(line, plainText)).toBe("a b");
   });
 
+  it("stays one line without escape codes, whatever its text contains", () => {
+    expect(renderLine(["by ", "a\nphase\u001b[2J"], plainText)).toBe("by a phase [2J");
+  });
+
   it("is truncated to the width, without counting colour codes", () => {
     const line = [paint("abc", "green"), paint("def", "dim"), "ghi"];
     expect(renderLine(line, { colours: false, width: 5 })).toBe("abcd…");
