@@ -60,3 +60,10 @@ it("offers its IPv6 address for a configuration, but beside an IPv4 address only
   expect(await offered("203.0.113.0")).toEqual(["10.77.0.12"]);
   expect(await offered("2001:db8:f::")).toEqual(["10.77.0.12", own]);
 });
+
+it("offers an address with a label as one of its device", async () => {
+  host.ip("addr add 10.77.0.111/24 dev eth0 label eth0:1");
+  expect((await actor.call("facts", [])).addresses).toContainEqual(
+    expect.objectContaining({ device: "eth0", address: "10.77.0.111" }),
+  );
+});

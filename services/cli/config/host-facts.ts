@@ -36,6 +36,8 @@ const temporary = 1;
 export function readHostFacts(named: readonly string[] = []): HostFacts {
   const all = Object.entries(networkInterfaces())
     .filter(([device]) => !virtualDevice.test(device))
+    // An address with a label, such as eth0:1, is listed under that label. The name of a device has no colon.
+    .map(([label, infos]) => [label.replace(/:.*/, ""), infos] as const)
     .flatMap(([device, infos = []]) =>
       infos
         .filter(({ internal }) => !internal)
