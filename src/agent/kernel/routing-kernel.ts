@@ -122,6 +122,8 @@ function canTunnel(socket: NetlinkSocket, kind: TunnelKind): boolean {
     ensureTunnel(socket, { name: trialName }, types[kind]);
   } catch (error) {
     if (error instanceof KernelError && error.errno === "EOPNOTSUPP") return false;
+    // Another program has the port at the moment. Only a remap that uses the tunnel needs it.
+    if (error instanceof KernelError && error.errno === "EADDRINUSE") return true;
     throw error;
   } finally {
     deleteDevice(socket, trialName);

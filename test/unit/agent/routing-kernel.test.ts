@@ -24,6 +24,10 @@ describe("the test for supported tunnels", () => {
     expect(supportedTunnels(refusing("EOPNOTSUPP"))).toEqual([]);
   });
 
+  it("reports VXLAN although another program has its port", () => {
+    expect(supportedTunnels(refusing("EADDRINUSE"))).toContain("vxlan");
+  });
+
   it("throws if the kernel fails for another reason", () => {
     expect(() => supportedTunnels(refusing("EPERM"))).toThrow(/EPERM/);
   });
