@@ -29,7 +29,7 @@ const proto = new URL("../../proto/grpc/reflection/v1/reflection.proto", import.
 export async function askReflection(
   endpoint: string,
   symbol: string,
-): Promise<{ readonly names: readonly string[]; readonly describes: boolean }> {
+): Promise<{ readonly names: readonly string[]; readonly describes: boolean; readonly file: Buffer | undefined }> {
   const loaded = loadPackageDefinition(loadSync(proto.pathname)) as unknown as Package;
   const client = new loaded.grpc.reflection.v1.ServerReflection(endpoint, credentials.createInsecure());
   const ask = async (request: object): Promise<Answer> => {
@@ -45,6 +45,7 @@ export async function askReflection(
     const described = await ask({ fileContainingSymbol: symbol });
     return {
       names: listed.listServicesResponse?.service.map(({ name }) => name) ?? [],
+      file: described.fileDescriptorResponse?.fileDescriptorProto[0],
       describes: String(described.fileDescriptorResponse?.fileDescriptorProto[0] ?? "").includes(
         symbol.slice(symbol.lastIndexOf(".") + 1),
       ),

@@ -3,7 +3,7 @@
  * ask for it as version v1 or v1alpha, whose messages are the same.
  */
 import { join } from "node:path";
-import { BinaryReader } from "@bufbuild/protobuf/wire";
+import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { type Server, type ServerDuplexStream, status } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
 import {
@@ -75,7 +75,7 @@ function describe(): Description {
     services: definitions.filter(([, definition]) => !("fileDescriptorProtos" in definition)).map(([name]) => name),
     symbols: new Set(definitions.map(([name]) => name)),
     // Every type refers to the descriptors of all packages.
-    files: [...new Set(descriptors)].map(readHead),
+    files: [...new Set(descriptors)].map((file) => readHead(Buffer.from(withoutReserved(file, "file")))),
   };
 }
 
@@ -112,6 +112,22 @@ function fileAnswer(file: PackageFile | undefined, wanted: string): Answer {
 
 function failure(errorCode: status, errorMessage: string): Answer {
   return { $case: "errorResponse", value: { errorCode, errorMessage } };
+}
+
+/** Numbers of the fields that hold messages, and of the field `reserved_range`, in descriptor.proto. */
+const descriptorFields = { file: { messages: 4, reserved: undefined }, message: { messages: 3, reserved: 9 } } as const;
+
+/** The proto loader writes the end of a reserved range one too low, so that Go's library refuses the whole file. */
+function withoutReserved(descriptor: Uint8Array, kind: keyof typeof descriptorFields): Uint8Array {
+  const { messages, reserved } = descriptorFields[kind];
+  const [reader, writer] = [new BinaryReader(descriptor), new BinaryWriter()];
+  while (reader.pos < reader.len) {
+    const [field, wireType] = reader.tag();
+    if (field === messages) writer.tag(field, wireType).bytes(withoutReserved(reader.bytes(), "message"));
+    else if (field === reserved) reader.skip(wireType, field);
+    else writer.tag(field, wireType).raw(reader.skip(wireType, field));
+  }
+  return writer.finish();
 }
 
 /** Reads the fields `name` (1) and `package` (2). */

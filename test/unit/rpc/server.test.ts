@@ -1,6 +1,8 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, statSync, writeFileSync } from "node:fs";
+import { fromBinary } from "@bufbuild/protobuf";
+import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import { describe, expect, it } from "vitest";
 import { RemapServiceClient } from "../../../src/gen/baton/v1/remap.ts";
 import { HealthClient } from "../../../src/gen/grpc/health/v1/health.ts";
@@ -240,6 +242,16 @@ describe("reflection", () => {
     expect(describes).toBe(true);
     expect((await askReflection(endpoint, "baton.v1.RemapService.GetRemap")).describes).toBe(true);
     expect((await askReflection(endpoint, "baton.v1.Nothing")).describes).toBe(false);
+  });
+
+  it("describes no empty reserved range, which grpcurl refuses", async () => {
+    await using server = await serveGrpc({ endpoints: ["127.0.0.1:0"], services: [], signal });
+    const { file = Buffer.alloc(0) } = await askReflection(server.endpoints[0] ?? "", "baton.v1.JoinResponse");
+    const { messageType } = fromBinary(FileDescriptorProtoSchema, file);
+    expect(messageType.find(({ name }) => name === "JoinResponse")?.field).toHaveLength(7);
+    expect(messageType.flatMap(({ reservedRange }) => reservedRange).filter(({ start, end }) => end <= start)).toEqual(
+      [],
+    );
   });
 });
 
