@@ -8,6 +8,7 @@ COPY package.json package-lock.json ./
 COPY packaging/node packaging/node
 # No package needs its install script, because all ship prebuilt binaries.
 RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund \
+  && rm -rf node_modules/node-linux-* node_modules/baton-node node_modules/.bin/node \
   && mv node_modules /dependencies \
   && npm ci --ignore-scripts --no-audit --no-fund \
   && rm -rf /root/.npm node_modules/node-linux-*

@@ -73,16 +73,29 @@ describe("an installed baton", () => {
     for (const version of nodeVersions) await expectRemap(version, join(project, "node_modules/.bin/baton"));
   });
 
-  it("from a checkout works after `npm ci` of npm 9.2, the version in Debian 12", {
-    timeout: 10 * minuteMs,
-  }, async () => {
-    const tools = inProject("npm");
-    await run("npm", ["install", ...quiet, "npm@9.2.0"], { cwd: tools });
-    const checkout = join(directory, "checkout");
-    await run("git", ["clone", "--quiet", repositoryRoot, checkout]);
-    await withNode("20.20.2", "env", "--chdir", checkout, join(tools, "node_modules/.bin/npm"), "ci", ...quiet);
-    await expectRemap("20.20.2", join(checkout, "bin/baton"));
-  });
+  it.each(["include", "omit"])(
+    "from a checkout works after `npm ci --%s=dev` of npm 9.2, the version in Debian 12",
+    {
+      timeout: 10 * minuteMs,
+    },
+    async (dev) => {
+      const tools = inProject(`npm-${dev}`);
+      await run("npm", ["install", ...quiet, "npm@9.2.0"], { cwd: tools });
+      const checkout = join(directory, `checkout-${dev}`);
+      await run("git", ["clone", "--quiet", repositoryRoot, checkout]);
+      await withNode(
+        "20.20.2",
+        "env",
+        "--chdir",
+        checkout,
+        join(tools, "node_modules/.bin/npm"),
+        "ci",
+        `--${dev}=dev`,
+        ...quiet,
+      );
+      await expectRemap("20.20.2", join(checkout, "bin/baton"));
+    },
+  );
 
   it("works if it was installed globally", { timeout: 10 * minuteMs }, async () => {
     const prefix = join(directory, "global");
