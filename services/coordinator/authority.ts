@@ -7,6 +7,7 @@ import { z } from "zod";
 import { readSecretFile, writeSecretFile } from "../../src/authority/identity.ts";
 import { ownIdentity } from "../../src/authority/own-identity.ts";
 import type { NatsBus } from "../../src/bus/nats.ts";
+import { serversRefusing } from "../../src/bus/nats-admission.ts";
 import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { isInStoreAccount } from "../../src/bus/store-account.ts";
 import type { Membership } from "../../src/cluster/membership.ts";
@@ -61,6 +62,8 @@ export async function openAuthority(parts: AuthorityParts): Promise<ClusterAutho
       identity.replace({ trust: { ...identity.trust, revoked: trust.revoked } });
     },
     natsChecksKeys: (signal) => bus.checksKeys(signal),
+    natsRefusing: async (seed) =>
+      natsUsers === undefined ? [] : await serversRefusing(seed, config.nats.servers, identity),
     natsHasAccounts: () => isInStoreAccount(bus),
     openBucket: async (signal) =>
       await NatsKvBucket.open(await bus.connection(signal), config.store.replicas, accessBucketName),

@@ -81,7 +81,12 @@ export const natsAccess: Readonly<Record<Role, NatsAccess>> = {
 
 /** Where a member gets answers. Nobody else can read them. */
 export function inboxOf({ role, name }: Subject): string {
-  return `_INBOX.${role}.${name}`;
+  return `_INBOX.${role}.${inSubject(name)}`;
+}
+
+/** A subject has no empty part between dots, and nats-server refuses a configuration with one. No name contains "~". */
+function inSubject(name: string): string {
+  return name.replace(/\.(?=\.|$)/g, "~");
 }
 
 export interface NatsUser {
@@ -92,7 +97,7 @@ export interface NatsUser {
 }
 
 export function accessOf({ role, name }: Pick<NatsUser, "role" | "name">): NatsAccess {
-  const own = (subject: string): string => subject.replace(/(?<=\.)NAME(?=\.|$)/, name);
+  const own = (subject: string): string => subject.replace(/(?<=\.)NAME(?=\.|$)/, inSubject(name));
   const { publish, subscribe } = natsAccess[role];
   return { publish: publish.map(own), subscribe: subscribe.map(own) };
 }

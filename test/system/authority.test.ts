@@ -66,6 +66,7 @@ describe("the authority", () => {
         plainAtFirst = plain;
       },
       natsChecksKeys: async () => true,
+      natsRefusing: async () => [],
       natsHasAccounts: async () => false,
       openBucket: async () => bucket,
       settings: () => ({ coordinators, trackers: [], nats: [], seeds: [], fabric: [], publicPrefixes: [], shards: 1 }),

@@ -123,6 +123,26 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
     expect(readFileSync(join(at("vm-a"), "agent.yaml"), "utf8")).toBe(before);
   });
 
+  it("accepts a person's name with dots anywhere, and names a NATS server that has not loaded a revocation", async () => {
+    for (const person of ["john.d.", "a..b"]) await done("gw1", "users", "add", person, "--json");
+    expect(await run("gw1", ["users", "revoke", "a..b"])).toMatchObject({ code: 0, stderr: "" });
+    const file = join(at("gw1"), "nats.conf");
+    const text = readFileSync(file, "utf8");
+    writeFileSync(file, `${text}\nno_such_setting: 1\n`);
+    const revoked = await run("gw1", ["users", "revoke", "john.d."]);
+    const doctor = await run("gw1", ["doctor", "--config", at("gw1")]);
+    writeFileSync(file, text);
+    for (const said of [revoked.stderr, doctor.stdout]) expect(said).toContain("has not loaded the present members");
+  });
+
+  it("gives no token for a name that a node can't have, and says that an earlier certificate stays", async () => {
+    expect(await run("gw1", ["nodes", "add", "web1.example.com"])).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("characters of a-z, 0-9 and -"),
+    });
+    expect((await run("gw1", ["nodes", "add", "vm-b"])).stderr).toContain("has a certificate already");
+  });
+
   it("lets a person do what the role allows, from any host", async () => {
     const identity = await done<object>("gw1", "users", "add", "carol", "--role", "view", "--json");
     const file = join(directory, "carol.json");

@@ -8,6 +8,7 @@ import { bareHost, formatEndpoint, parseEndpoint } from "../../../src/rpc/endpoi
 import { action, addCommand, addGroup, durationArgument, type Host, withExamples } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { warnOfOutdatedNats, warnOfSameName } from "../member-warnings.ts";
 import { table } from "../render/table.ts";
 import type { Line } from "../render/text.ts";
 import type { HostFiles, Started } from "../setup/host-files.ts";
@@ -149,6 +150,7 @@ function registerNodes(program: Command, host: Host): void {
           const command = `baton join ${created.endpoint} ${created.token}`;
           if (options.json) terminal.json({ name, role: options.role, command, expiresAtMs: created.expiresAtMs });
           else terminal.write(`${command}\n`);
+          await warnOfSameName(shell, authority, { role: options.role, name });
           return exitCodes.done;
         }),
       ),
@@ -294,6 +296,7 @@ function revokeCommand(group: Command, host: Host, kind: "node" | "user"): void 
           const certificates = await authority.revoke(name, kind === "user");
           if (options.json) shell.terminal.json({ revoked: name, certificates });
           else shell.terminal.lines([[`${name} is refused everywhere within a minute.`]]);
+          await warnOfOutdatedNats(shell, authority);
           return exitCodes.done;
         }),
       ),

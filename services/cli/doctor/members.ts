@@ -10,7 +10,8 @@ export async function checkCertificates(endpoints: readonly string[], signal: Ab
   using authority = new AuthorityClient({ endpoints, signal });
   using cluster = new BatonClient(endpoints, { signal });
   try {
-    const { credentials, plainAccepted, natsOpen, natsAccountShared } = await authority.credentials();
+    const { credentials, plainAccepted, natsOpen, natsAccountShared, natsOutdated } = await authority.credentials();
+    if (natsOutdated.length > 0) return { name, state: "failed", ...outdatedNats(natsOutdated) };
     if (natsOpen)
       return {
         name,
@@ -41,6 +42,13 @@ export async function checkCertificates(endpoints: readonly string[], signal: Ab
       next: "run  baton init  on a coordinator's host",
     };
   }
+}
+
+export function outdatedNats(servers: readonly string[]): { readonly found: string; readonly next: string } {
+  return {
+    found: `NATS at ${servers.join(", ")} has not loaded the present members, so it may admit revoked ones and refuse new ones`,
+    next: "on that host, start or upgrade the coordinator, mend what nats-server's log names, and reload nats-server",
+  };
 }
 
 /** As "ROLE NAME": the services of one host often have the same name. */

@@ -10,6 +10,7 @@ import type { Authority } from "../../authority/certificate.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { createKeyPair } from "../../authority/key-pair.ts";
 import type { NatsUser } from "../../authority/nats-permissions.ts";
+import { reloadCheckKey, withReloadCheck } from "../../authority/reload-check.ts";
 import { gossipRoles, isNodeRole, type Role, type Subject } from "../../authority/role.ts";
 import { createToken, formatToken, hashSecret, matchesSecret } from "../../authority/token.ts";
 import type { KvBucket } from "../../bus/kv.ts";
@@ -44,7 +45,9 @@ export interface ClusterAuthorityOptions {
   readonly openBucket: (signal: AbortSignal) => Promise<KvBucket>;
   /** Whether the NATS server of this coordinator checks the members' keys. */
   readonly natsChecksKeys: (signal: AbortSignal) => Promise<boolean>;
-  /** Whether that server has the streams in an account of their own. */
+  /** The NATS servers that refuse the key with this seed. */
+  readonly natsRefusing: (seed: string) => Promise<readonly string[]>;
+  /** Whether the NATS server of this coordinator has the streams in an account of their own. */
   readonly natsHasAccounts: () => Promise<boolean>;
   readonly settings: () => ClusterSettings;
   /** Publishes to the audit. */
@@ -66,6 +69,8 @@ export const userLifetimeMs = 365 * dayMs;
 /** Clocks that differ by more would make certificates invalid for others. */
 const clockDifferenceMaxMs = 300_000;
 const natsCheckTimeoutMs = 500;
+/** A server needs a moment to load changed users. */
+const reloadWaitsMs = [200, 400, 800];
 /** Anybody can send requests that are refused, so the audit gets at most one of them within this time. */
 const refusedIntervalMs = 10_000;
 
@@ -115,7 +120,7 @@ export class ClusterAuthority implements AuthorityApi {
   async #apply(): Promise<void> {
     const { onRecords, onNatsUsers, log } = this.#options;
     try {
-      await onNatsUsers(this.users, this.#trust(), this.#plainAtFirst);
+      await onNatsUsers(withReloadCheck(this.users, this.#options.keys.key), this.#trust(), this.#plainAtFirst);
       const entries = this.#records.entries();
       const count = Object.keys(entries).length;
       if (count !== this.#keptCount) onRecords(entries);
@@ -209,8 +214,20 @@ export class ClusterAuthority implements AuthorityApi {
       credentials,
       plainAccepted: this.#trust().plainAccepted,
       natsOpen: await this.#isNatsOpen(),
+      natsOutdated: await this.outdatedNats(),
       natsAccountShared: this.#plainAtFirst && !(await this.#options.natsHasAccounts()),
     });
+  }
+
+  /** The NATS servers that have not loaded the present users. They admit revoked members, and refuse new ones. */
+  async outdatedNats(): Promise<readonly string[]> {
+    const { keys, natsRefusing, clock } = this.#options;
+    const refusing = (): Promise<readonly string[]> => natsRefusing(reloadCheckKey(this.users, keys.key).seed);
+    for (const waitMs of reloadWaitsMs) {
+      if ((await refusing()).length === 0) return [];
+      await new Promise<void>((resolve) => clock.after(waitMs, resolve));
+    }
+    return await refusing();
   }
 
   async revoke(name: string, kind: "node" | "user", by: string): Promise<Result<number>> {

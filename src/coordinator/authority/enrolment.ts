@@ -7,6 +7,7 @@ import type { IdentityContent } from "../../authority/identity.ts";
 import { createKeyPair } from "../../authority/key-pair.ts";
 import { type AnonymousAccess, type NatsTls, natsConfiguration } from "../../authority/nats-configuration.ts";
 import { createNatsKey } from "../../authority/nats-key.ts";
+import { withReloadCheck } from "../../authority/reload-check.ts";
 import { isNodeRole, type Subject } from "../../authority/role.ts";
 import { createToken, formatToken, hashSecret } from "../../authority/token.ts";
 import { type AuthorityKeys, nodeLifetimeMs, userLifetimeMs } from "./cluster-authority.ts";
@@ -86,7 +87,11 @@ export class Enrolment {
   natsConfiguration(tls: NatsTls): string {
     const { plainAccepted, nowMs } = this.#options;
     const anonymous: AnonymousAccess = plainAccepted ? "everything" : "refused";
-    return natsConfiguration(this.#records.natsUsers(nowMs), anonymous, plainAccepted ? undefined : tls);
+    return natsConfiguration(
+      withReloadCheck(this.#records.natsUsers(nowMs), this.keys.key),
+      anonymous,
+      plainAccepted ? undefined : tls,
+    );
   }
 }
 

@@ -27,6 +27,8 @@ export interface Credentials {
   readonly natsOpen: boolean;
   /** All members share the NATS account that has the streams. */
   readonly natsAccountShared: boolean;
+  /** NATS servers that have not loaded the present members. */
+  readonly natsOutdated: readonly string[];
 }
 
 export interface AuthorityClientOptions {

@@ -12,6 +12,7 @@ import {
   type RevokeRequest,
 } from "../../gen/baton/v1/authority.ts";
 import { decode, FieldFault, readCount, readId, readName, readOneOf, readText } from "../codec/fields.ts";
+import { nameField } from "../config-fields.ts";
 import { type CallContext, type OnBug, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 
@@ -53,6 +54,7 @@ export interface CredentialList {
   readonly plainAccepted: boolean;
   readonly natsOpen: boolean;
   readonly natsAccountShared: boolean;
+  readonly natsOutdated: readonly string[];
 }
 
 export interface UserKeys {
@@ -121,7 +123,8 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
       listCredentials: answer(
         () => ({}),
         () => api.credentials(),
-        ({ credentials, ...open }) => ({
+        ({ credentials, natsOutdated, ...open }) => ({
+          natsOutdated: [...natsOutdated],
           credentials: credentials.map((view) => ({ ...view, expiresAtMs: BigInt(view.expiresAtMs) })),
           ...open,
         }),
@@ -175,7 +178,10 @@ function readToken(request: CreateTokenRequest) {
   const lifetimeMs = readCount("lifetime_ms", request.lifetimeMs);
   if (lifetimeMs === 0 || lifetimeMs > lifetimeMsMax)
     throw new FieldFault("lifetime_ms", `1 to ${lifetimeMsMax}`, lifetimeMs);
-  return { subject: { role, name: readName("name", request.name) }, lifetimeMs };
+  // The node's configuration will contain the name.
+  const name = nameField.safeParse(request.name);
+  if (!name.success) throw new FieldFault("name", name.error.issues[0]?.message ?? "", JSON.stringify(request.name));
+  return { subject: { role, name: name.data }, lifetimeMs };
 }
 
 function readUser(request: AddUserRequest) {

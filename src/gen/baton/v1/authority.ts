@@ -123,6 +123,8 @@ export interface ListCredentialsResponse {
   natsOpen: boolean;
   /** All members share the NATS account that has the streams, as in a cluster that began without certificates. */
   natsAccountShared: boolean;
+  /** NATS servers that have not loaded the present members. They admit revoked ones, and refuse new ones. */
+  natsOutdated: string[];
 }
 
 export interface Credential {
@@ -1181,7 +1183,7 @@ export const ListCredentialsRequest: MessageFns<ListCredentialsRequest> = {
 };
 
 function createBaseListCredentialsResponse(): ListCredentialsResponse {
-  return { credentials: [], plainAccepted: false, natsOpen: false, natsAccountShared: false };
+  return { credentials: [], plainAccepted: false, natsOpen: false, natsAccountShared: false, natsOutdated: [] };
 }
 
 export const ListCredentialsResponse: MessageFns<ListCredentialsResponse> = {
@@ -1197,6 +1199,9 @@ export const ListCredentialsResponse: MessageFns<ListCredentialsResponse> = {
     }
     if (message.natsAccountShared !== false) {
       writer.uint32(32).bool(message.natsAccountShared);
+    }
+    for (const v of message.natsOutdated) {
+      writer.uint32(42).string(v!);
     }
     return writer;
   },
@@ -1246,6 +1251,14 @@ export const ListCredentialsResponse: MessageFns<ListCredentialsResponse> = {
             message.natsAccountShared = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.natsOutdated.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1267,6 +1280,7 @@ export const ListCredentialsResponse: MessageFns<ListCredentialsResponse> = {
     message.plainAccepted = object.plainAccepted ?? false;
     message.natsOpen = object.natsOpen ?? false;
     message.natsAccountShared = object.natsAccountShared ?? false;
+    message.natsOutdated = object.natsOutdated?.map((e) => e) || [];
     return message;
   },
 };
