@@ -40,7 +40,7 @@ export class SimulatedCoordinator {
     const hex = (digits: number): string =>
       Array.from({ length: digits }, () => random.below(16).toString(16)).join("");
     const process = hex(16);
-    const feed = new RemapFeed({ push: () => undefined }, process);
+    const feed = new RemapFeed({ push: () => undefined }, process, clock);
     this.name = name;
     this.#clock = clock;
     this.bucket = store.connect(clock);

@@ -56,7 +56,7 @@ export class Publishing {
     const { bus, processId, metrics, clock, log } = options;
     this.#options = options;
     this.#outbox = new Outbox({ bus, onDrop: metrics.noteDrop, clock, log });
-    this.feed = new RemapFeed(this.#outbox, processId);
+    this.feed = new RemapFeed(this.#outbox, processId, clock);
   }
 
   get port(): EventPublisher {
@@ -74,7 +74,10 @@ export class Publishing {
         this.feed.changed(remap, step);
       },
       audit: (audit) => this.feed.audit(audit),
-      takenOver: (ended, audits, signal) => void this.#catchUp(ended, audits, signal),
+      takenOver: (ended, audits, signal) => {
+        signal.addEventListener("abort", () => this.feed.endTerm(), { once: true });
+        void this.#catchUp(ended, audits, signal);
+      },
     };
   }
 

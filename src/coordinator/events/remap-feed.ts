@@ -2,13 +2,15 @@
  * Publishes changes of remaps to the callers of WatchRemap and to the streams BATON_REMAPS and BATON_AUDIT.
  *
  * Watchers never delay a remap. A slow caller gets the newest state and misses those in between. The streams get every
- * change of phase, but within a phase only the newest state.
+ * change of phase, but within a phase only the newest state. Changes of figures alone go to the stream less often the longer
+ * a step lasts, so that one long drain does not displace the history.
  *
  * Every phase and every action is published at least once. The first message of a step, and an action that was stored
  * with a record, have the same id whichever leader publishes them.
  */
 import type { Remap } from "../../api/remap.ts";
 import { remapToText } from "../../api/remap-json.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import type { Outbox } from "./outbox.ts";
 
@@ -17,14 +19,25 @@ export const auditStreamName = "BATON_AUDIT";
 
 export const remapSubject = (id: string): string => `baton.remaps.${id}`;
 
+/** The pause between messages that differ only in figures is this share of the step's age, up to a maximum. */
+const figuresPause = { fromAgeMs: 10_000, share: 0.1, maxMs: 300_000 } as const;
+
 interface Published {
   readonly text: string;
   readonly step: number;
+  readonly stepBeganMs: number;
+  /** Time until which a change of figures waits. */
+  readonly pausedUntilMs: number;
+  /** Publishes a change that waits. */
+  readonly timer?: Disposable;
 }
+
+const withoutFigures = (text: string): string => text.replace(/[\d.]+/g, "");
 
 export class RemapFeed {
   readonly #outbox: Pick<Outbox, "push">;
   readonly #process: string;
+  readonly #clock: Clock;
   readonly #watchers = new Map<string, Set<(remap: Remap) => void>>();
   readonly #last = new Map<string, Published>();
   #sequence = 0;
@@ -32,9 +45,10 @@ export class RemapFeed {
   /**
    * `process`: random id of this process. With a number, it forms the id of a message that only this process publishes.
    */
-  constructor(outbox: Pick<Outbox, "push">, process: string) {
+  constructor(outbox: Pick<Outbox, "push">, process: string, clock: Clock) {
     this.#outbox = outbox;
     this.#process = process;
+    this.#clock = clock;
   }
 
   /** `step`: step of the stored record behind the change. */
@@ -42,10 +56,31 @@ export class RemapFeed {
     const text = remapToText(remap);
     const last = this.#last.get(remap.id);
     if (last?.text === text) return;
-    if (remap.phase === "completed" || remap.phase === "aborted") this.#last.delete(remap.id);
-    else this.#last.set(remap.id, { text, step });
+    last?.timer?.[Symbol.dispose]();
+    const waitMs = (last?.pausedUntilMs ?? 0) - this.#clock.monotonicMs();
+    if (last?.step === step && waitMs > 0 && withoutFigures(last.text) === withoutFigures(text)) {
+      const timer = this.#clock.after(waitMs, () => this.#publish(remap, text, step));
+      this.#last.set(remap.id, { ...last, text, timer });
+    } else this.#publish(remap, text, step);
     for (const watcher of this.#watchers.get(remap.id) ?? []) watcher(remap);
+  }
+
+  /** Drops the changes that wait, because the next leader publishes newer ones. */
+  endTerm(): void {
+    for (const [id, { timer }] of this.#last) {
+      timer?.[Symbol.dispose]();
+      if (timer !== undefined) this.#last.delete(id);
+    }
+  }
+
+  #publish(remap: Remap, text: string, step: number): void {
+    const [last, nowMs] = [this.#last.get(remap.id), this.#clock.monotonicMs()];
     const stable = last?.step !== step;
+    const stepBeganMs = last === undefined || stable ? nowMs : last.stepBeganMs;
+    const ageMs = nowMs - stepBeganMs;
+    const pauseMs = ageMs < figuresPause.fromAgeMs ? 0 : Math.min(ageMs * figuresPause.share, figuresPause.maxMs);
+    if (remap.phase === "completed" || remap.phase === "aborted") this.#last.delete(remap.id);
+    else this.#last.set(remap.id, { text, step, stepBeganMs, pausedUntilMs: nowMs + pauseMs });
     const id = stable ? `${remap.id}.${step}` : this.#ownId();
     this.#outbox.push({ subject: remapSubject(remap.id), text, id, stable, replaces: `${remap.id} ${remap.phase}` });
   }

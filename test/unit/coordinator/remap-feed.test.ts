@@ -9,6 +9,7 @@ import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { FakeCluster, publicA } from "../../support/fake-cluster.ts";
 import { MemoryBus } from "../../support/memory-bus.ts";
+import { SimulatedClock } from "../../support/simulated-clock.ts";
 
 async function wholeLife(): Promise<readonly Remap[]> {
   const cluster = new FakeCluster();
@@ -59,7 +60,7 @@ describe("the feed of remaps", () => {
     if (first === undefined) throw new Error("no remap");
     const ids = (process: string): string[] => {
       const pushed: OutgoingMessage[] = [];
-      const feed = new RemapFeed({ push: (message) => pushed.push(message) }, process);
+      const feed = new RemapFeed({ push: (message) => pushed.push(message) }, process, systemClock);
       feed.changed(first, 4);
       feed.changed({ ...first, phase: "arming" }, 5);
       feed.changed({ ...first, phase: "arming", requestedBy: "else" }, 5);
@@ -108,7 +109,7 @@ describe("the feed of remaps", () => {
       },
     };
     const outbox = outboxOn(bus);
-    const feed = new RemapFeed(outbox, "p");
+    const feed = new RemapFeed(outbox, "p", systemClock);
     const end = new AbortController();
     const life = await wholeLife();
     for (const remap of life) feed.changed(remap, 1);
@@ -124,8 +125,32 @@ describe("the feed of remaps", () => {
     expect(seen.length).toBeLessThan(life.length);
   });
 
+  it("publishes few of a long drain's figures, the last ones too, and other changes at once", async () => {
+    const draining = (await wholeLife()).find(({ phase }) => phase === "draining") as Remap;
+    using clock = new SimulatedClock();
+    const texts: string[] = [];
+    const feed = new RemapFeed({ push: ({ text }) => texts.push(text) }, "p", clock);
+    let watched = 0;
+    using _watch = feed.watch(draining.id, () => watched++);
+    const change = (requestedBy: string) => feed.changed({ ...draining, requestedBy }, 4);
+    for (let count = 1; count <= 1_000; count++) {
+      change(`figure ${count}`);
+      await clock.advance(1_000);
+    }
+    expect(watched).toBe(1_000);
+    expect(texts.length).toBeLessThan(70);
+    await clock.advance(300_000);
+    expect(texts.at(-1)).toContain("figure 1000");
+
+    change("words 1");
+    change("words 2");
+    feed.endTerm();
+    await clock.advance(300_000);
+    expect(texts.at(-1)).toContain("words 1");
+  });
+
   it("calls a watcher for changes only", async () => {
-    const feed = new RemapFeed({ push: () => undefined }, "p");
+    const feed = new RemapFeed({ push: () => undefined }, "p", systemClock);
     const [first, second] = await wholeLife();
     if (first === undefined || second === undefined) throw new Error("no remap");
     const seen: Remap[] = [];
