@@ -1,6 +1,6 @@
 /**
  * Keeps the access records of this coordinator equal to those in NATS, and creates new ones. Known records that the store
- * has lost are stored again.
+ * has lost are stored again, and obsolete ones are removed.
  */
 import { accept, type Result, refuse } from "../../api/result.ts";
 import type { KvBucket } from "../../bus/kv.ts";
@@ -23,6 +23,8 @@ export const accessBucketName = "baton_access";
 export const expiryCheckMs = 60_000;
 const storeTimeoutMs = 5_000;
 const retryMs = 500;
+/** Records that are removed at one check. */
+const removedAtOnceMax = 256;
 
 const storeUnavailable = refuse("STORE_UNAVAILABLE", "NATS is not reachable; nothing was changed; try again");
 
@@ -73,18 +75,23 @@ export class AccessStore {
     let isComplete = false;
     const complete = async (): Promise<void> => {
       isComplete = true;
+      // Another coordinator has removed these.
+      for (const key of records.obsolete(clock.nowMs())) if (!stored.has(key)) records.remove(key);
       const missing = Object.entries(records.entries()).filter(([key]) => !stored.has(key));
       for (const [key, text] of missing) await bucket.create(key, Buffer.from(text), stop);
       if (records.all("gossip").length === 0) await this.#addFirstGossipKey(bucket, stop);
       this.#bucket.resolve(bucket);
       await apply();
     };
-    using _expiry = clock.every(expiryCheckMs, () => void apply());
+    using _expiry = clock.every(expiryCheckMs, () => {
+      void apply();
+      void this.#removeObsolete(bucket, stop);
+    });
     try {
       await bucket.watch(
         ({ key, value }) => {
           if (value === undefined) return;
-          stored.add(key);
+          if (!isComplete) stored.add(key);
           if (!records.add(key, Buffer.from(value).toString()))
             log.error({ key }, "skipped an access record that can't be read");
           else if (isComplete) void apply();
@@ -94,6 +101,20 @@ export class AccessStore {
       );
     } finally {
       this.#bucket = Promise.withResolvers();
+    }
+  }
+
+  /** Never rejects: the next check tries again. */
+  async #removeObsolete(bucket: KvBucket, signal: AbortSignal): Promise<void> {
+    const { records, clock, log } = this.#options;
+    try {
+      for (const key of records.obsolete(clock.nowMs()).slice(0, removedAtOnceMax)) {
+        await bucket.remove([key], signal);
+        records.remove(key);
+      }
+      while (await bucket.removeMarkers()) signal.throwIfAborted();
+    } catch (error) {
+      if (!isAbort(error, signal)) log.warn({ error }, "could not remove expired access records from NATS");
     }
   }
 

@@ -78,8 +78,8 @@ export class ClusterAuthority implements AuthorityApi {
   readonly #options: ClusterAuthorityOptions;
   readonly #records = new AccessRecords();
   readonly #store: AccessStore;
-  /** Records never change, so their number shows whether `onRecords` has seen all of them. */
-  #keptCount = 0;
+  /** The changes of the records that `onRecords` has seen. */
+  #keptChanges = 0;
   #refusedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClusterAuthorityOptions) {
@@ -121,10 +121,9 @@ export class ClusterAuthority implements AuthorityApi {
     const { onRecords, onNatsUsers, log } = this.#options;
     try {
       await onNatsUsers(withReloadCheck(this.users, this.#options.keys.key), this.#trust(), this.#plainAtFirst);
-      const entries = this.#records.entries();
-      const count = Object.keys(entries).length;
-      if (count !== this.#keptCount) onRecords(entries);
-      this.#keptCount = count;
+      const { changes } = this.#records;
+      if (changes !== this.#keptChanges) onRecords(this.#records.entries());
+      this.#keptChanges = changes;
     } catch (error) {
       log.error({ error }, "could not apply a change of the cluster's members on this host");
     }

@@ -1,12 +1,12 @@
 /**
  * What the coordinators store about tokens, certificates and keys, in a bucket that only they can read. Each record is
- * created once and never changes. Pure.
+ * created once, never changes, and is removed some time after it has expired. Pure.
  */
 import { randomBytes } from "node:crypto";
 import { z } from "zod";
 import type { Trust } from "../../authority/identity.ts";
 import type { NatsUser } from "../../authority/nats-permissions.ts";
-import { gossipRoles, nodeRoles, type Role, userRoles } from "../../authority/role.ts";
+import { gossipRoles, isNodeRole, nodeRoles, type Role, userRoles } from "../../authority/role.ts";
 
 const when = z.int().min(0);
 const role = z.enum([...nodeRoles, ...userRoles]);
@@ -38,39 +38,87 @@ export type RecordOf<K extends Kind> = z.infer<(typeof schemas)[K]>;
 /** When the members use a new gossip key. Each asks for the trust every 10 s, so every step has reached all of them. */
 export const gossipSteps = { encryptMs: 60_000, forgetMs: 180_000 } as const;
 
+/** Until then, a message can say that a token has expired. */
+const keptAfterExpiryMs = 30 * 86_400_000;
+
+function partsOf(key: string): readonly [kind: string, id: string] {
+  const dot = key.indexOf(".");
+  return [key.slice(0, Math.max(0, dot)), key.slice(dot + 1)];
+}
+
 export class AccessRecords {
-  readonly #records = new Map<string, unknown>();
+  /** By kind and id, so that reading one kind takes no time for the others. */
+  readonly #records = new Map(Object.keys(schemas).map((kind) => [kind, new Map<string, unknown>()]));
+  #changes = 0;
+
+  /** Grows with every record that is added or removed. */
+  get changes(): number {
+    return this.#changes;
+  }
 
   /** Returns false if the record can't be read. */
   add(key: string, text: string): boolean {
-    const [kind = ""] = key.split(".");
-    if (!Object.hasOwn(schemas, kind)) return false;
+    const [kind, id] = partsOf(key);
+    const records = this.#records.get(kind);
+    if (records === undefined) return false;
     try {
       const parsed = schemas[kind as Kind].safeParse(JSON.parse(text));
-      if (parsed.success) this.#records.set(key, parsed.data);
+      if (parsed.success && !records.has(id)) this.#changes++;
+      if (parsed.success) records.set(id, parsed.data);
       return parsed.success;
     } catch {
       return false;
     }
   }
 
+  remove(key: string): void {
+    const [kind, id] = partsOf(key);
+    if (this.#records.get(kind)?.delete(id)) this.#changes++;
+  }
+
   /** All records as text, to be stored elsewhere. */
   entries(): Readonly<Record<string, string>> {
-    return Object.fromEntries([...this.#records].map(([key, value]) => [key, JSON.stringify(value)]));
+    return Object.fromEntries(
+      [...this.#records].flatMap(([kind, records]) =>
+        [...records].map(([id, value]) => [`${kind}.${id}`, JSON.stringify(value)]),
+      ),
+    );
   }
 
   has(key: string): boolean {
-    return this.#records.has(key);
+    const [kind, id] = partsOf(key);
+    return this.#records.get(kind)?.has(id) === true;
   }
 
   get<K extends Kind>(kind: K, id: string): RecordOf<K> | undefined {
-    return this.#records.get(`${kind}.${id}`) as RecordOf<K> | undefined;
+    return this.#records.get(kind)?.get(id) as RecordOf<K> | undefined;
   }
 
   all<K extends Kind>(kind: K): readonly (readonly [id: string, record: RecordOf<K>])[] {
-    return [...this.#records]
-      .filter(([key]) => key.startsWith(`${kind}.`))
-      .map(([key, record]) => [key.slice(kind.length + 1), record as RecordOf<K>] as const);
+    return [...(this.#records.get(kind) ?? [])] as [string, RecordOf<K>][];
+  }
+
+  /**
+   * The keys of tokens and certificates that have expired long ago, each after the record that refers to it. A coordinator keeps
+   * its newest certificate, with which it can replace an expired one.
+   *
+   * A clock that is far ahead must not remove valid records. So time counts only up to the newest certificate of another node
+   * than a coordinator: that node has checked the coordinator's certificate by its own clock.
+   */
+  obsolete(nowMs: number): readonly string[] {
+    const certificates = this.all("certificate").toSorted(([, a], [, b]) => a.atMs - b.atMs);
+    const confirmed = certificates.findLast(([, { role }]) => isNodeRole(role) && role !== "coordinator")?.[1];
+    const limitMs = Math.min(nowMs, confirmed?.atMs ?? 0) - keptAfterExpiryMs;
+    const ofCoordinators = certificates.filter(([, { role }]) => role === "coordinator");
+    const kept = new Set(new Map(ofCoordinators.map(([serial, { name }]) => [name, serial])).values());
+    return [
+      ...this.all("token").flatMap(([id, { expiresAtMs }]) =>
+        expiresAtMs < limitMs ? [`used.${id}`, `token.${id}`] : [],
+      ),
+      ...certificates.flatMap(([serial, { expiresAtMs }]) =>
+        expiresAtMs < limitMs && !kept.has(serial) ? [`revoked.${serial}`, `certificate.${serial}`] : [],
+      ),
+    ].filter((key) => this.has(key));
   }
 
   /** Certificates that are neither expired nor revoked. */

@@ -1,6 +1,11 @@
 /** What the coordinators conclude from their records about certificates and keys (SPEC A1, A4). */
+
+import pino from "pino";
 import { describe, expect, it } from "vitest";
+import { AccessStore, expiryCheckMs } from "../../../src/coordinator/authority/access-store.ts";
 import { AccessRecords, gossipSteps } from "../../../src/coordinator/authority/records.ts";
+import { MemoryKv } from "../../support/memory-kv.ts";
+import { SimulatedClock } from "../../support/simulated-clock.ts";
 
 const nowMs = 1_800_000_000_000;
 const dayMs = 86_400_000;
@@ -51,5 +56,63 @@ describe("the access records", () => {
     expect(records.add("certificate.AA", '{"role":"king"}')).toBe(false);
     expect(records.add("constructor.1", "{}")).toBe(false);
     expect(records.entries()).toEqual({});
+  });
+});
+
+describe("expired access records", () => {
+  const aged = (atMs: number, days: number, more = {}) => ({
+    ...certificate,
+    ...{ atMs: atMs - days * dayMs, expiresAtMs: atMs - (days - 30) * dayMs },
+    ...more,
+  });
+  const history = (atMs: number) => ({
+    "token.t": { role: "agent", name: "vm-a", secretHash: "", expiresAtMs: atMs - 90 * dayMs },
+    "used.t": { atMs: 0 },
+    "certificate.OLD": aged(atMs, 90),
+    "revoked.OLD": { atMs: 0, by: "alice" },
+    "certificate.LATELY": aged(atMs, 40),
+    "certificate.NEW": aged(atMs, 1),
+    "certificate.C1": aged(atMs, 200, { role: "coordinator" }),
+    "certificate.C2": aged(atMs, 100, { role: "coordinator" }),
+    "gossip.1": { key: "key", atMs: 0 },
+  });
+  const obsolete = ["used.t", "token.t", "certificate.C1", "revoked.OLD", "certificate.OLD"];
+
+  it("are obsolete after 30 days, except a coordinator's newest, also if the clock is years ahead", () => {
+    for (const aheadMs of [0, 3_650 * dayMs])
+      expect(recordsOf(history(nowMs)).obsolete(nowMs + aheadMs)).toEqual(obsolete);
+  });
+
+  it("leave the store, and a coordinator that still has them does not store them again", async () => {
+    using clock = new SimulatedClock();
+    const server = new MemoryKv(clock);
+    const entries = history(clock.nowMs());
+    for (const [key, record] of Object.entries(entries)) server.write(key, Buffer.from(JSON.stringify(record)));
+    const stop = new AbortController();
+    const start = () => {
+      const records = recordsOf(entries);
+      const parts = { records, openBucket: async () => server.connect(), apply: async () => {}, clock };
+      void new AccessStore({ ...parts, log: pino({ level: "silent" }) }).run(stop.signal);
+      return records;
+    };
+    const kept = Object.keys(entries)
+      .filter((key) => !obsolete.includes(key))
+      .sort();
+    const stored = async () => {
+      const read = (key: string) => clock.finish("a read", server.connect().read(key));
+      const found: string[] = [];
+      for (const key of Object.keys(entries)) if ((await read(key))?.value.length) found.push(key);
+      return found.sort();
+    };
+    const first = start();
+    await clock.advance(expiryCheckMs + 1_000);
+    const second = start();
+    await clock.advance(1_000);
+    expect([await stored(), ...[first, second].map((each) => Object.keys(each.entries()).sort())]).toEqual([
+      kept,
+      kept,
+      kept,
+    ]);
+    stop.abort();
   });
 });
