@@ -4,7 +4,7 @@ import { run, type Step, write } from "./step.ts";
 
 const clone = run("git clone --quiet /srv/baton.git /srv/checkout && cd /srv/checkout");
 const project = (name: string): Step => run(`mkdir /srv/${name} && cd /srv/${name} && echo {} >package.json`);
-const help = run("npx baton --help", /baton remap/);
+const help = run("node_modules/.bin/baton --help", /baton remap/);
 
 export const building: Readonly<Record<string, readonly Step[]>> = {
   "build the Debian package, and complete commands in three shells": [
@@ -14,7 +14,7 @@ export const building: Readonly<Record<string, readonly Step[]>> = {
     run("npm run invariants"),
     run("test -s docs/invariants.md"),
     run("sh packaging/deb/build"),
-    run("apt-get update && apt-get install --no-install-recommends ./baton_0.1.0_amd64.deb zsh fish"),
+    run("apt-get update && apt-get install --no-install-recommends ./baton_0.3.0_amd64.deb zsh fish"),
     run("mkdir -p /etc/bash_completion.d ~/.config/fish/completions"),
     run("baton completion bash > /etc/bash_completion.d/baton"),
     run("bash -c '. /etc/bash_completion.d/baton && complete -p baton'", /^complete /),
@@ -26,8 +26,8 @@ export const building: Readonly<Record<string, readonly Step[]>> = {
   "build the npm package, and install it in three ways": [
     clone,
     run("npm ci"),
-    run("npm pack", /baton-0\.1\.0\.tgz/),
-    run("npm install -g ./baton-0.1.0.tgz"),
+    run("npm pack", /baton-0\.3\.0\.tgz/),
+    run("npm install -g ./baton-0.3.0.tgz"),
     run('ln -s "$(npm root -g)/baton" /opt/baton'),
     run("cp -r /opt/baton/packaging/systemd/*.service* /etc/systemd/system/"),
     run("systemd-analyze verify /etc/systemd/system/baton-*.service"),
@@ -35,10 +35,10 @@ export const building: Readonly<Record<string, readonly Step[]>> = {
     run("npm install git+file:///srv/baton.git"),
     help,
     project("from-file"),
-    run("cp ../checkout/baton-0.1.0.tgz ."),
-    run("npm install ./baton-0.1.0.tgz"),
+    run("cp ../checkout/baton-0.3.0.tgz ."),
+    run("npm install ./baton-0.3.0.tgz"),
     help,
-    run("npx baton demo", /^PASSED/m),
+    run("node_modules/.bin/baton demo", /^PASSED/m),
   ],
   "generate clients in Python and Go": [
     clone,
