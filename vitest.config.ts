@@ -50,6 +50,7 @@ const unmeasured = [
   "documented-commands",
   "documented-subscriber",
   "events",
+  "floating-cluster",
   "floating-commands",
   "floating-keepalived",
   "floating-liveness",

@@ -46,6 +46,7 @@ import { KeptState } from "../../src/runtime/kept-state.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { writeStateFile } from "../../src/runtime/state-file.ts";
 import { version } from "../../src/runtime/version.ts";
+import type { ClusterFloating } from "./cluster-floating.ts";
 
 export interface Surroundings {
   readonly config: AgentConfig;
@@ -54,6 +55,8 @@ export interface Surroundings {
   readonly stateFile: string;
   /** Undefined if this agent does not host a tracker. */
   readonly hosting: Hosting | undefined;
+  /** Undefined if this agent has no floating addresses. */
+  readonly floating: ClusterFloating | undefined;
   /**
    * Called when a part that the agent needs has failed. The process then exits, and the service manager restarts it.
    */
@@ -66,6 +69,7 @@ export interface Parts {
   connect(): NodeClient<"agent">;
   readonly observer: FlowObserver;
   readonly flowEvents: FlowEvents;
+  readonly trackers: TrackerClient;
   /** Size of the kernel's buffer for connection events. */
   readonly eventBufferBytes: number;
   readonly unknownPackets: UnknownPackets;
@@ -79,7 +83,7 @@ export const stateCodec = desiredStateCodec("agent");
 const proofSnapBytes = 65_535;
 
 export function assemble(surroundings: Surroundings, resources: AsyncDisposableStack): Parts {
-  const { config, kernel, log } = surroundings;
+  const { config, kernel, floating, log } = surroundings;
   const boot = randomBytes(16);
   const sshTunnels = openSshTunnels(surroundings, resources);
   const channels = [...kernel.channels(), ...(sshTunnels === undefined ? [] : (["ssh"] as const))];
@@ -87,7 +91,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   warnWithoutTunnels(channels, log);
   const listings = resources.use(new HostListings(surroundings.fail));
   const trackers = resources.use(new TrackerClient(config.trackers, config.coordinators));
-  const flowEvents = openFlowEvents({ config, boot, listings, log }, resources);
+  const flowEvents = openFlowEvents({ config, boot, listings, listed: floating?.flows(listings), log }, resources);
   const { observer } = flowEvents;
   const datagrams = resources.use(new DatagramFlows(kernel, systemClock));
   const unknownPackets = new UnknownPackets({
@@ -125,7 +129,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     boundPorts: (address) => listings.boundPorts(address),
     sockets: (address) => listings.sockets(address),
     trackedConnections: conntrackUsage,
-    report: (status) => client?.report(status),
+    report: (status) => client?.report({ ...status, floating: floating?.reports ?? [] }),
     log,
   });
   if (surroundings.hosting !== undefined) surroundings.hosting.onChange = () => agent.report();
@@ -137,7 +141,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     agent.report();
     return client;
   };
-  return { ...config.conntrack, agent, connect, observer, flowEvents, unknownPackets, datagrams, log };
+  return { ...config.conntrack, agent, connect, observer, flowEvents, trackers, unknownPackets, datagrams, log };
 }
 
 function openSshTunnels({ config, log }: Surroundings, resources: AsyncDisposableStack): SshTunnels | undefined {
@@ -158,6 +162,7 @@ function helloOf(
   { boot, channels, resets, sshTunnels }: HelloParts,
   held: Fence | undefined,
 ): NodeHello {
+  const floating = new Set(config.floating?.map(({ address }) => address));
   return {
     name: config.name,
     kind: "agent",
@@ -165,7 +170,10 @@ function helloOf(
     version,
     kernel: networkIdentity(),
     ...(held !== undefined && { held }),
-    devices: kernel.devices(),
+    devices: kernel.devices().map((device) => ({
+      ...device,
+      addresses: device.addresses.filter(({ address }) => !floating.has(address)),
+    })),
     privateAddresses: config.privateAddresses,
     channels,
     wireguardKey: kernel.wireguardKey,
@@ -209,9 +217,10 @@ function relayClientsOf(
   });
 }
 
-function healthOf({ config, kernel }: Surroundings, { bus }: FlowEvents): HostHealth {
+function healthOf({ config, kernel, floating }: Surroundings, { bus }: FlowEvents): HostHealth {
   const { privateAddresses } = config;
-  return new HostHealth({ privateAddresses, devices: () => kernel.devices(), defaultHops, bus });
+  const others = (): readonly string[] => floating?.agent.troubles() ?? [];
+  return new HostHealth({ privateAddresses, devices: () => kernel.devices(), defaultHops, others, bus });
 }
 
 function keptStateOf({ stateFile, log }: Surroundings): KeptState<AgentDesired> {

@@ -6,6 +6,7 @@ import { Registry } from "prom-client";
 import type { Agent } from "../../src/agent/agent.ts";
 import { removeSshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import { type AgentConfig, agentConfigSchema } from "../../src/agent/config.ts";
+import { removeFloating } from "../../src/agent/floating/removal.ts";
 import { flowEventMetrics } from "../../src/agent/flows/flow-events.ts";
 import { hostedPorts, planHosting } from "../../src/agent/hosting/config.ts";
 import { Hosting } from "../../src/agent/hosting/hosting.ts";
@@ -28,6 +29,8 @@ import { isAbort, sleep } from "../../src/runtime/retry.ts";
 import { ServiceError } from "../../src/runtime/service-error.ts";
 import { prepareStateDirectory, readStateFile } from "../../src/runtime/state-file.ts";
 import { assemble, stateCodec, subscribe } from "./assembly.ts";
+import { ClusterFloating } from "./cluster-floating.ts";
+import { floatingMetrics } from "./floating-metrics.ts";
 import { hostingMetrics } from "./hosting-metrics.ts";
 import { agentMetrics } from "./metrics.ts";
 import type { RunOptions } from "./run-options.ts";
@@ -64,6 +67,7 @@ export async function run(options: RunOptions): Promise<number> {
 /** Removes the files last, so that an interrupted clean-up can be repeated. */
 async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): Promise<void> {
   removeSshTunnels(join(config.stateDirectory, "ssh"));
+  removeFloating(config, (message) => log.error(message));
   kernel.cleanup();
   for (const file of [stateFile(config), sysctlFile(config), wireguardFile(config)]) await rm(file, { force: true });
   log.info("removed everything that baton had added to the kernel");
@@ -114,9 +118,10 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
   onDrainSignal(log, () => drain());
   const { hosting, fault } = await openMember(config, log, resources);
   kernel.begin();
+  const floating = resources.use(ClusterFloating.open(config, log));
   warnOfMarkConflict(config, log);
   const fail = (error: Error): void => failed.abort(error);
-  const parts = assemble({ config, kernel, log, stateFile: stateFile(config), hosting, fail }, resources);
+  const parts = assemble({ config, kernel, log, stateFile: stateFile(config), hosting, floating, fail }, resources);
   await subscribe(parts, fail, resources);
   await resume(parts.agent, kernel, stateFile(config), log);
   // Fail only now: if the gossip port is taken or the identity can't be used, followed connections must still be forwarded (SPEC H14).
@@ -124,6 +129,7 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
   const client = parts.connect();
   flowEventMetrics(registry, parts.flowEvents);
   agentMetrics(registry, { ...parts, connected: () => client.endpoint !== undefined });
+  if (floating !== undefined) floatingMetrics(floating.addresses, floating.agent, registry);
   if (hosting !== undefined) {
     hostingMetrics(registry, hosting);
     hosting.begin(fail);
@@ -131,13 +137,14 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
   }
   reasons = () => [...notReady(parts.agent, client), ...parts.agent.troubles, ...(hosting?.troubles() ?? [])];
   log.info({ privateAddresses: config.privateAddresses }, "agent started");
-  notifyReady(log);
 
   const work = [
     take(parts.agent, client, ended),
     tick(parts.agent, ended),
     guardKernel(parts.agent, ended),
     parts.unknownPackets.run(ended),
+    floating?.run({ ...parts, report: () => parts.agent.report() }, ended),
+    Promise.resolve(floating?.ready(ended)).then(() => notifyReady(log)),
     keepIdentity({ log, known: () => config.coordinators }, ended),
   ];
   await Promise.all(work).catch((error: unknown) => {

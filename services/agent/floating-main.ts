@@ -1,5 +1,4 @@
 /** The process of an agent for floating addresses. When it exits, its rules stay in the kernel. */
-import { rm } from "node:fs/promises";
 import { type FloatingConfig, floatingConfigSchema } from "../../src/agent/floating/config.ts";
 import { FloatingAgent, tickMs } from "../../src/agent/floating/floating-agent.ts";
 import { removeFloating, sysctlFile } from "../../src/agent/floating/removal.ts";
@@ -10,10 +9,8 @@ import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort, sleep } from "../../src/runtime/retry.ts";
 import { prepareStateDirectory } from "../../src/runtime/state-file.ts";
+import { awaitPeers } from "./floating-start.ts";
 import type { RunOptions } from "./run-options.ts";
-
-/** The longest time for which the agent lets keepalived wait for a peer that does not answer. */
-const peersWaitMs = 2_000;
 
 export async function run(options: RunOptions): Promise<number> {
   const loaded = loadConfig(floatingConfigSchema, options.configFile, process.env);
@@ -30,10 +27,10 @@ export async function run(options: RunOptions): Promise<number> {
   try {
     await using _claim = await claimHost(`agent ${config.name}`);
     prepareStateDirectory(config.stateDirectory);
-    const sysctls = new SavedSysctls(sysctlFile(config), (message) => log.error(message));
-    if (options.cleanup !== true) return await serve(config, sysctls, log, options.signal);
-    removeFloating(sysctls);
-    await rm(sysctlFile(config), { force: true });
+    const onLost = (message: string): void => log.error(message);
+    if (options.cleanup !== true)
+      return await serve(config, new SavedSysctls(sysctlFile(config), onLost), log, options.signal);
+    removeFloating(config, onLost);
     log.info("removed everything that baton had added to the kernel");
     return 0;
   } catch (error) {
@@ -52,9 +49,7 @@ async function serve(config: FloatingConfig, sysctls: SavedSysctls, log: Logger,
     agent.tick();
   };
   try {
-    // After a boot the kernel must first find the peers. Until then this host would refuse the packets of their connections.
-    const endMs = performance.now() + peersWaitMs;
-    while (agent.troubles().length > 0 && performance.now() < endMs) await tick();
+    await awaitPeers(agent, tick);
     notifyReady(log);
     for (;;) await tick();
   } catch (error) {

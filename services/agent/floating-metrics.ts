@@ -14,8 +14,11 @@ export function serveFloatingAdmin(
   return serveAdmin({ listen, ready: () => agent.troubles(), registry: floatingMetrics(addresses, agent) });
 }
 
-export function floatingMetrics(addresses: readonly FloatingAddress[], agent: FloatingAgent): Registry {
-  const registry = new Registry();
+export function floatingMetrics(
+  addresses: readonly FloatingAddress[],
+  agent: FloatingAgent,
+  registry: Registry = new Registry(),
+): Registry {
   const gauge = (name: string, help: string, labelNames: string[], read: () => [string[], number][]): Gauge =>
     new Gauge({
       name: `baton_floating_${name}`,

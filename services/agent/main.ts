@@ -1,9 +1,9 @@
 /** The agent's process. It loads only the code that its configuration needs. */
-import { hasSetting } from "../../src/runtime/config.ts";
+import { isStandalone } from "../../src/agent/standalone.ts";
 import type { RunOptions } from "./run-options.ts";
 
 export async function run(options: RunOptions): Promise<number> {
-  const main = hasSetting(options.configFile, "floating")
+  const main = isStandalone(options.configFile, process.env)
     ? await import("./floating-main.ts")
     : await import("./cluster-main.ts");
   return await main.run(options);

@@ -5,6 +5,7 @@ import { defaultFlushLimits } from "../flow/flush-window.ts";
 import { conntrackReceiveBufferBytes } from "../kernel/conntrack/conntrack.ts";
 import { addressField, endpointField, identityField, listenField, nameField, natsField } from "../rpc/config-fields.ts";
 import { logLevels } from "../runtime/log.ts";
+import { floatingFields } from "./floating/config.ts";
 import { hostingField, seedsOf } from "./hosting/config.ts";
 import { markMaskField } from "./mark-mask.ts";
 
@@ -78,17 +79,24 @@ const settings = z.strictObject({
       timeoutMs: z.int().min(100).max(3_600_000).default(60_000),
     })
     .optional(),
+  ...floatingFields,
+  floating: floatingFields.floating.optional(),
   /** Whether this agent hosts a tracker: true, false, closed, or a section of settings. */
   hosting: hostingField,
   log: z.strictObject({ level: z.enum(logLevels).default("info") }).prefault({}),
 });
 
-export const agentConfigSchema = settings.refine(
-  (config) => !config.hosting.enabled || config.hosting.gossip !== undefined || seedsOf(config).length > 0,
-  {
+export const agentConfigSchema = settings
+  .refine((config) => !config.hosting.enabled || config.hosting.gossip !== undefined || seedsOf(config).length > 0, {
     error: "a gossip section with seeds, because no coordinator or tracker is given as host:port",
     path: ["hosting"],
-  },
-);
+  })
+  .refine(
+    ({ floating = [], privateAddresses }) => !floating.some(({ address }) => privateAddresses.includes(address)),
+    {
+      error: "only addresses that stay at this host: remove the floating ones from this list",
+      path: ["privateAddresses"],
+    },
+  );
 
 export type AgentConfig = z.infer<typeof agentConfigSchema>;

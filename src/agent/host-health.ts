@@ -4,11 +4,14 @@
  */
 import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../flow/address.ts";
 import type { Device, NodeStatus } from "../node/status.ts";
+import { troublesMax } from "../rpc/limits.ts";
 
 export interface HostHealthParts {
   readonly privateAddresses: readonly IpAddress[];
   devices(): readonly Device[];
   defaultHops(): readonly IpAddress[];
+  /** Troubles of other parts of the agent. */
+  others?(): readonly string[];
   readonly bus: { readonly trouble: string | undefined };
 }
 
@@ -36,7 +39,8 @@ export class HostHealth {
         ...unpublished,
         ...missingAddresses(privateAddresses, this.#parts.devices()),
         ...outside(privateAddresses, fabric),
-      ],
+        ...(this.#parts.others?.() ?? []),
+      ].slice(0, troublesMax),
       flowsUnpublished: bus.trouble !== undefined,
       defaultHops: this.#parts.defaultHops(),
     };

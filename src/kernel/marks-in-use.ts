@@ -1,6 +1,8 @@
 /** Finds the bits of packet marks that other software on this host uses: in routing rules, nftables rules and sockets. */
+import { floatingTable } from "../dataplane/floating/layout.ts";
 import { formatMark, freeMask, markBitsOfRule } from "../dataplane/nft/mark.ts";
 import { tableName } from "../dataplane/nft/names.ts";
+import { addressFamilies } from "../flow/address.ts";
 import type { NetlinkSocket } from "./netlink/netlink.ts";
 import type { Nftables } from "./nftables/nftables.ts";
 import { batonProtocol } from "./routing/rtnetlink.ts";
@@ -26,6 +28,9 @@ export interface MarkSources {
   /** Absent: sockets are not listed, because a host can have millions. */
   readonly sockets?: NetlinkSocket;
 }
+
+/** The names of all of baton's tables begin with one of these. */
+const ownTables: readonly string[] = [tableName, ...addressFamilies.map(floatingTable)];
 
 /** Returns undefined if nobody else uses bits of the mask. */
 export function findMarkConflict(mask: number, sources: MarkSources): MarkConflict | undefined {
@@ -57,7 +62,7 @@ function usesInRules(nftables: Nftables): readonly MarkUse[] {
   if (!tables.ok) return [];
   return tables.output
     .split("\n")
-    .filter((table) => table !== "" && !table.startsWith(`table ${tableName}`))
+    .filter((table) => table !== "" && !ownTables.some((own) => table.startsWith(`table ${own}`)))
     .map((table) => {
       const listing = nftables.run(`list ${table}`, { terse: true });
       const lines = listing.ok ? listing.output.split("\n").filter((line) => line.includes("mark ")) : [];

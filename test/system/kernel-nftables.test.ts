@@ -70,6 +70,10 @@ describe("the watch of a table (D15)", () => {
     expect(changed).toMatchObject({ afterRemoval: true, afterRestoring: -1, afterOtherTable: false });
   });
 
+  it("reports no change after a transaction through another watch of the same process", () => {
+    expect(changed).toMatchObject({ afterOwnTransaction: false });
+  });
+
   it("reports a rule that is removed again while the table is restored, each time after a pause", () => {
     expect(changed).toMatchObject({ afterSecondRemovals: [20, 20, 20, 20, 20] });
   });

@@ -13,7 +13,7 @@ export function checkFloating(file: string): CheckResult[] {
   return [{ name: "agent configuration", state: "ok", found: file }, ...checkPeers(loaded.value.floating)];
 }
 
-function checkPeers(addresses: readonly FloatingAddress[]): CheckResult[] {
+export function checkPeers(addresses: readonly FloatingAddress[]): CheckResult[] {
   const name = "floating peers";
   try {
     using census = new Census();

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import type { z } from "zod";
 import type { AgentConfig } from "../../../src/agent/config.ts";
+import { isStandalone } from "../../../src/agent/standalone.ts";
 import type { Result } from "../../../src/api/result.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
 import { firstPreference } from "../../../src/dataplane/agent/routing.ts";
@@ -22,7 +23,7 @@ import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts"
 import { type IpAddress, type Prefix, parseIpAddress, prefixContains } from "../../../src/flow/address.ts";
 import type { GatewayConfig } from "../../../src/gateway/config.ts";
 import { deviceSysctlPath, readSysctl } from "../../../src/kernel/sysctl.ts";
-import { hasSetting, loadConfig } from "../../../src/runtime/config.ts";
+import { loadConfig } from "../../../src/runtime/config.ts";
 import type { CheckResult } from "./check.ts";
 
 const run = promisify(execFile);
@@ -201,13 +202,15 @@ async function readServices(directory: string): Promise<HostChecks> {
     return loaded.ok ? loaded.value : undefined;
   };
   const agentFile = join(directory, "agent.yaml");
-  const isFloating = hasSetting(agentFile, "floating");
+  const isFloating = isStandalone(agentFile, process.env);
   if (isFloating) results.push(...(await import("./floating.ts")).checkFloating(agentFile));
   const found = {
     agent: isFloating ? undefined : read("agent", agent.agentConfigSchema),
     gateway: read("gateway", gateway.gatewayConfigSchema),
     coordinator: read("coordinator", coordinator.coordinatorConfigSchema),
   };
+  const floating = found.agent?.floating;
+  if (floating !== undefined) results.push(...(await import("./floating.ts")).checkPeers(floating));
   const services = Object.fromEntries(Object.entries(found).filter(([, config]) => config !== undefined));
   return { services, results };
 }

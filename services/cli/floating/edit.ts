@@ -6,9 +6,8 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import { Document, isSeq, parseDocument } from "yaml";
 import { Census, countOf } from "../../../src/agent/floating/census.ts";
-import { type FloatingConfig, floatingConfigSchema } from "../../../src/agent/floating/config.ts";
 import { readHostNetwork } from "../../../src/agent/floating/peers.ts";
-import { removeFloating, sysctlFile } from "../../../src/agent/floating/removal.ts";
+import { removeFloating } from "../../../src/agent/floating/removal.ts";
 import { surveyPeers } from "../../../src/agent/floating/survey.ts";
 import { settingsOf, wayTo } from "../../../src/agent/floating/ways.ts";
 import type { ChannelSettings, FloatingAddress, Way } from "../../../src/dataplane/floating/layout.ts";
@@ -16,7 +15,6 @@ import { tunnelTraffic } from "../../../src/dataplane/floating/tunnel.ts";
 import { familyOf, type IpAddress } from "../../../src/flow/address.ts";
 import { claimHost } from "../../../src/kernel/host-claim.ts";
 import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
-import { SavedSysctls } from "../../../src/kernel/sysctl.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
 import { decodeConfigText } from "../../../src/runtime/config-text.ts";
 import { prepareStateDirectory } from "../../../src/runtime/state-file.ts";
@@ -24,16 +22,24 @@ import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { hostFiles, prepareFiles, restartAgent, stopAgent } from "../setup/host-files.ts";
 import type { Shell } from "../shell.ts";
-import { agentFile, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
+import {
+  agentFile,
+  type FloatingOptions,
+  type HostConfig,
+  readFloating,
+  requireFloating,
+  schemaOf,
+} from "./host-config.ts";
 
-export function add(shell: Shell, wanted: FloatingAddress, options: FloatingOptions): ExitCode {
+export async function add(shell: Shell, wanted: FloatingAddress, options: FloatingOptions): Promise<ExitCode> {
   const keyFile = join(hostFiles(options.directory).configuration, "floating.key");
   const entry = wanted.channel === "wireguard" ? { ...wanted, keyFile } : wanted;
-  const config = readFloating(options);
+  const config = await readFloating(options);
   const others = (config?.floating ?? []).filter(({ address }) => address !== entry.address);
   const document = config === undefined ? newDocument(options) : without(entry.address, config, options);
+  if (!document.has("floating")) document.set("floating", document.createNode([]));
   document.addIn(["floating"], document.createNode(entry, { flow: true }));
-  const text = validText(document, options);
+  const text = await validText(document, options);
   using routes = openRouteSocket();
   const [host, addresses] = [readHostNetwork(routes), [...others, entry]];
   const ways = entry.peers.map((peer) => {
@@ -75,17 +81,18 @@ export interface RemoveOptions extends FloatingOptions {
 }
 
 export async function remove(shell: Shell, address: IpAddress, options: RemoveOptions): Promise<ExitCode> {
-  const config = readFloating(options);
+  const config = await readFloating(options);
   const entry = requireFloating(config, address);
   if (config === undefined) return exitCodes.refused;
   if (!options.force) expectNoDrain(entry);
-  if (config.floating.length > 1)
-    return apply(shell, validText(without(address, config, options), options), options, { removed: address }, []);
+  // An agent in a cluster removes the rules of its last address when it starts.
+  if (config.floating.length > 1 || config.isInCluster)
+    return apply(shell, await validText(without(address, config, options), options), options, { removed: address }, []);
   stopAgent(hostFiles(options.directory));
   await using _claim = await claimHost("baton floating rm");
   prepareStateDirectory(config.stateDirectory);
-  removeFloating(new SavedSysctls(sysctlFile(config), (message) => shell.terminal.note(message)));
-  for (const file of [sysctlFile(config), agentFile(options)]) rmSync(file, { force: true });
+  removeFloating(config, (message) => shell.terminal.note(message));
+  rmSync(agentFile(options), { force: true });
   if (options.json) shell.terminal.json({ removed: address, agent: "stopped" });
   else
     shell.terminal.lines([
@@ -133,22 +140,22 @@ function newDocument({ directory }: FloatingOptions): Document {
   return new Document({
     name: name || "host",
     stateDirectory: join(hostFiles(directory).state, "agent"),
-    floating: [],
   });
 }
 
 /** The file without this address. Other settings and comments stay. */
-function without(address: IpAddress, config: FloatingConfig, options: FloatingOptions): Document {
+function without(address: IpAddress, config: HostConfig, options: FloatingOptions): Document {
   const document = parseDocument(decodeConfigText(readFileSync(agentFile(options))));
   const index = config.floating.findIndex((each) => each.address === address);
   const list = document.get("floating");
   if (index >= 0 && isSeq(list)) list.delete(index);
+  if (config.isInCluster && isSeq(list) && list.items.length === 0) document.delete("floating");
   return document;
 }
 
-function validText(document: Document, options: FloatingOptions): string {
+async function validText(document: Document, options: FloatingOptions): Promise<string> {
   const text = document.toString({ lineWidth: 0 });
-  const parsed = parseConfig(floatingConfigSchema, { file: agentFile(options), text, env: {} });
+  const parsed = parseConfig(await schemaOf(document.has("coordinators")), { file: agentFile(options), text, env: {} });
   if (!parsed.ok)
     throw new CommandFailed(exitCodes.wrongUsage, parsed.errors.map((error) => error.replace(/^\S+ /, "")).join("\n"));
   return text;

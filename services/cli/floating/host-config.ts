@@ -1,5 +1,6 @@
 /** Reads this host's configuration of floating addresses. */
 import { existsSync } from "node:fs";
+import type { z } from "zod";
 import { type FloatingConfig, floatingConfigSchema } from "../../../src/agent/floating/config.ts";
 import type { FloatingAddress } from "../../../src/dataplane/floating/layout.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
@@ -18,23 +19,30 @@ export const addHint = "baton floating add ADDRESS --peer PEER";
 
 export const agentFile = ({ directory }: FloatingOptions): string => configFile(hostFiles(directory), "agent");
 
+/** The settings that both kinds of an agent's configuration have. */
+export interface HostConfig extends Pick<FloatingConfig, "stateDirectory" | "floating"> {
+  readonly isInCluster: boolean;
+}
+
+/** The schema that the agent reads this host's file with. */
+export async function schemaOf(
+  isInCluster: boolean,
+): Promise<z.ZodType<{ readonly stateDirectory: string; readonly floating?: FloatingConfig["floating"] | undefined }>> {
+  return isInCluster ? (await import("../../../src/agent/config.ts")).agentConfigSchema : floatingConfigSchema;
+}
+
 /** Undefined if this host has no agent yet. */
-export function readFloating(options: FloatingOptions): FloatingConfig | undefined {
+export async function readFloating(options: FloatingOptions): Promise<HostConfig | undefined> {
   requireNetworkCapabilities();
   const file = agentFile(options);
   if (!existsSync(file)) return undefined;
-  if (hasSetting(file, "coordinators") && !hasSetting(file, "floating"))
-    throw new CommandFailed(
-      exitCodes.refused,
-      `the agent of this host belongs to a cluster (${file}), and such an agent has no floating addresses`,
-      "move the cluster's addresses with baton remap",
-    );
-  const loaded = loadConfig(floatingConfigSchema, file, {});
+  const isInCluster = hasSetting(file, "coordinators");
+  const loaded = loadConfig(await schemaOf(isInCluster), file, {});
   if (!loaded.ok) throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"), `correct ${file}`);
-  return loaded.value;
+  return { stateDirectory: loaded.value.stateDirectory, floating: loaded.value.floating ?? [], isInCluster };
 }
 
-export function requireFloating(config: FloatingConfig | undefined, address: IpAddress): FloatingAddress {
+export function requireFloating(config: HostConfig | undefined, address: IpAddress): FloatingAddress {
   const found = config?.floating.find((each) => each.address === address);
   if (found !== undefined) return found;
   throw new CommandFailed(

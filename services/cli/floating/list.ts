@@ -7,8 +7,8 @@ import { paint } from "../render/text.ts";
 import type { Shell } from "../shell.ts";
 import { addHint, type FloatingOptions, readFloating } from "./host-config.ts";
 
-export function list({ terminal }: Shell, options: FloatingOptions): ExitCode {
-  const addresses = readFloating(options)?.floating ?? [];
+export async function list({ terminal }: Shell, options: FloatingOptions): Promise<ExitCode> {
+  const addresses = (await readFloating(options))?.floating ?? [];
   using census = new Census();
   const surveyed = surveyPeers(census, addresses);
   const views = [...census.connections(addresses)].map(([address, connections]) => {

@@ -21,8 +21,9 @@ type Busy = { address: IpAddress; holdsHere: boolean; tcp: number; udp: number; 
 
 export async function wait(shell: Shell, named: readonly IpAddress[], options: WaitOptions): Promise<ExitCode> {
   const { terminal, clock, signal } = shell;
-  const config = readFloating(options);
-  if (config === undefined) throw new CommandFailed(exitCodes.refused, "this host has no floating addresses", addHint);
+  const config = await readFloating(options);
+  if (config === undefined || config.floating.length === 0)
+    throw new CommandFailed(exitCodes.refused, "this host has no floating addresses", addHint);
   if (options.onDeadline !== undefined && options.deadline === undefined)
     throw new CommandFailed(exitCodes.wrongUsage, "--on-deadline needs a --deadline");
   const addresses = named.length === 0 ? config.floating : named.map((address) => requireFloating(config, address));

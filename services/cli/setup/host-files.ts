@@ -12,11 +12,15 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { parseDocument } from "yaml";
+import { z } from "zod";
+import { isStandalone } from "../../../src/agent/standalone.ts";
 import { type IdentityContent, writeSecretFile } from "../../../src/authority/identity.ts";
 import type { NatsTls } from "../../../src/authority/nats-configuration.ts";
 import type { NodeRole } from "../../../src/authority/role.ts";
+import { addressField } from "../../../src/rpc/config-fields.ts";
+import { hasSetting, loadConfig } from "../../../src/runtime/config.ts";
 import { type DraftedService, type DraftOptions, draftConfig } from "../config/draft.ts";
-import type { HostFacts } from "../config/host-facts.ts";
+import { type HostFacts, readHostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 
@@ -62,14 +66,26 @@ export function configFile(files: HostFiles, service: string): string {
   return join(files.configuration, `${service}.yaml`);
 }
 
+/** Whether the service has a configuration for a cluster. */
 export function isConfigured(files: HostFiles, service: NodeRole): boolean {
-  return existsSync(configFile(files, service));
+  const file = configFile(files, service);
+  return existsSync(file) && !isStandalone(file);
 }
 
-/** Undefined: the service has no configuration yet. */
+/** Undefined: the service has no configuration for a cluster yet. */
 export function configuredName(files: HostFiles, service: NodeRole): string | undefined {
   if (!isConfigured(files, service)) return undefined;
   return String(parseDocument(readFileSync(configFile(files, service), "utf8")).get("name"));
+}
+
+/** This host's network without its floating addresses, which it may lose at any time. */
+export function lastingFacts(files: HostFiles, named: readonly string[]): HostFacts {
+  const [facts, file] = [readHostFacts(named), configFile(files, "agent")];
+  if (!hasSetting(file, "floating")) return facts;
+  const loaded = loadConfig(z.looseObject({ floating: z.array(z.looseObject({ address: addressField })) }), file, {});
+  if (!loaded.ok) throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"), `correct ${file}`);
+  const floating = new Set(loaded.value.floating.map(({ address }) => address));
+  return { ...facts, addresses: facts.addresses.filter(({ address }) => !floating.has(address)) };
 }
 
 /** The configuration that `baton config` drafts. Throws if the host's network does not allow the service. */
@@ -89,16 +105,23 @@ export interface ServiceFiles {
   readonly added?: object;
 }
 
-/** Writes the identity and the configuration that names it. An existing configuration keeps its settings and comments. */
+/**
+ * Writes the identity and the configuration that names it. An existing configuration keeps its settings and comments. That
+ * of an agent without a cluster gets the settings that it lacks, and the name in the identity.
+ */
 export function writeService(files: HostFiles, service: NodeRole, parts: ServiceFiles): void {
   const { identity, draft, settings, added = {} } = parts;
   const secret = join(files.state, "identity", `${service}.json`);
   writeSecretFile(secret, `${JSON.stringify(identity, undefined, 2)}\n`);
   const file = configFile(files, service);
-  const isNew = !existsSync(file);
-  const document = parseDocument(isNew ? draft : readFileSync(file, "utf8"));
-  const changes = { ...(isNew ? { ...settings, ...directoriesOf(files, service) } : {}), identity: secret, ...added };
-  for (const [key, value] of Object.entries(changes)) document.set(key, value);
+  const drafted = parseDocument(draft);
+  for (const [key, value] of Object.entries({ ...settings, ...directoriesOf(files, service) })) drafted.set(key, value);
+  const document = existsSync(file) ? parseDocument(readFileSync(file, "utf8")) : drafted;
+  if (isStandalone(file)) {
+    for (const [key, value] of Object.entries(drafted.toJS())) if (!document.has(key)) document.set(key, value);
+    document.set("name", identity.name);
+  }
+  for (const [key, value] of Object.entries({ identity: secret, ...added })) document.set(key, value);
   writeFileSync(file, document.toString({ lineWidth: 0 }));
 }
 

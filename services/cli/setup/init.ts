@@ -10,7 +10,7 @@ import { Enrolment } from "../../../src/coordinator/authority/enrolment.ts";
 import { type Prefix, parseIpAddress } from "../../../src/flow/address.ts";
 import { bareHost, formatEndpoint } from "../../../src/rpc/endpoint.ts";
 import { withOtherFamily } from "../config/draft.ts";
-import { type HostAddress, type HostFacts, readHostFacts } from "../config/host-facts.ts";
+import type { HostAddress, HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import {
@@ -19,6 +19,7 @@ import {
   draftedText,
   type HostFiles,
   isConfigured,
+  lastingFacts,
   natsFiles,
   prepareFiles,
   type Started,
@@ -105,7 +106,7 @@ function planNew({ files, publicPrefixes, address, gateway }: InitOptions): Plan
       "a new cluster needs the prefixes of its public addresses",
       "name them, as in  baton init 203.0.113.0/24",
     );
-  const facts = readHostFacts([address ?? "", ...publicPrefixes.map((prefix) => prefix.address)]);
+  const facts = lastingFacts(files, [address ?? "", ...publicPrefixes.map((prefix) => prefix.address)]);
   const own = ownAddress(facts, address);
   const publicDevice = publicDeviceOf(facts, own.device);
   if (gateway && publicDevice === undefined)

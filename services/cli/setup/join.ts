@@ -21,6 +21,7 @@ import {
   configuredName,
   draftedText,
   type HostFiles,
+  lastingFacts,
   natsFiles,
   prepareFiles,
   type Started,
@@ -140,7 +141,7 @@ async function writeAuthority(files: HostFiles, answer: JoinAnswer, hasNats: boo
 /** The configuration that `baton config` drafts, with the endpoints that the coordinator has named. */
 function configurationOf(role: NodeRole, { name }: JoinAnswer, settings: Settings, files: HostFiles) {
   const { coordinators, trackers, nats, seeds, fabric, publicPrefixes, shards } = settings;
-  const facts = readHostFacts(fabric);
+  const facts = lastingFacts(files, fabric);
   const networks = fabric.flatMap((text) => parsePrefix(text) ?? []);
   const own = facts.addresses.filter(({ address }) => networks.some((network) => prefixContains(network, address)));
   const [first] = own;

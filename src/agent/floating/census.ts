@@ -30,6 +30,8 @@ export const countOf = ({ sockets, translated, udp }: Connections): number =>
 
 const endedStates: readonly (string | undefined)[] = ["TIME_WAIT", "CLOSE", "NONE"];
 
+const isMissing = (error: unknown): boolean => error instanceof KernelError && error.errno === "ENOENT";
+
 export class Census implements Disposable {
   readonly #resources = new DisposableStack();
   readonly routes = this.#resources.use(openRouteSocket());
@@ -52,7 +54,7 @@ export class Census implements Disposable {
     const accepted = Map.groupBy(translated, ({ original }) => original.destination);
     const opened = Map.groupBy(translated, ({ reply }) => reply.destination);
     const udp = Map.groupBy(
-      familiesOf(addresses).flatMap((family) => this.#udpFlows(family)),
+      familiesOf(addresses).flatMap((family) => [...this.udpFlows(family)]),
       ({ address }) => address,
     );
     return new Map(
@@ -67,6 +69,21 @@ export class Census implements Disposable {
     );
   }
 
+  /** None if the kernel lacks the set. Use nothing else of this census until the generator ends. */
+  *udpFlows(family: AddressFamily): Generator<UdpFlow> {
+    // Each field of a key takes a multiple of four bytes.
+    const size = family === 4 ? 4 : 16;
+    try {
+      for (const key of streamSetKeys(this.netfilter, floatingTable(family), udpSet)) {
+        const [address, client] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
+        const portAt = (at: number): number => ((key[at] ?? 0) << 8) | (key[at + 1] ?? 0);
+        if (address && client) yield { address, client, clientPort: portAt(2 * size), port: portAt(2 * size + 4) };
+      }
+    } catch (error) {
+      if (!isMissing(error)) throw error;
+    }
+  }
+
   /** The elements of a set of addresses; undefined if the kernel lacks the set. */
   addressesIn(family: AddressFamily, set: string): ReadonlySet<IpAddress> | undefined {
     const keys = this.#keys(family, set);
@@ -77,21 +94,11 @@ export class Census implements Disposable {
     this.#resources.dispose();
   }
 
-  /** Each field of a key takes a multiple of four bytes. */
-  #udpFlows(family: AddressFamily): UdpFlow[] {
-    const size = family === 4 ? 4 : 16;
-    return (this.#keys(family, udpSet) ?? []).flatMap((key) => {
-      const [address, client] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
-      const portAt = (at: number): number => ((key[at] ?? 0) << 8) | (key[at + 1] ?? 0);
-      return address && client ? [{ address, client, clientPort: portAt(2 * size), port: portAt(2 * size + 4) }] : [];
-    });
-  }
-
   #keys(family: AddressFamily, set: string): Uint8Array[] | undefined {
     try {
       return Array.from(streamSetKeys(this.netfilter, floatingTable(family), set), (key) => key.slice());
     } catch (error) {
-      if (error instanceof KernelError && error.errno === "ENOENT") return undefined;
+      if (isMissing(error)) return undefined;
       throw error;
     }
   }

@@ -26,12 +26,14 @@ const every = { report: 10, count: 20, check: 40 } as const;
 export interface FloatingSettings extends Pick<FloatingConfig, "floating" | "udpIdleMs" | "markMask"> {
   /** The caller fills each peer's set of owned flows. */
   readonly hasOwnerSets?: boolean;
+  /** The caller removes the boot gate, because the host forwards other connections, too. */
+  readonly leavesGate?: boolean;
 }
 
 export class FloatingAgent implements Disposable {
   readonly #resources = new DisposableStack();
   readonly census = this.#resources.use(new Census());
-  readonly #tables = this.#resources.use(new FloatingTables(this.census.netfilter));
+  readonly #tables: FloatingTables;
   readonly #events = this.#resources.use(new RoutingEvents());
   readonly #reporter = this.#resources.use(new Reporter(this.census));
   readonly #config: FloatingSettings;
@@ -41,6 +43,7 @@ export class FloatingAgent implements Disposable {
   /** What the rules in the kernel were rendered from. */
   #layout: FloatingLayout | undefined;
   #ticks = 0;
+  #writes = 0;
   /** Why the last tick has failed. */
   #fault: string | undefined;
   #tunnelFaults: readonly string[] = [];
@@ -51,9 +54,15 @@ export class FloatingAgent implements Disposable {
     this.#config = config;
     this.#sysctls = sysctls;
     this.#log = log;
+    this.#tables = this.#resources.use(new FloatingTables(this.census.netfilter, config.leavesGate !== true));
     this.roles = new Roles(this.census, config.floating);
     this.#reconcile(true);
     this.#updateRoles(true);
+  }
+
+  /** How often the rules were written. Sets may have lost their elements each time. */
+  get writes(): number {
+    return this.#writes;
   }
 
   /** Why connections may break at the next move, each with its remedy. */
@@ -116,6 +125,7 @@ export class FloatingAgent implements Disposable {
       if (isDamaged && this.#layout !== undefined)
         this.#log.warn("another program changed baton's rules: they are restored");
       this.#layout = layout;
+      this.#writes++;
       this.#report(addresses.map(({ address }) => address));
     }
     this.#fault = undefined;

@@ -1,4 +1,5 @@
 /** Ends the connections of a floating address, and removes from the kernel what baton has added for such addresses. */
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { floatingTable, udpSet } from "../../dataplane/floating/layout.ts";
 import { removeGate } from "../../dataplane/nft/boot-gate.ts";
@@ -9,7 +10,7 @@ import { listDevices } from "../../kernel/devices/device.ts";
 import { Nftables } from "../../kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../../kernel/routing/rtnetlink.ts";
 import { destroyTcpSocket } from "../../kernel/sockets/sock-diag.ts";
-import type { SavedSysctls } from "../../kernel/sysctl.ts";
+import { SavedSysctls } from "../../kernel/sysctl.ts";
 import type { Census, Connections } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
 import { applyRouting } from "./routing.ts";
@@ -32,14 +33,22 @@ export function cutConnections(census: Census, { sockets, translated, udp }: Con
   return !outcomes.includes("unsupported");
 }
 
-/** @throws KernelError, or Error with nft's message */
-export function removeFloating(sysctls: SavedSysctls): void {
+/**
+ * Removes the file of the sysctls last, so that an interrupted removal can be repeated.
+ * @throws KernelError, or Error with nft's message
+ */
+export function removeFloating(
+  config: Pick<FloatingConfig, "stateDirectory">,
+  onSysctlsLost: (message: string) => void,
+  { leavesGate = false }: { readonly leavesGate?: boolean } = {},
+): void {
   using nftables = new Nftables();
   using routes = openRouteSocket();
-  run(nftables, addressFamilies.map(removeTable).join("") + removeGate);
+  run(nftables, addressFamilies.map(removeTable).join("") + (leavesGate ? "" : removeGate));
   applyRouting(routes, { addresses: [], peers: [], marks: defaultMarks });
   removeTunnels(routes, listDevices(routes), []);
-  sysctls.restore();
+  new SavedSysctls(sysctlFile(config), onSysctlsLost).restore();
+  rmSync(sysctlFile(config), { force: true });
 }
 
 function run(nftables: Nftables, commands: string): void {

@@ -7,6 +7,7 @@ import {
   localTable,
   tunnelTable,
 } from "../../dataplane/floating/layout.ts";
+import { isTunnelDevice } from "../../dataplane/floating/tunnel.ts";
 import { detourMark, keptMark } from "../../dataplane/nft/mark.ts";
 import { addressFamilies, familyOf, type IpAddress } from "../../flow/address.ts";
 import { deleteDevice, listDevices, setDeviceUp } from "../../kernel/devices/device.ts";
@@ -18,6 +19,7 @@ import { reconcileRules } from "../../kernel/routing/rule.ts";
 import { deviceSysctlPath, readSysctl, type Sysctl } from "../../kernel/sysctl.ts";
 
 export const copyDevice = "baton-floating";
+export const isFloatingDevice = (name: string): boolean => name === copyDevice || isTunnelDevice(name);
 
 type Wanted = Pick<FloatingLayout, "addresses" | "peers" | "marks">;
 

@@ -27,8 +27,10 @@ export class FloatingTables implements Disposable {
   readonly #guard = this.#resources.use(new Guard());
   readonly #watch = this.#resources.use(new TableWatch(this.#nftables, addressFamilies.map(floatingTable)));
   readonly #netfilter: NetlinkSocket;
+  readonly #opensGate: boolean;
 
-  constructor(netfilter: NetlinkSocket) {
+  constructor(netfilter: NetlinkSocket, opensGate: boolean) {
+    this.#opensGate = opensGate;
     this.#netfilter = netfilter;
   }
 
@@ -36,7 +38,7 @@ export class FloatingTables implements Disposable {
   check(): "damaged" | "disturbed" | "quiet" {
     if (this.#watch.hasChanged()) return "damaged";
     if (!this.#watch.wasDisturbed) return "quiet";
-    return hasTable(this.#nftables, gateTableName) ? "damaged" : "disturbed";
+    return this.#opensGate && hasTable(this.#nftables, gateTableName) ? "damaged" : "disturbed";
   }
 
   /**
@@ -55,7 +57,7 @@ export class FloatingTables implements Disposable {
       const refill = lost.length === 0 ? "" : `add element ${table} ${udpSet} { ${elements.join(", ")} }\n`;
       return renderUpdate(table, floatingRules(layout, family), present) + refill;
     });
-    const outcome = this.#watch.run(commands.join("") + removeGate);
+    const outcome = this.#watch.run(commands.join("") + (this.#opensGate ? removeGate : ""));
     if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
     this.#watch.accept();
     return unguarded;

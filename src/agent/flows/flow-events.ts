@@ -11,9 +11,10 @@ import type { AgentConfig } from "../config.ts";
 import { registerCount } from "../counts.ts";
 import { FlowObserver } from "./flow-observer.ts";
 import type { HostListings } from "./host-listings.ts";
+import type { ListedFlows } from "./listings.ts";
 
 export interface FlowEvents {
-  readonly bus: Pick<NatsBus, "trouble">;
+  readonly bus: Pick<NatsBus, "trouble" | "publish">;
   readonly observer: FlowObserver;
   readonly publisher: FlowPublisher;
 }
@@ -22,11 +23,12 @@ export interface FlowEventsParts {
   readonly config: AgentConfig;
   readonly boot: Uint8Array;
   readonly listings: HostListings;
+  readonly listed: ListedFlows | undefined;
   readonly log: Logger;
 }
 
 export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposableStack): FlowEvents {
-  const { config, boot, listings, log } = parts;
+  const { config, boot, listings, listed, log } = parts;
   const bus = resources.use(connectBus({ servers: config.nats.servers, name: `agent ${config.name}`, log }));
   const { name: instance, shards } = config;
   const layouts = new Layouts(shards);
@@ -52,6 +54,7 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
     marks,
     layouts,
     listings,
+    listed,
     sink: publisher,
     clock: systemClock,
     log,

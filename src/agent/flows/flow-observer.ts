@@ -21,6 +21,7 @@ import {
   observeConntrack,
   type Vantage,
 } from "../../flow/observe.ts";
+import type { Reconciliation } from "../../flow/reconciliation.ts";
 import type { FlowChange } from "../../flow/sequencer.ts";
 import type { AgentState, BarrierRequest, ShardPosition } from "../../node/state.ts";
 import type { BarrierReport } from "../../node/status.ts";
@@ -29,7 +30,7 @@ import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { forwardsByShard } from "../follow/forwards.ts";
 import { ListingQueue } from "./listing-queue.ts";
-import type { Listings } from "./listings.ts";
+import type { ListedFlows, Listings } from "./listings.ts";
 import { publicAddressOf } from "./open-connections.ts";
 import { Relistings } from "./relistings.ts";
 
@@ -54,6 +55,8 @@ export interface ObserverParts {
   /** Bucket layouts, updated from this instance's states and shared with the sink. */
   readonly layouts: Layouts;
   readonly listings: Pick<Listings, "walk">;
+  /** {@link FlowObserver.refreshListed} publishes their changes. */
+  readonly listed?: ListedFlows | undefined;
   readonly sink: FlowSink;
   readonly clock: Clock;
   readonly log: Logger;
@@ -181,6 +184,19 @@ export class FlowObserver {
     for (const shard of this.#ownShards()) this.publishShard(shard, "connection events were lost");
   }
 
+  /** Lists the flows that no event reports, and publishes their changes. Rejects if the listing fails. */
+  refreshListed(): Promise<void> {
+    return this.#turns.take("listed flows", async () => {
+      if (!this.#watching) return;
+      using open = new DisposableStack();
+      const each = new Map(
+        this.#listedAddresses().map((address) => [address, open.use(this.#table.reconcile(address))]),
+      );
+      await this.#parts.listed?.list((flow) => each.get(flow.key.address)?.note(flow));
+      for (const [address, reconciliation] of each) await this.#finish(address, reconciliation);
+    });
+  }
+
   /** Publishes a snapshot of one shard, because changes were lost or a tracker asks for it. */
   publishShard(shard: number, reason: string): void {
     this.#outdated.delete(shard);
@@ -251,6 +267,8 @@ export class FlowObserver {
     try {
       for (const [own, { address }] of this.#vantage.owned)
         if (this.#shardsOf(address).includes(shard)) await this.#relist(own, address);
+      if (this.#listedAddresses().some((address) => this.#shardsOf(address).includes(shard)))
+        await this.refreshListed();
     } finally {
       const again = this.#publishing.get(shard);
       this.#publishing.delete(shard);
@@ -308,15 +326,19 @@ export class FlowObserver {
 
   /** Without a private address, all flows of the address end. */
   async #list(own: IpAddress | undefined, address: IpAddress): Promise<void> {
-    const { listings, clock, sink, log } = this.#parts;
     using reconciliation = this.#table.reconcile(address);
     const observer = new ListingObserver(this.#vantage);
     const note = (change: ObservedChange | undefined) => change && reconciliation.note(change);
     if (own !== undefined)
-      await listings.walk(own, {
+      await this.#parts.listings.walk(own, {
         connection: (record) => note(observer.connection(record)),
         socket: (socket) => note(observer.socket(socket)),
       });
+    await this.#finish(address, reconciliation);
+  }
+
+  async #finish(address: IpAddress, reconciliation: Reconciliation): Promise<void> {
+    const { clock, sink, log } = this.#parts;
     let refused = 0;
     const take = (applied: ReturnType<FlowTable["apply"]>) => {
       if (applied.kind === "event") sink.change(applied.flow);
@@ -336,7 +358,13 @@ export class FlowObserver {
   }
 
   #ownShards(): ReadonlySet<number> {
-    return new Set([...this.#vantage.owned.values()].flatMap(({ address }) => this.#shardsOf(address)));
+    const mapped = [...this.#vantage.owned.values()].map(({ address }) => address);
+    return new Set([...mapped, ...this.#listedAddresses()].flatMap((address) => this.#shardsOf(address)));
+  }
+
+  /** If an address is mapped to this instance too, its flows are those of the mapping. */
+  #listedAddresses(): readonly IpAddress[] {
+    return this.#parts.listed?.addresses.filter((address) => this.#privateOf(address) === undefined) ?? [];
   }
 
   #background(address: IpAddress, work: Promise<unknown>): void {

@@ -18,7 +18,7 @@ export class HostListings implements Listings, Disposable {
     this.#listing = this.#resources.use(new KernelListing(fail));
   }
 
-  walk(local: IpAddress, visitor: ListingVisitor): Promise<void> {
+  walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
     return this.#listing.walk(local, {
       connections(rows) {
         for (const record of rows) visitor.connection(record);

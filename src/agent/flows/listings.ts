@@ -1,6 +1,6 @@
 /** What the flow observer needs from the kernel: tracking entries and sockets. Implemented by host-listings.ts. */
 import type { IpAddress } from "../../flow/address.ts";
-import type { ConntrackRecord } from "../../flow/observe.ts";
+import type { ConntrackRecord, ObservedChange } from "../../flow/observe.ts";
 import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
 
 /** Receives the entries of a listing: first all tracking entries, then the sockets. */
@@ -16,4 +16,11 @@ export interface Listings {
   connections(local: IpAddress): readonly ConntrackRecord[];
   /** Lists both, starting after this call, in slices between which other tasks run. */
   walk(local: IpAddress, visitor: ListingVisitor): Promise<void>;
+}
+
+/** Addresses whose flows no kernel event reports, so that only listings find them. */
+export interface ListedFlows {
+  readonly addresses: readonly IpAddress[];
+  /** Lists the flows of all these addresses, in slices between which other tasks run. */
+  list(note: (flow: ObservedChange) => void): Promise<void>;
 }

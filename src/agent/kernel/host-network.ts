@@ -12,6 +12,7 @@ import { sourceTowards } from "../../kernel/routing/route.ts";
 import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
 import { batonProtocol } from "../../kernel/routing/rtnetlink.ts";
 import { listAllRules } from "../../kernel/routing/rule.ts";
+import { isFloatingDevice } from "../floating/routing.ts";
 
 export interface NetworkListing {
   readonly devices: readonly NetworkDevice[];
@@ -51,7 +52,9 @@ export class HostNetwork implements Disposable {
   }
 
   #list(): NetworkListing {
-    const devices = listDevices(this.#routes).filter((device) => !isChannelDevice(device.name));
+    const devices = listDevices(this.#routes).filter(
+      (device) => !isChannelDevice(device.name) && !isFloatingDevice(device.name),
+    );
     const deviceOf = new Map(devices.flatMap(({ name, addresses }) => addresses.map(({ address }) => [address, name])));
     const rules = listAllRules(this.#routes)
       .filter(({ protocol }) => protocol !== batonProtocol)

@@ -7,6 +7,7 @@ import type { Remap } from "../../api/remap.ts";
 import type { ExistingStream } from "../../bus/bus.ts";
 import { serveFlowStream } from "../../bus/flow-stream.ts";
 import type { NatsBus } from "../../bus/nats.ts";
+import { Outbox } from "../../bus/outbox.ts";
 import { newStreamBytesMax } from "../../bus/stream-sizes.ts";
 import { clusterStream } from "../../cluster/events.ts";
 import type { IpAddress } from "../../flow/address.ts";
@@ -19,7 +20,6 @@ import type { Logger } from "../../runtime/log.ts";
 import { isAbort, retry } from "../../runtime/retry.ts";
 import type { CoordinatorConfig } from "../config.ts";
 import type { EndedRemap, EventPublisher, StoredAudit } from "../dependencies.ts";
-import { Outbox } from "./outbox.ts";
 import { auditStreamName, RemapFeed, remapStreamName } from "./remap-feed.ts";
 import { unpublishedAudits, unpublishedEnds } from "./unpublished.ts";
 

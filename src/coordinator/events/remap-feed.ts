@@ -10,9 +10,9 @@
  */
 import type { Remap } from "../../api/remap.ts";
 import { remapToText } from "../../api/remap-json.ts";
+import type { Outbox } from "../../bus/outbox.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { StoredAudit } from "../dependencies.ts";
-import type { Outbox } from "./outbox.ts";
 
 export const remapStreamName = "BATON_REMAPS";
 export const auditStreamName = "BATON_AUDIT";

@@ -7,12 +7,12 @@ import { type FollowSet, halfSeconds, type OwnerSet, ownSynSeconds, setName } fr
 /** Identifies a flow within a set. */
 export type FlowTuple = Pick<FlowKey, "peer" | "peerPort" | "port">;
 
-export interface SetChange {
+export interface SetChange<T extends FlowTuple = FlowTuple> {
   /** Both succeed whether or not the set has the flows. */
   readonly action: "add" | "remove";
   readonly set: string;
   /** Of one address family, each at most once. */
-  readonly flows: readonly FlowTuple[];
+  readonly flows: readonly T[];
   /** Absent: the timeout of the set, if it has one. */
   readonly timeoutSeconds?: number;
 }

@@ -29,7 +29,7 @@ function post(chunk: ListingChunk, transfer: readonly ArrayBuffer[] = []): void 
 }
 
 function list({ local }: ListingOrder): void {
-  for (const rows of streamConntrack(conntrack, { localAddress: local })) {
+  for (const rows of streamConntrack(conntrack, local && { localAddress: local })) {
     const packed = rows.packed;
     if (packed.count > 0) post({ kind: "connections", rows: packed }, [packed.bytes.buffer]);
   }

@@ -7,9 +7,9 @@ export interface ListingStart {
   readonly taken: Int32Array<SharedArrayBuffer>;
 }
 
-/** Requests a listing of the connections with this local address. */
+/** Requests a listing of the connections with this local address, or of all. */
 export interface ListingOrder {
-  readonly local: IpAddress;
+  readonly local: IpAddress | undefined;
 }
 
 export type ListingChunk =

@@ -48,9 +48,9 @@ export class KernelListing implements Disposable {
 
   /**
    * Lists the connections as they are after this call. Listings run one after another. Rejects with a KernelError if
-   * the kernel refuses the listing.
+   * the kernel refuses the listing. Without `local` it lists those of all addresses.
    */
-  walk(local: IpAddress, visitor: ListingVisitor): Promise<void> {
+  walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
     const turn = this.#last.then(() => this.#walk(local, visitor));
     this.#last = turn.catch(() => undefined);
     return turn;
@@ -61,7 +61,7 @@ export class KernelListing implements Disposable {
     void this.#worker.terminate();
   }
 
-  async #walk(local: IpAddress, visitor: ListingVisitor): Promise<void> {
+  async #walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
     this.#worker.postMessage({ local } satisfies ListingOrder);
     let endMs = performance.now() + sliceMs;
     for (;;) {

@@ -20,6 +20,15 @@ const endBatch: NetlinkRequest = { type: 17, flags: 0, payload: batchHeader };
 /** Messages that the kernel applies all or not at all. */
 export type Transaction = readonly NetlinkRequest[];
 
+/** How flows become the keys of a set's elements. */
+export interface ElementKeys<T> {
+  bytes(flow: T): number;
+  /** Writes the key into `length` bytes that are zero. */
+  write(flow: T, view: DataView, at: number, length: number): void;
+}
+
+const tupleKeys: ElementKeys<FlowTuple> = { bytes: elementKeyBytes, write: writeElementKey };
+
 export class SetFull extends Error {
   override readonly name = "SetFull";
 }
@@ -28,16 +37,17 @@ export class SetFull extends Error {
  * Encodes the changes in their order, in as few transactions as the kernel accepts. One has room for 4,000 elements.
  * @param tablesOf the tables that have a set of this name, each with its family: "inet baton"
  */
-export function* transactionsOf(
-  changes: readonly SetChange[],
+export function* transactionsOf<T extends FlowTuple>(
+  changes: readonly SetChange<T>[],
   tablesOf: (set: string) => readonly string[],
+  keys: ElementKeys<T> = tupleKeys,
 ): Generator<Transaction> {
   let transaction: NetlinkRequest[] = [];
   let bytes = 0;
   for (const change of changes) {
     for (let start = 0; start < change.flows.length; start += elementsPerMessageMax) {
       const flows = change.flows.slice(start, start + elementsPerMessageMax);
-      const elements = nestedAttribute(listField.elements, encodeElements(flows, change.timeoutSeconds));
+      const elements = nestedAttribute(listField.elements, encodeElements(flows, keys, change.timeoutSeconds));
       const messages = tablesOf(change.set).flatMap((table) => messagesOf(change, table, elements));
       const needed = messages.reduce((sum, { payload }) => sum + payload.length, 0);
       if (bytes + needed > transactionBytesMax) {
@@ -69,8 +79,8 @@ function messagesOf({ action, set }: SetChange, table: string, elements: Uint8Ar
 }
 
 /** Copies one encoded element for each flow and fills in its key, so that a flow costs no allocation. */
-function encodeElements(flows: readonly FlowTuple[], timeoutSeconds: number | undefined): Uint8Array {
-  const keyBytes = flows[0] === undefined ? 0 : elementKeyBytes(flows[0]);
+function encodeElements<T>(flows: readonly T[], keys: ElementKeys<T>, timeoutSeconds: number | undefined): Uint8Array {
+  const keyBytes = flows[0] === undefined ? 0 : keys.bytes(flows[0]);
   const template = nestedAttribute(
     elementField.element,
     nestedAttribute(elementField.key, attribute(elementField.value, new Uint8Array(keyBytes))),
@@ -80,7 +90,7 @@ function encodeElements(flows: readonly FlowTuple[], timeoutSeconds: number | un
   const view = viewOf(bytes);
   flows.forEach((flow, index) => {
     bytes.set(template, index * template.length);
-    writeElementKey(flow, view, index * template.length + keyOffset, keyBytes);
+    keys.write(flow, view, index * template.length + keyOffset, keyBytes);
   });
   return bytes;
 }

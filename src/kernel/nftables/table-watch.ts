@@ -27,6 +27,8 @@ const quietChecks = 10;
 const doubtChecks = 20;
 
 export class TableWatch implements Disposable {
+  /** An agent in a cluster has several watches. A transaction through one of them is not another program's for any. */
+  static readonly #all = new Set<TableWatch>();
   readonly #nftables: Nftables;
   readonly #tables: readonly string[];
   readonly #hasElements: () => boolean;
@@ -54,6 +56,7 @@ export class TableWatch implements Disposable {
     this.#hasElements = hasElements;
     this.#generation = this.#read();
     this.#written = this.#list();
+    TableWatch.#all.add(this);
   }
 
   /** Whether the last {@link hasChanged} has found a transaction of another program, in any table. */
@@ -65,7 +68,7 @@ export class TableWatch implements Disposable {
     const before = this.#generation;
     const outcome = this.during(() => this.#nftables.run(commands));
     // A refused transaction is not counted.
-    if (!outcome.ok && this.#generation !== before) this.#disturbed = true;
+    if (!outcome.ok && this.#generation !== before) for (const watch of TableWatch.#all) watch.#disturbed = true;
     return outcome;
   }
 
@@ -74,8 +77,10 @@ export class TableWatch implements Disposable {
     const before = this.#read();
     const outcome = transaction();
     const after = this.#read();
-    if (before !== this.#generation || after - before > 1) this.#disturbed = true;
-    this.#generation = after;
+    for (const watch of TableWatch.#all) {
+      if (before !== watch.#generation || after - before > 1) watch.#disturbed = true;
+      watch.#generation = after;
+    }
     return outcome;
   }
 
@@ -122,6 +127,7 @@ export class TableWatch implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    TableWatch.#all.delete(this);
     this.#socket[Symbol.dispose]();
   }
 

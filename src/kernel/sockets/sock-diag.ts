@@ -86,19 +86,19 @@ export function* streamTcpSockets(
 }
 
 /**
- * Yields the connections of a local address in chunks of undecoded answers, for another thread to decode with
+ * Yields the connections of a local address, or of all, in chunks of undecoded answers, for another thread to decode with
  * {@link socketsOfHeads}. `netlink` must not be used otherwise until the generator ends.
  */
 export function* streamTcpSocketHeads(
   netlink: NetlinkSocket,
-  local: IpAddress,
+  local: IpAddress | undefined,
   perChunk: number,
 ): Generator<Uint8Array<ArrayBuffer>> {
-  const isLocal = localAddressMatcher(local);
+  const isLocal = local && localAddressMatcher(local);
   let heads = new Uint8Array(perChunk * answerBytes);
   let count = 0;
-  for (const { payload } of answers(netlink, familyOf(local), connectionStates)) {
-    if (!isLocal(payload)) continue;
+  for (const { payload } of answers(netlink, local && familyOf(local), connectionStates)) {
+    if (isLocal?.(payload) === false) continue;
     heads.set(payload.subarray(0, answerBytes), count * answerBytes);
     count++;
     if (count < perChunk) continue;

@@ -31,6 +31,15 @@ function checksUntilChanged(meanwhile?: string): number {
   return Array.from({ length: 100 }, () => watch.hasChanged()).indexOf(true);
 }
 
+/** Before it has listed its table, a watch takes any transaction of another program for a change. */
+function changedAfterOwnTransaction(): boolean {
+  restore();
+  using other = new TableWatch(nftables, []);
+  watch.rewritten();
+  other.run("add table inet own");
+  return watch.hasChanged();
+}
+
 restore();
 console.log(
   JSON.stringify({
@@ -38,5 +47,6 @@ console.log(
     afterSecondRemovals: Array.from({ length: 5 }, () => checksUntilChanged(removeRule)),
     afterRestoring: checksUntilChanged(),
     afterOtherTable: changedAfter(changeOtherTable),
+    afterOwnTransaction: changedAfterOwnTransaction(),
   }),
 );

@@ -55,6 +55,9 @@ const signal = AbortSignal.timeout(30_000);
 
 class Rig {
   sockets: TcpSocket[] = [];
+  /** Addresses whose flows only listings find, and the clients' ports of these flows. */
+  readonly listedAddresses: IpAddress[] = [];
+  listedPorts: number[] = [];
   nowMs = 0;
   walks = 0;
   /** Runs in the middle of a listing, after the sockets were visited. */
@@ -70,6 +73,16 @@ class Rig {
     shards,
     layouts: this.layouts,
     listings: { walk: (local, visitor) => this.walk(local, visitor) },
+    listed: {
+      addresses: this.listedAddresses,
+      list: async (note) => {
+        for (const address of this.listedAddresses)
+          for (const peerPort of this.listedPorts) {
+            const key = { address, protocol: "udp", peer: own, peerPort, port: 80 } as const;
+            note({ key, state: "open", generation: 0n, forgotten: false });
+          }
+      },
+    },
     sink: {
       change: (flow: Flow) => this.published.push(`${flow.key.peerPort} ${flow.state}`),
       adopt: async (address, layout) => {
@@ -116,6 +129,26 @@ describe("the agent's flow observer", () => {
   let rig = new Rig();
   beforeEach(() => {
     rig = new Rig();
+  });
+
+  test("has listed flows in the first snapshot of their shard, and publishes what changes between listings", async () => {
+    rig.listedAddresses.push(publicAddress);
+    rig.listedPorts = [1];
+    rig.observer.watch(agentState([], []));
+    rig.observer.publishShard(shard, "test");
+    await rig.until(() => rig.snapshots.length > 0);
+    expect([rig.snapshots, rig.spokenFor]).toEqual([[{ shard, flows: 1 }], [shard]]);
+    rig.listedPorts = [2];
+    await rig.observer.refreshListed();
+    expect(rig.published).toEqual(["1 open", "1 closed", "2 open"]);
+  });
+
+  test("keeps the flows of a mapped address that is also among the listed ones", async () => {
+    rig.listedAddresses.push(publicAddress);
+    rig.sockets = [socket(1000)];
+    await rig.start();
+    await rig.observer.refreshListed();
+    expect(rig.published).toEqual(["1000 open"]);
   });
 
   test("publishes each state of a connection once, from its opening to its end", () => {

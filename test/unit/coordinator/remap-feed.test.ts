@@ -2,7 +2,7 @@ import pino from "pino";
 import { describe, expect, it } from "vitest";
 import type { Remap } from "../../../src/api/remap.ts";
 import type { Bus } from "../../../src/bus/bus.ts";
-import { Outbox, type OutgoingMessage } from "../../../src/coordinator/events/outbox.ts";
+import { Outbox, type OutgoingMessage } from "../../../src/bus/outbox.ts";
 import { auditStreamName, RemapFeed, remapStreamName } from "../../../src/coordinator/events/remap-feed.ts";
 import { unpublishedAudits, unpublishedEnds } from "../../../src/coordinator/events/unpublished.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";

@@ -2,13 +2,13 @@
  * Queue of messages for JetStream. The messages about one remap are published in order, and so are all others. Each is retried under the same id until it is
  * stored, so JetStream stores it once.
  *
- * `push` never waits. If the process ends before its messages are published, the next leader finds them by the stored
- * records (unpublished.ts).
+ * `push` never waits. If a coordinator ends before its messages are published, the next leader finds them by the stored
+ * records (src/coordinator/events/unpublished.ts).
  */
 
-import type { Bus } from "../../bus/bus.ts";
-import type { Clock } from "../../runtime/clock.ts";
-import type { Logger } from "../../runtime/log.ts";
+import type { Clock } from "../runtime/clock.ts";
+import type { Logger } from "../runtime/log.ts";
+import type { Bus } from "./bus.ts";
 
 /** Maximum number of queued messages. When it is exceeded, the oldest are dropped. */
 const waitingMax = 10_000;

@@ -1,0 +1,128 @@
+/** The floating addresses of an agent in a cluster: creates their parts, and runs them. */
+import { existsSync } from "node:fs";
+import type { AgentConfig } from "../../src/agent/config.ts";
+import { Census } from "../../src/agent/floating/census.ts";
+import { FloatingFlows } from "../../src/agent/floating/cluster/flows.ts";
+import { FloatingMember } from "../../src/agent/floating/cluster/member.ts";
+import { OwnerHints } from "../../src/agent/floating/cluster/owner-hints.ts";
+import { KernelOwnerSets } from "../../src/agent/floating/cluster/owner-sets.ts";
+import { PeerNames } from "../../src/agent/floating/cluster/peer-names.ts";
+import { FloatingAgent, tickMs } from "../../src/agent/floating/floating-agent.ts";
+import { removeFloating, sysctlFile } from "../../src/agent/floating/removal.ts";
+import { surveyPeers } from "../../src/agent/floating/survey.ts";
+import type { FlowEvents } from "../../src/agent/flows/flow-events.ts";
+import type { HostListings } from "../../src/agent/flows/host-listings.ts";
+import type { ListedFlows } from "../../src/agent/flows/listings.ts";
+import { Outbox } from "../../src/bus/outbox.ts";
+import { type FloatingAddress, peersOf } from "../../src/dataplane/floating/layout.ts";
+import { SavedSysctls } from "../../src/kernel/sysctl.ts";
+import type { FloatingReport } from "../../src/node/status.ts";
+import { BatonClient } from "../../src/rpc/client/baton-client.ts";
+import type { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
+import { systemClock as clock } from "../../src/runtime/clock.ts";
+import type { Logger } from "../../src/runtime/log.ts";
+import { sleep } from "../../src/runtime/retry.ts";
+import { awaitPeers } from "./floating-start.ts";
+
+/** The parts of the cluster's agent that the floating addresses use. */
+export interface ClusterLinks {
+  readonly flowEvents: FlowEvents;
+  readonly trackers: TrackerClient;
+  /** Sends the agent's status to the coordinator. */
+  report(): void;
+}
+
+/** The pause after a listing of the flows is at least this long, and this many times as long as the listing took. */
+const listingPauseMs = 1_000;
+const listingPauseFactor = 10;
+
+export class ClusterFloating implements Disposable {
+  readonly addresses: readonly FloatingAddress[];
+  readonly agent: FloatingAgent;
+  readonly #resources: DisposableStack;
+  readonly #config: AgentConfig;
+  readonly #log: Logger;
+  /** With one peer for each address there is no search to save. */
+  readonly #hasOwnerSets: boolean;
+  #member: FloatingMember | undefined;
+
+  /**
+   * Writes the rules, and leaves the boot gate to the cluster's state. Without floating addresses it removes what an earlier
+   * configuration has left in the kernel.
+   */
+  static open(config: AgentConfig, log: Logger): ClusterFloating | undefined {
+    if (config.floating !== undefined) return new ClusterFloating(config, config.floating, log);
+    if (existsSync(sysctlFile(config))) removeFloating(config, (message) => log.error(message), { leavesGate: true });
+    return undefined;
+  }
+
+  private constructor(config: AgentConfig, floating: NonNullable<AgentConfig["floating"]>, log: Logger) {
+    this.addresses = floating;
+    this.#config = config;
+    this.#log = log;
+    this.#hasOwnerSets = floating.some(({ peers }) => peers.length > 1);
+    const sysctls = new SavedSysctls(sysctlFile(config), (message) => log.error(message));
+    const settings = { ...config, floating, hasOwnerSets: this.#hasOwnerSets, leavesGate: true };
+    this.#resources = new DisposableStack();
+    this.agent = this.#resources.use(new FloatingAgent(settings, sysctls, log));
+  }
+
+  get reports(): readonly FloatingReport[] {
+    return this.#member?.reports ?? [];
+  }
+
+  flows(listings: HostListings): ListedFlows {
+    return new FloatingFlows(this.addresses, listings, this.#resources.use(new Census()));
+  }
+
+  /** Resolves when keepalived may start. Call it beside {@link run}. */
+  ready(signal: AbortSignal): Promise<void> {
+    return awaitPeers(this.agent, () => sleep(tickMs, signal));
+  }
+
+  /** Throws the abort reason. */
+  async run({ flowEvents, trackers, report }: ClusterLinks, signal: AbortSignal): Promise<void> {
+    const { addresses, agent } = this;
+    const [{ name: instance, coordinators: endpoints }, log] = [this.#config, this.#log];
+    const peers = peersOf(addresses);
+    using coordinators = new BatonClient(endpoints, { signal });
+    using sets = this.#hasOwnerSets ? new KernelOwnerSets(peers) : undefined;
+    using hints =
+      sets && new OwnerHints({ watch: (query, stop) => trackers.watch(query, { signal: stop }), log }, sets);
+    const names = new PeerNames({ peers, list: () => coordinators.listFloatingAddresses({ instance }), clock, log });
+    const onDrop = (): void => log.warn("dropped the oldest event of a move, because too many wait for NATS");
+    const outbox = new Outbox({ bus: flowEvents.bus, onDrop, clock, log });
+    const survey = () => surveyPeers(agent.census, addresses);
+    const parts = { instance, addresses, agent, survey, names, hints, outbox, clock, log };
+    this.#member = new FloatingMember({ ...parts, onChange: report });
+    await Promise.all([
+      this.#tick(this.#member, signal),
+      this.#publishFlows(flowEvents, signal),
+      names.run(signal),
+      outbox.run(signal),
+    ]);
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+
+  async #tick(member: FloatingMember, signal: AbortSignal): Promise<never> {
+    for (;;) {
+      member.tick();
+      await sleep(tickMs, signal);
+      this.agent.tick();
+    }
+  }
+
+  async #publishFlows({ observer }: FlowEvents, signal: AbortSignal): Promise<never> {
+    for (;;) {
+      const beganMs = clock.monotonicMs();
+      await observer.refreshListed().catch((error: unknown) => {
+        signal.throwIfAborted();
+        this.#log.warn({ error }, "could not list the flows of the floating addresses: trying again");
+      });
+      await sleep(Math.max(listingPauseMs, listingPauseFactor * (clock.monotonicMs() - beganMs)), signal);
+    }
+  }
+}
