@@ -2,7 +2,7 @@
 import "../../src/runtime/standard-library.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { runLabProgram } from "./commands/lab.ts";
-import { runProgram } from "./program.ts";
+import { runProgram } from "./run-program.ts";
 import { createShell } from "./shell.ts";
 import { processTerminal } from "./terminal.ts";
 

@@ -1,6 +1,5 @@
-/** Builds the command tree and runs one command. */
-import { Command, CommanderError } from "commander";
-import { version } from "../../src/runtime/version.ts";
+/** The tree of all commands. */
+import type { Command } from "commander";
 import { type Host, withExamples } from "./command.ts";
 import { registerAddresses } from "./commands/addresses.ts";
 import { registerCluster } from "./commands/cluster.ts";
@@ -17,35 +16,10 @@ import { registerGateways, registerInstances } from "./commands/nodes.ts";
 import { registerRemap } from "./commands/remap.ts";
 import { registerRemaps } from "./commands/remaps.ts";
 import { registerServices } from "./commands/services.ts";
-import { type ExitCode, exitCodes } from "./exit-code.ts";
-import { explainFailure } from "./failure.ts";
-import type { Shell } from "./shell.ts";
-
-const helpCodes = new Set(["commander.helpDisplayed", "commander.version"]);
-
-export async function runProgram(shell: Shell, args: readonly string[], handOver: () => void): Promise<ExitCode> {
-  let code: ExitCode = exitCodes.done;
-  const finish = (ended: ExitCode): void => {
-    code = ended;
-  };
-  try {
-    await buildProgram({ shell, finish, handOver }).parseAsync(args, { from: "user" });
-    return code;
-  } catch (error) {
-    if (error instanceof CommanderError) return helpCodes.has(error.code) ? exitCodes.done : exitCodes.wrongUsage;
-    if (shell.signal.aborted) return exitCodes.interrupted;
-    const failure = explainFailure(error);
-    for (const line of failure.lines) shell.terminal.note(line);
-    return failure.exitCode;
-  }
-}
+import { rootCommand } from "./root-command.ts";
 
 export function buildProgram(host: Host): Command {
-  const program = new Command("baton")
-    .description("Moves a public IP address from one machine to another while every open connection keeps working.")
-    .version(version)
-    .exitOverride()
-    .showHelpAfterError("next: run the command with --help for its usage and examples");
+  const program = rootCommand();
   withExamples(program, [
     { command: "baton addresses", what: "list public addresses and their instances" },
     {

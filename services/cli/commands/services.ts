@@ -55,6 +55,8 @@ const services: readonly Service[] = [
   },
 ];
 
+export const isService = (command: string | undefined): boolean => services.some(({ name }) => name === command);
+
 export function registerServices(program: Command, host: Host): void {
   for (const { name, summary, cleans, load } of services) {
     const file = `/etc/baton/${name}.yaml`;
