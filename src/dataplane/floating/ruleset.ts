@@ -4,7 +4,7 @@
  * A packet stays at the host that knows its connection. A new connection goes to the holder. Sockets say which TCP
  * connections a host knows, and a set says which UDP flows. So the rules need no connection tracking.
  */
-import { type AddressFamily, familyOf } from "../../flow/address.ts";
+import { type AddressFamily, addressFamilies, familyOf } from "../../flow/address.ts";
 import { isIcmpError } from "../nft/icmp-errors.ts";
 import { formatMark, keptMark } from "../nft/mark.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
@@ -13,7 +13,7 @@ import {
   detouredSet,
   type FloatingAddress,
   type FloatingLayout,
-  familiesOf,
+  floatingTable,
   handedCounter,
   ownedSet,
   peerSet,
@@ -27,7 +27,7 @@ import {
 import { noteAsking, probesOf } from "./liveness-rules.ts";
 import { askOwners, peerChain, peerChains, search } from "./peer-rules.ts";
 import { hops } from "./reports.ts";
-import { copyTo, fromPeer, isHolder, isNoHolder, matchOf, type Scope, setMark } from "./scope.ts";
+import { carries, copyTo, flowKeyType, fromPeer, isHolder, isNoHolder, matchOf, type Scope, setMark } from "./scope.ts";
 import { type TunnelRules, tunnelRules } from "./tunnel-rules.ts";
 
 export const udpFlowsMax = 262_144;
@@ -54,7 +54,7 @@ export function floatingRules(layout: FloatingLayout, family: AddressFamily): Ta
   const scope = { words, layout, peers, floating: matchOf(addresses.map(({ address }) => address)) };
   const type = words.addressType;
   const ofAddresses = `type ${type}; size 1024; flags dynamic,timeout`;
-  const ofFlows = `type ${type} . ${type} . inet_proto . inet_service . inet_service; size ${peerFlowsMax}; flags dynamic,timeout`;
+  const ofFlows = `type ${flowKeyType(words)}; size ${peerFlowsMax}; flags dynamic,timeout`;
   const tunnels = tunnelRules(scope);
   const flowSets = [
     ...(layout.hasOwnerSets ? peersOf(addresses).map(ownedSet) : []),
@@ -77,7 +77,8 @@ export function floatingRules(layout: FloatingLayout, family: AddressFamily): Ta
 function incoming(scope: Scope, tunnels: TunnelRules): Chain[] {
   const { words, layout, peers, floating } = scope;
   const { family, saddr, daddr, ttl } = words;
-  const knownFlow = `${daddr} . ${saddr} . udp sport . udp dport @${udpSet} accept`;
+  const decidedLater = `${carries(words, "tcp")} ${withinConnection} accept`;
+  const knownFlow = `${carries(words, "udp")} ${daddr} . ${saddr} . udp sport . udp dport @${udpSet} accept`;
   const isError = isIcmpError(family);
   const prerouting = [
     ...tunnels.foreign,
@@ -86,19 +87,20 @@ function incoming(scope: Scope, tunnels: TunnelRules): Chain[] {
     // The mark selects a routing table in which the address is local, also at a host that does not hold it.
     `${setKept(layout)} ${ttl} >= ${hops.probeReturned} jump from_peers`,
     ...tunnels.arriving,
-    `${withinConnection} accept`,
-    "goto outside",
+    decidedLater,
+    knownFlow,
+    "goto unclaimed",
     // Never reached. The kernel reassembles fragments while such a rule exists, and only the first fragment has the ports.
     "meta l4proto udp tproxy to :1",
   ];
   const fromPeers = peers.flatMap((peer) => [
-    `${fromPeer(peer)} ${ttl} ${hops.returned} goto ${peerChain.returned(peer)}`,
+    `${ttl} ${hops.returned} ${fromPeer(peer)} goto ${peerChain.returned(peer)}`,
     `${fromPeer(peer)} ${ttl} { ${hops.askedByOther}, ${hops.askedByHolder} } goto ${peerChain.asked(peer)}`,
     ...probesOf(words, peer),
   ]);
-  const outside = [
-    `${withinConnection} accept`,
-    knownFlow,
+  // Without tunnels it does not matter which peer has handed on a packet that this host keeps.
+  const handedOn = peers.some(({ tunnel }) => tunnel !== undefined) ? [] : [decidedLater, knownFlow];
+  const unclaimed = [
     `udp dport != ${dnsPort} goto search`,
     `${isError} goto errors`,
     `${isHolder} accept`,
@@ -112,16 +114,12 @@ function incoming(scope: Scope, tunnels: TunnelRules): Chain[] {
   const stray = `${isNoHolder} update @${straySet} { ${daddr} timeout ${strayMs}ms }`;
   return [
     { name: "prerouting", hook: "type filter hook prerouting priority mangle", rules: prerouting },
-    { name: "from_peers", rules: fromPeers },
-    { name: "outside", rules: outside },
+    { name: "from_peers", rules: [...handedOn.map((rule) => `${ttl} ${hops.askedByHolder} ${rule}`), ...fromPeers] },
+    { name: "outside", rules: [decidedLater, knownFlow, "goto unclaimed"] },
+    { name: "unclaimed", rules: unclaimed },
     { name: "errors", rules: [...errors, "accept"] },
     { name: "search", rules: [stray, ...askOwners(scope), ...search(words, peers)] },
-    ...peerChains(scope, (peer) => [
-      ...tunnels.asked(peer),
-      `${withinConnection} accept`,
-      knownFlow,
-      `${isError} accept`,
-    ]),
+    ...peerChains(scope, (peer) => [...tunnels.asked(peer), decidedLater, knownFlow, `${isError} accept`]),
   ];
 }
 
@@ -133,10 +131,10 @@ function connections({ words, layout, peers, floating }: Scope): Chain[] {
   const { family, saddr, daddr, ttl } = words;
   const invert = `${daddr} set ${daddr} ^ ${inversion[family]}`;
   const input = [
+    `${carries(words, "!= tcp")} accept`,
     // Nearly all packets of all connections.
     "meta skuid >= 0 accept",
     `${daddr} != ${floating} accept`,
-    "meta l4proto != tcp accept",
     `${opensConnection} accept`,
     `${ttl} ${hops.returned} accept`,
     `iif lo ${saddr} ${floating} accept`,
@@ -174,16 +172,21 @@ function connections({ words, layout, peers, floating }: Scope): Chain[] {
 /** Runs after the host's NAT, which gives the replies of containers the floating address. */
 function outgoing({ words, layout, peers, floating }: Scope, tunnels: TunnelRules): Chain[] {
   const { saddr, daddr } = words;
+  const flow = `${saddr} . ${daddr} . udp dport . udp sport`;
   const sent = [
-    "tcp flags & (syn | rst) == 0 accept",
     ...refusals(words).map((refusal) => `${refusal} ${setKept(layout)} accept`),
     ...tunnels.sent,
     `${daddr} ${floating} accept`,
+    `${carries(words, "udp")} udp sport != ${dnsPort} update @${udpSet} { ${flow} timeout ${layout.udpIdleMs}ms }`,
     // A handshake that the move has interrupted belongs to the new holder.
-    "tcp flags & (syn | ack) == (syn | ack) fib saddr type != local drop",
-    `udp sport != ${dnsPort} update @${udpSet} { ${saddr} . ${daddr} . udp dport . udp sport timeout ${layout.udpIdleMs}ms }`,
+    `${carries(words, "tcp")} tcp flags & (syn | ack) == (syn | ack) fib saddr type != local drop`,
   ];
-  const postrouting = [...tunnels.leaving, `${saddr} ${floating} goto sent`, `${daddr} ${floating} goto reports`];
+  const postrouting = [
+    ...tunnels.leaving,
+    `${carries(words, "tcp")} tcp flags & (syn | rst) == 0 accept`,
+    `${saddr} ${floating} goto sent`,
+    `${daddr} ${floating} goto reports`,
+  ];
   return [
     { name: "postrouting", hook: "type filter hook postrouting priority srcnat + 20", rules: postrouting },
     { name: "sent", rules: sent },
@@ -196,24 +199,32 @@ function outgoing({ words, layout, peers, floating }: Scope, tunnels: TunnelRule
  * packets of its peers' connections. The guard drops refusals that the main table has not marked.
  */
 export function floatingGuard({ addresses, marks }: Pick<FloatingLayout, "addresses" | "marks">): string {
-  const table = "inet baton_floating_guard";
   const unmarked = `meta mark & ${formatMark(marks.mask)} != ${formatMark(keptMark(marks))}`;
-  const rules = familiesOf(addresses).flatMap((family) => {
+  // A table for both families would have to test the family of each packet.
+  const commands = addressFamilies.flatMap((family) => {
     const words = familyWords[family];
-    const floating = matchOf(ofFamily(addresses, family).map(({ address }) => address));
-    return refusals(words).map((refusal) => `${refusal} ${words.saddr} ${floating} ${unmarked} drop`);
+    const table = `${floatingTable(family)}_guard`;
+    const own = ofFamily(addresses, family).map(({ address }) => address);
+    const add = `add table ${table} { flags owner; }`;
+    if (own.length === 0) return [add, `delete table ${table}`];
+    return [
+      add,
+      `add chain ${table} postrouting { type filter hook postrouting priority srcnat + 30; policy accept; }`,
+      `flush chain ${table} postrouting`,
+      ...refusals(words).map(
+        (refusal) => `add rule ${table} postrouting ${refusal} ${words.saddr} ${matchOf(own)} ${unmarked} drop`,
+      ),
+    ];
   });
-  return [
-    `add table ${table} { flags owner; }`,
-    `add chain ${table} postrouting { type filter hook postrouting priority srcnat + 30; policy accept; }`,
-    `flush chain ${table} postrouting`,
-    ...rules.map((rule) => `add rule ${table} postrouting ${rule}`),
-    "",
-  ].join("\n");
+  return `${commands.join("\n")}\n`;
 }
 
-function refusals({ icmp }: FamilyWords): string[] {
-  return ["tcp flags & rst == rst", `${icmp} type destination-unreachable`];
+function refusals(words: FamilyWords): string[] {
+  const { icmp } = words;
+  return [
+    `${carries(words, "tcp")} tcp flags & rst == rst`,
+    `${carries(words, icmp)} ${icmp} type destination-unreachable`,
+  ];
 }
 
 function setKept({ marks }: FloatingLayout): string {

@@ -43,6 +43,18 @@ export function flowKey({ saddr, daddr }: FamilyWords, direction: "inbound" | "o
     : `${saddr} . ${daddr} . meta l4proto . th dport . th sport`;
 }
 
+export function flowKeyType({ addressType }: FamilyWords): string {
+  return `${addressType} . ${addressType} . inet_proto . inet_service . inet_service`;
+}
+
+/**
+ * For rules that most packets meet. Without it nft tests the protocol with `meta l4proto`, which takes longer than reading
+ * IPv4's header. IPv6's header does not name the protocol if extension headers follow.
+ */
+export function carries({ family }: FamilyWords, protocol: string): string {
+  return `${family === 4 ? "ip protocol" : "meta l4proto"} ${protocol}`;
+}
+
 export function setMark({ mask }: MarkLayout, mark: number): string {
   return `meta mark set meta mark & ${formatMark(~mask)} | ${formatMark(mark)}`;
 }
