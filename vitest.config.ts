@@ -52,6 +52,7 @@ const unmeasured = [
   "events",
   "floating-cluster",
   "floating-commands",
+  "floating-fast-path",
   "floating-keepalived",
   "floating-liveness",
   "floating-moves",

@@ -2,6 +2,7 @@
 import { Counter, Gauge, Registry } from "prom-client";
 import type { FloatingAgent } from "../../src/agent/floating/floating-agent.ts";
 import { surveyPeers } from "../../src/agent/floating/survey.ts";
+import { fastTable } from "../../src/dataplane/floating/fast-path.ts";
 import { type FloatingAddress, familiesOf, floatingTable } from "../../src/dataplane/floating/layout.ts";
 import { readCounters } from "../../src/kernel/nftables/nft-objects.ts";
 import { type AdminOptions, type AdminServer, serveAdmin } from "../../src/runtime/admin.ts";
@@ -49,9 +50,8 @@ export function floatingMetrics(
     registers: [registry],
     collect() {
       this.reset();
-      for (const family of familiesOf(addresses))
-        for (const { packets } of readCounters(agent.census.netfilter, floatingTable(family)).values())
-          this.inc(Number(packets));
+      for (const table of [...familiesOf(addresses).map(floatingTable), fastTable])
+        for (const { packets } of readCounters(agent.census.netfilter, table).values()) this.inc(Number(packets));
     },
   });
   return registry;

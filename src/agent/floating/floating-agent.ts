@@ -9,6 +9,7 @@ import { othersNeedTracking } from "../../kernel/nftables/tracking-rules.ts";
 import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
 import type { SavedSysctls } from "../../kernel/sysctl.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { busyPeers } from "./busy-peers.ts";
 import { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
 import { preparePeers } from "./peers.ts";
@@ -87,6 +88,7 @@ export class FloatingAgent implements Disposable {
         ticks % every.report === 0 && this.#layout?.peers.length !== peersOf(this.#config.floating).length;
       if (isCheck || isUrgent || lacksPeer) this.#reconcile(tables === "damaged");
       if (isRerouted || ticks % every.count === 0) this.#updateRoles(isRerouted);
+      if (ticks % every.count === 0) this.#updateFastPath();
       if (isCheck) this.#logTroubles();
     } catch (error) {
       const fault = `the kernel lacks what baton needs: ${error instanceof Error ? error.message : String(error)}`;
@@ -136,6 +138,16 @@ export class FloatingAgent implements Disposable {
     this.#report(changed);
     for (const address of changed)
       this.#log.info({ address, role: this.roles.of(address), left: this.roles.left(address) }, "the role has changed");
+  }
+
+  #updateFastPath(): void {
+    if (this.#layout === undefined) return;
+    const refusal = this.#tables.setFastPath(this.#layout, busyPeers(this.census, this.#layout, this.roles));
+    if (refusal !== undefined)
+      this.#log.warn(
+        { message: refusal },
+        "this kernel refused the fast path: packets for peers take more processor time",
+      );
   }
 
   #report(addresses: readonly IpAddress[]): void {

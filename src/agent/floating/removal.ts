@@ -1,6 +1,7 @@
 /** Ends the connections of a floating address, and removes from the kernel what baton has added for such addresses. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { fastTable } from "../../dataplane/floating/fast-path.ts";
 import { floatingTable, udpSet } from "../../dataplane/floating/layout.ts";
 import { removeGate } from "../../dataplane/nft/boot-gate.ts";
 import { defaultMarks } from "../../dataplane/nft/mark.ts";
@@ -44,6 +45,8 @@ export function removeFloating(
 ): void {
   using nftables = new Nftables();
   using routes = openRouteSocket();
+  // This fails if the kernel has no such table.
+  nftables.run(`delete table ${fastTable}\n`);
   run(nftables, addressFamilies.map(removeTable).join("") + (leavesGate ? "" : removeGate));
   applyRouting(routes, { addresses: [], peers: [], marks: defaultMarks });
   removeTunnels(routes, listDevices(routes), []);

@@ -1,5 +1,6 @@
 /** Keeps the tables for floating addresses in the kernel. */
-import { type FloatingLayout, familiesOf, floatingTable, udpSet } from "../../dataplane/floating/layout.ts";
+import { fastPathRules, fastTable } from "../../dataplane/floating/fast-path.ts";
+import { type FloatingLayout, familiesOf, floatingTable, type Peer, udpSet } from "../../dataplane/floating/layout.ts";
 import { floatingGuard, floatingRules } from "../../dataplane/floating/ruleset.ts";
 import { gateTableName, removeGate } from "../../dataplane/nft/boot-gate.ts";
 import { renderUpdate } from "../../dataplane/nft/table-update.ts";
@@ -25,9 +26,13 @@ export class FloatingTables implements Disposable {
   readonly #resources = new DisposableStack();
   readonly #nftables = this.#resources.use(new Nftables());
   readonly #guard = this.#resources.use(new Guard());
-  readonly #watch = this.#resources.use(new TableWatch(this.#nftables, addressFamilies.map(floatingTable)));
+  readonly #watch = this.#resources.use(
+    new TableWatch(this.#nftables, [...addressFamilies.map(floatingTable), fastTable]),
+  );
   readonly #netfilter: NetlinkSocket;
   readonly #opensGate: boolean;
+  /** The peers for which the fast path was last written or refused; undefined if it must be written again. */
+  #fastPeers: string | undefined;
 
   constructor(netfilter: NetlinkSocket, opensGate: boolean) {
     this.#opensGate = opensGate;
@@ -60,7 +65,23 @@ export class FloatingTables implements Disposable {
     const outcome = this.#watch.run(commands.join("") + (this.#opensGate ? removeGate : ""));
     if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
     this.#watch.accept();
+    this.#fastPeers = undefined;
     return unguarded;
+  }
+
+  /**
+   * Opens the fast path to these peers and closes it to others. It has its own transaction, because the other rules work
+   * without it. Returns why the kernel has refused it, if it has just now.
+   */
+  setFastPath(layout: FloatingLayout, peers: readonly Peer[]): string | undefined {
+    const wanted = peers.map(({ address }) => address).join();
+    if (wanted === this.#fastPeers) return undefined;
+    this.#fastPeers = wanted;
+    const content = fastPathRules(layout, peers);
+    const outcome = this.#watch.run(renderUpdate(fastTable, content, listObjects(this.#netfilter, fastTable)));
+    if (!outcome.ok) return peers.length > 0 ? outcome.message : undefined;
+    this.#watch.accept();
+    return undefined;
   }
 
   [Symbol.dispose](): void {

@@ -1,7 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { floatingConfigSchema } from "../../../src/agent/floating/config.ts";
+import { fastPathRules, fastTable } from "../../../src/dataplane/floating/fast-path.ts";
 import { type FloatingLayout, floatingTable } from "../../../src/dataplane/floating/layout.ts";
-import { floatingRules } from "../../../src/dataplane/floating/ruleset.ts";
+import { floatingGuard, floatingRules } from "../../../src/dataplane/floating/ruleset.ts";
 import { planTunnel } from "../../../src/dataplane/floating/tunnel.ts";
 import { defaultMarks } from "../../../src/dataplane/nft/mark.ts";
 import { noObjects, renderUpdate } from "../../../src/dataplane/nft/table-update.ts";
@@ -60,6 +61,13 @@ describe.each([4, 6] as const)("the rules for floating IPv%i addresses", (family
     for (const each of [layout, tunnelled])
       expect(render({ ...each, isTracking: false })).not.toMatch(/\bct\b|\bdnat\b|type nat/);
   });
+});
+
+test("the fast path and the guard of floating addresses equal their golden files", async () => {
+  const fastPath = renderUpdate(fastTable, fastPathRules(layout, layout.peers), noObjects);
+  await expect(fastPath).toMatchFileSnapshot("./golden/floating-fast-path.nft");
+  const ipv4Only = { ...layout, addresses: layout.addresses.slice(0, 2) };
+  await expect(floatingGuard(ipv4Only)).toMatchFileSnapshot("./golden/floating-guard.nft");
 });
 
 test.each([
