@@ -116,10 +116,11 @@ function asHolder(): void {
     await pair.machine.reboot();
     await pair.untilHeldBy("lb1");
     await pair.untilServing();
-    const journal = await run("journalctl --boot --output cat");
-    expect(journal).toMatch(
-      /Finished baton-agent-gate.*"agent started".*Started baton-agent\.service.*Starting keepalived/s,
-    );
+    const journal = await run("journalctl --boot --output short-unix");
+    expect(journal).toMatch(/Finished baton-agent-gate.*Started baton-agent\.service.*Starting keepalived/s);
+    // The journal may store the agent's lines late, so their own times count.
+    const rulesAtMs = Date.parse(/"time":"([^"]+)".*"agent started"/.exec(journal)?.[1] ?? "");
+    expect(rulesAtMs).toBeLessThan(Number(/^(\S+) .*Starting keepalived/m.exec(journal)?.[1]) * 1_000);
     expect(journal).not.toMatch(/ordering cycle/);
     await traffic.open("after the reboot", "lb1");
   });
@@ -184,7 +185,6 @@ function withFaultyAgent(): void {
     await run("rm -rf /var/lib/baton/agent; touch /var/lib/baton/agent");
     const failed = await pair.machine.attempt(floating.add.command);
     expect(failed).toMatchObject({ code: 1, stderr: expect.stringMatching(/has not started.*\/var\/lib.*next: /s) });
-    console.log(failed.stderr);
   });
 
   it("starts keepalived although the agent fails again and again", async () => {
