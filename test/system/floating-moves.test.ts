@@ -206,6 +206,8 @@ describe("a floating address", { timeout: 180_000 }, () => {
         withinMs,
         () => Number(lan.sh(host, "ss -Htn state syn-recv | wc -l")) === sockets,
       );
+    // lb1 gives up after 7 s.
+    lan.sh("lb1", "sysctl -qw net.ipv4.tcp_synack_retries=2");
     lose(lan.hosts);
     const opening = client.open({ group: "new", kind: "echo", to: lan.address, count, timeoutMs: withinMs });
     await untilHalfOpen("lb1", count);
@@ -218,6 +220,20 @@ describe("a floating address", { timeout: 180_000 }, () => {
     lose([]);
     await opening;
     for (const kind of await client.close("new")) expectWhole(kind, "closed", "lb2");
+  });
+
+  it("completes handshakes at the old holder if the client's last acknowledgement was lost (Z1)", async () => {
+    await using lan = new Lan(4);
+    await started(lan, []);
+    const [client, count] = [lan.client("far"), 5];
+    lan.sh("far", "nft 'table ip loss { chain c { type filter hook output priority 0; tcp flags == ack drop; }; }'");
+    // The server speaks first, so an idle client sends nothing more.
+    const opening = client.open({ group: "new", kind: "echo", to: lan.address, count, timeoutMs: withinMs });
+    await until("the handshakes", withinMs, () => Number(lan.sh("far", "ss -Htn state established | wc -l")) === count);
+    lan.move("lb2");
+    lan.sh("far", "nft flush ruleset");
+    await opening;
+    for (const kind of await client.close("new")) expectWhole(kind, "closed", "lb1");
   });
 
   it("keeps connections that the hosts exempt from connection tracking (Z1)", async () => {

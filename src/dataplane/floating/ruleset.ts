@@ -40,6 +40,11 @@ const errorLimit = "limit rate 1000/second burst 1000 packets";
 
 const opensConnection = "tcp flags & (syn | ack) == syn";
 const withinConnection = "tcp flags & (syn | ack) != syn";
+/**
+ * `tcp flags set` also writes the header's length, which newer kernels refuse. This form leaves the checksum, which the device
+ * computes later for packets of this host and its containers.
+ */
+const setOnlyAck = "@th,104,8 set 0x10";
 /** Turns an address into one that no host has, and back. */
 const inversion: Readonly<Record<AddressFamily, string>> = { 4: "255.255.255.255", 6: "ffff:ffff::" };
 
@@ -178,8 +183,9 @@ function outgoing({ words, layout, peers, floating }: Scope, tunnels: TunnelRule
     ...tunnels.sent,
     `${daddr} ${floating} accept`,
     `${carries(words, "udp")} udp sport != ${dnsPort} update @${udpSet} { ${flow} timeout ${layout.udpIdleMs}ms }`,
-    // A handshake that the move has interrupted belongs to the new holder.
-    `${carries(words, "tcp")} tcp flags & (syn | ack) == (syn | ack) fib saddr type != local drop`,
+    // The move has interrupted a handshake. A client that still waits for the answer repeats its SYN to the new holder, and
+    // ignores a plain acknowledgement. A client that has the answer takes that for a keep-alive, and acknowledges again.
+    `${carries(words, "tcp")} tcp flags & (syn | ack) == (syn | ack) fib saddr type != local ${setOnlyAck}`,
   ];
   const postrouting = [
     ...tunnels.leaving,
