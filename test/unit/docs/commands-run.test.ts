@@ -20,6 +20,8 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["npm run demo", ".ci/run", " npm run demo;"],
   ["baton demo", "package.json", '"demo": "sh bin/setup lab && bin/baton demo"'],
   ["baton demo floating", "test/system/lab-pair.test.ts", '["demo", "floating"]'],
+  ["systemctl stop keepalived", "test/soak/debian-floating.test.ts", 'run("systemctl stop keepalived")'],
+  ["baton addresses --floating --json", "test/system/floating-cluster.test.ts", 'json("addresses", "--floating")'],
   ["npm run test:containers", "test/soak/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];
