@@ -118,7 +118,7 @@ export class FloatingAgent implements Disposable {
     applyRouting(this.census.routes, layout);
     this.#sysctls.apply(floatingSysctls(layout));
     if (isDamaged || JSON.stringify(layout) !== JSON.stringify(this.#layout)) {
-      const unguarded = this.#tables.write(layout, this.roles.udpFlows);
+      const unguarded = this.#tables.write(layout, isDamaged ? this.roles.udpFlows : []);
       if (unguarded !== undefined)
         this.#log.warn(
           { message: unguarded },

@@ -1,17 +1,17 @@
 /** This host's role for each floating address. Connections are counted only while they decide the role. */
-import type { FloatingAddress } from "../../dataplane/floating/layout.ts";
+import { type FloatingAddress, familiesOf, straySet } from "../../dataplane/floating/layout.ts";
 import type { Role } from "../../dataplane/floating/reports.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { type Census, type Connections, countOf, type UdpFlow } from "./census.ts";
 
 export class Roles {
-  readonly #census: Pick<Census, "holds" | "connections">;
+  readonly #census: Pick<Census, "holds" | "connections" | "addressesIn">;
   readonly #addresses: readonly FloatingAddress[];
   /** Until the first count, the host may have connections of every address. */
   readonly #roles = new Map<IpAddress, Role>();
   #left: ReadonlyMap<IpAddress, Connections> = new Map();
 
-  constructor(census: Pick<Census, "holds" | "connections">, addresses: readonly FloatingAddress[]) {
+  constructor(census: Pick<Census, "holds" | "connections" | "addressesIn">, addresses: readonly FloatingAddress[]) {
     this.#census = census;
     this.#addresses = addresses;
   }
@@ -40,7 +40,10 @@ export class Roles {
     const doubtful = this.#addresses.filter(
       (each) => !held.has(each) && (mayHaveHeld || this.of(each.address) !== "idle"),
     );
-    this.#left = this.#census.connections(doubtful);
+    const left = this.#census.connections(doubtful);
+    // Another program has just removed the rules, so this count may lack the UDP flows. The last one restores them.
+    if (familiesOf(doubtful).some((family) => this.#census.addressesIn(family, straySet) === undefined)) return [];
+    this.#left = left;
     return this.#addresses.flatMap((each) => {
       const { address } = each;
       const role = held.has(each) ? "holder" : this.left(address) > 0 ? "draining" : "idle";

@@ -47,8 +47,9 @@ export class FloatingTables implements Disposable {
   }
 
   /**
-   * Writes all rules in one transaction, which also removes the boot gate. Sets keep their elements. If the set of UDP
-   * flows was lost, it gets `flows`. Returns why the kernel has refused the guard, if it has.
+   * Writes all rules in one transaction, which also removes the boot gate. Sets keep their elements. The set of UDP flows
+   * gets `flows`, even if it exists: a firewall that restarts may remove it again just before the transaction.
+   * Returns why the kernel has refused the guard, if it has.
    * @throws Error with nft's message
    */
   write(layout: FloatingLayout, flows: readonly UdpFlow[]): string | undefined {
@@ -57,7 +58,7 @@ export class FloatingTables implements Disposable {
       if (!familiesOf(layout.addresses).includes(family)) return removeTable(family);
       const table = floatingTable(family);
       const present = listObjects(this.#netfilter, table);
-      const lost = present.sets.includes(udpSet) ? [] : flows.filter(({ address }) => familyOf(address) === family);
+      const lost = flows.filter(({ address }) => familyOf(address) === family);
       const elements = lost.map((flow) => `${udpElement(flow)} timeout ${layout.udpIdleMs}ms`);
       const refill = lost.length === 0 ? "" : `add element ${table} ${udpSet} { ${elements.join(", ")} }\n`;
       return renderUpdate(table, floatingRules(layout, family), present) + refill;
