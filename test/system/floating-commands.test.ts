@@ -31,6 +31,7 @@ describe("baton floating", { timeout: 180_000 }, () => {
     lan.move("lb2");
     const waiting = lan.floating("lb1", "wait");
     expect((await lan.floating("lb1")).stdout).toMatch(/10\.0\.1\.100 +10\.0\.1\.12 +31 +10\.0\.1\.12 ok/);
+    expect(lan.sh("lb1", "ss -tn src 10.0.1.100").match(/^ESTAB/gm)).toHaveLength(31);
     expect(await admin(lan, "metrics")).toContain('baton_floating_connections_left{address="10.0.1.100"} 31');
     for (const host of lan.hosts)
       expect(await lan.floating(host, "rm", lan.address)).toMatchObject({
@@ -72,11 +73,27 @@ describe("baton floating", { timeout: 180_000 }, () => {
     expect(existsSync(join(lan.directory("lb1"), "agent.yaml"))).toBe(false);
   });
 
+  it("says which peer a second add drops, and does not take the dropped peer for a client", async () => {
+    await using lan = new Lan(4);
+    lan.move("lb2");
+    await lan.install("--channel", "direct");
+    const added = await lan.floating("lb1", "add", lan.address, "--peer", "10.0.1.77");
+    expect(added.stdout).toMatch(/10\.0\.1\.12 is no longer a peer.*--channel direct/s);
+    await lan.kill("agent-lb1", "SIGTERM");
+    lan.startAgent("lb1");
+    await until("lb2 to notice", withinMs, async () => (await lan.listed("lb2")).peers[0]?.healthy === false);
+    expect(await lan.floating("lb1", "wait", "--deadline", "20s")).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(/no host answers at 10\.0\.1\.77.*no host is known to hold/s),
+    });
+  });
+
   it("names wrong addresses and peers with their remedy (Z7)", async () => {
     await using lan = new Lan(4);
     const refusals = [
       [lan.own("lb1"), lan.own("lb2"), 3, "only address on the network"],
       [lan.address, lan.own("lb1"), 3, "an address of this host"],
+      [lan.address, lan.address, 2, "both a floating address and a peer"],
       [lan.address, "2001:db8::1", 2, "peers with IPv4 addresses"],
     ] as const;
     for (const [address, peer, code, text] of refusals)

@@ -120,14 +120,14 @@ function withPeerOptions(command: Command): Command {
 }
 
 function directoryOption(): Option {
-  const text = "keep the configuration and the state below this directory, and start nothing";
+  const text = "use the configuration and the state below this directory, and start nothing";
   return new Option("--directory <directory>", text).env("BATON_DIRECTORY");
 }
 
 /** keepalived's configuration has the address with a prefix length. */
 function floatingArgument(text: string): IpAddress {
   const address = parseIpAddress(text.trim().replace(/\/\d{1,3}$/, ""));
-  if (address === undefined) throw new InvalidArgumentError("Expected an IP address like 10.0.1.100.");
+  if (address === undefined) throw new InvalidArgumentError("Expected an IP address, not a name.");
   return address;
 }
 

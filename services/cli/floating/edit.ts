@@ -33,8 +33,23 @@ import {
 
 export async function add(shell: Shell, wanted: FloatingAddress, options: FloatingOptions): Promise<ExitCode> {
   const keyFile = join(hostFiles(options.directory).configuration, "floating.key");
-  const entry = wanted.channel === "wireguard" ? { ...wanted, keyFile } : wanted;
   const config = await readFloating(options);
+  const earlier = config?.floating.find(({ address }) => address === wanted.address);
+  // Options that are not given keep their values.
+  const given = Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined));
+  const entry: FloatingAddress = {
+    ...wanted,
+    ...(wanted.channel === "wireguard" && { keyFile }),
+    ...earlier,
+    ...given,
+  };
+  if (entry.peers.includes(entry.address))
+    throw new CommandFailed(
+      exitCodes.wrongUsage,
+      `${entry.address} can't be both a floating address and a peer`,
+      "give --peer the other host's own address",
+    );
+  const dropped = (earlier?.peers ?? []).filter((peer) => !entry.peers.includes(peer));
   const others = (config?.floating ?? []).filter(({ address }) => address !== entry.address);
   const document = config === undefined ? newDocument(options) : without(entry.address, config, options);
   if (!document.has("floating")) document.set("floating", document.createNode([]));
@@ -48,9 +63,10 @@ export async function add(shell: Shell, wanted: FloatingAddress, options: Floati
     return way.value;
   });
   prepareFiles(hostFiles(options.directory));
-  const hasNewKey = entry.keyFile !== undefined && !existsSync(keyFile);
+  const hasNewKey = entry.keyFile === keyFile && !existsSync(keyFile);
   if (hasNewKey) writeFileSync(keyFile, `${randomBytes(32).toString("base64")}\n`, { mode: 0o600 });
   return apply(shell, text, options, { added: entry.address }, [
+    ...dropped.map((peer) => `${peer} is no longer a peer. To keep it, list all peers with --peer.`),
     ...(hasNewKey ? [`Wrote the secret ${keyFile}. Copy it to each peer before you run the command there.`] : []),
     ...ways.flatMap((way) => stepsAtPeer(way, entry, settingsOf(way.address, addresses))),
   ]);
@@ -72,7 +88,7 @@ function stepsAtPeer(
     `Packets reach ${peer} through a ${tunnel.kind} tunnel. Both firewalls must accept ${tunnelTraffic(tunnel, familyOf(peer))}.`;
   return [
     ...(open ? [open] : []),
-    `On ${peer}, if you have not yet: baton floating add ${entry.address} ${options.join(" ")}`,
+    `Run this on ${peer}, unless you have already: baton floating add ${entry.address} ${options.join(" ")}`,
   ];
 }
 
@@ -87,7 +103,9 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
   if (!options.force) expectNoDrain(entry);
   // An agent in a cluster removes the rules of its last address when it starts.
   if (config.floating.length > 1 || config.isInCluster)
-    return apply(shell, await validText(without(address, config, options), options), options, { removed: address }, []);
+    return apply(shell, await validText(without(address, config, options), options), options, { removed: address }, [
+      `Removed ${address}.`,
+    ]);
   stopAgent(hostFiles(options.directory));
   await using _claim = await claimHost("baton floating rm");
   prepareStateDirectory(config.stateDirectory);

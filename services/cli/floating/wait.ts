@@ -1,7 +1,8 @@
 /** `baton floating wait` */
 import { Census, type Connections, countOf } from "../../../src/agent/floating/census.ts";
 import { cutConnections } from "../../../src/agent/floating/removal.ts";
-import { straySet } from "../../../src/dataplane/floating/layout.ts";
+import { surveyPeers, troublesOf } from "../../../src/agent/floating/survey.ts";
+import { type FloatingAddress, straySet } from "../../../src/dataplane/floating/layout.ts";
 import { familyOf, type IpAddress } from "../../../src/flow/address.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -29,6 +30,7 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
   const addresses = named.length === 0 ? config.floating : named.map((address) => requireFloating(config, address));
   const endMs = clock.monotonicMs() + (options.deadline ?? Number.POSITIVE_INFINITY);
   using census = new Census();
+  warnOfPeers(shell, census, addresses);
   let shown = "";
   for (;;) {
     const connections = census.connections(addresses);
@@ -40,11 +42,24 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
     if (busy.length === 0 || isLate) {
       const cut = busy.length === 0 ? 0 : cutAtDeadline(census, busy, [...connections.values()], options);
       if (options.json) terminal.json({ free: true, cut });
-      else terminal.lines([[`This host is free${cut === 0 ? "" : `, after ${counted(cut, "connection")} were cut`}.`]]);
+      else
+        terminal.lines([
+          [`This host is free${cut === 0 ? "" : `: ${counted(cut, "connection")} ${cut === 1 ? "was" : "were"} cut`}.`],
+        ]);
       return exitCodes.done;
     }
     await clock.sleep(Math.min(pollMs, endMs - clock.monotonicMs()), signal);
   }
+}
+
+/** A host is also free if the address or a peer is mistyped. */
+function warnOfPeers({ terminal }: Shell, census: Census, addresses: readonly FloatingAddress[]): void {
+  const surveyed = surveyPeers(census, addresses);
+  const troubles = troublesOf(surveyed);
+  for (const { found, next } of troubles) terminal.note(`warning: ${found}\nnext: ${next}`);
+  for (const [address, peers] of surveyed)
+    if (troubles.length > 0 && !census.holds(address) && !peers.some(({ role }) => role === "holder"))
+      terminal.note(`warning: no host is known to hold ${address}\nnext: check the address`);
 }
 
 function busyOf(census: Census, address: IpAddress, { sockets, translated, udp }: Connections): Busy | undefined {

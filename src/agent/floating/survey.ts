@@ -70,20 +70,19 @@ function troubleOf(
     };
   if (!asking.has(address))
     return {
-      found: `no test packet for ${address} leaves this host for ${peer}`,
-      next: "start or restart baton's agent, and let this host's firewall send TCP packets to port 9 of the address",
+      found: `baton's agent does not run here, or its test packets for ${address} don't leave this host`,
+      next: "start or restart the agent; if it runs, let this host's firewall send TCP packets to port 9 of the address",
     };
-  const add = `baton floating add ${address} --peer ${local}`;
-  if (!answering?.has(address))
-    return {
-      found: `${peer} does not return test packets for ${address}`,
-      next:
-        tunnel === undefined
-          ? `run  ${add}  there, and let its firewall send untracked packets`
-          : `check the peer's address, run  ${add} --channel ${tunnel.kind}  there` +
-            `${tunnel.kind === "wireguard" ? " with the same key file" : ""}, ` +
-            `and let both firewalls accept ${tunnelTraffic(tunnel, familyOf(peer))} and send untracked packets`,
-    };
+  if (!answering?.has(address)) {
+    const options = tunnel === undefined ? "" : ` --channel ${tunnel.kind} --local ${peer}`;
+    const steps = [
+      `run  baton floating add ${address} --peer ${local}${options}  there`,
+      `both hosts need the same --channel${tunnel?.kind === "wireguard" ? " and key file" : ""}`,
+      ...(tunnel === undefined ? [] : [`let both firewalls accept ${tunnelTraffic(tunnel, familyOf(peer))}`]),
+      "a firewall that drops outgoing packets needs  ct state untracked accept",
+    ];
+    return { found: `${peer} does not return test packets for ${address}`, next: steps.join("; ") };
+  }
   if ((fullSize?.size ?? 0) === 0)
     return {
       found: `${peer} does not return test packets of full size`,

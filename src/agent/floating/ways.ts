@@ -82,8 +82,8 @@ function tunnelTo(
 }
 
 function cannotFloat(address: IpAddress | undefined, where: string): Result<never, Trouble> {
-  const next = "name the address that moves between the hosts, or this host's own address with --local";
-  if (address === undefined) return fail(`this host has no address ${where}`, next);
+  const next = "name the address that moves between the hosts, not this host's own";
+  if (address === undefined) return fail(`this host has no address ${where}`, "name its own address with --local");
   return fail(`${address} is this host's only address ${where}, so it can't float`, next);
 }
 

@@ -26,7 +26,7 @@ import {
 } from "./layout.ts";
 import { noteAsking, probesOf } from "./liveness-rules.ts";
 import { askOwners, peerChain, peerChains, search } from "./peer-rules.ts";
-import { hops } from "./reports.ts";
+import { hops, reportPort } from "./reports.ts";
 import { carries, copyTo, flowKeyType, fromPeer, isHolder, isNoHolder, matchOf, type Scope, setMark } from "./scope.ts";
 import { type TunnelRules, tunnelRules } from "./tunnel-rules.ts";
 
@@ -105,6 +105,8 @@ function incoming(scope: Scope, tunnels: TunnelRules): Chain[] {
   ]);
   // Without tunnels it does not matter which peer has handed on a packet that this host keeps.
   const handedOn = peers.some(({ tunnel }) => tunnel !== undefined) ? [] : [decidedLater, knownFlow];
+  // A host that is no peer in this configuration must not count as a client that still sends here.
+  const strangersReport = `${ttl} ${hops.askedByHolder} tcp dport ${reportPort} drop`;
   const unclaimed = [
     `udp dport != ${dnsPort} goto search`,
     `${isError} goto errors`,
@@ -119,7 +121,10 @@ function incoming(scope: Scope, tunnels: TunnelRules): Chain[] {
   const stray = `${isNoHolder} update @${straySet} { ${daddr} timeout ${strayMs}ms }`;
   return [
     { name: "prerouting", hook: "type filter hook prerouting priority mangle", rules: prerouting },
-    { name: "from_peers", rules: [...handedOn.map((rule) => `${ttl} ${hops.askedByHolder} ${rule}`), ...fromPeers] },
+    {
+      name: "from_peers",
+      rules: [...handedOn.map((rule) => `${ttl} ${hops.askedByHolder} ${rule}`), ...fromPeers, strangersReport],
+    },
     { name: "outside", rules: [decidedLater, knownFlow, "goto unclaimed"] },
     { name: "unclaimed", rules: unclaimed },
     { name: "errors", rules: [...errors, "accept"] },
