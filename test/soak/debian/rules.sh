@@ -46,8 +46,15 @@ cat >"$root/init" <<END
 /bin/busybox --install -s
 export PATH=/bin:/sbin:/usr/bin:/usr/sbin
 mount -t proc proc /proc; mount -t sysfs sysfs /sys; mount -t devtmpfs dev /dev
+modprobe ipip
+# The rules for floating addresses name their tunnels.
+number=0
+for device in \$(grep -oh 'baton-f-[0-9a-f]*' /rules/*.nft | sort -u); do
+  number=\$((number + 1))
+  ip tunnel add "\$device" mode ipip remote "192.0.2.\$number"
+done
 # The rules of the fast path name the device eth0. Any kind of device can have their chain.
-modprobe ipip; ip link set tunl0 name eth0
+ip link set tunl0 name eth0
 ip link set lo up
 echo "kernel \$(uname -r)"
 for file in /rules/*.nft; do
