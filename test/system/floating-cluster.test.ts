@@ -95,12 +95,12 @@ describe("floating addresses in a cluster", { timeout: 300_000 }, () => {
     lan.move("lb3");
     await traffic.expectProgress();
     const [ofOther, ofOwner] = [lb3.handedTo("lb1"), lb3.handedTo("lb2")];
-    await traffic.expectProgress();
-    expect(lb3.handedTo("lb2")).toBeGreaterThan(ofOwner);
+    // The counters leave out the fast path. Each busy flow leaves it twice a second.
+    await eventually(() => lb3.handedTo("lb2")).toBeGreaterThan(ofOwner + 100);
     expect(lb3.handedTo("lb1")).toBe(ofOther);
     lb3.misplace("lb2", "lb1");
+    await eventually(() => lb3.handedTo("lb1")).toBeGreaterThan(ofOther);
     await traffic.expectProgress();
-    expect(lb3.handedTo("lb1")).toBeGreaterThan(ofOther);
 
     await eventually(async () => (await cluster.baton("addresses")).stdout).toMatch(
       / lb3 +5 at lb1, 34 at lb2 +lb1, lb2, lb3\n/,
