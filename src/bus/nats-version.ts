@@ -29,7 +29,7 @@ export function safeRemoval(
 }
 
 /** False also if the version can't be read. */
-function isAtLeast(version: string, min: string): boolean {
+export function isAtLeast(version: string, min: string): boolean {
   const [wanted, found] = [min, version].map((text) => /^v?(\d+)\.(\d+)\.(\d+)/.exec(text)?.slice(1));
   if (wanted === undefined || found === undefined) return false;
   for (const [index, part] of wanted.entries()) {

@@ -7,12 +7,21 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { natsProgram } from "../../src/bus/nats-program.ts";
+import { keepsCopiesEqual } from "../../src/bus/nats-version.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { killed } from "./killed.ts";
 
 const startTimeoutMs = 10_000;
 
-export const natsServerInstalled = spawnSync("nats-server", ["--version"]).status === 0;
+/** Most tests use Debian's nats-server, the oldest that baton supports. */
+const usualProgram = process.env["BATON_NATS_SERVER"] || "nats-server";
+
+export const natsServerInstalled = spawnSync(usualProgram, ["--version"]).status === 0;
+
+const best = natsProgram();
+/** Path of a nats-server that is good for several copies. Tests that need it are skipped without it: `it.skipIf(!newNatsServer)`. */
+export const newNatsServer: string | undefined = best && keepsCopiesEqual(best.version) ? best.path : undefined;
 
 /**
  * `configuration`: text for nats-server's configuration file. `storage`: its
@@ -22,10 +31,12 @@ export async function startNatsServer(
   host = "127.0.0.1",
   configuration?: string,
   storage?: string,
+  program: string = usualProgram,
 ): Promise<TestNatsServer> {
   if (!natsServerInstalled) throw new Error("nats-server is not installed; run `npm run setup`");
   const directory = await mkdtemp(join(tmpdir(), "baton-nats-"));
   const server = new TestNatsServer(directory, host, await freePort(), storage);
+  server.program = program;
   if (configuration !== undefined) await server.configure(configuration);
   await server.start();
   return server;
@@ -34,6 +45,8 @@ export async function startNatsServer(
 export class TestNatsServer implements AsyncDisposable {
   readonly host: string;
   readonly port: number;
+  /** What the next `start` runs. */
+  program: string = usualProgram;
   readonly #directory: string;
   readonly #storage: string;
   #process: ChildProcess | undefined;
@@ -68,7 +81,7 @@ export class TestNatsServer implements AsyncDisposable {
     const args = existsSync(this.#configurationFile)
       ? ["-c", this.#configurationFile]
       : ["-a", this.host, "-p", String(this.port), "-js", "-sd", this.#directory];
-    this.#process = spawn("nats-server", args, { stdio: "ignore" });
+    this.#process = spawn(this.program, args, { stdio: "ignore" });
     const signal = AbortSignal.timeout(startTimeoutMs);
     await waitFor(() => accepts(this.host, this.port), {
       signal,

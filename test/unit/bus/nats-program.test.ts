@@ -1,0 +1,33 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, it } from "vitest";
+import { natsProgram } from "../../../src/bus/nats-program.ts";
+
+const root = mkdtempSync(join(tmpdir(), "baton-programs-"));
+afterAll(() => rmSync(root, { recursive: true }));
+
+function directoryWith(name: string, script: string): string {
+  const directory = join(root, name);
+  mkdirSync(directory);
+  writeFileSync(join(directory, "nats-server"), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  return directory;
+}
+
+const old = directoryWith("old", "echo nats-server: v2.9.10");
+const recent = directoryWith("recent", "echo nats-server: v2.15.1");
+const equal = directoryWith("equal", "echo nats-server: v2.15.1");
+const broken = directoryWith("broken", "echo nats-server: v9.0.0; exit 1");
+
+it("the newest nats-server that runs is chosen, wherever it is, and the first of equal ones", () => {
+  const wanted = { path: join(recent, "nats-server"), version: "2.15.1" };
+  expect(natsProgram({ PATH: `${broken}:${recent}` }, [old, root])).toEqual(wanted);
+  expect(natsProgram({ PATH: `${old}:${equal}` }, [recent])).toEqual(wanted);
+  expect(natsProgram({ PATH: broken }, [root])).toBeUndefined();
+});
+
+it("BATON_NATS_SERVER chooses the program, and no other one replaces it", () => {
+  const path = join(old, "nats-server");
+  expect(natsProgram({ BATON_NATS_SERVER: path }, [recent])).toEqual({ path, version: "2.9.10" });
+  expect(natsProgram({ BATON_NATS_SERVER: join(root, "missing") }, [recent])).toBeUndefined();
+});
