@@ -1,8 +1,9 @@
 /** How a certificate names its owner: the URI baton://CLUSTER/ROLE/NAME among its alternative names. */
 import { X509Certificate } from "node:crypto";
+import { namePattern } from "../api/name.ts";
 import { roleOf, type Subject } from "./role.ts";
 
-const form = /^URI:baton:\/\/([a-z0-9-]+)\/([a-z]+)\/([A-Za-z0-9][A-Za-z0-9._-]{0,62})$/;
+const form = new RegExp(`^URI:baton://([a-z0-9-]+)/([a-z]+)/(${namePattern})$`);
 
 export function subjectUri(cluster: string, { role, name }: Subject): string {
   return `baton://${cluster}/${role}/${name}`;

@@ -4,6 +4,7 @@
  * sends the secret.
  */
 import { createHash, randomBytes, timingSafeEqual, X509Certificate } from "node:crypto";
+import { nameFault, namePattern } from "../api/name.ts";
 import { roleOf, type Subject } from "./role.ts";
 
 export interface Token extends Subject {
@@ -13,7 +14,7 @@ export interface Token extends Subject {
   readonly authority: string;
 }
 
-const form = /^baton1\.([a-z]+)\.([A-Za-z0-9._-]{1,63})\.([0-9a-f]{16})\.([A-Za-z0-9_-]{32})\.([A-Za-z0-9_-]{43})$/;
+const form = new RegExp(String.raw`^baton1\.([a-z]+)\.(${namePattern})\.([0-9a-f]{16})\.([\w-]{32})\.([\w-]{43})$`);
 const idBytes = 8;
 const secretBytes = 24;
 
@@ -35,6 +36,13 @@ export function parseToken(text: string): Token | undefined {
   const [, word = "", name = "", id = "", secret = "", authority = ""] = form.exec(text.trim()) ?? [];
   const role = roleOf(word);
   return role === undefined ? undefined : { role, name, id, secret, authority };
+}
+
+/** Why no node can run with the token. Version 0.2.0 has created tokens for such names. */
+export function unusableName({ role, name }: Subject): string | undefined {
+  const expected = nameFault(name, "node");
+  if (expected === undefined) return undefined;
+  return `the token is for ${name}, and the name of a node has ${expected}: create another one with  baton nodes add NAME --role ${role}`;
 }
 
 /** `der`: the certificate's bytes. */

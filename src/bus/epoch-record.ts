@@ -16,8 +16,7 @@ import { type IpAddress, parseIpAddress } from "../flow/address.ts";
 import { shardsMax } from "../flow/events.ts";
 import { bucketsMax, type Layout, type LayoutMap, layoutGenerationMax, layoutsMax } from "../flow/layout.ts";
 import { type Assignment, holdersOf, type ShardHolders, type TrackerMember } from "../placement/assignment.ts";
-import { endpointField } from "../rpc/config-fields.ts";
-import { nameCharactersMax } from "../rpc/limits.ts";
+import { endpointField, nameOf } from "../rpc/config-fields.ts";
 
 /** By default, NATS accepts messages of up to 1 MiB. */
 export const epochRecordBytesMax = 1_000_000;
@@ -26,13 +25,7 @@ const epochMembersMax = 64;
 export const epochKeys = "epoch.*";
 
 const keyForm = /^epoch\.([1-9]\d{0,14})$/;
-const name = z
-  .string()
-  .max(nameCharactersMax)
-  .regex(
-    /^[A-Za-z0-9][A-Za-z0-9._-]*$/,
-    "a name of letters, digits, dots, underscores and hyphens that starts with a letter or digit",
-  );
+const name = nameOf("existing");
 
 const bucketCount = z.int().min(1).max(bucketsMax);
 const layout = z.object({

@@ -1,12 +1,15 @@
 /** Configuration fields that several services share. */
 import { z } from "zod";
+import { type NameUse, nameFault } from "../api/name.ts";
 import { formatPrefix, type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../flow/address.ts";
 import { endpointForms, parseEndpoint } from "./endpoint.ts";
 
 /** A name that is unique in the cluster. File, device and subject names contain it. */
-export const nameField = z
-  .string()
-  .regex(/^[a-z0-9][a-z0-9-]{0,62}$/, "1 to 63 characters of a-z, 0-9 and -, not starting with -");
+export const nameField = nameOf("node");
+
+export function nameOf(use: NameUse) {
+  return z.string().refine((text) => nameFault(text, use) === undefined, { error: nameFault("", use) ?? "" });
+}
 
 /** The address that a server listens on or that clients connect to. */
 export const endpointField = z.string().refine((text) => parseEndpoint(text) !== undefined, { error: endpointForms });

@@ -13,7 +13,6 @@ export const keepaliveTimeoutMs = 5_000;
 /** Length of an error message on the wire. All trailers together are limited to 8 KiB. */
 export const errorMessageCharactersMax = 2_000;
 
-export const nameCharactersMax = 63;
 export const idCharactersMax = 128;
 export const textCharactersMax = 4_096;
 

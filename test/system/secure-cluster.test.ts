@@ -123,13 +123,18 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
     expect(readFileSync(join(at("vm-a"), "agent.yaml"), "utf8")).toBe(before);
   });
 
-  it("accepts a person's name with dots anywhere, and names a NATS server that has not loaded a revocation", async () => {
-    for (const person of ["john.d.", "a..b"]) await done("gw1", "users", "add", person, "--json");
-    expect(await run("gw1", ["users", "revoke", "a..b"])).toMatchObject({ code: 0, stderr: "" });
+  it("refuses a person's name with an empty part, and names a NATS server that has not loaded a revocation", async () => {
+    for (const person of ["john.d.", "a..b"])
+      expect(await run("gw1", ["users", "add", person])).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining('without ".." or a final "."'),
+      });
+    for (const person of ["john.doe", "Alice"]) await done("gw1", "users", "add", person, "--json");
+    expect(await run("gw1", ["users", "revoke", "Alice"])).toMatchObject({ code: 0, stderr: "" });
     const file = join(at("gw1"), "nats.conf");
     const text = readFileSync(file, "utf8");
     writeFileSync(file, `${text}\nno_such_setting: 1\n`);
-    const revoked = await run("gw1", ["users", "revoke", "john.d."]);
+    const revoked = await run("gw1", ["users", "revoke", "john.doe"]);
     const doctor = await run("gw1", ["doctor", "--config", at("gw1")]);
     writeFileSync(file, text);
     for (const said of [revoked.stderr, doctor.stdout]) expect(said).toContain("has not loaded the present members");

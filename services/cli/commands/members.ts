@@ -1,6 +1,7 @@
 /** `baton init`, `baton join`, `baton nodes`, `baton users` and `baton gossip`: who belongs to the cluster. */
 import { readFileSync } from "node:fs";
 import { type Command, Option } from "commander";
+import { nameFault } from "../../../src/api/name.ts";
 import { type NodeRole, nodeRoles, type UserRole, userRoles } from "../../../src/authority/role.ts";
 import { type Prefix, parsePrefix } from "../../../src/flow/address.ts";
 import type { AuthorityClient, Credential } from "../../../src/rpc/client/authority-client.ts";
@@ -317,8 +318,9 @@ async function filesOf(directory: string | undefined): Promise<HostFiles> {
 
 function invited(role: NodeRole, names: string | undefined) {
   return listOf(names ?? "").map((name) => {
-    if (/^[a-z0-9][a-z0-9-]{0,62}$/.test(name)) return { role, name };
-    throw new CommandFailed(exitCodes.wrongUsage, `${name}: expected a name of a-z, 0-9 and -`);
+    const expected = nameFault(name, "node");
+    if (expected === undefined) return { role, name };
+    throw new CommandFailed(exitCodes.wrongUsage, `${name}: expected ${expected}`);
   });
 }
 

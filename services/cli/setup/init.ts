@@ -70,8 +70,12 @@ export async function initialize(request: InitOptions): Promise<Initialized> {
     command: `baton join ${endpoint} ${enrolment.invite({ role, name }, request.tokenLifetimeMs)}`,
   }));
   const authority = { authority: { file: authorityFile, ...natsFiles(files).setting } };
+  const serverPlaces: Partial<Record<NodeRole, string[]>> = {
+    coordinator: [endpoint, hostname()],
+    tracker: [endpoint],
+  };
   for (const { role, name, draft, settings } of plan.services) {
-    const identity = await enrolment.enrol({ role, name });
+    const identity = await enrolment.enrol({ role, name }, serverPlaces[role] ?? []);
     writeService(files, role, { identity, draft, settings, ...(role === "coordinator" && { added: authority }) });
   }
   await writeNats(files, enrolment, plan);

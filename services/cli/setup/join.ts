@@ -129,7 +129,7 @@ async function writeAuthority(files: HostFiles, answer: JoinAnswer, hasNats: boo
   const { tls, setting } = natsFiles(files);
   const server = await issueNatsKeys(
     keys,
-    [...readHostFacts().addresses.map(({ address }) => address), hostname()],
+    [...readHostFacts().addresses.map(({ address }) => address), hostname(), ...(answer.settings?.nats ?? [])],
     nowMs,
   );
   writeFileSync(tls.certificateFile, server.certificate);

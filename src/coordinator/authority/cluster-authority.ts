@@ -12,7 +12,7 @@ import { createKeyPair } from "../../authority/key-pair.ts";
 import type { NatsUser } from "../../authority/nats-permissions.ts";
 import { reloadCheckKey, withReloadCheck } from "../../authority/reload-check.ts";
 import { gossipRoles, isNodeRole, type Role, type Subject } from "../../authority/role.ts";
-import { createToken, formatToken, hashSecret, matchesSecret } from "../../authority/token.ts";
+import { createToken, formatToken, hashSecret, matchesSecret, unusableName } from "../../authority/token.ts";
 import type { KvBucket } from "../../bus/kv.ts";
 import type {
   AdmissionRequest,
@@ -113,8 +113,10 @@ export class ClusterAuthority implements AuthorityApi {
   }
 
   /** Follows the store until the signal aborts. */
-  run(signal: AbortSignal): Promise<void> {
-    return this.#store.run(signal);
+  async run(signal: AbortSignal): Promise<void> {
+    // nats-server does not start with a list of users that it can't read, as version 0.2.0 wrote for some names.
+    if (this.users.length > 0) await this.#apply();
+    await this.#store.run(signal);
   }
 
   async #apply(): Promise<void> {
@@ -142,6 +144,8 @@ export class ClusterAuthority implements AuthorityApi {
     const token = this.#records.get("token", request.token);
     if (token === undefined || !matchesSecret(request.secret, token.secretHash))
       return refused("the token is not known: create one with  baton nodes add NAME --role ROLE");
+    const nameFault = unusableName(token);
+    if (nameFault !== undefined) return refused(nameFault);
     const newToken = `create another one with  baton nodes add ${token.name} --role ${token.role}`;
     const nowMs = this.#nowMs();
     if (token.expiresAtMs <= nowMs) return refused(`the token has expired: ${newToken}`);

@@ -9,6 +9,7 @@ import { type AnonymousAccess, type NatsTls, natsConfiguration } from "../../aut
 import { createNatsKey } from "../../authority/nats-key.ts";
 import { withReloadCheck } from "../../authority/reload-check.ts";
 import { isNodeRole, type Subject } from "../../authority/role.ts";
+import { serverNames } from "../../authority/server-names.ts";
 import { createToken, formatToken, hashSecret } from "../../authority/token.ts";
 import { type AuthorityKeys, nodeLifetimeMs, userLifetimeMs } from "./cluster-authority.ts";
 import { AccessRecords, newGossipKey } from "./records.ts";
@@ -53,11 +54,13 @@ export class Enrolment {
     return this.#records.entries();
   }
 
-  async enrol({ role, name }: Subject): Promise<IdentityContent> {
+  /** `places`: hosts or endpoints at which clients reach the member. */
+  async enrol({ role, name }: Subject, places: readonly string[] = []): Promise<IdentityContent> {
     const { cluster, coordinators, nowMs } = this.#options;
     const { key, publicKey } = createKeyPair();
     const lifetimeMs = isNodeRole(role) ? nodeLifetimeMs : userLifetimeMs;
-    const issued = await issue(this.keys, { subject: { role, name }, publicKey, nowMs, lifetimeMs });
+    const addresses = serverNames(places);
+    const issued = await issue(this.keys, { subject: { role, name }, publicKey, addresses, nowMs, lifetimeMs });
     const nats = role === "gateway" ? undefined : createNatsKey();
     const { certificate, serial, expiresAtMs } = issued;
     const record = { role, name, atMs: nowMs, expiresAtMs, ...(nats && { natsKey: nats.publicKey }) };
@@ -79,7 +82,7 @@ export class Enrolment {
     return formatToken(token);
   }
 
-  /** `addresses`: IP addresses and host names under which clients know the server. */
+  /** `addresses`: hosts, endpoints or URLs under which clients know the server. */
   async natsServer(addresses: readonly string[]): Promise<NatsKeys> {
     return await issueNatsKeys(this.keys, addresses, this.#options.nowMs);
   }
@@ -107,7 +110,7 @@ export async function issueNatsKeys(
     publicKey,
     nowMs,
     lifetimeMs: natsLifetimeMs,
-    addresses: [...addresses, ...loopbackNames],
+    addresses: serverNames([...addresses, ...loopbackNames]),
   };
   return { key, certificate: (await issue(authority, request)).certificate };
 }

@@ -6,7 +6,7 @@ import { X509Certificate } from "node:crypto";
 import { connect, type DetailedPeerCertificate } from "node:tls";
 import { Identity } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
-import { authorityHash, type Token } from "../../authority/token.ts";
+import { authorityHash, type Token, unusableName } from "../../authority/token.ts";
 import { AuthorityServiceClient, type JoinRequest, type JoinResponse } from "../../gen/baton/v1/authority.ts";
 import { ServiceError } from "../../runtime/service-error.ts";
 import { parseEndpoint } from "../endpoint.ts";
@@ -38,6 +38,8 @@ export interface JoinAnswer extends JoinResponse {
 
 /** Throws a ServiceError, or the ServiceError of grpc-js if the coordinator refuses. */
 export async function join(endpoint: string, token: Token, asked: JoinKeys, signal: AbortSignal): Promise<JoinAnswer> {
+  const fault = unusableName(token);
+  if (fault !== undefined) throw new ServiceError(fault);
   const { cluster, authority } = await meetCoordinator(endpoint, token);
   const client = dial(AuthorityServiceClient, endpoint, {}, guestIdentity(cluster, authority));
   try {

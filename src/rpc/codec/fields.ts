@@ -3,9 +3,10 @@
  * {@link decode} converts to a result.
  */
 import { hash } from "node:crypto";
+import { type NameUse, nameFault } from "../../api/name.ts";
 import type { Result } from "../../api/result.ts";
 import { type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../../flow/address.ts";
-import { idCharactersMax, nameCharactersMax, textCharactersMax, troublesMax } from "../limits.ts";
+import { idCharactersMax, textCharactersMax, troublesMax } from "../limits.ts";
 
 /** A field has an invalid value. Callers quote received text with JSON.stringify before they pass it as `found`. */
 export class FieldFault extends Error {
@@ -42,16 +43,10 @@ export function readPrefix(field: string, text: string): Prefix {
   return prefix;
 }
 
-const nameForm = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
-
-/** Name of an instance, gateway, coordinator or tracker. It is safe in file names, subjects and comments of rules. */
-export function readName(field: string, text: string): string {
-  if (text.length > nameCharactersMax || !nameForm.test(text))
-    throw new FieldFault(
-      field,
-      `a name of 1 to ${nameCharactersMax} letters, digits, ".", "_", "-"`,
-      JSON.stringify(text),
-    );
+/** Name of a node or person. It is safe in file names and comments of rules. */
+export function readName(field: string, text: string, use: NameUse = "existing"): string {
+  const expected = nameFault(text, use);
+  if (expected !== undefined) throw new FieldFault(field, expected, JSON.stringify(text));
   return text;
 }
 

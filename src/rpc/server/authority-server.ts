@@ -12,7 +12,6 @@ import {
   type RevokeRequest,
 } from "../../gen/baton/v1/authority.ts";
 import { decode, FieldFault, readCount, readId, readName, readOneOf, readText } from "../codec/fields.ts";
-import { nameField } from "../config-fields.ts";
 import { type CallContext, type OnBug, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 
@@ -178,14 +177,11 @@ function readToken(request: CreateTokenRequest) {
   const lifetimeMs = readCount("lifetime_ms", request.lifetimeMs);
   if (lifetimeMs === 0 || lifetimeMs > lifetimeMsMax)
     throw new FieldFault("lifetime_ms", `1 to ${lifetimeMsMax}`, lifetimeMs);
-  // The node's configuration will contain the name.
-  const name = nameField.safeParse(request.name);
-  if (!name.success) throw new FieldFault("name", name.error.issues[0]?.message ?? "", JSON.stringify(request.name));
-  return { subject: { role, name: name.data }, lifetimeMs };
+  return { subject: { role, name: readName("name", request.name, "node") }, lifetimeMs };
 }
 
 function readUser(request: AddUserRequest) {
-  const subject = { role: readOneOf("role", userRoles, request.role), name: readName("name", request.name) };
+  const subject = { role: readOneOf("role", userRoles, request.role), name: readName("name", request.name, "person") };
   const natsKey = request.natsKey === "" ? undefined : readId("nats_key", request.natsKey);
   return { subject, keys: { publicKey: readPublicKey(request.publicKey), natsKey } };
 }
