@@ -78,6 +78,7 @@ const unmeasured = [
   "secure-cluster",
   "shard-loss",
   "store-keys",
+  "stream-snapshot",
 ].map((name) => `test/system/${name}.test.ts`);
 
 /** Unit tests that take seconds, because they simulate hours, start processes or wait for real timers. */
