@@ -3,8 +3,6 @@
  * in the same way. docs/upgrading.md gives operators the same order.
  */
 import { execFile } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -15,6 +13,7 @@ import type { ServiceKind } from "../../services/lab/plan.ts";
 import { Client, startServer } from "../../services/lab/traffic/driver.ts";
 import type { KindSummary } from "../../services/lab/traffic/protocol.ts";
 import { repositoryRoot } from "../check/files.ts";
+import { type Checkout, unpackCheckout } from "../support/checkout.ts";
 
 const run = promisify(execFile);
 
@@ -48,8 +47,8 @@ class Version {
 }
 
 describe("an upgrade from the released version, and back", () => {
-  const checkout = mkdtempSync(join(tmpdir(), "baton-released-"));
-  const before = new Version(checkout);
+  let checkout: Checkout | undefined;
+  let before: Version;
   const after = new Version(repositoryRoot);
   const resources = new AsyncDisposableStack();
   let lab: OpenLab;
@@ -88,15 +87,8 @@ describe("an upgrade from the released version, and back", () => {
   }
 
   beforeAll(async () => {
-    const archive = join(checkout, "released.tar");
-    await run("git", ["archive", "--output", archive, released], { cwd: repositoryRoot });
-    await run("tar", ["-xf", archive, "-C", checkout]);
-    const install = ["ci", "--omit=dev", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"];
-    await run("npm", install, { cwd: checkout });
-    // The released version looks for Node.js here. Some versions of npm do not create this link.
-    mkdirSync(join(checkout, "node_modules/.bin"), { recursive: true });
-    rmSync(join(checkout, "node_modules/.bin/node"), { force: true });
-    symlinkSync(process.execPath, join(checkout, "node_modules/.bin/node"));
+    checkout = await unpackCheckout(released);
+    before = new Version(checkout.root);
     await removeLab(name, AbortSignal.timeout(minuteMs));
     await before.lab("up", "--instances", "2", "--trackers", "2", "--coordinators", "2", "--gateways", "2");
     lab = openLab(name);
@@ -108,7 +100,7 @@ describe("an upgrade from the released version, and back", () => {
   afterAll(async () => {
     await resources.disposeAsync();
     await removeLab(name, AbortSignal.timeout(minuteMs));
-    rmSync(checkout, { recursive: true, force: true });
+    checkout?.[Symbol.dispose]();
   }, 5 * minuteMs);
 
   it("loses no connection and no remap", { timeout: 20 * minuteMs }, async () => {

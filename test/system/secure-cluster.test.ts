@@ -1,123 +1,60 @@
 /** Three hosts from nothing to a first remap, with the commands of docs/security.md (SPEC A1, A6). */
-import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { spawn } from "node:child_process";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type CommandResult, tryCommand } from "../../services/lab/command.ts";
-import { createLabDirectory, labDirectory, removeLabDirectory } from "../../services/lab/directory.ts";
-import { hostOf, removeLab } from "../../services/lab/lab.ts";
-import { buildNetwork } from "../../services/lab/network.ts";
-import { defaultOptions } from "../../services/lab/options.ts";
-import { planLab } from "../../services/lab/plan.ts";
+import { hostOf } from "../../services/lab/lab.ts";
 import { repositoryRoot } from "../check/files.ts";
-import { killed } from "../support/killed.ts";
+import { type Initialized, TypedCluster, waitMs } from "./secure/typed-cluster.ts";
 
-const name = "baton-t-secure";
-const waitMs = 90_000;
 const revokedMs = 60_000;
 /** Several services start one after another. */
 const suiteMs = 300_000;
 const baton = join(repositoryRoot, "bin/baton");
 
-interface Joined {
-  readonly toStart: readonly string[];
-}
-
-interface Initialized extends Joined {
-  readonly joins: readonly { readonly name: string; readonly command: string }[];
-}
-
 describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
-  const directory = mkdtempSync(join(tmpdir(), "baton-secure-"));
-  const lab = { plan: planLab({ ...defaultOptions, name, instances: 2 }), directory: labDirectory(name) };
-  const services: ChildProcess[] = [];
-  const output: string[] = [];
+  let cluster: TypedCluster;
   let joins: Initialized["joins"] = [];
 
-  const at = (host: string): string => join(directory, host);
-
-  async function run(host: string, args: readonly string[], input?: string): Promise<CommandResult> {
-    const { namespace } = hostOf(lab, host);
-    const endpoint = `BATON_ENDPOINT=unix:${join(at("gw1"), "run/coordinator.sock")}`;
-    const home = `HOME=${directory}`;
-    const pipe = input === undefined ? [] : ["sh", "-c", 'echo "$0" | "$@"', input];
-    const result = await tryCommand(
-      "ip",
-      ["netns", "exec", namespace, ...pipe, "env", endpoint, home, baton, ...args],
-      {
-        timeoutMs: waitMs,
-      },
-    );
-    output.push(result.stderr);
-    return result;
-  }
-
-  /** As a user copies the commands that `init` and `join` print. */
-  function start(host: string, { toStart }: Joined): void {
-    for (const command of toStart) {
-      const [program = "", ...args] = command.split(" ");
-      const inside = ["netns", "exec", hostOf(lab, host).namespace, program === "baton" ? baton : program, ...args];
-      const child = spawn("ip", inside, { stdio: ["ignore", "pipe", "pipe"] });
-      for (const stream of [child.stdout, child.stderr]) stream.on("data", (text: Buffer) => output.push(String(text)));
-      services.push(child);
-    }
-  }
-
-  async function done<T>(host: string, ...args: string[]): Promise<T> {
-    const result = await run(host, args);
-    const what = `${args.slice(0, 2).join(" ")}: ${output.join("").slice(-4_000)}`;
-    expect(result, what).toMatchObject({ code: 0 });
-    return JSON.parse(result.stdout.trim().split("\n").at(-1) ?? "") as T;
-  }
+  const at = (host: string): string => cluster.at(host);
+  const run = (host: string, args: readonly string[]): Promise<CommandResult> => cluster.run(host, args);
+  const done = <T>(host: string, ...args: string[]): Promise<T> => cluster.done<T>(host, args);
 
   beforeAll(async () => {
-    await removeLab(name, AbortSignal.timeout(waitMs));
-    createLabDirectory(lab.directory, lab.plan.options);
-    await buildNetwork(lab.plan, lab.directory);
+    cluster = await TypedCluster.create({ name: "baton-t-secure", controlHosts: 0 });
   });
 
-  afterAll(async () => {
-    for (const service of services) await killed(service);
-    await removeLab(name, AbortSignal.timeout(waitMs));
-    removeLabDirectory(lab.directory);
-    rmSync(directory, { recursive: true, force: true });
-  });
+  afterAll(async () => await cluster[Symbol.asyncDispose]());
 
-  it(
-    "moves an address after init, join, join and addresses add",
-    async () => {
-      const options = [
-        "--gateway",
-        "--address",
-        "10.77.0.1",
-        "--agents",
-        "vm-a,vm-b",
-        "--directory",
-        at("gw1"),
-        "--json",
-      ];
-      const first = await done<Initialized>("gw1", "init", "203.0.113.0/24", ...options);
-      start("gw1", first);
-      joins = first.joins;
-      for (const { name: host, command } of joins) {
-        const [, ...args] = command.split(" ");
-        const enter = () => run(host, [...args, "--directory", at(host), "--json"]);
-        await expect.poll(async () => (await enter()).code, { timeout: waitMs }).toBe(0);
-        start(host, { toStart: [`baton agent --config ${join(at(host), "agent.yaml")}`] });
-      }
-      const add = () => run("gw1", ["addresses", "add", "203.0.113.10", "--instance", "vm-a", "--json"]);
-      await expect.poll(async () => (await add()).code, { timeout: waitMs }).toBe(0);
-      const request = ["203.0.113.10", "--to", "vm-b", "--yes", "--json", "--linger", "200ms", "--wait", "completed"];
-      await expect.poll(async () => (await run("gw1", ["remap", ...request])).code, { timeout: waitMs }).toBe(0);
-    },
-    suiteMs,
-  );
+  it("moves an address after init, join, join and addresses add", async () => {
+    ({ joins } = await cluster.init("gw1", ["--gateway", "--agents", "vm-a,vm-b"]));
+    for (const { name, command } of joins) await cluster.join(name, command);
+    await cluster.eventually("gw1", ["addresses", "add", "203.0.113.10", "--instance", "vm-a"]);
+    await cluster.connect("before", "203.0.113.10");
+    await cluster.eventually("gw1", [
+      "remap",
+      "203.0.113.10",
+      "--to",
+      "vm-b",
+      "--yes",
+      "--linger",
+      "200ms",
+      "--wait",
+      "draining",
+    ]);
+    await cluster.connect("after", "203.0.113.10");
+    await cluster.expectAlive("before", "vm-a");
+    await cluster.expectAlive("after", "vm-b");
+    await cluster.client.close("before");
+    const open = async () => await done<unknown[]>("gw1", "remaps", "--open");
+    await expect.poll(open, { timeout: waitMs }).toEqual([]);
+  });
 
   it("refuses a token that was used, also on standard input, and changes nothing", async () => {
     const before = readFileSync(join(at("vm-a"), "agent.yaml"), "utf8");
     const [, , endpoint = "", token = ""] = joins[0]?.command.split(" ") ?? [];
-    const again = await run("vm-a", ["join", endpoint, "-", "--directory", at("vm-a")], token);
+    const again = await cluster.run("vm-a", ["join", endpoint, "-", "--directory", at("vm-a")], { input: token });
     expect(again).toMatchObject({ code: 3 });
     expect(again.stderr).toContain("the token was used already: create another one with  baton nodes add vm-a");
     expect(readFileSync(join(at("vm-a"), "agent.yaml"), "utf8")).toBe(before);
@@ -129,7 +66,7 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
         code: 2,
         stderr: expect.stringContaining('without ".." or a final "."'),
       });
-    for (const person of ["john.doe", "Alice"]) await done("gw1", "users", "add", person, "--json");
+    for (const person of ["john.doe", "Alice"]) await done("gw1", "users", "add", person);
     expect(await run("gw1", ["users", "revoke", "Alice"])).toMatchObject({ code: 0, stderr: "" });
     const file = join(at("gw1"), "nats.conf");
     const text = readFileSync(file, "utf8");
@@ -149,30 +86,29 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
   });
 
   it("lets a person do what the role allows, from any host", async () => {
-    const identity = await done<object>("gw1", "users", "add", "carol", "--role", "view", "--json");
-    const file = join(directory, "carol.json");
+    const identity = await done<object>("gw1", "users", "add", "carol", "--role", "view");
+    const file = join(cluster.directory, "carol.json");
     writeFileSync(file, JSON.stringify(identity), { mode: 0o600 });
     const asCarol = (...args: string[]) => {
-      const inside = ["netns", "exec", hostOf(lab, "vm-b").namespace, "env", `BATON_IDENTITY=${file}`];
+      const inside = ["netns", "exec", hostOf(cluster.lab, "vm-b").namespace, "env", `BATON_IDENTITY=${file}`];
       return tryCommand("ip", [...inside, baton, ...args], { timeoutMs: waitMs });
     };
     expect(await asCarol("addresses", "--json")).toMatchObject({ code: 0 });
     const refused = await asCarol("addresses", "rm", "203.0.113.10");
     expect(refused).toMatchObject({ code: 3 });
     expect(refused.stderr).toContain("carol has the role view");
-    expect(JSON.stringify(await done("gw1", "addresses", "--json"))).toContain("203.0.113.10");
+    expect(JSON.stringify(await done("gw1", "addresses"))).toContain("203.0.113.10");
   });
 
   it("shows a person the audit with refusals of coordinator and tracker, until she is revoked (A2, A4)", async () => {
     const script = (file: string) => [
       "netns",
       "exec",
-      hostOf(lab, "vm-b").namespace,
+      hostOf(cluster.lab, "vm-b").namespace,
       process.execPath,
       join(import.meta.dirname, "secure", file),
     ];
-    const reader = spawn("ip", [...script("audit.script.ts"), "10.77.0.1:4222", join(directory, "carol.json")]);
-    services.push(reader);
+    const reader = spawn("ip", [...script("audit.script.ts"), "10.77.0.1:4222", join(cluster.directory, "carol.json")]);
     let text = "";
     for (const stream of [reader.stdout, reader.stderr])
       stream.on("data", (piece: Buffer) => {
@@ -184,13 +120,13 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
     expect(plain.stdout).toContain("only members with a certificate");
     for (const entry of [/"refused".*"by":"view carol".*RemoveAddress/, /"refused".*"by":"plain 10.*"tracker":/])
       await expect.poll(() => text, { timeout: revokedMs }).toMatch(entry);
-    await done("gw1", "users", "revoke", "carol", "--json");
+    await done("gw1", "users", "revoke", "carol");
     await expect.poll(() => reader.exitCode, { timeout: revokedMs }).toBe(1);
     expect(text).toMatch(/authorization violation/i);
   });
 
   it("shows no secret in logs, errors, printed configurations, process lists or files that others can read", async () => {
-    const files = readdirSync(directory, { recursive: true, withFileTypes: true })
+    const files = readdirSync(cluster.directory, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map((entry) => join(entry.parentPath, entry.name));
     const secrets = files
@@ -211,13 +147,14 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
       [endpoint, token, token],
     ])
       expect(await run("vm-a", ["join", ...args, "--directory", at("vm-a")])).toMatchObject({ code: 2 });
-    const shown = secrets.filter((secret) => output.join("").includes(secret));
+    const output = [...cluster.logs().values()].join("");
+    const shown = secrets.filter((secret) => output.includes(secret));
     for (const host of ["gw1", "vm-a"] as const) {
       const service = host === "gw1" ? "coordinator" : "agent";
       const { stdout } = await run(host, [service, "--config", join(at(host), `${service}.yaml`), "--print-config"]);
       shown.push(...secrets.filter((secret) => stdout.includes(secret)));
     }
-    for (const { pid } of services.filter(({ exitCode }) => exitCode === null)) {
+    for (const { pid } of cluster.processes()) {
       const line = readFileSync(`/proc/${pid}/cmdline`, "utf8");
       shown.push(...secrets.filter((secret) => line.includes(secret)));
     }
@@ -230,12 +167,11 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
 
   it("keeps a token out of the process list while a host joins", async () => {
     const [, , , token = ""] = joins[0]?.command.split(" ") ?? [];
-    const inside = ["netns", "exec", hostOf(lab, "vm-a").namespace, baton];
+    const inside = ["netns", "exec", hostOf(cluster.lab, "vm-a").namespace, baton];
     // Nobody has this address, so the command waits for a while.
     const joining = spawn("ip", [...inside, "join", "10.77.0.99", token, "--directory", at("vm-c")], {
       stdio: "ignore",
     });
-    services.push(joining);
     await expect
       .poll(() => readFileSync(`/proc/${joining.pid}/cmdline`, "utf8"), { timeout: waitMs })
       .not.toContain(token);
@@ -244,18 +180,17 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
   it(
     "ends the connections of a revoked agent to coordinator and NATS within a minute, and no others (A4)",
     async () => {
-      const before = output.length;
-      await done("gw1", "nodes", "revoke", "vm-a", "--json");
+      const before = cluster.logs();
+      await done("gw1", "nodes", "revoke", "vm-a");
       const connected = async () => {
-        const instances = await done<{ name: string; connected: boolean }[]>("gw1", "instances", "--json");
+        const instances = await done<{ name: string; connected: boolean }[]>("gw1", "instances");
         return instances.find((instance) => instance.name === "vm-a")?.connected;
       };
       await expect.poll(connected, { timeout: revokedMs }).toBe(false);
       const lost = () =>
-        output
-          .slice(before)
-          .join("")
-          .match(/^.*no connection to NATS.*$/gm);
+        [...cluster.logs()].flatMap(
+          ([name, text]) => text.slice(before.get(name)?.length).match(/^.*no connection to NATS.*$/gm) ?? [],
+        );
       await expect.poll(lost, { timeout: revokedMs }).toEqual([expect.stringContaining("vm-a")]);
     },
     suiteMs,
