@@ -65,6 +65,7 @@ const unmeasured = [
   "nats-access",
   "nats-accounts",
   "nats-faults",
+  "nats-versions",
   "operations",
   "packet-decisions",
   "packet-hosts",

@@ -9,6 +9,12 @@ export interface NatsAccess {
   readonly subscribe: readonly string[];
 }
 
+/**
+ * Newer servers put these before the stream in the subjects of flow control and acknowledgements. The permissions for that form
+ * demand more parts than the older form has, so they match no consumer of another stream.
+ */
+const domainAndAccount = "*.*";
+
 /** Reads of JetStream: the state of a stream, its messages, and consumers with the messages that they deliver. */
 function readsOf(stream: string): readonly string[] {
   return [
@@ -22,6 +28,7 @@ function readsOf(stream: string): readonly string[] {
     `$JS.API.CONSUMER.INFO.${stream}.>`,
     `$JS.API.CONSUMER.DELETE.${stream}.>`,
     `$JS.FC.${stream}.>`,
+    `$JS.FC.${domainAndAccount}.${stream}.*.*`,
   ];
 }
 
@@ -35,6 +42,7 @@ function subscriber(role: Role): NatsAccess {
     ...readsOf(stream),
     `$JS.API.CONSUMER.MSG.NEXT.${stream}.>`,
     `$JS.ACK.${stream}.>`,
+    `$JS.ACK.${domainAndAccount}.${stream}.*.*.*.*.*.>`,
   ];
   return {
     publish: [...common, ...[flowStream, "BATON_REMAPS", "BATON_AUDIT", "BATON_CLUSTER"].flatMap(reads)],

@@ -33,6 +33,7 @@ const causes: Readonly<Record<number, string>> = {
   10002: noStorage,
   10023: noStorage,
   10047: noStorage,
+  10026: "the stream has as many consumers as nats-server allows: raise max_consumers of the stream or of its account",
   10005: noReplicas,
   10074: noReplicas,
 };

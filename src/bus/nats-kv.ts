@@ -8,6 +8,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { type JetStreamManager, type KV, KvWatchInclude, type NatsConnection, NatsError } from "nats";
 import { sleep } from "../runtime/retry.ts";
+import { raiseConsumerLimit } from "./consumer-limit.ts";
 import { type Created, type KvBucket, type KvChange, type KvExtent, markersKeptMs, type OnChange } from "./kv.ts";
 import { pulledMessages } from "./kv-pull.ts";
 import { apiCode, apiCodes, translated } from "./nats-fault.ts";
@@ -44,7 +45,9 @@ export class NatsKvBucket implements KvBucket {
   static async open(connection: NatsConnection, replicas: number, name: string = bucketName): Promise<NatsKvBucket> {
     const jetstream = connection.jetstream({ timeout: requestTimeoutMs });
     const opened = jetstream.views.kv(name, { history: 1, replicas });
-    return new NatsKvBucket(await translated("open the key-value bucket", opened), connection, name);
+    const bucket = new NatsKvBucket(await translated("open the key-value bucket", opened), connection, name);
+    await raiseConsumerLimit(connection, bucket.#stream);
+    return bucket;
   }
 
   /**

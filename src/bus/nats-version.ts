@@ -12,6 +12,11 @@ export const replicationVersionMin = "2.11.5";
  */
 const purgeVersionMin = "2.10.27";
 
+/** From this version on, a stream has at most 1,000 consumers unless it names a limit. */
+export function limitsConsumers(version: string): boolean {
+  return isAtLeast(version, "2.15.0");
+}
+
 export function keepsCopiesEqual(version: string): boolean {
   return isAtLeast(version, replicationVersionMin);
 }

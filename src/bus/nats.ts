@@ -38,8 +38,10 @@ import {
   type StreamConfig,
   type StreamRange,
 } from "./bus.ts";
+import { raiseConsumerLimit } from "./consumer-limit.ts";
 import { credentialsOf, tlsOf } from "./nats-credentials.ts";
 import { apiCode, apiCodes, connectFault, plainServers, streamMissing, translated } from "./nats-fault.ts";
+import { NatsRefusals } from "./nats-refusals.ts";
 import "./nats-requests.ts";
 import { StreamGuard, type StreamSighting } from "./stream-guard.ts";
 
@@ -86,6 +88,7 @@ export class NatsBus implements Bus {
   readonly #proof: FlowProof | undefined;
   readonly #servers: string;
   readonly #log: Logger | undefined;
+  readonly #refusals: NatsRefusals;
   #connected = false;
   #checksKeys = false;
   #fault = "connecting";
@@ -95,6 +98,7 @@ export class NatsBus implements Bus {
     this.#proof = identity && new FlowProof(identity);
     this.#servers = plainServers(options.servers);
     this.#log = options.log;
+    this.#refusals = new NatsRefusals(options.log);
     this.#connection = this.#connect(options, identity);
     this.#connection.then(
       (connection) => {
@@ -134,9 +138,9 @@ export class NatsBus implements Bus {
     return this.#connected;
   }
 
-  /** Why there is no connection; undefined if there is one. */
+  /** Why there is no connection, or what the server has just refused; otherwise undefined. */
   get trouble(): string | undefined {
-    return this.#connected ? undefined : `no connection to NATS at ${this.#servers}: ${this.#fault}`;
+    return this.#connected ? this.#refusals.trouble : `no connection to NATS at ${this.#servers}: ${this.#fault}`;
   }
 
   onStatus(listener: (connected: boolean) => void): Disposable {
@@ -165,6 +169,7 @@ export class NatsBus implements Bus {
       const same = { ...wanted, max_bytes };
       if (!(await hasStream(manager, same))) await manager.streams.update(config.name, same);
     });
+    await this.#ask(`configure the stream ${config.name}`, signal, (to) => raiseConsumerLimit(to, config.name));
   }
 
   async streamRange(stream: string, signal: AbortSignal): Promise<StreamRange> {
@@ -229,6 +234,7 @@ export class NatsBus implements Bus {
     using _status = this.onStatus((connected) => {
       if (!connected) lost.abort(new BusError(`the connection was lost while consuming ${options.subject}`));
     });
+    using _refusals = this.#refusals.watch(options.stream, (cause) => lost.abort(new BusError(cause)));
     using _guard =
       options.identity === undefined
         ? undefined
@@ -334,6 +340,7 @@ export class NatsBus implements Bus {
       for await (const status of connection.status()) {
         if (status.type === Events.Disconnect) this.#setConnected(false);
         if (status.type === Events.Reconnect) this.#setConnected(true);
+        if (status.permissionContext !== undefined) this.#refusals.note(status.permissionContext);
       }
     };
     watch().then(

@@ -65,6 +65,7 @@ function natsTable(): readonly string[] {
 function purposeOf(subject: string): string {
   const stream = /BATON_[A-Z]+|KV_baton/.exec(subject)?.[0];
   if (stream === undefined) return subject.startsWith("$JS.") ? "JetStream" : "";
+  if (/^\$JS\.(?:ACK|FC)\./.test(subject)) return `answers to consumers of ${stream}`;
   return /\.(?:STREAM|DIRECT)\./.test(subject) ? `reading ${stream}` : `consumers of ${stream}`;
 }
 

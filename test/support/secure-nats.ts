@@ -11,6 +11,7 @@ import { connectBus, type NatsBus } from "../../src/bus/nats.ts";
 import { credentialsOf } from "../../src/bus/nats-credentials.ts";
 import { Enrolment } from "../../src/coordinator/authority/enrolment.ts";
 import { AccessRecords } from "../../src/coordinator/authority/records.ts";
+import type { Logger } from "../../src/runtime/log.ts";
 import { startNatsServer, type TestNatsServer } from "./nats-server.ts";
 
 /** A gateway has no key for NATS. */
@@ -29,12 +30,13 @@ export interface SecureNats extends AsyncDisposable {
   /** The same connection at every call. */
   connection(role: Role): Promise<NatsConnection>;
   /** The caller disposes of it. */
-  bus(role: Role): NatsBus;
+  bus(role: Role, log?: Logger): NatsBus;
 }
 
 /** `configurationOf`: replaces the configuration that a new cluster gets. */
 export async function startSecureNats(
   configurationOf?: (users: readonly NatsUser[], tls: NatsTls) => string,
+  program?: string,
 ): Promise<SecureNats> {
   const directory = mkdtempSync(join(tmpdir(), "baton-access-"));
   const tls: NatsTls = { certificateFile: join(directory, "nats.pem"), keyFile: join(directory, "nats.key") };
@@ -53,7 +55,8 @@ export async function startSecureNats(
   const records = new AccessRecords();
   for (const [id, text] of Object.entries(enrolment.records)) records.add(id, text);
   const users = records.natsUsers(nowMs);
-  const server = await startNatsServer("127.0.0.1", configurationOf?.(users, tls) ?? enrolment.natsConfiguration(tls));
+  const configuration = configurationOf?.(users, tls) ?? enrolment.natsConfiguration(tls);
+  const server = await startNatsServer("127.0.0.1", configuration, undefined, program);
   const { servers } = server;
   const connections = new Map<Role, Promise<NatsConnection>>();
   return {
@@ -63,7 +66,7 @@ export async function startSecureNats(
       connections.set(role, connection);
       return connection;
     },
-    bus: (role) => connectBus({ servers, name: role, identity: identities.get(role) }),
+    bus: (role, log) => connectBus({ servers, name: role, identity: identities.get(role), ...(log && { log }) }),
     [Symbol.asyncDispose]: async () => {
       for (const connection of connections.values()) await (await connection).close();
       await server[Symbol.asyncDispose]();

@@ -20,6 +20,9 @@ const subjects = [
   "$JS.API.STREAM.DELETE.BATON_FLOWS",
   "$JS.API.STREAM.INFO.KV_baton",
   "$JS.API.STREAM.INFO.KV_baton_access",
+  "$JS.FC._.account.KV_baton_access.consumer.1",
+  "$JS.ACK._.account.KV_baton_access.consumer.1.1.1.1.0",
+  "$JS.ACK.KV_baton_access.consumer.BATON_FLOWS.1.1.1.0",
   "baton.remaps.r1",
   "baton.audit.remap",
   "baton.flows.1",
@@ -60,7 +63,7 @@ describe("NATS in a secure cluster", () => {
 
   const cells = natsRoles.flatMap((role) =>
     attempts.map(([verb, row]) => {
-      const subject = row.replace(/\bNAME\b/, nameOf(role)).replace(/[*>]$/, "any");
+      const subject = row.replace(/\bNAME\b/, nameOf(role)).replace(/[*>]/g, "any");
       const isAllowed = accessOf({ role, name: nameOf(role) })[verb].some((pattern) => covers(pattern, subject));
       return [role, isAllowed ? "may" : "may not", verb, subject] as const;
     }),

@@ -5,6 +5,7 @@
 
 import type { Remap } from "../../api/remap.ts";
 import type { ExistingStream } from "../../bus/bus.ts";
+import { keepConsumerLimits } from "../../bus/consumer-limit.ts";
 import { serveFlowStream } from "../../bus/flow-stream.ts";
 import type { NatsBus } from "../../bus/nats.ts";
 import { Outbox } from "../../bus/outbox.ts";
@@ -83,12 +84,13 @@ export class Publishing {
 
   /** Publishes queued messages, creates the stream that trackers ask for, and runs `others`, until {@link end}. */
   async run(others: readonly { run(signal: AbortSignal): Promise<void> }[]): Promise<void> {
-    const { bus } = this.#options;
+    const { bus, log } = this.#options;
     const { signal } = this.#end;
     try {
       await this.#ensureStreams("set", signal);
       const publishers = [this.#outbox, ...others].map((each) => each.run(signal));
-      await Promise.all([this.#restoreStreams(signal), serveFlowStream(bus, signal), ...publishers]);
+      const keepers = [this.#restoreStreams(signal), keepConsumerLimits(bus, log, signal)];
+      await Promise.all([...keepers, serveFlowStream(bus, signal), ...publishers]);
     } catch (error) {
       if (!isAbort(error, signal)) throw error;
     }
