@@ -2,6 +2,7 @@
 import type { KvBucket } from "../../src/bus/kv.ts";
 import type { NatsBus } from "../../src/bus/nats.ts";
 import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
+import { natsUpgradeAdvice } from "../../src/bus/nats-program.ts";
 import { keepsCopiesEqual, replicationVersionMin } from "../../src/bus/nats-version.ts";
 import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
 import type { Logger } from "../../src/runtime/log.ts";
@@ -48,7 +49,7 @@ export class Store {
     this.#warnedOf = version;
     this.#log.warn(
       { version },
-      `the copies of a replicated store can drift apart with this nats-server: use ${replicationVersionMin} or newer`,
+      `the copies of a replicated store can drift apart with this nats-server: use ${replicationVersionMin} or newer; ${natsUpgradeAdvice}`,
     );
   }
 

@@ -1,5 +1,6 @@
 /** The program behind each kind of service. */
 import { writeFileSync } from "node:fs";
+import { natsProgram } from "../../src/bus/nats-program.ts";
 import { healthPortOf, renderConfig } from "./config-files.ts";
 import { floatingAgent, keepalived, webServer } from "./pair/programs.ts";
 import type { ClusterKind, ServiceKind } from "./plan.ts";
@@ -13,12 +14,17 @@ export const programs: Readonly<Record<ServiceKind, ProgramKind>> = {
   coordinator: ofCluster("coordinator"),
   nats: {
     ...ofCluster("nats"),
-    command: ({ directory }, { name }) => ["nats-server", "--config", directory.config(name)],
+    command: ({ directory }, { name }) => [natsServer(), "--config", directory.config(name)],
   },
   "floating-agent": floatingAgent,
   keepalived,
   web: webServer,
 };
+
+/** The one on the PATH comes first, so that tests run with Debian's. The Debian package brings one that is not on the PATH. */
+function natsServer(): string {
+  return (natsProgram(process.env, []) ?? natsProgram())?.path ?? "nats-server";
+}
 
 function ofCluster(kind: ClusterKind): ProgramKind {
   return {

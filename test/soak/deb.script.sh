@@ -32,7 +32,7 @@ baton config nats --output /etc/baton/nats.conf
 baton config coordinator --public 203.0.113.0/24 --output /etc/baton/coordinator.yaml
 for service in tracker agent; do baton config "$service" --output "/etc/baton/$service.yaml"; done
 mkdir -p /run/baton /var/lib/baton/nats
-nats-server --config /etc/baton/nats.conf >/tmp/nats.log 2>&1 &
+/usr/lib/baton/bin/start-nats-server --config /etc/baton/nats.conf >/tmp/nats.log 2>&1 &
 for service in tracker coordinator agent; do
   baton "$service" --config "/etc/baton/$service.yaml" >"/tmp/$service.log" 2>&1 &
   eval "$service=$!"

@@ -12,7 +12,6 @@ import { type Host, planLab } from "../../services/lab/plan.ts";
 import { retry, run, type Step } from "./step.ts";
 import { Terminal } from "./terminal.ts";
 
-const name = "baton-t-hosts";
 const removeTimeoutMs = 60_000;
 
 interface Files {
@@ -22,7 +21,7 @@ interface Files {
   readonly share: string;
 }
 
-export async function performOnHosts(files: Files, steps: readonly Step[]): Promise<void> {
+export async function performOnHosts(files: Files, steps: readonly Step[], name = "baton-t-hosts"): Promise<void> {
   const remove = async () => void (await removeLab(name, AbortSignal.timeout(removeTimeoutMs)));
   await remove();
   onTestFinished(remove);

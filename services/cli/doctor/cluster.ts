@@ -1,6 +1,7 @@
 /** Checks whether this host can reach coordinators and NATS servers. */
 
 import { connect } from "node:net";
+import { natsUpgradeAdvice } from "../../../src/bus/nats-program.ts";
 import { keepsCopiesEqual, replicationVersionMin } from "../../../src/bus/nats-version.ts";
 import { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { checkHealth } from "../../../src/rpc/client/health-client.ts";
@@ -98,7 +99,7 @@ export function judgeGreeting(server: string, greeting: string): CheckResult {
       name,
       state: "limited",
       found: `${found}, in a cluster: the copies of a replicated store can drift apart`,
-      next: `use nats-server ${replicationVersionMin} or newer on all servers of the cluster`,
+      next: `use nats-server ${replicationVersionMin} or newer on all servers of the cluster: ${natsUpgradeAdvice}`,
     };
   }
   return { name, state: "failed", found: `${found}, without JetStream`, next: enableJetStream };

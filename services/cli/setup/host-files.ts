@@ -222,7 +222,8 @@ export function admitNatsServer(files: HostFiles, keyFile: string): void {
   }
   if (!existsSync(systemdDirectory)) return;
   if (systemctl("cat", "baton-nats")) changeUnit("nats");
-  if (systemctl("cat", "nats-server")) {
+  // systemd deletes the directory when either service stops, so only the one that has the store may name it.
+  if (systemctl("cat", "nats-server") && !systemctl("is-active", "baton-nats")) {
     const directory = join(unitDirectory, "nats-server.service.d");
     mkdirSync(directory, { recursive: true });
     writeFileSync(join(directory, "baton.conf"), "[Service]\nRuntimeDirectory=baton-nats\n");
