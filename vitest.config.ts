@@ -45,6 +45,7 @@ const unmeasured = [
   "bad-surroundings",
   "boot",
   "bus-contract",
+  "channel-ports",
   "control-plane",
   "coordinator",
   "documented-commands",

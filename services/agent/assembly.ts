@@ -87,6 +87,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const boot = randomBytes(16);
   const sshTunnels = openSshTunnels(surroundings, resources);
   const channels = [...kernel.channels(), ...(sshTunnels === undefined ? [] : (["ssh"] as const))];
+  kernel.reservePorts(channels);
   const resets = canReset();
   warnWithoutTunnels(channels, log);
   const listings = resources.use(new HostListings(surroundings.fail));

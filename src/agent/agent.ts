@@ -7,9 +7,11 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { BatonError } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
 import { checkAgentState } from "../dataplane/agent/agent-check.ts";
+import { portOf } from "../dataplane/agent/channel-ports.ts";
 import { beginSettling } from "../dataplane/agent/elements.ts";
 import type { ConntrackUsage } from "../kernel/conntrack/conntrack.ts";
 import type { Removals } from "../kernel/removals.ts";
+import { PortTaken } from "../kernel/sockets/taken-port.ts";
 import { type Fence, type FenceVerdict, judgeFence, withUnknownState } from "../node/fence.ts";
 import type { AgentAddress, AgentState, LinkId } from "../node/state.ts";
 import type { NodeFault, NodeStatus } from "../node/status.ts";
@@ -48,7 +50,7 @@ export interface AgentParts extends OwnConnectionsParts {
   readonly hosting: Pick<Hosting, "report" | "vacate"> | undefined;
   readonly linkProbes: LinkProbes;
   /** Undefined if this host does not support channels of kind `ssh`. */
-  readonly sshTunnels: Pick<SshTunnels, "sync"> | undefined;
+  readonly sshTunnels: Pick<SshTunnels, "sync" | "requirePorts"> | undefined;
   readonly removals: Pick<Removals, "note">;
   readonly health: Pick<HostHealth, "report" | "check">;
   readonly channels: readonly ChannelKind[];
@@ -315,9 +317,10 @@ export class Agent {
     return checkAgentState(state, { addresses, channels }) ?? tableFault;
   }
 
-  #write(state: AgentState, fence: Fence): BatonError | undefined {
+  #write(state: AgentState, fence: Fence): NodeFault | undefined {
     const newlyFollowing = state.addresses.filter((address) => this.#isNewlyFollowing(address));
     try {
+      this.#parts.sshTunnels?.requirePorts(state.links);
       for (const link of this.#nowSettled(state)) this.#parts.kernel.run(beginSettling(link));
       this.#parts.kernel.apply(this.#emptied.spare(state), fence);
       for (const address of newlyFollowing) this.#own.keep(address);
@@ -325,6 +328,7 @@ export class Agent {
       return undefined;
     } catch (error) {
       this.#parts.log.error({ error, generation: fence.generation }, "could not apply the state");
+      if (error instanceof PortTaken) return portFault(state, error);
       return { code: "NODE_FAILED", message: error instanceof Error ? error.message : String(error) };
     }
   }
@@ -357,10 +361,17 @@ export class Agent {
     return address.follows.some((follow) => !before.some((known) => known.link === follow.link));
   }
 
-  #refuse(error: BatonError, fence: Fence): void {
+  #refuse(error: NodeFault, fence: Fence): void {
     this.#parts.log.warn({ ...error, generation: fence.generation, term: fence.term }, "refused the state");
     this.#fault = { ...error, fence };
   }
+}
+
+/** Names an address whose channel needs the port, so that the remaps of other addresses wait and don't abort. */
+function portFault({ links, addresses }: AgentState, { port, message }: PortTaken): NodeFault {
+  const link = links.find((each) => portOf(each) === port);
+  const address = addresses.find((each) => each.private === link?.localPrivate)?.address;
+  return { code: "CHANNEL_UNAVAILABLE", message, ...(address !== undefined && { address }) };
 }
 
 function checkConnectionTable(usage: ConntrackUsage | undefined): BatonError | undefined {

@@ -27,10 +27,12 @@ const cControlNumber = libc.func("int ioctl(int fd, unsigned long request, size_
 const cClose = libc.func("int close(int fd)");
 
 export const addressFamily = { unix: 1, inet: 2, inet6: 10, netlink: 16 } as const;
-export const socketType = { datagram: 2, raw: 3 } as const;
+export const socketType = { stream: 1, datagram: 2, raw: 3 } as const;
 export const messageFlag = { truncate: 0x20, dontWait: 0x40 } as const;
-export const optionLevel = { socket: 1, netlink: 270 } as const;
+export const optionLevel = { socket: 1, ipv6: 41, netlink: 270 } as const;
 export const socketOption = {
+  reuseAddress: 2,
+  ipv6Only: 26,
   receiveBuffer: 8,
   attachFilter: 26,
   receiveTimeout: 20,

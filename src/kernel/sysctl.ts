@@ -52,7 +52,8 @@ export function readSysctl(path: string): string | undefined {
 /** @throws KernelError ENOENT if there is no such setting, EINVAL if the kernel rejects the value */
 export function writeSysctl(path: string, value: string): void {
   try {
-    writeFileSync(locate(path), value);
+    // Without a byte to write, the kernel would not be called.
+    writeFileSync(locate(path), value || "\n");
   } catch (error) {
     throw new KernelError(`set sysctl ${path} to ${value}`, codeOf(error));
   }

@@ -42,8 +42,7 @@ export function observePreparing(state: StateIn<"preparing">, _event: EventOf<"o
   );
   const { preparingMs, trackersMs = Number.POSITIVE_INFINITY } = context.bounds;
   const failure = failureOf(waiting, context, areTrackersAlone(waiting) ? trackersMs : preparingMs);
-  const isUnproven = failure?.code === "CHANNEL_UNPROVEN" || failure?.code === "MTU_TOO_SMALL";
-  const others = isUnproven && faultOf(waiting, view) === undefined ? withNextChannels(waiting, view) : undefined;
+  const others = failure && withNextChannels(waiting, view, failure);
   if (others !== undefined)
     return enter(amend(waiting, { linksUp: false }), { kind: "preparing" }, context, { owners: others });
   if (failure !== undefined) return giveUp(waiting, failure, context);

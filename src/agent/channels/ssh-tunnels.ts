@@ -9,7 +9,9 @@ import { spawn, spawnSync } from "node:child_process";
 import { accessSync, constants, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { sshDeviceNumber, sshPort } from "../../dataplane/nft/names.ts";
+import { familyOf } from "../../flow/address.ts";
 import { tunPath } from "../../kernel/devices/tun.ts";
+import { requireTcpPort } from "../../kernel/sockets/taken-port.ts";
 import type { Link } from "../../node/state.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { loadSshKey, publicKeyLine } from "./ssh-key.ts";
@@ -50,6 +52,14 @@ export class SshTunnels implements Disposable {
   /** 32 bytes in base64. */
   get publicKey(): string {
     return this.#publicKey;
+  }
+
+  /** OpenSSH's server would fail only after the state was reported as applied. @throws PortTaken */
+  requirePorts(links: readonly Link[]): void {
+    for (const { id, kind, ownerEnd, peerEndpoint, peerPrivate } of links) {
+      const isNew = kind === "ssh" && ownerEnd && !linkDirectories(this.#parts).includes(String(id));
+      if (isNew) requireTcpPort(sshPort(id), familyOf(peerEndpoint ?? peerPrivate));
+    }
   }
 
   /** Starts the tunnels of these links, and ends all others. */

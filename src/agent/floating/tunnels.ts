@@ -13,6 +13,7 @@ import { Wireguard, type WireguardKeys, wireguardKeysOf, wireguardType } from ".
 import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
 import { hasNeighbour, replaceNeighbour } from "../../kernel/routing/neighbour.ts";
 import { missingRoutes, type Route, replaceRoute } from "../../kernel/routing/route.ts";
+import { bindingUdpPort } from "../../kernel/sockets/taken-port.ts";
 
 type TunnelWay = Way & { readonly tunnel: Tunnel };
 
@@ -61,13 +62,13 @@ export function keepTunnel(
     missingRoutes(socket, route.table, [route], family).length === 0;
   if (!isComplete) {
     if (found !== undefined && found.kind !== type.kind) deleteDevice(socket, device);
-    ensureTunnel(socket, wanted, type);
+    bindingUdpPort(tunnel.port, () => ensureTunnel(socket, wanted, type));
     ensureHostAddress(socket, device, address);
     if (isEthernet) replaceNeighbour(socket, neighbour);
     replaceRoute(socket, { ...common, table: mainTable, destination: `${tunnel.nextHop}/${family === 4 ? 32 : 128}` });
     replaceRoute(socket, route);
   }
-  if (tunnel.kind === "wireguard") keepKeys(way, keyFile);
+  if (tunnel.kind === "wireguard") bindingUdpPort(tunnel.port, () => keepKeys(way, keyFile));
 }
 
 /** Their routes and neighbours go with them. */

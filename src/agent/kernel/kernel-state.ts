@@ -244,6 +244,11 @@ export class KernelState implements Disposable {
     return ["direct", ...supportedTunnels(this.#routes)];
   }
 
+  /** Keeps the kernel from giving the ports of these kinds of channels to other programs' outgoing sockets. */
+  reservePorts(kinds: readonly ChannelKind[]): void {
+    this.#routing.reservePorts(kinds);
+  }
+
   /**
    * Starts connection tracking if baton has no table yet. Existing rules, including those of the boot gate, stay
    * unchanged.

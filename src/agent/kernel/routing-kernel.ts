@@ -1,6 +1,7 @@
 /** Applies the routing that src/dataplane/agent/routing.ts has computed to the kernel. */
 
-import { type ChannelDevice, isLinkTable, type Routing, vxlanPort } from "../../dataplane/agent/routing.ts";
+import { vxlanPort } from "../../dataplane/agent/channel-ports.ts";
+import { type ChannelDevice, isLinkTable, type Routing } from "../../dataplane/agent/routing.ts";
 import { isFloatingTable } from "../../dataplane/floating/layout.ts";
 import { isChannelDevice } from "../../dataplane/nft/names.ts";
 import { addressFamilies, type IpAddress, ipAddressFromBytes } from "../../flow/address.ts";
@@ -18,6 +19,7 @@ import { hasNeighbour, replaceNeighbour } from "../../kernel/routing/neighbour.t
 import { missingRoutes, reconcileRoutes, replaceRoute } from "../../kernel/routing/route.ts";
 import { batonProtocol } from "../../kernel/routing/rtnetlink.ts";
 import { addRule, listAllRules, listRules, missingRules, reconcileRules } from "../../kernel/routing/rule.ts";
+import { bindingUdpPort } from "../../kernel/sockets/taken-port.ts";
 
 /** Sockets of this process. */
 export interface RoutingSockets {
@@ -33,8 +35,11 @@ export function addRouting({ routes: socket, wireguard }: RoutingSockets, routin
     if (links.some(({ name, kind }) => name === device.name && isTunnelKind(kind) && kind !== typeOf(device).kind))
       deleteDevice(socket, device.name);
     if (device.kind === "tun") ensureTun(socket, device);
-    else ensureTunnel(socket, device, typeOf(device));
-    if (device.kind === "wireguard") wireguard.configure(peerOf(device));
+    else
+      bindingUdpPort("port" in device ? device.port : 0, () => {
+        ensureTunnel(socket, device, typeOf(device));
+        if (device.kind === "wireguard") wireguard.configure(peerOf(device));
+      });
     ensureHostAddress(socket, device.name, device.address);
   }
   for (const neighbour of routing.neighbours) replaceNeighbour(socket, neighbour);

@@ -1,5 +1,7 @@
 /** Keeps the devices, routes, routing rules and sysctls of the applied state in this host's kernel. */
 
+import type { ChannelKind } from "../../api/policy.ts";
+import { reservedPortsPath, withChannelPorts } from "../../dataplane/agent/channel-ports.ts";
 import { type Routing, renderRouting } from "../../dataplane/agent/routing.ts";
 import type { MarkLayout } from "../../dataplane/nft/mark.ts";
 import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
@@ -22,17 +24,25 @@ export interface RoutingStateParts {
 }
 
 /** Without this setting, connections that were opened while no agent was listening would never cause an event. */
-const alwaysSysctls: readonly Sysctl[] = [{ path: "net/netfilter/nf_conntrack_events", value: "1" }];
+const connectionEvents: Sysctl = { path: "net/netfilter/nf_conntrack_events", value: "1" };
 
 export class RoutingState implements Disposable {
   readonly #parts: RoutingStateParts;
   readonly #events = new RoutingEvents();
   #written: Routing | undefined;
+  /** The kinds of channels whose ports are reserved. */
+  #reserving: readonly ChannelKind[] = [];
   /** The host's network as it was when the written routing was last known to be complete. */
   #completeIn: NetworkListing | undefined;
 
   constructor(parts: RoutingStateParts) {
     this.#parts = parts;
+  }
+
+  /** From now on the kernel gives the ports of these kinds only to a socket that names one. @throws KernelError */
+  reservePorts(kinds: readonly ChannelKind[]): void {
+    this.#reserving = kinds;
+    this.#parts.sysctls.add(this.#standingSysctls());
   }
 
   /** @throws RangeError if the host lacks what the state needs */
@@ -56,9 +66,9 @@ export class RoutingState implements Disposable {
     }
     this.#completeIn = undefined;
     addRouting(sockets, routing);
-    sysctls.add([...alwaysSysctls, ...routing.sysctls.filter(({ path }) => !path.endsWith("forwarding"))]);
+    sysctls.add([...this.#standingSysctls(), ...routing.sysctls.filter(({ path }) => !path.endsWith("forwarding"))]);
     writeRules();
-    sysctls.apply([...alwaysSysctls, ...routing.sysctls]);
+    sysctls.apply([...this.#standingSysctls(), ...routing.sysctls]);
     removeRouting(sockets.routes, routing);
     this.#written = routing;
     this.#completeIn = network.current();
@@ -79,7 +89,7 @@ export class RoutingState implements Disposable {
     if (depth === "everything") this.#parts.network.forget();
     if (depth === "notified" && !disturbed) return [];
     const missing = state !== undefined && (disturbed || depth === "everything") ? this.#missing(state) : [];
-    const sysctls = [...alwaysSysctls, ...(this.#written?.sysctls ?? [])];
+    const sysctls = [...this.#standingSysctls(), ...(this.#written?.sysctls ?? [])];
     const changed = sysctls.filter(({ path, value }) => readSysctl(path) !== value);
     return [...missing, ...changed.map(({ path }) => `sysctl ${path}`)];
   }
@@ -87,7 +97,7 @@ export class RoutingState implements Disposable {
   /** Without a state, only sets the sysctls that an agent always needs. @throws KernelError, RangeError */
   restore(state: AgentState | undefined): void {
     this.#completeIn = undefined;
-    if (state === undefined) this.#parts.sysctls.add(alwaysSysctls);
+    if (state === undefined) this.#parts.sysctls.add(this.#standingSysctls());
     else this.apply(this.render(state), () => undefined);
   }
 
@@ -116,6 +126,13 @@ export class RoutingState implements Disposable {
     const missing = missingRouting(this.#parts.sockets, routing);
     this.#completeIn = missing.length === 0 ? network : undefined;
     return missing;
+  }
+
+  /** Those that an agent needs with every state. The ports that others have reserved stay reserved. */
+  #standingSysctls(): readonly Sysctl[] {
+    const reserved = this.#reserving.length === 0 ? undefined : readSysctl(reservedPortsPath);
+    if (reserved === undefined) return [connectionEvents];
+    return [connectionEvents, { path: reservedPortsPath, value: withChannelPorts(reserved, this.#reserving) }];
   }
 
   #isWritten(routing: Routing): boolean {

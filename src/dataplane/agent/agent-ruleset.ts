@@ -27,6 +27,7 @@ import {
 import { stayingEgress } from "../nft/port-rules.ts";
 import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
+import { vxlanPort } from "./channel-ports.ts";
 import { answersToOwners, decisionChains, fromOwner, ownPorts, returnSources, toOwner } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
@@ -41,7 +42,6 @@ import {
   translatedOpens,
 } from "./owner-rules.ts";
 import { relayOthers } from "./relay-rules.ts";
-import { vxlanPort } from "./routing.ts";
 import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
 import {
   answerAsAsked,

@@ -22,10 +22,7 @@ import { type AgentState, type Link, type LinkId, linkIdMax } from "../../node/s
 import { type ForwardingHost, type GuardedDevices, ipv6Forwarding, type Sysctl } from "../nft/ipv6-forwarding.ts";
 import { type MarkLayout, packetMark, type packetRoles } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
-
-export const vxlanPort = 47_890;
-/** A link's UDP port is this number plus its id. */
-export const wireguardPortBase = 48_000;
+import { vxlanPort, wireguardPort } from "./channel-ports.ts";
 
 const tableBase = 7_000;
 /** Preference of baton's rules: after the look-up of local addresses, before all other rules. */
@@ -162,7 +159,7 @@ function channelDevice(link: Link): ChannelDevice | undefined {
       return {
         ...common,
         kind: "wireguard",
-        port: wireguardPortBase + link.id,
+        port: wireguardPort(link.id),
         publicKey: link.peerKey ?? "",
         endpoint: link.peerEndpoint ?? link.peerPrivate,
         mtu: link.mtu,

@@ -3,14 +3,14 @@
 import type { ChannelKind } from "../../api/policy.ts";
 import { familyOf } from "../../flow/address.ts";
 import type { Link } from "../../node/state.ts";
-import { vxlanPort, wireguardPortBase } from "../agent/routing.ts";
+import { vxlanPort, wireguardPort } from "../agent/channel-ports.ts";
 
 /** A direct channel has no packets of its own. OpenSSH's connection reports its failures itself. */
 const outerPackets: Readonly<Record<ChannelKind, (link: Link) => string | undefined>> = {
   direct: () => undefined,
   ssh: () => undefined,
   vxlan: () => `-p udp --dport ${vxlanPort}`,
-  wireguard: ({ id }) => `-p udp --dport ${wireguardPortBase + id}`,
+  wireguard: ({ id }) => `-p udp --dport ${wireguardPort(id)}`,
   gre: () => "-p 47",
   ipip: (link) => (isOverIpv6(link) ? "-p 41" : "-p 4"),
 };
