@@ -26,8 +26,8 @@ export function guardHosted(scope: RuleScope): string[] {
 }
 
 /**
- * One chain for both families, because a server listens in both. It drops only SYNs: the ports lie in the kernel's range
- * for outgoing connections.
+ * One chain for both families, because a server listens in both. It drops only SYNs: an outgoing connection from before
+ * the agent's start may have the port.
  */
 export function guardSshServers(links: readonly Link[]): Chain[] {
   const rules = links
