@@ -46,6 +46,7 @@ const unmeasured = [
   "boot",
   "bus-contract",
   "channel-ports",
+  "control-hosts",
   "control-plane",
   "coordinator",
   "documented-commands",

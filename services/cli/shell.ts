@@ -55,7 +55,7 @@ export async function withAuthority(
   return await body(authority);
 }
 
-async function usableEndpoints(shell: Shell, options: CommonOptions): Promise<readonly string[]> {
+export async function usableEndpoints(shell: Shell, options: CommonOptions): Promise<readonly string[]> {
   const { endpointForms, parseEndpoint } = await import("../../src/rpc/endpoint.ts");
   const own = await adoptOwnIdentity(shell.env);
   const named = endpointTexts(shell, options);

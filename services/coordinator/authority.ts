@@ -6,11 +6,10 @@ import { dirname, join } from "node:path";
 import { z } from "zod";
 import { readSecretFile, writeSecretFile } from "../../src/authority/identity.ts";
 import { ownIdentity } from "../../src/authority/own-identity.ts";
-import type { NatsBus } from "../../src/bus/nats.ts";
 import { serversRefusing } from "../../src/bus/nats-admission.ts";
 import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { isInStoreAccount } from "../../src/bus/store-account.ts";
-import type { Membership } from "../../src/cluster/membership.ts";
+import { type ControlPlan, natsEndpoints, storeHosts } from "../../src/control/plan.ts";
 import { accessBucketName } from "../../src/coordinator/authority/access-store.ts";
 import { type AuthorityKeys, ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
 import { NatsUsersFile } from "../../src/coordinator/authority/nats-users-file.ts";
@@ -20,16 +19,13 @@ import type { ClusterSettings } from "../../src/rpc/server/authority-server.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { ServiceError } from "../../src/runtime/service-error.ts";
+import { type Control, type ControlParts, openControl } from "./control.ts";
 
 export type Audit = (action: string, entry: Readonly<Record<string, string>>) => void;
 
-export interface AuthorityParts {
-  readonly config: CoordinatorConfig;
-  readonly bus: NatsBus;
-  readonly membership: Membership;
-  readonly endpoint: string;
-  readonly audit: Audit;
-  readonly log: Logger;
+export interface OpenAuthority {
+  readonly authority: ClusterAuthority;
+  readonly control: Control;
 }
 
 const keysSchema = z.strictObject({
@@ -40,7 +36,7 @@ const keysSchema = z.strictObject({
 });
 
 /** Undefined: this coordinator is no authority. Throws a ServiceError if the authority's file can't be used. */
-export async function openAuthority(parts: AuthorityParts): Promise<ClusterAuthority | undefined> {
+export async function openAuthority(parts: ControlParts): Promise<OpenAuthority | undefined> {
   const { config, bus, audit, log } = parts;
   const { authority: section } = config;
   if (section === undefined) return undefined;
@@ -52,28 +48,37 @@ export async function openAuthority(parts: AuthorityParts): Promise<ClusterAutho
   const keys = readKeys(section.file);
   const recordsFile = `${section.file}.records`;
   const natsUsers = section.natsUsersFile === undefined ? undefined : natsUsersOf(section, log);
-  const authority = new ClusterAuthority({
+  const authority: ClusterAuthority = new ClusterAuthority({
     keys,
     known: readRecords(recordsFile),
     onRecords: (records) => writeSecretFile(recordsFile, `${JSON.stringify(records)}\n`),
     onNatsUsers: async (users, trust, plainAtFirst) => {
-      natsUsers?.write(users, trust, plainAtFirst);
+      natsUsers?.write(users, trust, plainAtFirst, control.keeper?.admission());
       // Revocations apply at once, so that a revoked administrator can't add another one.
       identity.replace({ trust: { ...identity.trust, revoked: trust.revoked } });
     },
     natsChecksKeys: (signal) => bus.checksKeys(signal),
-    natsRefusing: async (seed) =>
-      natsUsers === undefined ? [] : await serversRefusing(seed, config.nats.servers, identity),
+    natsRefusing: async (seed) => {
+      const { plan } = authority.plans;
+      if (plan === undefined)
+        return natsUsers === undefined ? [] : await serversRefusing(seed, config.nats.servers, identity);
+      return await serversRefusing(
+        seed,
+        storeHosts(plan).map(({ endpoints }) => endpoints.nats),
+        identity,
+      );
+    },
     natsHasAccounts: () => isInStoreAccount(bus),
     openBucket: async (signal) =>
       await NatsKvBucket.open(await bus.connection(signal), config.store.replicas, accessBucketName),
-    settings: () => settingsOf(parts),
+    settings: () => settingsOf(parts, authority.plans.plan),
     audit,
     clock: systemClock,
     log,
   });
+  const control = openControl(parts, authority, identity);
   await authority.renewExpired(identity);
-  return authority;
+  return { authority, control };
 }
 
 function natsUsersOf(
@@ -123,17 +128,22 @@ function readOrNothing(file: string): string | undefined {
   }
 }
 
-function settingsOf({ config, membership, endpoint }: AuthorityParts): ClusterSettings {
-  const others = membership
-    .members()
-    .filter(({ roles, state }) => roles.includes("coordinator") && state === "alive")
-    .flatMap(({ services }) => services["grpc"] ?? []);
-  const { gossip } = config;
+/** With a plan, the control hosts replace what the configuration names. */
+function settingsOf({ config, membership, endpoint }: ControlParts, plan: ControlPlan | undefined): ClusterSettings {
+  const alive = (role: "coordinator" | "tracker"): readonly string[] =>
+    membership
+      .members()
+      .filter(({ roles, state }) => roles.includes(role) && !roles.includes("agent") && state === "alive")
+      .flatMap(({ services }) => services["grpc"] ?? []);
+  const hosts = plan?.hosts.map(({ endpoints }) => endpoints) ?? [];
+  const trackers = [...new Set([...hosts.flatMap(({ tracker }) => tracker ?? []), ...alive("tracker")])];
   return {
-    coordinators: [...new Set([endpoint, ...others])],
-    trackers: config.trackers,
-    nats: config.nats.servers,
-    seeds: [...new Set([membership.self.gossip, ...gossip.seeds])],
+    coordinators: [...new Set([endpoint, ...hosts.map(({ coordinator }) => coordinator), ...alive("coordinator")])],
+    trackers: plan === undefined || trackers.length === 0 ? config.trackers : trackers,
+    nats: plan === undefined ? config.nats.servers : natsEndpoints(plan),
+    seeds: [
+      ...new Set([membership.self.gossip, ...(plan ? hosts.flatMap(({ seeds }) => seeds) : config.gossip.seeds)]),
+    ],
     fabric: config.fabric.map(formatPrefix),
     publicPrefixes: config.publicPrefixes.map(formatPrefix),
     shards: config.shards,

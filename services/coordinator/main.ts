@@ -19,6 +19,7 @@ import { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
 import { TrackerPeers } from "../../src/rpc/client/tracker-peers.ts";
 import { refusedCalls } from "../../src/rpc/server/access.ts";
 import { authorityService } from "../../src/rpc/server/authority-server.ts";
+import { controlService } from "../../src/rpc/server/control-server.ts";
 import { coordinatorFlowService } from "../../src/rpc/server/coordinator-flows.ts";
 import { coordinatorServices } from "../../src/rpc/server/coordinator-server.ts";
 import { LeaderProxy } from "../../src/rpc/server/leader-proxy.ts";
@@ -67,14 +68,7 @@ export async function run(options: RunOptions): Promise<number> {
 async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal): Promise<void> {
   adoptIdentity({ file: config.identity, listen: config.listen, log });
   await using bus = connectBus({ servers: config.nats.servers, name: `coordinator ${config.name}`, log });
-  await using renewal = new LeaseThread({
-    bus: { servers: config.nats.servers, name: `lease of ${config.name}` },
-    identityFile: config.identity,
-    intervalMs: config.leaseMs * renewShare,
-    validMs: config.leaseMs * stopShare,
-    onError: (error) =>
-      log.error({ error }, "the thread that renews the lease has failed; this coordinator can't lead"),
-  });
+  await using renewal = leaseThread(config, log);
   const endpoint = config.advertise ?? config.listen[0] ?? "";
   using trackers = new TrackerClient(config.trackers, [endpoint]);
   using peers = new TrackerPeers();
@@ -108,7 +102,9 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const audit: Audit = (action, entry) => publishing.feed.audit({ action, entry, atMs: clock.nowMs() });
   const trackerEndpoints = config.trackers;
   const calls = new ClusterCalls({ coordinator, epochs, peers, trackerEndpoints, bus, membership, audit, clock });
-  const authority = await openAuthority({ config, bus, membership, endpoint, audit, log });
+  const hasLeader = (): boolean => coordinator.settled;
+  const { authority, control } =
+    (await openAuthority({ config, bus, membership, endpoint, hasLeader, audit, log })) ?? {};
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
   const ready = (): string[] => reasonsNotReady(store, coordinator);
   await using _server = await serveGrpc({
@@ -118,6 +114,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
       ...coordinatorServices(calls.api(), onBug).map((service) => proxy.wrap(service)),
       coordinatorFlowService({ trackers, assignment: () => calls.assignment(), onBug }),
       ...(authority === undefined ? [] : [authorityService(authority, onBug)]),
+      ...(control === undefined ? [] : [controlService(control.hosts, onBug)]),
     ],
     onRefused: refusedCalls(audit, log),
     signal,
@@ -131,6 +128,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const following = [
     epochs.run(signal),
     authority?.run(signal),
+    control?.keeper?.run(signal),
     keepIdentity({ log, known: () => [endpoint] }, signal),
   ];
   const placing = place({ config, coordinator, calls, epochs, membership, peers, bus, metrics, log }, signal);
@@ -139,6 +137,17 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   await published;
   await Promise.all(following);
   await placing;
+}
+
+function leaseThread(config: CoordinatorConfig, log: Logger): LeaseThread {
+  return new LeaseThread({
+    bus: { servers: config.nats.servers, name: `lease of ${config.name}` },
+    identityFile: config.identity,
+    intervalMs: config.leaseMs * renewShare,
+    validMs: config.leaseMs * stopShare,
+    onError: (error) =>
+      log.error({ error }, "the thread that renews the lease has failed; this coordinator can't lead"),
+  });
 }
 
 interface PlaceParts {

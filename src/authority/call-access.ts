@@ -65,6 +65,11 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.AuthorityService/Revoke": administrators,
   "baton.v1.AuthorityService/RotateGossipKey": administrators,
   "baton.v1.AuthorityService/RequireCertificates": administrators,
+  "baton.v1.ControlService/InviteControlHost": administrators,
+  "baton.v1.ControlService/RemoveControlHost": administrators,
+  "baton.v1.ControlService/ListControlHosts": people,
+  "baton.v1.ControlService/EnrolControlHost": ["coordinator"],
+  "baton.v1.ControlService/GetControlPlan": ["coordinator"],
   "grpc.health.v1.Health/Check": callerRoles,
   "grpc.health.v1.Health/Watch": callerRoles,
   "grpc.reflection.v1.ServerReflection/ServerReflectionInfo": members,
@@ -76,6 +81,11 @@ export function mayServe(role: Role, service: string): boolean {
   if (service.startsWith("grpc.")) return role === "coordinator" || role === "tracker" || role === "agent";
   if (service === "baton.v1.TrackerService") return role === "coordinator" || role === "tracker" || role === "agent";
   return role === "coordinator";
+}
+
+/** Whether a service, or one of its calls, needs TLS even while the cluster accepts connections without. */
+export function needsTls(name: string): boolean {
+  return /^baton\.v1\.(?:Authority|Control)Service\b/.test(name);
 }
 
 /** Who makes a call. */
@@ -96,7 +106,7 @@ export function refusalOf(caller: Caller, call: string, plainAccepted: boolean):
       return undefined;
     case "plain":
       if (!plainAccepted) return `this cluster accepts only members with a certificate: ${howToJoin}`;
-      return call.startsWith("baton.v1.AuthorityService/") ? `${call} needs TLS: ${howToJoin}` : undefined;
+      return needsTls(call) ? `${call} needs TLS: ${howToJoin}` : undefined;
     case "invalid":
       return caller.reason;
     case "guest":

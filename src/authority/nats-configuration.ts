@@ -21,11 +21,13 @@ const userForm = /^U[A-Z2-7]{55}$/;
 /**
  * A server that accepts clients without a key keeps all users in the global account, because the streams of a cluster that
  * began without certificates are there. That account can't export anything. Any other server gets separate accounts.
+ * `systemKeys`: of those who may change a cluster of servers.
  */
 export function natsConfiguration(
   users: readonly NatsUser[],
   anonymous: AnonymousAccess,
   tls: NatsTls | undefined,
+  systemKeys: readonly string[] = [],
 ): string {
   const valid = users.filter(({ natsKey }) => userForm.test(natsKey));
   return [
@@ -33,12 +35,12 @@ export function natsConfiguration(
     ...(tls === undefined
       ? []
       : [`tls { cert_file: "${tls.certificateFile}", key_file: "${tls.keyFile}", timeout: 5 }`]),
-    ...(anonymous === "refused" ? separateAccounts(valid) : globalAccount(valid, anonymous)),
+    ...(anonymous === "refused" ? separateAccounts(valid, systemKeys) : globalAccount(valid, anonymous)),
     "",
   ].join("\n");
 }
 
-function separateAccounts(users: readonly NatsUser[]): readonly string[] {
+function separateAccounts(users: readonly NatsUser[], systemKeys: readonly string[]): readonly string[] {
   const accounts = natsAccounts.flatMap(({ name, exports, imports }) =>
     section(name, [
       ...(name === storeAccount ? ["jetstream: enabled"] : []),
@@ -47,7 +49,9 @@ function separateAccounts(users: readonly NatsUser[]): readonly string[] {
       ...list("users", users.filter(({ role }) => accountOf(role) === name).flatMap(userLines)),
     ]),
   );
-  return section("accounts", accounts);
+  const systemUsers = systemKeys.filter((key) => userForm.test(key)).map((key) => `{ nkey: ${key} }`);
+  const system = systemUsers.length === 0 ? [] : section("$SYS", list("users", systemUsers));
+  return section("accounts", [...accounts, ...system]);
 }
 
 function globalAccount(users: readonly NatsUser[], anonymous: "everything" | "nothing"): readonly string[] {

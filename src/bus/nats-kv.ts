@@ -13,6 +13,7 @@ import { type Created, type KvBucket, type KvChange, type KvExtent, markersKeptM
 import { pulledMessages } from "./kv-pull.ts";
 import { apiCode, apiCodes, translated } from "./nats-fault.ts";
 import { safeRemoval } from "./nats-version.ts";
+import { raiseReplicas, replicasAt } from "./stream-copies.ts";
 
 const bucketName = "baton";
 /** Only the marker of a removed key has this header. */
@@ -41,11 +42,13 @@ export class NatsKvBucket implements KvBucket {
     this.#name = name;
   }
 
-  /** Creates the bucket if it does not exist. Throws BusError. */
+  /** Creates the bucket if it does not exist, and gives it at least this many replicas. Throws BusError. */
   static async open(connection: NatsConnection, replicas: number, name: string = bucketName): Promise<NatsKvBucket> {
     const jetstream = connection.jetstream({ timeout: requestTimeoutMs });
-    const opened = jetstream.views.kv(name, { history: 1, replicas });
+    const copies = replicasAt(connection, replicas);
+    const opened = jetstream.views.kv(name, { history: 1, replicas: copies });
     const bucket = new NatsKvBucket(await translated("open the key-value bucket", opened), connection, name);
+    await raiseReplicas(connection, bucket.#stream, copies);
     await raiseConsumerLimit(connection, bucket.#stream);
     return bucket;
   }
@@ -54,16 +57,16 @@ export class NatsKvBucket implements KvBucket {
    * Opens an existing bucket, for processes that don't decide its number of replicas. Throws BusError, also if the bucket
    * does not exist.
    */
-  static async bind(connection: NatsConnection): Promise<NatsKvBucket> {
+  static async bind(connection: NatsConnection, name: string = bucketName): Promise<NatsKvBucket> {
     const jetstream = connection.jetstream({ timeout: requestTimeoutMs });
     const bound = async (): Promise<KV> => {
-      const kv = await jetstream.views.kv(bucketName, { bindOnly: true });
+      const kv = await jetstream.views.kv(name, { bindOnly: true });
       // The client does not notice a missing bucket when it binds.
       await kv.status();
       return kv;
     };
     const kv = await translated("find the key-value bucket that coordinators create", bound());
-    return new NatsKvBucket(kv, connection, bucketName);
+    return new NatsKvBucket(kv, connection, name);
   }
 
   /** After a lost answer it reads the key to find out whether the create succeeded. */

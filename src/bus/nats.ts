@@ -43,6 +43,7 @@ import { credentialsOf, tlsOf } from "./nats-credentials.ts";
 import { apiCode, apiCodes, connectFault, plainServers, streamMissing, translated } from "./nats-fault.ts";
 import { NatsRefusals } from "./nats-refusals.ts";
 import "./nats-requests.ts";
+import { replicasAt } from "./stream-copies.ts";
 import { StreamGuard, type StreamSighting } from "./stream-guard.ts";
 
 export interface BusTls {
@@ -149,7 +150,7 @@ export class NatsBus implements Bus {
   }
 
   async ensureStream(config: StreamConfig, signal: AbortSignal, existing: ExistingStream = "set"): Promise<void> {
-    const wanted = {
+    const limits = {
       name: config.name,
       subjects: [...config.subjects],
       retention: RetentionPolicy.Limits,
@@ -159,9 +160,9 @@ export class NatsBus implements Bus {
       max_bytes: config.maxBytes,
       // JetStream accepts no window that is longer than the age of the oldest message.
       duplicate_window: nanos(Math.min(config.duplicateWindowMs, config.maxAgeMs)),
-      num_replicas: config.replicas,
     };
     await this.#ask(`create the stream ${config.name}`, signal, async (connection) => {
+      const wanted = { ...limits, num_replicas: replicasAt(connection, config.replicas) };
       const manager = await connection.jetstreamManager({ timeout: requestTimeoutMs });
       if ((await hasStream(manager, wanted)) || existing === "keep") return;
       if (config.keepsMaxBytes !== true) return void (await manager.streams.update(config.name, wanted));

@@ -39,6 +39,7 @@ export const folderOrder = [
   "src/cluster",
   "src/client",
   "src/events",
+  "src/control",
   "src/coordinator",
   "src/agent",
   "src/gateway",

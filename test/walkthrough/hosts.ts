@@ -25,7 +25,7 @@ export async function performOnHosts(files: Files, steps: readonly Step[], name 
   const remove = async () => void (await removeLab(name, AbortSignal.timeout(removeTimeoutMs)));
   await remove();
   onTestFinished(remove);
-  const plan = planLab({ ...defaultOptions, name });
+  const plan = planLab({ ...defaultOptions, name, coordinators: 3 });
   createLabDirectory(labDirectory(name), plan.options);
   await buildNetwork(plan, labDirectory(name));
 

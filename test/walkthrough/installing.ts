@@ -137,8 +137,44 @@ const secure: readonly Step[] = [
   ...firstAddress("gw1"),
 ];
 
+const joinAs = (printed: string): Step[] => [
+  install,
+  run(`read -r coordinator token < <(grep -oP 'baton join \\K.*' ${printed})`),
+];
+
+const highlyAvailable: readonly Step[] = [
+  ...on(
+    "coordinator1",
+    install,
+    run("hostname c1"),
+    { ...run("baton init 203.0.113.0/24 --gateways gw1 --agents vm-a,vm-b"), savedAs: "first" },
+    retry("baton addresses"),
+    { ...run("baton nodes add c2 --role control", /^baton join /), savedAs: "for-c2" },
+    { ...run("baton nodes add c3 --role control", /^baton join /), savedAs: "for-c3" },
+  ),
+  ...on("gw1", run("ip route replace default via 198.51.100.2")),
+  ...["gw1", "vm-a"].flatMap((host) =>
+    on(host, ...joinAs(`<(grep -F .${host}. first)`), run("baton join $coordinator $token")),
+  ),
+  ...on("coordinator1", retry("baton addresses add 203.0.113.10 --instance vm-a")),
+  ...on("coordinator2", ...joinAs("for-c2"), run("baton join $coordinator $token", /one copy, on c1/)),
+  ...on("coordinator3", ...joinAs("for-c3"), run("baton join $coordinator $token", /three copies/)),
+  ...on("coordinator1", run("ip link set eth0 down && systemctl stop baton-coordinator baton-tracker baton-nats")),
+  ...on("coordinator2", { ...retry("baton nodes add vm-b --role agent"), savedAs: "for-b" }),
+  ...on("vm-b", ...joinAs("for-b"), run("baton join $coordinator $token")),
+  ...on(
+    "coordinator3",
+    retry("baton remap 203.0.113.10 --to vm-b --dry-run"),
+    run("baton remap 203.0.113.10 --to vm-b"),
+    run("baton nodes remove c1", /one copy, on c2/),
+    retry("baton remaps", /completed/),
+  ),
+  ...reachable,
+];
+
 export const installing: Readonly<Record<string, readonly Step[]>> = {
   "install, maintain and remove a cluster with systemd's units": [...withUnits, ...maintenance],
   "start a cluster from the configurations in the page": byHand,
   "set up a secure cluster with one command for each host": secure,
+  "grow to three control hosts, and lose the first": highlyAvailable,
 };

@@ -2,9 +2,10 @@
 import { readFileSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { nameFault } from "../../../src/api/name.ts";
+import { controlRole, parseControlToken } from "../../../src/authority/control-token.ts";
 import { type NodeRole, nodeRoles, type UserRole, userRoles } from "../../../src/authority/role.ts";
 import { type Prefix, parsePrefix } from "../../../src/flow/address.ts";
-import type { AuthorityClient, Credential } from "../../../src/rpc/client/authority-client.ts";
+import type { AuthorityClient, CreatedToken, Credential } from "../../../src/rpc/client/authority-client.ts";
 import { bareHost, formatEndpoint, parseEndpoint } from "../../../src/rpc/endpoint.ts";
 import { action, addCommand, addGroup, durationArgument, type Host, withExamples } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -14,6 +15,7 @@ import { table } from "../render/table.ts";
 import type { Line } from "../render/text.ts";
 import type { HostFiles, Started } from "../setup/host-files.ts";
 import { type CommonOptions, type Shell, withAuthority } from "../shell.ts";
+import { awaitStore, inviteControlHost, registerRemove } from "./control-hosts.ts";
 
 const hourMs = 3_600_000;
 const tokenLifetimeMs = 24 * hourMs;
@@ -33,6 +35,11 @@ interface JoinOptions {
   readonly json?: true;
   readonly directory?: string;
   readonly nats?: true;
+}
+
+interface AddOptions extends CommonOptions {
+  readonly role: NodeRole | typeof controlRole;
+  readonly valid?: number;
 }
 
 export function registerMembers(program: Command, host: Host): void {
@@ -111,12 +118,18 @@ function registerJoin(program: Command, host: Host): void {
         nowMs: shell.clock.nowMs(),
         signal: shell.signal,
       };
-      const { role, name, cluster, started } = await joinHost(request);
+      const control = parseControlToken(token);
+      const { role, name, cluster, started } = await (control === undefined
+        ? joinHost(request)
+        : (await import("../setup/join-control.ts")).joinControlHost(request, control));
+      const isRunning = control !== undefined && started.commands.length === 0;
+      const store = isRunning ? [[await awaitStore(shell, `unix:${files.run}/coordinator.sock`)]] : [];
       if (options.json) shell.terminal.json({ role, name, cluster, ...startedJson(started) });
       else
         shell.terminal.lines([
-          [`This host is the ${role} ${name} of the cluster ${cluster}.`],
+          [`This host is the ${control === undefined ? role : "control host"} ${name} of the cluster ${cluster}.`],
           ...startedLines(started),
+          ...store,
         ]);
       return exitCodes.done;
     }),
@@ -132,6 +145,7 @@ function registerNodes(program: Command, host: Host): void {
     examples: [
       { command: "baton nodes", what: "list them" },
       { command: "baton nodes add vm-c --role agent", what: "print the command with which vm-c joins" },
+      { command: "baton nodes add c2 --role control", what: "the same for a host with coordinator, tracker and NATS" },
       { command: "baton nodes revoke vm-c", what: "revoke the certificates of vm-c" },
     ],
   });
@@ -142,20 +156,10 @@ function registerNodes(program: Command, host: Host): void {
     examples: [{ command: "baton nodes add gw2 --role gateway", what: "valid once, for 24 hours" }],
   })
     .argument("<name>", "name of the node")
-    .addOption(new Option("--role <role>", "role of the node").choices(nodeRoles).default("agent"))
+    .addOption(new Option("--role <role>", "role of the node").choices([...nodeRoles, controlRole]).default("agent"))
     .option("--valid <duration>", "how long the token is valid (default: 24h)", durationArgument)
-    .action(
-      action(host, (name: string, options: CommonOptions & { readonly role: NodeRole; readonly valid?: number }) =>
-        withAuthority(shell, options, async (authority) => {
-          const created = await authority.createToken(options.role, name, options.valid ?? tokenLifetimeMs);
-          const command = `baton join ${created.endpoint} ${created.token}`;
-          if (options.json) terminal.json({ name, role: options.role, command, expiresAtMs: created.expiresAtMs });
-          else terminal.write(`${command}\n`);
-          await warnOfSameName(shell, authority, { role: options.role, name });
-          return exitCodes.done;
-        }),
-      ),
-    );
+    .action(action(host, (name: string, options: AddOptions) => addNode(shell, name, options)));
+  registerRemove(group, host);
   revokeCommand(group, host, "node");
   addCommand(group, {
     usage: "require-certificates",
@@ -176,6 +180,22 @@ function registerNodes(program: Command, host: Host): void {
       }),
     ),
   );
+}
+
+async function addNode(shell: Shell, name: string, options: AddOptions): Promise<ExitCode> {
+  const { role, valid = tokenLifetimeMs } = options;
+  const print = ({ endpoint, token, expiresAtMs }: CreatedToken): ExitCode => {
+    const command = `baton join ${endpoint} ${token}`;
+    if (options.json) shell.terminal.json({ name, role, command, expiresAtMs });
+    else shell.terminal.write(`${command}\n`);
+    return exitCodes.done;
+  };
+  if (role === controlRole) return print(await inviteControlHost(shell, options, name, valid));
+  return await withAuthority(shell, options, async (authority) => {
+    const code = print(await authority.createToken(role, name, valid));
+    await warnOfSameName(shell, authority, { role, name });
+    return code;
+  });
 }
 
 function registerUsers(program: Command, host: Host): void {

@@ -19,7 +19,13 @@ export type Draft =
   | { readonly ok: true; readonly text: string }
   | { readonly ok: false; readonly message: string; readonly next: string };
 
-const ports = { nats: 4222, coordinator: 7400, tracker: 7410, coordinatorGossip: 7420, trackerGossip: 7421 } as const;
+export const ports = {
+  nats: 4222,
+  coordinator: 7400,
+  tracker: 7410,
+  coordinatorGossip: 7420,
+  trackerGossip: 7421,
+} as const;
 
 /** Private networks (RFC 1918, RFC 4193), and the shared one of RFC 6598. */
 const privateNetworks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"].flatMap(

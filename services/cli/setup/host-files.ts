@@ -62,6 +62,10 @@ export function prepareFiles(files: HostFiles): void {
   }
 }
 
+export function authorityFileOf(files: HostFiles): string {
+  return join(files.state, "identity", "authority.json");
+}
+
 export function configFile(files: HostFiles, service: string): string {
   return join(files.configuration, `${service}.yaml`);
 }

@@ -9,12 +9,13 @@ import { type NodeRole, nodeRoles } from "../../../src/authority/role.ts";
 import { Enrolment } from "../../../src/coordinator/authority/enrolment.ts";
 import { type Prefix, parseIpAddress } from "../../../src/flow/address.ts";
 import { bareHost, formatEndpoint } from "../../../src/rpc/endpoint.ts";
-import { withOtherFamily } from "../config/draft.ts";
+import { ports, withOtherFamily } from "../config/draft.ts";
 import type { HostAddress, HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import {
   admitNatsServer,
+  authorityFileOf,
   configFile,
   draftedText,
   type HostFiles,
@@ -26,6 +27,7 @@ import {
   startServices,
   writeService,
 } from "./host-files.ts";
+import { natsCommand, natsConfFile, natsConfText } from "./nats-server.ts";
 
 export interface InitOptions {
   readonly files: HostFiles;
@@ -48,11 +50,9 @@ export interface Initialized {
   readonly started: Started;
 }
 
-const coordinatorPort = 7400;
-
 export async function initialize(request: InitOptions): Promise<Initialized> {
   const { files, invited, nowMs } = request;
-  const authorityFile = join(files.state, "identity", "authority.json");
+  const authorityFile = authorityFileOf(files);
   if (existsSync(authorityFile))
     throw new CommandFailed(
       exitCodes.refused,
@@ -81,7 +81,7 @@ export async function initialize(request: InitOptions): Promise<Initialized> {
   await writeNats(files, enrolment, plan);
   writeSecretFile(`${authorityFile}.records`, `${JSON.stringify(enrolment.records)}\n`);
   writeSecretFile(authorityFile, `${JSON.stringify(enrolment.keys)}\n`);
-  const nats = plainAccepted ? {} : { nats: `nats-server --config ${join(files.configuration, "nats.conf")}` };
+  const nats = plainAccepted ? {} : { nats: natsCommand(files) };
   const roles = plan.services.map(({ role }) => role);
   const own = Object.fromEntries(roles.map((role) => [role, `baton ${role} --config ${configFile(files, role)}`]));
   return { cluster, plainAccepted, joins, started: startServices(files, { ...nats, ...own }) };
@@ -120,7 +120,7 @@ function planNew({ files, publicPrefixes, address, gateway }: InitOptions): Plan
       "leave --gateway out, and let another host join with the role gateway",
     );
   const known: HostFacts = { ...facts, addresses: withOtherFamily(facts, own), defaultDevice: publicDevice };
-  const endpoint = formatEndpoint(own.address, coordinatorPort);
+  const endpoint = formatEndpoint(own.address, ports.coordinator);
   const roles = ["coordinator", "tracker", ...(gateway ? (["gateway"] as const) : [])] as const;
   const services = roles.map((role) => {
     const draft = draftedText(role, known, { publicPrefixes });
@@ -190,15 +190,11 @@ function planExisting(files: HostFiles): Plan {
 }
 
 async function writeNats(files: HostFiles, enrolment: Enrolment, { natsAddress, natsDraft }: Plan): Promise<void> {
-  const at = (name: string): string => join(files.configuration, name);
   const { tls, setting } = natsFiles(files);
   const { certificate, key } = await enrolment.natsServer([natsAddress, hostname()]);
   writeFileSync(tls.certificateFile, certificate);
   writeSecretFile(tls.keyFile, key);
   writeFileSync(setting.natsUsersFile, enrolment.natsConfiguration(tls));
   if (natsDraft === undefined) admitNatsServer(files, tls.keyFile);
-  if (natsDraft === undefined || existsSync(at("nats.conf"))) return;
-  const store = join(files.state, "nats");
-  const lines = [`pid_file: "${files.natsPid}"`, "# Who may connect, and with TLS.", 'include "nats-users.conf"', ""];
-  writeFileSync(at("nats.conf"), natsDraft.replace("/var/lib/baton/nats", store) + lines.join("\n"));
+  else if (!existsSync(natsConfFile(files))) writeFileSync(natsConfFile(files), natsConfText(files, natsDraft));
 }

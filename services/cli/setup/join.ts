@@ -2,6 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
+import type { controlRole } from "../../../src/authority/control-token.ts";
 import { type IdentityContent, writeSecretFile } from "../../../src/authority/identity.ts";
 import { createKeyPair } from "../../../src/authority/key-pair.ts";
 import { createNatsKey } from "../../../src/authority/nats-key.ts";
@@ -12,15 +13,18 @@ import { trustOf } from "../../../src/rpc/client/identity-keeper.ts";
 import { type JoinAnswer, join as joinCluster } from "../../../src/rpc/client/join-client.ts";
 import { fromServiceError, isServiceError } from "../../../src/rpc/codec/errors.ts";
 import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
-import { readHostFacts } from "../config/host-facts.ts";
+import { ports } from "../config/draft.ts";
+import { type HostFacts, readHostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import {
   admitNatsServer,
+  authorityFileOf,
   configFile,
   configuredName,
   draftedText,
   type HostFiles,
+  isConfigured,
   lastingFacts,
   natsFiles,
   prepareFiles,
@@ -42,28 +46,40 @@ export interface JoinOptions {
 }
 
 export interface JoinedHost {
-  readonly role: NodeRole;
+  readonly role: NodeRole | typeof controlRole;
   readonly name: string;
   readonly cluster: string;
   readonly started: Started;
 }
 
-const gossipPort = 7420;
-const coordinatorPort = 7400;
-
 type Settings = NonNullable<JoinAnswer["settings"]>;
 
-export async function joinHost({
-  files,
-  endpoint,
-  token: text,
-  hasNats,
-  nowMs,
-  signal,
-}: JoinOptions): Promise<JoinedHost> {
-  const token = checkedToken(text, files, hasNats);
+/** What a token has given one service. */
+export interface Admitted {
+  readonly answer: JoinAnswer;
+  readonly settings: Settings;
+  readonly identity: IdentityContent;
+}
+
+export async function joinHost(options: JoinOptions): Promise<JoinedHost> {
+  const { files, hasNats, nowMs } = options;
+  const token = checkedToken(options.token, files, hasNats);
   const { role } = token;
   prepareFiles(files);
+  const admitted = await admit(options, token);
+  const { answer, identity } = admitted;
+  const added = role === "coordinator" ? { authority: await writeAuthority(files, answer, hasNats, nowMs) } : {};
+  const configuration = isConfigured(files, role)
+    ? { draft: "", settings: {} }
+    : configurationOf(role, admitted, files);
+  writeService(files, role, { identity, ...configuration, added });
+  const command = `baton ${role} --config ${configFile(files, role)}`;
+  return { role, name: answer.name, cluster: answer.cluster, started: startServices(files, { [role]: command }) };
+}
+
+/** Uses the token up. */
+export async function admit({ endpoint, nowMs, signal }: JoinOptions, token: Token): Promise<Admitted> {
+  const { role } = token;
   const [pair, nats] = [createKeyPair(), createNatsKey()];
   const request = { publicKey: pair.publicKey, natsKey: nats.publicKey, nowMs: BigInt(nowMs) };
   const answer = await joinCluster(endpoint, token, request, signal).catch((error: unknown) => {
@@ -78,19 +94,13 @@ export async function joinHost({
       "the coordinator's answer does not match the token",
       "install the same version on both hosts, and use a new token without changing it",
     );
-  const configured = configuredName(files, role);
   const identity: IdentityContent = {
     ...{ cluster: answer.cluster, role, name: answer.name, authority: answer.authority },
     ...{ certificate: answer.certificate, key: pair.key, coordinators: settings.coordinators },
     ...(role !== "gateway" && { natsSeed: nats.seed }),
     trust: trustOf(answer.trust ?? { plainAccepted: false, revoked: [], gossipMode: "", gossipKeys: [] }),
   };
-  const added = role === "coordinator" ? { authority: await writeAuthority(files, answer, hasNats, nowMs) } : {};
-  const configuration =
-    configured === undefined ? configurationOf(role, answer, settings, files) : { draft: "", settings: {} };
-  writeService(files, role, { identity, ...configuration, added });
-  const command = `baton ${role} --config ${configFile(files, role)}`;
-  return { role, name: answer.name, cluster: answer.cluster, started: startServices(files, { [role]: command }) };
+  return { answer, settings, identity };
 }
 
 /** Refuses a token that does not suit this host, before it is used up. */
@@ -108,19 +118,32 @@ function checkedToken(text: string, files: HostFiles, hasNats: boolean): Token &
       exitCodes.wrongUsage,
       `--nats is for coordinators, and the token is for the ${role} ${token.name}`,
     );
-  const configured = configuredName(files, role);
-  if (configured !== undefined && configured !== token.name)
-    throw new CommandFailed(
-      exitCodes.failed,
-      `the ${role} of this host is called ${configured}, and the token is for ${token.name}`,
-      `run  baton nodes add ${configured} --role ${role}  and join with that token`,
-    );
+  checkName(files, role, token.name, token.name, role);
   return { ...token, role };
 }
 
+/** A service that is configured keeps its name. `node`, `nodeRole`: what `baton nodes add` was given. */
+export function checkName(files: HostFiles, role: NodeRole, name: string, node: string, nodeRole: string): void {
+  const configured = configuredName(files, role);
+  if (configured === undefined || configured === name) return;
+  const suffix = name.slice(node.length);
+  throw new CommandFailed(
+    exitCodes.failed,
+    `the ${role} of this host is called ${configured}, and the token is for ${name}`,
+    configured.endsWith(suffix)
+      ? `run  baton nodes add ${configured.slice(0, configured.length - suffix.length)} --role ${nodeRole}  and join with that token`
+      : `revoke ${configured}, delete ${configFile(files, role)}, and run this command again`,
+  );
+}
+
 /** Returns the coordinator's setting `authority`. */
-async function writeAuthority(files: HostFiles, answer: JoinAnswer, hasNats: boolean, nowMs: number): Promise<object> {
-  const file = join(files.state, "identity", "authority.json");
+export async function writeAuthority(
+  files: HostFiles,
+  answer: JoinAnswer,
+  hasNats: boolean,
+  nowMs: number,
+): Promise<object> {
+  const file = authorityFileOf(files);
   const { cluster, authority: certificate, authorityKey: key, trust } = answer;
   const keys = { cluster, certificate, key, plainAccepted: trust?.plainAccepted ?? false };
   writeSecretFile(file, `${JSON.stringify(keys)}\n`);
@@ -138,9 +161,8 @@ async function writeAuthority(files: HostFiles, answer: JoinAnswer, hasNats: boo
   return { file, ...setting };
 }
 
-/** The configuration that `baton config` drafts, with the endpoints that the coordinator has named. */
-function configurationOf(role: NodeRole, { name }: JoinAnswer, settings: Settings, files: HostFiles) {
-  const { coordinators, trackers, nats, seeds, fabric, publicPrefixes, shards } = settings;
+/** This host's network, reduced to its addresses in the fabric, and the first of them. */
+export function fabricFacts(files: HostFiles, { fabric }: Settings): { facts: HostFacts; address: string } {
   const facts = lastingFacts(files, fabric);
   const networks = fabric.flatMap((text) => parsePrefix(text) ?? []);
   const own = facts.addresses.filter(({ address }) => networks.some((network) => prefixContains(network, address)));
@@ -151,20 +173,33 @@ function configurationOf(role: NodeRole, { name }: JoinAnswer, settings: Setting
       `this host has no address within the fabric ${fabric.join(", ")}`,
       "connect it to the fabric, and join with a new token",
     );
-  const known = { ...facts, addresses: own, defaultDevice: publicDeviceOf(facts, first.device) };
-  const draft = draftedText(role, known, {
-    name,
+  return {
+    facts: { ...facts, addresses: own, defaultDevice: publicDeviceOf(facts, first.device) },
+    address: first.address,
+  };
+}
+
+/** The configuration that `baton config` drafts, with the endpoints that the coordinator has named. */
+export function configurationOf(
+  role: NodeRole,
+  { answer, settings }: Admitted,
+  files: HostFiles,
+): { draft: string; settings: object } {
+  const { coordinators, trackers, nats, seeds, fabric, publicPrefixes, shards } = settings;
+  const { facts, address } = fabricFacts(files, settings);
+  const draft = draftedText(role, facts, {
+    name: answer.name,
     publicPrefixes: publicPrefixes.flatMap((text) => parsePrefix(text) ?? []),
   });
   const bus = { nats: { servers: nats } };
-  const gossip = { gossip: { listen: formatEndpoint(first.address, gossipPort), seeds } };
+  const gossip = (port: number): object => ({ gossip: { listen: formatEndpoint(address, port), seeds } });
   const byRole: Record<NodeRole, object> = {
     agent: { coordinators, trackers, ...bus, shards },
     gateway: { coordinators },
-    tracker: { ...bus, ...gossip, shards },
+    tracker: { ...bus, ...gossip(ports.trackerGossip), shards },
     coordinator: {
-      listen: [formatEndpoint(first.address, coordinatorPort), `unix:${join(files.run, "coordinator.sock")}`],
-      ...{ trackers, ...bus, ...gossip, fabric, shards },
+      listen: [formatEndpoint(address, ports.coordinator), `unix:${join(files.run, "coordinator.sock")}`],
+      ...{ trackers, ...bus, ...gossip(ports.coordinatorGossip), fabric, shards },
     },
   };
   return { draft, settings: byRole[role] };

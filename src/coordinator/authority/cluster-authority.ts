@@ -28,6 +28,7 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { AccessStore, expiryCheckMs } from "./access-store.ts";
 import { AccessRecords, gossipSteps, newGossipKey, type RecordOf } from "./records.ts";
+import { StoredPlans } from "./stored-plans.ts";
 
 export interface AuthorityKeys extends Authority {
   /** The cluster accepts connections without a certificate until an operator ends that. */
@@ -75,6 +76,7 @@ const reloadWaitsMs = [200, 400, 800];
 const refusedIntervalMs = 10_000;
 
 export class ClusterAuthority implements AuthorityApi {
+  readonly plans: StoredPlans;
   readonly #options: ClusterAuthorityOptions;
   readonly #records = new AccessRecords();
   readonly #store: AccessStore;
@@ -85,6 +87,7 @@ export class ClusterAuthority implements AuthorityApi {
   constructor(options: ClusterAuthorityOptions) {
     this.#options = options;
     this.#store = new AccessStore({ ...options, records: this.#records, apply: () => this.#apply() });
+    this.plans = new StoredPlans(this.#records, this.#store, () => this.#apply());
     for (const [key, text] of Object.entries(options.known)) this.#records.add(key, text);
   }
 
@@ -247,7 +250,7 @@ export class ClusterAuthority implements AuthorityApi {
     const coordinators = this.#records.valid(nowMs).filter(([, { role }]) => role === "coordinator");
     if (isNode && coordinators.length > 0 && coordinators.every(([, record]) => record.name === name))
       return tooEarly(
-        `${name} is the only coordinator: add another one first, with  baton nodes add NAME --role coordinator`,
+        `${name} is the only coordinator: add another one first, with  baton nodes add NAME --role control`,
       );
     for (const [id] of open) {
       const withdrawn = await this.#store.create(`used.${id}`, { atMs: nowMs });

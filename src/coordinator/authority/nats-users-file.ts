@@ -8,6 +8,7 @@ import { dirname, join } from "node:path";
 import type { Trust } from "../../authority/identity.ts";
 import { type NatsTls, natsConfiguration } from "../../authority/nats-configuration.ts";
 import type { NatsUser } from "../../authority/nats-permissions.ts";
+import type { Admission } from "../../control/admission.ts";
 import type { Logger } from "../../runtime/log.ts";
 
 export interface NatsUsersFileOptions {
@@ -32,11 +33,13 @@ export class NatsUsersFile {
     this.#options = options;
   }
 
-  /** `plainAtFirst`: the cluster began without certificates. */
-  write(users: readonly NatsUser[], { plainAccepted }: Trust, plainAtFirst: boolean): void {
+  /** `plainAtFirst`: the cluster began without certificates. `admission`: of a control host. */
+  write(members: readonly NatsUser[], { plainAccepted }: Trust, plainAtFirst: boolean, admission?: Admission): void {
     const { file, pidFile, tls, log } = this.#options;
-    const anonymous = plainAccepted ? "everything" : plainAtFirst ? "nothing" : "refused";
-    const text = natsConfiguration(users, anonymous, plainAccepted ? undefined : tls);
+    const { isOpen = true, hostUsers = [], systemKeys = [], isFirstGeneration = true } = admission ?? {};
+    const users = [...(isOpen ? members : []), ...hostUsers];
+    const anonymous = plainAccepted ? "everything" : plainAtFirst && isFirstGeneration ? "nothing" : "refused";
+    const text = natsConfiguration(users, anonymous, plainAccepted ? undefined : tls, systemKeys);
     if (text === this.#signalled) return;
     // The operator includes this file instead, after moving the streams out of the global account.
     const isAccountsChanged =

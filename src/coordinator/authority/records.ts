@@ -7,6 +7,7 @@ import { z } from "zod";
 import type { Trust } from "../../authority/identity.ts";
 import type { NatsUser } from "../../authority/nats-permissions.ts";
 import { gossipRoles, isNodeRole, nodeRoles, type Role, userRoles } from "../../authority/role.ts";
+import { planSchema } from "../../control/plan.ts";
 
 const when = z.int().min(0);
 const role = z.enum([...nodeRoles, ...userRoles]);
@@ -30,6 +31,8 @@ const schemas = {
   gossip: z.strictObject({ key: z.string(), atMs: when }),
   /** The end of the acceptance of connections without a certificate. Its only number is 1. */
   closed: z.strictObject({ atMs: when, by: z.string() }),
+  /** A plan of the control hosts, by its number. */
+  control: planSchema,
 } as const;
 
 type Kind = keyof typeof schemas;

@@ -5,7 +5,7 @@
 import { connect as connectSocket, type Socket } from "node:net";
 import { connect as connectTls, type PeerCertificate } from "node:tls";
 import { type CallCredentials, ChannelCredentials, credentials } from "@grpc/grpc-js";
-import { mayServe } from "../../authority/call-access.ts";
+import { mayServe, needsTls } from "../../authority/call-access.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
 
@@ -61,7 +61,7 @@ async function secured(socket: Socket, identity: Identity, service: string): Pro
     return { socket: open, secure: false };
   };
   // No server answers calls about certificates without TLS.
-  const mayBePlain = identity.trust.plainAccepted && service !== "baton.v1.AuthorityService";
+  const mayBePlain = identity.trust.plainAccepted && !needsTls(service);
   if (mayBePlain && (plainServers.get(server) ?? 0) > performance.now()) return plain(socket);
   try {
     return { socket: await handshake(socket, identity, service), secure: true };

@@ -172,11 +172,16 @@ function readPublicKey(text: string): string {
   return text;
 }
 
-function readToken(request: CreateTokenRequest) {
-  const role = readOneOf("role", nodeRoles, request.role);
-  const lifetimeMs = readCount("lifetime_ms", request.lifetimeMs);
+export function readLifetime(value: bigint): number {
+  const lifetimeMs = readCount("lifetime_ms", value);
   if (lifetimeMs === 0 || lifetimeMs > lifetimeMsMax)
     throw new FieldFault("lifetime_ms", `1 to ${lifetimeMsMax}`, lifetimeMs);
+  return lifetimeMs;
+}
+
+function readToken(request: CreateTokenRequest) {
+  const role = readOneOf("role", nodeRoles, request.role);
+  const lifetimeMs = readLifetime(request.lifetimeMs);
   return { subject: { role, name: readName("name", request.name, "node") }, lifetimeMs };
 }
 
@@ -207,7 +212,7 @@ function trustToProto({ plainAccepted, revoked, gossip }: Trust) {
   return { plainAccepted, revoked, gossipMode: gossip?.mode ?? "", gossipKeys: gossip?.keys ?? [] };
 }
 
-function answers(onBug: OnBug) {
+export function answers(onBug: OnBug) {
   return <Request, Asked, Value, Response>(
     read: (request: Request) => Asked,
     answer: (asked: Asked, context: CallContext) => Promise<Result<Value>>,

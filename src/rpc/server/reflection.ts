@@ -18,6 +18,7 @@ const protoRoot = join(installationDirectory, "proto");
 const protoFiles = [
   "baton/v1/authority.proto",
   "baton/v1/cluster.proto",
+  "baton/v1/control.proto",
   "baton/v1/evacuation.proto",
   "baton/v1/flow.proto",
   "baton/v1/inventory.proto",

@@ -6,6 +6,7 @@ import type { Authority } from "../../../src/authority/certificate.ts";
 import type { Identity } from "../../../src/authority/identity.ts";
 import { AuthorityServiceService } from "../../../src/gen/baton/v1/authority.ts";
 import { ClusterServiceService } from "../../../src/gen/baton/v1/cluster.ts";
+import { ControlServiceService } from "../../../src/gen/baton/v1/control.ts";
 import { EvacuationServiceService } from "../../../src/gen/baton/v1/evacuation.ts";
 import { InventoryServiceService } from "../../../src/gen/baton/v1/inventory.ts";
 import { NodeServiceService } from "../../../src/gen/baton/v1/node.ts";
@@ -20,6 +21,7 @@ import { testAuthority, testIdentity } from "../../support/identities.ts";
 
 const definitions: readonly ServiceDefinition[] = [
   AuthorityServiceService,
+  ControlServiceService,
   ClusterServiceService,
   EvacuationServiceService,
   InventoryServiceService,

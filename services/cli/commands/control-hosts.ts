@@ -1,0 +1,103 @@
+/** `baton nodes remove`, and the part of `baton nodes add` and `baton join` that concerns control hosts. */
+import type { Command } from "commander";
+import type { ControlHostList } from "../../../src/api/control-host.ts";
+import type { CreatedToken } from "../../../src/rpc/client/authority-client.ts";
+import type { ControlClient } from "../../../src/rpc/client/control-client.ts";
+import { action, addCommand, type Host } from "../command.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { type CommonOptions, type Shell, usableEndpoints } from "../shell.ts";
+
+/** Longer than a move that fails and is taken back. */
+const changeTimeoutMs = 300_000;
+const pollMs = 500;
+
+async function withControl<T>(
+  shell: Shell,
+  options: CommonOptions,
+  body: (control: ControlClient) => Promise<T>,
+): Promise<T> {
+  const { ControlClient } = await import("../../../src/rpc/client/control-client.ts");
+  using control = new ControlClient({ endpoints: await usableEndpoints(shell, options), signal: shell.signal });
+  return await body(control);
+}
+
+export function inviteControlHost(
+  shell: Shell,
+  options: CommonOptions,
+  name: string,
+  lifetimeMs: number,
+): Promise<CreatedToken> {
+  return withControl(shell, options, (control) => control.invite(name, lifetimeMs));
+}
+
+export function registerRemove(group: Command, host: Host): void {
+  addCommand(group, {
+    usage: "remove",
+    summary: "take a control host out of the cluster, also a dead one",
+    examples: [{ command: "baton nodes remove c1", what: "the other control hosts take over its work" }],
+  })
+    .argument("<name>", "name of the control host")
+    .action(action(host, (name: string, options: CommonOptions) => remove(host.shell, name, options)));
+}
+
+function remove(shell: Shell, name: string, options: CommonOptions): Promise<ExitCode> {
+  return withControl(shell, options, async (control) => {
+    await control.remove(name);
+    const { hosts, ownHostRemoved } = await settled(shell, control, (list) => {
+      const found = list.hosts.find((host) => host.name === name);
+      if (found?.leaving === false)
+        throw new CommandFailed(
+          exitCodes.failed,
+          `${name} stays, because the store could not leave it`,
+          "baton status",
+        );
+      return list.ownHostRemoved || (found === undefined && !list.moving);
+    });
+    const others = hosts.flatMap((host) => (host.name === name ? [] : [host.name]));
+    if (options.json) shell.terminal.json({ removed: name, controlHosts: others });
+    else
+      shell.terminal.lines([
+        [`${name} is removed, and its coordinator and tracker are revoked.`],
+        ...(ownHostRemoved ? [] : [[storeText(hosts)]]),
+        [
+          `If ${name} still runs, stop its services: systemctl disable --now baton-coordinator baton-tracker baton-nats`,
+        ],
+      ]);
+    return exitCodes.done;
+  });
+}
+
+/** Waits until the store has its copies, and says where they are. `endpoint`: of this host's coordinator. */
+export function awaitStore(shell: Shell, endpoint: string): Promise<string> {
+  return withControl(shell, { endpoint }, async (control) =>
+    storeText((await settled(shell, control, ({ change }) => change === "")).hosts),
+  );
+}
+
+/** Tells the user each step meanwhile. A coordinator that starts or restarts does not answer at once. */
+async function settled(
+  shell: Shell,
+  control: ControlClient,
+  isDone: (list: ControlHostList) => boolean,
+): Promise<ControlHostList> {
+  const { clock, terminal, signal } = shell;
+  const endMs = clock.monotonicMs() + changeTimeoutMs;
+  const told = new Set([""]);
+  for (let change = "the coordinator does not answer"; ; await clock.sleep(pollMs, signal)) {
+    const list = await control.list().catch(() => undefined);
+    if (list !== undefined && isDone(list)) return list;
+    change = list?.change ?? change;
+    const [step = ""] = list?.change.split(": ") ?? [];
+    if (!told.has(step)) terminal.note(`Waiting: ${step}`);
+    told.add(step);
+    if (clock.monotonicMs() > endMs)
+      throw new CommandFailed(exitCodes.failed, `the change goes on, but has not ended: ${change}`, "baton status");
+  }
+}
+
+function storeText(hosts: ControlHostList["hosts"]): string {
+  const holders = hosts.filter(({ hasStore }) => hasStore).map(({ name }) => name);
+  if (holders.length > 1) return `The store has three copies, among ${holders.join(", ")}.`;
+  return `The store has one copy${holders.map((name) => `, on ${name}`).join("")}. It gets three with the third control host.`;
+}

@@ -1,0 +1,141 @@
+/** `baton join` with the token of a control host: sets up a coordinator, a tracker and a NATS server. */
+import { rmSync, writeFileSync } from "node:fs";
+import { type ControlToken, controlRole } from "../../../src/authority/control-token.ts";
+import { Identity, writeSecretFile } from "../../../src/authority/identity.ts";
+import { natsConfiguration } from "../../../src/authority/nats-configuration.ts";
+import { natsProgram, natsUpgradeAdvice } from "../../../src/bus/nats-program.ts";
+import { keepsCopiesEqual, replicationVersionMin } from "../../../src/bus/nats-version.ts";
+import { admissionOf } from "../../../src/control/admission.ts";
+import {
+  createHostKeys,
+  type HostKeys,
+  keysFileBeside,
+  publicPartOf,
+  writeHostKeys,
+} from "../../../src/control/host-keys.ts";
+import { writeServerFiles } from "../../../src/control/local-server.ts";
+import { type ControlPlan, type HostDescription, planSchema, serverOf } from "../../../src/control/plan.ts";
+import { planKey } from "../../../src/control/plan-log.ts";
+import { savedStoreBeside } from "../../../src/control/saved-store.ts";
+import { ControlClient } from "../../../src/rpc/client/control-client.ts";
+import { CallFailed } from "../../../src/rpc/client/failover.ts";
+import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
+import { retry } from "../../../src/runtime/retry.ts";
+import { ports } from "../config/draft.ts";
+import { exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import {
+  authorityFileOf,
+  configFile,
+  draftedText,
+  type HostFiles,
+  natsFiles,
+  prepareFiles,
+  startServices,
+  writeService,
+} from "./host-files.ts";
+import {
+  admit,
+  checkName,
+  configurationOf,
+  fabricFacts,
+  type JoinedHost,
+  type JoinOptions,
+  writeAuthority,
+} from "./join.ts";
+import { natsCommand, natsConfFile, natsConfText } from "./nats-server.ts";
+
+/** Another host may change the plan at the same moment, or move the store. */
+const enrolAttempts = 40;
+const enrolPauseMaxMs = 4_000;
+
+export async function joinControlHost(options: JoinOptions, token: ControlToken): Promise<JoinedHost> {
+  const { files, nowMs } = options;
+  checkNatsProgram();
+  for (const role of ["coordinator", "tracker"] as const)
+    checkName(files, role, token[role].name, token.name, controlRole);
+  prepareFiles(files);
+  const [coordinator, tracker] = [await admit(options, token.coordinator), await admit(options, token.tracker)];
+  const { facts, address } = fabricFacts(files, coordinator.settings);
+  const keys = await createHostKeys(address, nowMs);
+  const plan = await enrol(options, new Identity(coordinator.identity), describe(token, address, keys));
+  const authority = await writeAuthority(files, coordinator.answer, true, nowMs);
+  for (const [role, admitted, added] of [
+    ["coordinator", coordinator, { authority }],
+    ["tracker", tracker, {}],
+  ] as const) {
+    const { draft, settings } = configurationOf(role, admitted, files);
+    // A host that joins again has the endpoints of its earlier cluster.
+    writeService(files, role, { identity: admitted.identity, draft, settings, added: { ...settings, ...added } });
+  }
+  writeFileSync(natsConfFile(files), natsConfText(files, draftedText("nats", facts, { name: token.name })));
+  writeControlFiles(files, plan, keys);
+  const commands = {
+    nats: natsCommand(files),
+    coordinator: `baton coordinator --config ${configFile(files, "coordinator")}`,
+    tracker: `baton tracker --config ${configFile(files, "tracker")}`,
+  };
+  return {
+    role: controlRole,
+    name: token.name,
+    cluster: coordinator.answer.cluster,
+    started: startServices(files, commands),
+  };
+}
+
+/** Checked before the token is used up. */
+function checkNatsProgram(): void {
+  const program = natsProgram();
+  if (program !== undefined && keepsCopiesEqual(program.version)) return;
+  throw new CommandFailed(
+    exitCodes.failed,
+    `a control host needs nats-server ${replicationVersionMin} or newer, and this host has ${program?.version ?? "none"}`,
+    `${natsUpgradeAdvice}. Then run this command again`,
+  );
+}
+
+function describe({ name, coordinator, tracker }: ControlToken, address: string, keys: HostKeys): HostDescription {
+  const at = (port: number): string => formatEndpoint(address, port);
+  return {
+    ...{ name, address, coordinator: coordinator.name, tracker: tracker.name },
+    endpoints: {
+      coordinator: at(ports.coordinator),
+      tracker: at(ports.tracker),
+      nats: at(ports.nats),
+      seeds: [at(ports.coordinatorGossip), at(ports.trackerGossip)],
+    },
+    ...publicPartOf(keys),
+  };
+}
+
+async function enrol(
+  { endpoint, signal }: JoinOptions,
+  identity: Identity,
+  host: HostDescription,
+): Promise<ControlPlan> {
+  using client = new ControlClient({ endpoints: [endpoint], identity, signal });
+  const onError = (error: unknown): void => {
+    const isPassing = error instanceof CallFailed && /\btry again\b/.test(error.message);
+    if (!isPassing) throw error;
+  };
+  const pauses = { signal, initialMs: enrolPauseMaxMs / 8, maxMs: enrolPauseMaxMs, attempts: enrolAttempts, onError };
+  return planSchema.parse(JSON.parse(await retry(() => client.enrol(JSON.stringify(host)), pauses)));
+}
+
+/** The server admits only control hosts until its coordinator has read the members. */
+function writeControlFiles(files: HostFiles, plan: ControlPlan, keys: HostKeys): void {
+  const host = plan.hosts.find(({ routeCertificate }) => routeCertificate === keys.route.certificate);
+  const setting = host && serverOf(plan, host);
+  if (host === undefined || setting === undefined) throw new Error("this host was removed while it joined");
+  const authorityFile = authorityFileOf(files);
+  rmSync(savedStoreBeside(authorityFile), { recursive: true, force: true });
+  writeHostKeys(keysFileBeside(authorityFile), keys);
+  writeSecretFile(`${authorityFile}.records`, `${JSON.stringify({ [planKey(plan)]: JSON.stringify(plan) })}\n`);
+  const {
+    tls,
+    setting: { natsUsersFile },
+  } = natsFiles(files);
+  const { hostUsers, systemKeys } = admissionOf(plan, setting);
+  writeFileSync(natsUsersFile, natsConfiguration(hostUsers, "refused", tls, systemKeys));
+  writeServerFiles(natsConfFile(files), { host, keys, setting });
+}

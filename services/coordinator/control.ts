@@ -1,0 +1,125 @@
+/** The coordinator's part in the control hosts: it answers requests about them, and manages the NATS server beside it. */
+import { dirname, join } from "node:path";
+import { accept, type Result } from "../../src/api/result.ts";
+import { revokedReason } from "../../src/authority/call-access.ts";
+import type { Identity } from "../../src/authority/identity.ts";
+import type { NatsBus } from "../../src/bus/nats.ts";
+import { streamsLackingCopies } from "../../src/bus/stream-copies.ts";
+import type { Membership } from "../../src/cluster/membership.ts";
+import { ControlHosts } from "../../src/control/control-hosts.ts";
+import { controlNameOf, type OwnServices } from "../../src/control/first-host.ts";
+import { keysFileBeside } from "../../src/control/host-keys.ts";
+import { ControlKeeper, type PeerAnswer } from "../../src/control/keeper.ts";
+import { LocalServer } from "../../src/control/local-server.ts";
+import { type ControlHost, parsedOr, planSchema } from "../../src/control/plan.ts";
+import { SavedStore, savedStoreBeside } from "../../src/control/saved-store.ts";
+import { accessBucketName } from "../../src/coordinator/authority/access-store.ts";
+import type { ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
+import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
+import { ControlClient } from "../../src/rpc/client/control-client.ts";
+import { parseEndpoint } from "../../src/rpc/endpoint.ts";
+import { abortable } from "../../src/runtime/abortable.ts";
+import { systemClock as clock } from "../../src/runtime/clock.ts";
+import type { Logger } from "../../src/runtime/log.ts";
+
+export interface ControlParts {
+  readonly config: CoordinatorConfig;
+  readonly bus: NatsBus;
+  readonly membership: Membership;
+  readonly endpoint: string;
+  /** Whether a coordinator leads, as far as this one knows. */
+  readonly hasLeader: () => boolean;
+  readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
+  readonly log: Logger;
+}
+
+export interface Control {
+  readonly hosts: ControlHosts;
+  /** Undefined: this host has no NATS server. */
+  readonly keeper: ControlKeeper | undefined;
+}
+
+const peerTimeoutMs = 2_000;
+const storeTimeoutMs = 5_000;
+
+export function openControl(parts: ControlParts, authority: ClusterAuthority, identity: Identity): Control {
+  const { config, bus, audit } = parts;
+  const keeper = keeperOf(parts, authority, identity);
+  const hosts = new ControlHosts({
+    plans: authority.plans,
+    keeper,
+    ownName: controlNameOf(config.name),
+    createToken: (subject, lifetimeMs, by) => authority.createToken(subject, lifetimeMs, by),
+    revoke: (nodes, by) => revokeAll(authority, nodes, by),
+    streamsLackingCopies: async (signal) => {
+      const stop = clock.timeout(storeTimeoutMs, signal);
+      return await abortable(streamsLackingCopies(await bus.connection(stop)), stop);
+    },
+    audit,
+  });
+  return { hosts, keeper };
+}
+
+function keeperOf(parts: ControlParts, authority: ClusterAuthority, identity: Identity): ControlKeeper | undefined {
+  const { config, bus, hasLeader, audit, log } = parts;
+  if (config.authority?.natsUsersFile === undefined) return undefined;
+  const { file, natsUsersFile, natsPidFile: pidFile } = config.authority;
+  const isSupervised = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
+  return new ControlKeeper({
+    plans: authority.plans,
+    keysFile: keysFileBeside(file),
+    saved: new SavedStore(savedStoreBeside(file)),
+    server: new LocalServer({ file: join(dirname(natsUsersFile), "nats.conf"), pidFile, isSupervised, clock, log }),
+    bucket: accessBucketName,
+    ownServices: (signal) => ownServices(parts, identity, signal),
+    askPeer: (host, signal) => askPeer(host, identity, signal),
+    isInformed: () => bus.connected && hasLeader(),
+    revoke: ({ coordinator, tracker }) =>
+      revokeAll(authority, [coordinator, ...(tracker ? [tracker] : [])], config.name),
+    ...{ identity, audit, clock, log },
+  });
+}
+
+async function ownServices(parts: ControlParts, identity: Identity, signal: AbortSignal): Promise<OwnServices> {
+  const { config, bus, membership, endpoint } = parts;
+  const hostOf = (gossip: string): string => {
+    const parsed = parseEndpoint(gossip);
+    return parsed?.kind === "tcp" ? parsed.host : "";
+  };
+  const { gossip } = membership.self;
+  const tracker = membership
+    .members()
+    .find((member) => member.roles.join() === "tracker" && hostOf(member.gossip) === hostOf(gossip));
+  return {
+    address: hostOf(gossip),
+    coordinator: { name: config.name, endpoint, gossip },
+    tracker: tracker && { name: tracker.name, endpoint: tracker.services["grpc"] ?? "", gossip: tracker.gossip },
+    serverId: (await bus.connection(clock.timeout(storeTimeoutMs, signal)).catch(() => undefined))?.info?.server_id,
+    plainAccepted: identity.trust.plainAccepted,
+  };
+}
+
+async function askPeer({ endpoints }: ControlHost, identity: Identity, signal: AbortSignal): Promise<PeerAnswer> {
+  using client = new ControlClient({
+    endpoints: [endpoints.coordinator],
+    identity,
+    signal: clock.timeout(peerTimeoutMs, signal),
+  });
+  try {
+    return parsedOr(planSchema, await client.plan());
+  } catch (error) {
+    const isRevoked = error instanceof Error && error.message.includes(revokedReason(identity.subject.name));
+    return isRevoked ? "this host is revoked" : undefined;
+  }
+}
+
+/** Returns how many of the nodes had a certificate or a token. */
+async function revokeAll(authority: ClusterAuthority, nodes: readonly string[], by: string): Promise<Result<number>> {
+  let count = 0;
+  for (const name of nodes) {
+    const revoked = await authority.revoke(name, "node", by);
+    if (revoked.ok) count++;
+    else if (revoked.error.code !== "UNKNOWN_MEMBER") return revoked;
+  }
+  return accept(count);
+}

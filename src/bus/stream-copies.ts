@@ -1,0 +1,72 @@
+/** The copies of streams in a cluster of NATS servers, and the servers that keep them. */
+import { createHash } from "node:crypto";
+import type { NatsConnection } from "nats";
+import { z } from "zod";
+import { BusError } from "./bus.ts";
+import { translated } from "./nats-fault.ts";
+
+const requestTimeoutMs = 5_000;
+const managedPrefix = "baton-store-";
+const managedCopies = 3;
+
+/** The name of a cluster that baton's control hosts form. */
+export function managedClusterName(generation: number): string {
+  return managedPrefix + generation;
+}
+
+/** In a cluster of control hosts every stream has three copies, whatever a service's configuration says. */
+export function replicasAt(connection: NatsConnection, configured: number): number {
+  return connection.info?.cluster?.startsWith(managedPrefix) ? managedCopies : configured;
+}
+
+/**
+ * Never lowers the number, because coordinators' configurations differ while an operator changes them. Leaves a server that
+ * stands alone as it is. Throws BusError.
+ */
+export async function raiseReplicas(connection: NatsConnection, stream: string, replicas: number): Promise<void> {
+  if (replicas === 1 || connection.info?.cluster === undefined) return;
+  const raise = async (): Promise<void> => {
+    const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
+    if ((await streams.info(stream)).config.num_replicas < replicas)
+      await streams.update(stream, { num_replicas: replicas });
+  };
+  await translated(`give the stream ${stream} ${replicas} copies`, raise());
+}
+
+/** The streams that have fewer current copies than they should. Throws BusError. */
+export async function streamsLackingCopies(connection: NatsConnection): Promise<readonly string[]> {
+  const find = async (): Promise<string[]> => {
+    const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
+    const lacking: string[] = [];
+    for await (const name of streams.names()) {
+      const { config, cluster } = await streams.info(name);
+      const followers = (cluster?.replicas ?? []).filter(({ current, offline }) => current && !offline);
+      if (1 + followers.length < config.num_replicas) lacking.push(name);
+    }
+    return lacking;
+  };
+  return await translated("count the copies of the streams", find());
+}
+
+const serverNotMember = 10044;
+const removalSchema = z.object({ error: z.object({ err_code: z.number(), description: z.string() }).optional() });
+
+/** Takes the server's vote away, and gives its copies to others. `connection`: of the system account. Throws BusError. */
+export async function removeServer(connection: NatsConnection, server: string): Promise<void> {
+  const what = `remove the NATS server ${server}`;
+  // Servers that have restarted know an absent one only by its id.
+  for (const request of [{ peer: server }, { peer: server, peer_id: peerIdOf(server) }]) {
+    const answer = connection.request("$JS.API.SERVER.REMOVE", JSON.stringify(request), { timeout: requestTimeoutMs });
+    const { error } = removalSchema.parse((await translated(what, answer)).json());
+    if (error === undefined) return;
+    if (error.err_code !== serverNotMember) throw new BusError(`could not ${what}: ${error.description}`);
+  }
+}
+
+const peerIdDigits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+const peerIdLength = 8;
+
+function peerIdOf(server: string): string {
+  const hash = createHash("sha256").update(server).digest().subarray(0, peerIdLength);
+  return [...hash].map((byte) => peerIdDigits.charAt(byte % peerIdDigits.length)).join("");
+}
