@@ -50,6 +50,8 @@ const unmeasured = [
   "control-plane",
   "coordinator",
   "documented-commands",
+  "learned-endpoints",
+  "nats-servers",
   "documented-subscriber",
   "events",
   "floating-cluster",

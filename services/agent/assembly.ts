@@ -1,4 +1,5 @@
 /** Creates the agent's parts and connects them to each other. */
+
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { Agent, type AgentDesired } from "../../src/agent/agent.ts";
@@ -41,6 +42,7 @@ import type { NodeHello } from "../../src/node/status.ts";
 import { NodeClient, type NodeClientEvent } from "../../src/rpc/client/node-client.ts";
 import { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
 import { desiredStateCodec } from "../../src/rpc/codec/desired-state.ts";
+import { liveEndpoints } from "../../src/rpc/known-endpoints.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { KeptState } from "../../src/runtime/kept-state.ts";
 import type { Logger } from "../../src/runtime/log.ts";
@@ -91,7 +93,8 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const resets = canReset();
   warnWithoutTunnels(channels, log);
   const listings = resources.use(new HostListings(surroundings.fail));
-  const trackers = resources.use(new TrackerClient(config.trackers, config.coordinators));
+  const endpoints = liveEndpoints("coordinators", config.coordinators);
+  const trackers = resources.use(new TrackerClient(liveEndpoints("trackers", config.trackers), endpoints));
   const flowEvents = openFlowEvents({ config, boot, listings, listed: floating?.flows(listings), log }, resources);
   const { observer } = flowEvents;
   const datagrams = resources.use(new DatagramFlows(kernel, systemClock));
@@ -138,7 +141,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     helloOf(surroundings, { boot, channels, resets, sshTunnels }, held);
   const onEvent = (event: NodeClientEvent): void => log.info(event, "coordinator connection event");
   const connect = (): NodeClient<"agent"> => {
-    client = resources.use(new NodeClient({ endpoints: config.coordinators, codec: stateCodec, hello, onEvent }));
+    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, onEvent }));
     agent.report();
     return client;
   };

@@ -19,8 +19,9 @@ import { findMarkConflict } from "../../src/kernel/marks-in-use.ts";
 import { Nftables } from "../../src/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../../src/kernel/routing/rtnetlink.ts";
 import { notifyReady } from "../../src/kernel/systemd-notify.ts";
-import { adoptIdentity, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
+import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import type { NodeClient } from "../../src/rpc/client/node-client.ts";
+import { liveEndpoints } from "../../src/rpc/known-endpoints.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { onDrainSignal } from "../../src/runtime/lifetime.ts";
@@ -54,7 +55,7 @@ export async function run(options: RunOptions): Promise<number> {
   try {
     await using _claim = await claimHost(`agent ${config.name}`);
     prepareStateDirectory(config.stateDirectory);
-    using controlPeers = new ControlPeers(() => [...config.coordinators, ...config.trackers, ...config.nats.servers]);
+    using controlPeers = new ControlPeers(() => controlEndpoints(config));
     using kernel = openKernel(config, controlPeers, log);
     if (options.cleanup === true) await cleanUp(config, kernel, log);
     else await serve(config, kernel, log, options.signal);
@@ -62,6 +63,15 @@ export async function run(options: RunOptions): Promise<number> {
   } catch (error) {
     throw explainKernelError(error);
   }
+}
+
+function controlEndpoints({ coordinators, trackers, nats }: AgentConfig): readonly string[] {
+  const lists = [
+    liveEndpoints("coordinators", coordinators),
+    liveEndpoints("trackers", trackers),
+    liveEndpoints("nats", nats.servers),
+  ];
+  return lists.flatMap((list) => list());
 }
 
 /** Removes the files last, so that an interrupted clean-up can be repeated. */
@@ -202,6 +212,7 @@ async function resume(agent: Agent, kernel: KernelState, file: string, log: Logg
 
 function notReady(agent: Agent, client: NodeClient<"agent">): string[] {
   return [
+    ...identityTroubles(),
     ...(agent.fence === undefined ? ["no state from a coordinator yet"] : []),
     ...(agent.hasRules ? [] : ["another program removed baton's rules from the kernel"]),
     ...(agent.unrestored === undefined ? [] : [`the kernel lacks what baton needs: ${agent.unrestored}`]),

@@ -2,6 +2,8 @@
 import { randomUUID } from "node:crypto";
 import { accessSync, constants, existsSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout } from "node:timers/promises";
+import { ownIdentity, useIdentity } from "../../src/authority/own-identity.ts";
 import type { AuthorityClient } from "../../src/rpc/client/authority-client.ts";
 import type { BatonClient } from "../../src/rpc/client/baton-client.ts";
 import type { Clock } from "../../src/runtime/clock.ts";
@@ -36,6 +38,7 @@ export async function withCoordinators(
 ): Promise<ExitCode> {
   const { BatonClient } = await import("../../src/rpc/client/baton-client.ts");
   const endpoints = await usableEndpoints(shell, options);
+  await using _learning = await learnEndpoints(endpoints);
   using coordinators = new BatonClient(endpoints, {
     signal: shell.signal,
     onWaiting: (reasons) => shell.terminal.note(`Waiting for a leading coordinator: ${reasons.join("; ")}`),
@@ -51,8 +54,28 @@ export async function withAuthority(
 ): Promise<ExitCode> {
   const { AuthorityClient } = await import("../../src/rpc/client/authority-client.ts");
   const endpoints = await usableEndpoints(shell, options);
+  await using _learning = await learnEndpoints(endpoints);
   using authority = new AuthorityClient({ endpoints, signal: shell.signal });
   return await body(authority);
+}
+
+/** How long a command that has done its work waits for the list of the cluster's servers. */
+const learningGraceMs = 100;
+
+/** Updates the person's saved endpoints while the command runs. */
+export async function learnEndpoints(endpoints: readonly string[]): Promise<AsyncDisposable | undefined> {
+  const identity = ownIdentity();
+  const remote = endpoints.filter((endpoint) => !endpoint.startsWith("unix:"));
+  if (identity === undefined || remote.length === 0) return undefined;
+  const { PersonEndpoints } = await import("../../src/rpc/client/person-endpoints.ts");
+  const learning = new PersonEndpoints(identity, remote);
+  const learnt = learning.begin();
+  return {
+    async [Symbol.asyncDispose]() {
+      await Promise.race([learnt, setTimeout(learningGraceMs, undefined, { ref: false })]);
+      learning[Symbol.dispose]();
+    },
+  };
 }
 
 export async function usableEndpoints(shell: Shell, options: CommonOptions): Promise<readonly string[]> {
@@ -90,19 +113,19 @@ export function defaultEndpoints(own: readonly string[]): readonly string[] {
 }
 
 /**
- * Acts as the person whose identity is in the file that `baton users add` describes. Returns the coordinators that the file
- * names.
+ * Acts as the person whose identity is in the file that `baton users add` describes. Returns the coordinators that the person
+ * knows.
  */
 export async function adoptOwnIdentity(env: NodeJS.ProcessEnv): Promise<readonly string[]> {
   const file = env["BATON_IDENTITY"] ?? join(env["HOME"] ?? "/", ".config/baton/identity.json");
   if (env["BATON_IDENTITY"] === undefined && !existsSync(file)) return [];
-  const [{ Identity }, { useIdentity }] = await Promise.all([
+  const [{ Identity }, { knownEndpoints }] = await Promise.all([
     import("../../src/authority/identity.ts"),
-    import("../../src/authority/own-identity.ts"),
+    import("../../src/rpc/known-endpoints.ts"),
   ]);
   const identity = Identity.read(file);
   useIdentity(identity);
-  return identity.content.coordinators;
+  return knownEndpoints(identity).all("coordinators");
 }
 
 export function endpointTexts(shell: Shell, options: CommonOptions): string[] {

@@ -1,4 +1,5 @@
 /** The coordinator service: sets up its parts and runs them until it is stopped. */
+
 import { randomBytes } from "node:crypto";
 import { KvEpochLog } from "../../src/bus/kv-epoch-log.ts";
 import { connectBus, type NatsBus } from "../../src/bus/nats.ts";
@@ -14,9 +15,10 @@ import { placeShards } from "../../src/coordinator/shards/placing.ts";
 import { settleLayouts } from "../../src/coordinator/shards/settling.ts";
 import type { IpAddress } from "../../src/flow/address.ts";
 import { type Layout, layoutOf } from "../../src/flow/layout.ts";
-import { adoptIdentity, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
+import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
 import { TrackerPeers } from "../../src/rpc/client/tracker-peers.ts";
+import { liveEndpoints } from "../../src/rpc/known-endpoints.ts";
 import { refusedCalls } from "../../src/rpc/server/access.ts";
 import { authorityService } from "../../src/rpc/server/authority-server.ts";
 import { controlService } from "../../src/rpc/server/control-server.ts";
@@ -67,10 +69,10 @@ export async function run(options: RunOptions): Promise<number> {
 
 async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal): Promise<void> {
   adoptIdentity({ file: config.identity, listen: config.listen, log });
-  await using bus = connectBus({ servers: config.nats.servers, name: `coordinator ${config.name}`, log });
+  await using bus = connectBus({ servers: config.nats.servers, learns: true, name: `coordinator ${config.name}`, log });
   await using renewal = leaseThread(config, log);
   const endpoint = config.advertise ?? config.listen[0] ?? "";
-  using trackers = new TrackerClient(config.trackers, [endpoint]);
+  using trackers = new TrackerClient(liveEndpoints("trackers", config.trackers), [endpoint]);
   using peers = new TrackerPeers();
   const epochs = new KvEpochLog({
     bus,
@@ -106,7 +108,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const { authority, control } =
     (await openAuthority({ config, bus, membership, endpoint, hasLeader, audit, log })) ?? {};
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
-  const ready = (): string[] => reasonsNotReady(store, coordinator);
+  const ready = (): string[] => [...identityTroubles(), ...reasonsNotReady(store, coordinator)];
   await using _server = await serveGrpc({
     endpoints: config.listen,
     services: [
@@ -129,7 +131,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     epochs.run(signal),
     authority?.run(signal),
     control?.keeper?.run(signal),
-    keepIdentity({ log, known: () => [endpoint] }, signal),
+    keepIdentity({ log, known: () => [endpoint], isCutOff: () => !bus.connected }, signal),
   ];
   const placing = place({ config, coordinator, calls, epochs, membership, peers, bus, metrics, log }, signal);
   await coordinator.run(signal);

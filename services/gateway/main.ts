@@ -2,6 +2,7 @@
  * The gateway's process: creates the parts and passes states and packets to them. When it exits, its rules stay in the
  * kernel, because live connections depend on them.
  */
+
 import { randomBytes } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -24,9 +25,10 @@ import { Removals } from "../../src/kernel/removals.ts";
 import { RawIpSocket } from "../../src/kernel/sockets/raw-socket.ts";
 import { SavedSysctls } from "../../src/kernel/sysctl.ts";
 import type { NodeHello } from "../../src/node/status.ts";
-import { adoptIdentity, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
+import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import { NodeClient, type NodeClientEvent } from "../../src/rpc/client/node-client.ts";
 import { type DesiredStateOf, desiredStateCodec } from "../../src/rpc/codec/desired-state.ts";
+import { liveEndpoints } from "../../src/rpc/known-endpoints.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
@@ -113,7 +115,12 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   });
   let connected = (): boolean => false;
   await using _admin = await adminOf(config, {
-    ready: () => [...gateway.notReady(), ...passage.notReady(), ...(kept.behind ? [notOnDisk] : [])],
+    ready: () => [
+      ...identityTroubles(),
+      ...gateway.notReady(),
+      ...passage.notReady(),
+      ...(kept.behind ? [notOnDisk] : []),
+    ],
     registry: gatewayMetrics({
       counters: () => table.counters(),
       status: () => gateway.status(),
@@ -128,7 +135,7 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   // An identity that can't be used does not keep the last state from being applied.
   adoptIdentity({ file: config.identity, listen: [], log });
   await using client = new NodeClient({
-    endpoints: config.coordinators,
+    endpoints: liveEndpoints("coordinators", config.coordinators),
     codec,
     hello: helloOf(config, gateway, route),
     onEvent: (event) => logEvent(log, event),

@@ -12,7 +12,7 @@ import type { ClusterMembership } from "../../src/cluster/membership.ts";
 import { type Assignment, shardsOf } from "../../src/placement/assignment.ts";
 import type { EpochHistory } from "../../src/placement/epoch-log.ts";
 import type { ReplicaPhase } from "../../src/placement/replica-phase.ts";
-import { adoptIdentity, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
+import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import { TrackerPeers } from "../../src/rpc/client/tracker-peers.ts";
 import { refusedCalls } from "../../src/rpc/server/access.ts";
 import { serveGrpc } from "../../src/rpc/server/server.ts";
@@ -64,7 +64,7 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
   const { setup: config, log, first, openMembership, onServing } = options;
   const isSecure = adoptIdentity({ file: config.identity, listen: config.listen, log }) !== undefined;
   await using store = new FlowStore(join(config.dataDirectory, "flows"));
-  await using bus = connectBus({ servers: config.nats.servers, name: `tracker ${config.name}`, log });
+  await using bus = connectBus({ servers: config.nats.servers, learns: true, name: `tracker ${config.name}`, log });
   using peers = new TrackerPeers();
   const metrics = trackerMetrics({ shards: () => tracker.status(), epoch: () => tracker.assignment?.epoch });
   const tracker = new Tracker({
@@ -89,6 +89,7 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
   membership?.register(metrics.registry);
   const stream = new StreamHealth(log);
   const ready = (): string[] => [
+    ...identityTroubles(),
     ...(bus.connected && stream.fault !== undefined ? [stream.fault] : []),
     ...reasonsNotReady(bus, tracker, keeper),
   ];

@@ -59,6 +59,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.AuthorityService/Join": ["guest"],
   "baton.v1.AuthorityService/Renew": members,
   "baton.v1.AuthorityService/GetTrust": members,
+  "baton.v1.AuthorityService/WatchEndpoints": members,
   "baton.v1.AuthorityService/CreateToken": administrators,
   "baton.v1.AuthorityService/AddUser": administrators,
   "baton.v1.AuthorityService/ListCredentials": people,

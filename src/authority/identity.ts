@@ -69,6 +69,10 @@ export class Identity {
     return this.#content;
   }
 
+  get file(): string | undefined {
+    return this.#file;
+  }
+
   get subject(): Subject {
     return this.#content;
   }

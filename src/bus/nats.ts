@@ -2,7 +2,6 @@
 import {
   AckPolicy,
   type ConnectionOptions,
-  connect,
   consumerOpts,
   DeliverPolicy,
   DiscardPolicy,
@@ -43,6 +42,7 @@ import { credentialsOf, tlsOf } from "./nats-credentials.ts";
 import { apiCode, apiCodes, connectFault, plainServers, streamMissing, translated } from "./nats-fault.ts";
 import { NatsRefusals } from "./nats-refusals.ts";
 import "./nats-requests.ts";
+import { ServerPool } from "./server-pool.ts";
 import { replicasAt } from "./stream-copies.ts";
 import { StreamGuard, type StreamSighting } from "./stream-guard.ts";
 
@@ -55,6 +55,8 @@ export interface BusTls {
 export interface ConnectBusOptions {
   /** "host:port" or "nats://host:port". The bus connects to any of them. */
   readonly servers: readonly string[];
+  /** The bus also uses the servers that its identity has learnt from the coordinators. */
+  readonly learns?: boolean;
   /** Shown in the server's list of connections. */
   readonly name: string;
   readonly tls?: BusTls;
@@ -87,7 +89,7 @@ export class NatsBus implements Bus {
   readonly #closed = new AbortController();
   readonly #guard = new StreamGuard({ see: (stream) => this.#see(stream), intervalMs: guardIntervalMs });
   readonly #proof: FlowProof | undefined;
-  readonly #servers: string;
+  readonly #pool: ServerPool;
   readonly #log: Logger | undefined;
   readonly #refusals: NatsRefusals;
   #connected = false;
@@ -97,7 +99,7 @@ export class NatsBus implements Bus {
   constructor(options: ConnectBusOptions) {
     const { identity = ownIdentity() } = options;
     this.#proof = identity && new FlowProof(identity);
-    this.#servers = plainServers(options.servers);
+    this.#pool = new ServerPool(options.servers, options.learns === true ? identity : undefined);
     this.#log = options.log;
     this.#refusals = new NatsRefusals(options.log);
     this.#connection = this.#connect(options, identity);
@@ -141,7 +143,8 @@ export class NatsBus implements Bus {
 
   /** Why there is no connection, or what the server has just refused; otherwise undefined. */
   get trouble(): string | undefined {
-    return this.#connected ? this.#refusals.trouble : `no connection to NATS at ${this.#servers}: ${this.#fault}`;
+    if (this.#connected) return this.#refusals.trouble;
+    return `no connection to NATS at ${plainServers(this.#pool.servers)}: ${this.#fault}`;
   }
 
   onStatus(listener: (connected: boolean) => void): Disposable {
@@ -311,8 +314,7 @@ export class NatsBus implements Bus {
   async #connect(options: ConnectBusOptions, identity: Identity | undefined): Promise<NatsConnection> {
     for (;;) {
       try {
-        return await connect({
-          servers: [...options.servers],
+        return await this.#pool.connect({
           name: options.name,
           maxReconnectAttempts: -1,
           reconnectTimeWait: reconnectWaitMs,
@@ -361,7 +363,7 @@ export class NatsBus implements Bus {
     this.#connected = connected;
     if (connected) {
       this.#fault = "";
-      this.#log?.info({ servers: this.#servers }, "connected to NATS");
+      this.#log?.info({ servers: plainServers(this.#pool.servers) }, "connected to NATS");
     } else if (!this.#closed.signal.aborted) this.#noteFault("the connection was lost");
     for (const listener of [...this.#listeners]) listener(connected);
   }

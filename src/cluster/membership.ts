@@ -5,6 +5,7 @@
  * disposed. Before {@link ClusterMembership.join} it is not a member, so that no other member connects to services that
  * are not ready. Code that places work reads {@link Membership.members} and follows {@link Membership.changes}.
  */
+import { once } from "node:events";
 import type { Registry } from "prom-client";
 import { Gauge } from "prom-client";
 import type { Identity } from "../authority/identity.ts";
@@ -16,9 +17,10 @@ import { Keyring } from "../gossip/io/keyring.ts";
 import { registerGossipMetrics } from "../gossip/io/metrics.ts";
 import { Gossip } from "../gossip/io/node.ts";
 import { openSockets } from "../gossip/io/sockets.ts";
-import { loadLevels, type Member, type MemberState } from "../gossip/member.ts";
+import { loadLevels, type Member, type MemberAddress, type MemberState } from "../gossip/member.ts";
 import { decodeMetadata, encodeMetadata, type MemberRole } from "../gossip/metadata.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
+import { type KnownEndpoints, knownEndpoints } from "../rpc/known-endpoints.ts";
 import { type Clock, systemClock } from "../runtime/clock.ts";
 import { listenFault } from "../runtime/listen-fault.ts";
 import type { Logger } from "../runtime/log.ts";
@@ -107,21 +109,11 @@ export class ClusterMembership implements Membership, AsyncDisposable {
 
   /** Call it once, when the services are ready. The other members are found in the background. */
   join(): void {
-    const { section, log, resolve } = this.#options;
+    const { section, log } = this.#options;
     const { signal } = this.#end;
     this.#gossip.start();
     log.info({ gossip: this.#gossip.self.profile.address, seeds: section.seeds.length }, "started gossip");
-    this.#tasks = [
-      this.#measure(signal),
-      this.#logChanges(signal),
-      watchSeeds({
-        seeds: section.seeds,
-        resolve: resolve ?? resolveBySystem,
-        onSeeds: (seeds) => this.#gossip.setSeeds(seeds),
-        log,
-        signal,
-      }),
-    ];
+    this.#tasks = [this.#measure(signal), this.#logChanges(signal), this.#followSeeds(signal)];
     if (this.#offer !== undefined) this.offer(this.#offer);
   }
 
@@ -199,6 +191,23 @@ export class ClusterMembership implements Membership, AsyncDisposable {
     await this.#gossip[Symbol.asyncDispose]();
   }
 
+  /** Gives the gossip the configured seeds and the learnt ones, and begins again whenever these change. */
+  async #followSeeds(signal: AbortSignal): Promise<void> {
+    const { section, log, resolve = resolveBySystem, identity = ownIdentity() } = this.#options;
+    const known = learntSeeds(section, identity);
+    const current = (): string[] => [...new Set([...section.seeds, ...(known?.all("seeds") ?? [])])].sort();
+    const onSeeds = (seeds: readonly MemberAddress[]): void => this.#gossip.setSeeds(seeds);
+    while (!signal.aborted) {
+      const seeds = current();
+      const changed = new AbortController();
+      using _change = known?.onChange(() => current().join() !== seeds.join() && changed.abort());
+      if (known !== undefined) onSeeds(literalSeeds(seeds));
+      const until = AbortSignal.any([signal, changed.signal]);
+      await watchSeeds({ seeds, resolve, onSeeds, log, signal: until });
+      if (!until.aborted) await once(until, "abort");
+    }
+  }
+
   async #measure(signal: AbortSignal): Promise<void> {
     const { clock = systemClock, section, loadElsewhere = () => 0 } = this.#options;
     using meter = new LoadMeter();
@@ -235,6 +244,11 @@ export class ClusterMembership implements Membership, AsyncDisposable {
       if (!isAbort(error, signal)) throw error;
     }
   }
+}
+
+/** A service without the section `gossip` forms a cluster of its own. */
+function learntSeeds({ seeds, listen }: GossipSection, identity: Identity | undefined): KnownEndpoints | undefined {
+  return identity === undefined || (seeds.length === 0 && listen.port === 0) ? undefined : knownEndpoints(identity);
 }
 
 function metadataOf({ roles, services, hosting = "ready", section }: MembershipOptions): Uint8Array {

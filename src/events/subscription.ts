@@ -12,6 +12,7 @@ import type { z } from "zod";
 import { type RemapMessage, remapMessage } from "../api/remap-json.ts";
 import { Identity } from "../authority/identity.ts";
 import { credentialsOf } from "../bus/nats-credentials.ts";
+import { ServerPool } from "../bus/server-pool.ts";
 import { type FlowEventBatch, flowStreamName, flowSubject, flowSubjects } from "../flow/events.ts";
 import type { FlowRow } from "../flow/flow.ts";
 import { decodeFlowEventBatch } from "../rpc/codec/flow-event-codec.ts";
@@ -69,19 +70,34 @@ export class BatonEvents implements AsyncDisposable {
 
   /**
    * `servers`: "host:port", as a list or separated by commas. Other options than `identity` are those of the package `nats`.
-   * By default the connection is restored whenever it is lost.
+   * By default the connection is restored whenever it is lost. With `identity` the list may be empty: the coordinators
+   * say which servers there are.
    */
   static async connect(
     servers: string | readonly string[],
     { identity, ...options }: EventsOptions = {},
   ): Promise<BatonEvents> {
     const list = typeof servers === "string" ? servers.split(",").map((server) => server.trim()) : [...servers];
-    // The subscriptions of a revoked person end with an error.
-    const credentials =
-      identity === undefined ? {} : { ...credentialsOf(Identity.read(identity)), ignoreAuthErrorAbort: false };
-    return new BatonEvents(
-      await connect({ name: "baton/events", maxReconnectAttempts: -1, ...credentials, ...options, servers: list }),
+    const defaults = { name: "baton/events", maxReconnectAttempts: -1 };
+    if (identity === undefined) return new BatonEvents(await connect({ ...defaults, ...options, servers: list }));
+    const person = Identity.read(identity);
+    const { PersonEndpoints } = await import("../rpc/client/person-endpoints.ts");
+    const learning = new PersonEndpoints(person);
+    const learnt = learning.begin();
+    const pool = new ServerPool(
+      list.filter((server) => server !== ""),
+      person,
     );
+    // The subscriptions of a revoked person end with an error.
+    const all = { ...defaults, ...credentialsOf(person), ignoreAuthErrorAbort: false, ...options };
+    try {
+      const connection = await connectToAny(pool, all, learnt);
+      void connection.closed().then(() => learning[Symbol.dispose]());
+      return new BatonEvents(connection);
+    } catch (error) {
+      learning[Symbol.dispose]();
+      throw error;
+    }
   }
 
   async close(): Promise<void> {
@@ -171,6 +187,25 @@ export class BatonEvents implements AsyncDisposable {
         cause: error,
       });
     }
+  }
+}
+
+/** Waits for the coordinators' answer, `learnt`, only if the servers that are known without it don't suffice. */
+async function connectToAny(
+  pool: ServerPool,
+  options: ConnectionOptions,
+  learnt: Promise<void>,
+): Promise<NatsConnection> {
+  if (pool.servers.length === 0) await learnt;
+  const tried = pool.servers;
+  if (tried.length === 0)
+    throw new Error("no NATS server is known, and no coordinator of the identity has named one: pass the servers");
+  try {
+    return await pool.connect(options);
+  } catch (error) {
+    await learnt;
+    if (pool.servers.every((server) => tried.includes(server))) throw error;
+    return await pool.connect(options);
   }
 }
 

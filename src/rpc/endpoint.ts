@@ -30,4 +30,23 @@ export function bareHost(host: string): string {
   return host.replace(/^\[(.*)\]$/, "$1");
 }
 
+export function isLoopback(host: string): boolean {
+  return /^(?:127\.|::1$|localhost$)/.test(host);
+}
+
+const natsPort = 4222;
+
+/** The host:port of a NATS server that a configuration names, without scheme and credentials. */
+export function natsEndpoint(server: string): string {
+  const bare = server.replace(/^(?:[a-z]+:\/\/)?(?:[^/@]*@)?/, "").replace(/\/$/, "");
+  return parseEndpoint(bare) === undefined ? formatEndpoint(bareHost(bare), natsPort) : bare;
+}
+
+/** Endpoints that are fixed, or a function that returns the current ones. */
+export type EndpointList = readonly string[] | (() => readonly string[]);
+
+export function currentEndpoints(list: EndpointList): readonly string[] {
+  return typeof list === "function" ? list() : list;
+}
+
 export const endpointForms = `host:port or unix:PATH with a path of at most ${socketPathBytesMax} bytes`;

@@ -29,7 +29,9 @@ export interface FlowEventsParts {
 
 export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposableStack): FlowEvents {
   const { config, boot, listings, listed, log } = parts;
-  const bus = resources.use(connectBus({ servers: config.nats.servers, name: `agent ${config.name}`, log }));
+  const bus = resources.use(
+    connectBus({ servers: config.nats.servers, learns: true, name: `agent ${config.name}`, log }),
+  );
   const { name: instance, shards } = config;
   const layouts = new Layouts(shards);
   const publisher = resources.use(

@@ -78,7 +78,8 @@ export class Hosting implements AsyncDisposable {
       services: { grpc: endpoint },
       loadElsewhere: () => load(),
     });
-    const host = new Hosting(plan, membership, connectBus({ servers: nats.servers, name: `host ${name}` }), log);
+    const bus = connectBus({ servers: nats.servers, learns: true, name: `host ${name}` });
+    const host = new Hosting(plan, membership, bus, log);
     load = () => host.#keeper.report?.load ?? 0;
     return host;
   }

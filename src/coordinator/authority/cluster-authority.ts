@@ -182,7 +182,14 @@ export class ClusterAuthority implements AuthorityApi {
   }
 
   trust(role: Role): Result<Trust> {
+    // The caller would lose its gossip keys and its revocations. With this code it asks another coordinator.
+    if (this.#records.changes === 0)
+      return refuse("NOT_LEADER", "this coordinator has not read the members from NATS yet");
     return accept(this.#trust(role));
+  }
+
+  settings(): ClusterSettings {
+    return this.#options.settings();
   }
 
   async createToken({ role, name }: Subject, lifetimeMs: number, by: string): Promise<Result<CreatedToken>> {

@@ -5,18 +5,19 @@ import { Identity } from "../../authority/identity.ts";
 import type { KvBucket } from "../../bus/kv.ts";
 import { connectBus } from "../../bus/nats.ts";
 import { NatsKvBucket } from "../../bus/nats-kv.ts";
+import { knownEndpoints } from "../../rpc/known-endpoints.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import { hangMs, type LeaseOrder, type LeaseWorkerStart, sharedNowMs, sharedTime } from "./lease-protocol.ts";
 import { LeaseWriter } from "./lease-writer.ts";
 
-/** The main thread replaces the file when the certificate is renewed. */
-const identityReloadMs = 10_000;
+/** The main thread replaces the files when the certificate is renewed, and when it learns of other NATS servers. */
+const identityReloadMs = 1_000;
 
 const { bus: busOptions, identityFile, intervalMs, validMs, times } = workerData as LeaseWorkerStart;
 const end = new AbortController();
 const identity = identityFile === undefined ? undefined : Identity.read(identityFile);
-const bus = connectBus({ ...busOptions, identity });
+const bus = connectBus({ ...busOptions, learns: true, identity });
 let bucket: KvBucket | undefined;
 const writer = new LeaseWriter({
   async bucket() {
@@ -40,9 +41,9 @@ parentPort?.on("message", (order: LeaseOrder) => {
 });
 
 try {
+  using _reloads = systemClock.every(identityReloadMs, reloadIdentity);
   await bus.connection(end.signal);
   parentPort?.postMessage("ready");
-  using _reloads = systemClock.every(identityReloadMs, reloadIdentity);
   await writer.run(end.signal);
 } catch (error) {
   if (!isAbort(error, end.signal)) throw error;
@@ -53,8 +54,10 @@ parentPort?.close();
 
 /** A file that can't be read for a moment must not end the lease. The certificate in use is valid for weeks. */
 function reloadIdentity(): void {
+  if (identity === undefined) return;
+  knownEndpoints(identity).reload();
   try {
-    identity?.reload();
+    identity.reload();
   } catch {
     // The main thread reports faults of the file.
   }

@@ -49,6 +49,7 @@ import { addressFromProto, floatingFromProto, gatewayFromProto, instanceFromProt
 import { readLayout } from "../codec/layout-codec.ts";
 import { policyRequestToProto } from "../codec/policy-codec.ts";
 import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
+import { knownEndpoints } from "../known-endpoints.ts";
 import { nodesMax, remapsPerPageMax } from "../limits.ts";
 import type { TlsOptions } from "./client.ts";
 import { CallFailed, Failover } from "./failover.ts";
@@ -63,6 +64,7 @@ import {
   throwInDoubt,
   valid,
 } from "./leader-calls.ts";
+import { PersonEndpoints } from "./person-endpoints.ts";
 
 export interface ClientOptions {
   /** Who makes the changes, for the audit log. Default: USER@HOST of this process. */
@@ -91,24 +93,35 @@ const itemsPerPage = 1_000;
 export class BatonClient implements Disposable {
   readonly #calls: LeaderCalls;
   readonly #requestedBy: string;
+  readonly #learning: PersonEndpoints | undefined;
 
-  /** `endpoints`: coordinators as "host:port" or "unix:PATH", as a list or separated by commas. One is enough. */
+  /**
+   * `endpoints`: coordinators as "host:port" or "unix:PATH", as a list or separated by commas. One is enough. With the option
+   * `identity` the list may be empty: the client also uses the coordinators that the identity names, and keeps them current.
+   */
   constructor(endpoints: string | readonly string[], options: ClientOptions = {}) {
     const list = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
-    const failover = new Failover(
-      list.map((endpoint) => endpoint.trim()).filter((endpoint) => endpoint !== ""),
-      {
-        ...(options.endpointTimeoutMs !== undefined && { timeoutMs: options.endpointTimeoutMs }),
-        ...(options.onWaiting !== undefined && { onWaiting: options.onWaiting }),
-        security: options.identity === undefined ? options.tls : Identity.read(options.identity),
-      },
-    );
+    const named = list.map((endpoint) => endpoint.trim()).filter((endpoint) => endpoint !== "");
+    const identity = options.identity === undefined ? undefined : Identity.read(options.identity);
+    // Who names only Unix sockets may be outside the cluster's network.
+    const learner = named.length > 0 && named.every((one) => one.startsWith("unix:")) ? undefined : identity;
+    const all = (): string[] => [
+      ...new Set([...named, ...(learner ? knownEndpoints(learner).all("coordinators") : [])]),
+    ];
+    this.#learning = learner && new PersonEndpoints(learner, all);
+    const failover = new Failover(all, {
+      ...(options.endpointTimeoutMs !== undefined && { timeoutMs: options.endpointTimeoutMs }),
+      ...(options.onWaiting !== undefined && { onWaiting: options.onWaiting }),
+      onCall: () => void this.#learning?.begin(),
+      security: identity ?? options.tls,
+    });
     this.#requestedBy = options.requestedBy ?? defaultRequester();
     this.#calls = new LeaderCalls(failover, options.signal ?? new AbortController().signal);
   }
 
   /** Closes all connections. Calls that are in progress fail. */
   close(): void {
+    this.#learning?.[Symbol.dispose]();
     this.#calls[Symbol.dispose]();
   }
 

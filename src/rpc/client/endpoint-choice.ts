@@ -1,6 +1,6 @@
 /**
  * Chooses the next coordinator to connect to, and the delay before that: the leader that a follower names, or else the
- * configured coordinators in turn.
+ * known coordinators in turn. One whose host does not answer costs seconds, so it is left out of the next turns.
  *
  * Delays are random, from zero to a limit that doubles with each consecutive failure, so that the nodes of a lost
  * coordinator do not reconnect together. A coordinator with many nodes tells them a longer limit for the first try, which
@@ -12,6 +12,10 @@
  * seconds even if two coordinators refuse their connections first.
  */
 
+import { currentEndpoints, type EndpointList } from "../endpoint.ts";
+
+/** Tries of other coordinators after which one that did not answer is tried again. */
+const restTries = 20;
 /** Hints that are followed in a row without delay. */
 const hintsMax = 3;
 const firstBoundMs = 100;
@@ -36,7 +40,10 @@ export type ConnectionEnd =
   | { readonly kind: "timeout" };
 
 export class EndpointChoice {
-  readonly #endpoints: readonly string[];
+  readonly #endpoints: EndpointList;
+  /** By endpoint: for how many more tries it is left out. */
+  readonly #resting = new Map<string, number>();
+  #last = "";
   readonly #random: () => number;
   #index: number;
   #hinted = 0;
@@ -46,11 +53,12 @@ export class EndpointChoice {
   #spreadMs = 0;
 
   /** `random` returns a number from 0 to below 1. It spreads a cluster's nodes over its coordinators. */
-  constructor(endpoints: readonly string[], random: () => number) {
-    if (endpoints.length === 0) throw new RangeError("a node needs the endpoint of at least one coordinator");
+  constructor(endpoints: EndpointList, random: () => number) {
+    const { length } = currentEndpoints(endpoints);
+    if (length === 0) throw new RangeError("a node needs the endpoint of at least one coordinator");
     this.#endpoints = endpoints;
     this.#random = random;
-    this.#index = Math.floor(random() * endpoints.length);
+    this.#index = Math.floor(random() * length);
   }
 
   first(): EndpointTry {
@@ -59,16 +67,18 @@ export class EndpointChoice {
 
   /** `withinMs`: the time within which all nodes should reconnect, if the coordinator of this connection has told one. */
   after(end: ConnectionEnd, withinMs = 0): EndpointTry {
+    this.#rest(end);
     if (withinMs > 0) [this.#spreadMs, this.#timeouts] = [withinMs, 0];
     if (end.kind === "not-leader") this.#timeouts = 0;
     if (end.kind === "not-leader" && end.leader !== undefined && this.#hinted < hintsMax) {
       this.#hinted++;
+      this.#last = end.leader;
       return { endpoint: end.leader, waitMs: this.#random() * withinMs };
     }
     const lostLeader = end.kind === "lost" && end.served;
     if (lostLeader) this.#failures = 0;
     // The coordinator that named the lost leader is asked again, because the next in turn may be that leader.
-    if (!lostLeader || this.#hinted === 0) this.#index = (this.#index + 1) % this.#endpoints.length;
+    if (!lostLeader || this.#hinted === 0) this.#index++;
     this.#hinted = 0;
     const within = end.kind === "timeout" ? this.#widenedSpreadMs() : withinMs;
     const bound = Math.max(within, Math.min(this.#boundLimitMs(), firstBoundMs * 2 ** this.#failures));
@@ -85,7 +95,19 @@ export class EndpointChoice {
     return Math.min(spreadMaxMs, this.#spreadMs * 2 ** Math.min(this.#timeouts++, spreadDoublingsMax));
   }
 
+  #rest(end: ConnectionEnd): void {
+    for (const [endpoint, tries] of this.#resting) {
+      if (tries > 1 && endpoint !== this.#last) this.#resting.set(endpoint, tries - 1);
+      else this.#resting.delete(endpoint);
+    }
+    if (end.kind === "timeout") this.#resting.set(this.#last, restTries);
+  }
+
   #current(): string {
-    return this.#endpoints[this.#index] ?? "";
+    const endpoints = currentEndpoints(this.#endpoints);
+    const turns = endpoints.map((_, step) => (this.#index + step) % endpoints.length);
+    this.#index = turns.find((index) => !this.#resting.has(endpoints[index] ?? "")) ?? turns[0] ?? 0;
+    this.#last = endpoints[this.#index] ?? "";
+    return this.#last;
   }
 }

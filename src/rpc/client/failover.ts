@@ -14,7 +14,7 @@ import {
   timeoutError,
   wasNeverSent,
 } from "../codec/errors.ts";
-import { endpointForms, parseEndpoint } from "../endpoint.ts";
+import { currentEndpoints, type EndpointList, endpointForms, parseEndpoint } from "../endpoint.ts";
 import {
   type ClientConstructor,
   checkEndpoint,
@@ -27,6 +27,7 @@ import {
   type UnaryTypes,
   unary,
 } from "./client.ts";
+import { ConnectionRace } from "./connection-race.ts";
 import { Route, type TryOutcome } from "./route.ts";
 
 /** A call was refused, or no coordinator answered it. */
@@ -58,6 +59,8 @@ export interface FailoverOptions {
   readonly timeoutMs?: number;
   /** Called once for each call that has to wait for a leader, with the reasons. */
   readonly onWaiting?: (reasons: readonly string[]) => void;
+  /** Called when a call begins. */
+  readonly onCall?: () => void;
   /** Default: the identity of this process. */
   readonly security?: TlsOptions | Identity | undefined;
 }
@@ -81,27 +84,38 @@ interface CallTerms {
   readonly repeatable: boolean;
   /** A repeatable call that was sent and not answered is also repeated at the same coordinator, which may only be busy. */
   readonly persistent?: boolean;
+  /** A coordinator that does not offer the call counts as one that can't be reached. */
+  readonly skipsUnsupported?: boolean;
 }
 
 export class Failover implements Disposable {
-  readonly #endpoints: readonly string[];
+  readonly #endpoints: EndpointList;
+  readonly #race = new ConnectionRace();
   readonly #timeoutMs: number;
   readonly #security: TlsOptions | Identity | undefined;
   readonly #onWaiting: (reasons: readonly string[]) => void;
+  readonly #onCall: (() => void) | undefined;
   readonly #clients = new Map<string, Client>();
   #preferred: string | undefined;
 
   /** Throws if there is no endpoint, or an invalid one. */
   constructor(
-    endpoints: readonly string[],
-    { timeoutMs = defaultTimeoutMs, onWaiting, security }: FailoverOptions = {},
+    endpoints: EndpointList,
+    { timeoutMs = defaultTimeoutMs, onWaiting, onCall, security }: FailoverOptions = {},
   ) {
-    if (endpoints.length === 0) throw new Error(`name at least one coordinator, as ${endpointForms}`);
-    for (const endpoint of endpoints) checkEndpoint(endpoint);
+    const first = currentEndpoints(endpoints);
+    if (first.length === 0) throw new Error(`name at least one coordinator, as ${endpointForms}`);
+    for (const endpoint of first) checkEndpoint(endpoint);
     this.#endpoints = endpoints;
     this.#timeoutMs = timeoutMs;
     this.#security = security;
+    this.#onCall = onCall;
     this.#onWaiting = onWaiting ?? (() => undefined);
+  }
+
+  /** The coordinator that has answered last. */
+  get preferred(): string | undefined {
+    return this.#preferred;
   }
 
   async call<C extends Client, Name extends UnaryMethodName<C>>(
@@ -111,7 +125,7 @@ export class Failover implements Disposable {
     terms: CallTerms,
   ): Promise<UnaryTypes<C[Name]>[1]> {
     const { signal } = terms;
-    return await this.#routed(terms, (endpoint) =>
+    return await this.#routed(Constructor, terms, (endpoint) =>
       unary(this.#client(Constructor, endpoint), method, request, { signal, deadlineMs: this.#timeoutMs }),
     );
   }
@@ -124,7 +138,8 @@ export class Failover implements Disposable {
     { signal, resumable }: { readonly signal: AbortSignal; readonly resumable: boolean },
   ): AsyncGenerator<StreamTypes<C[Name]>[1], void, undefined> {
     for (;;) {
-      const { messages, first } = await this.#routed({ signal, repeatable: true, persistent: resumable }, (endpoint) =>
+      const terms = { signal, repeatable: true, persistent: resumable };
+      const { messages, first } = await this.#routed(Constructor, terms, (endpoint) =>
         openStream(
           (bounded) => serverStream(this.#client(Constructor, endpoint), method, request, { signal: bounded }),
           signal,
@@ -139,7 +154,7 @@ export class Failover implements Disposable {
       } catch (error) {
         signal.throwIfAborted();
         const received = fromServiceError(error);
-        if (!resumable || routable(received, this.#endpoints) === undefined)
+        if (!resumable || routable(received, this.#order()) === undefined)
           throw new CallFailed(received, isUnreachable(received));
       } finally {
         await messages.return();
@@ -151,20 +166,27 @@ export class Failover implements Disposable {
   [Symbol.dispose](): void {
     for (const client of this.#clients.values()) client.close();
     this.#clients.clear();
+    this.#race.end();
   }
 
   async #routed<T>(
-    { signal, repeatable, persistent }: CallTerms,
+    Constructor: ClientConstructor<Client>,
+    { signal, repeatable, persistent, skipsUnsupported }: CallTerms,
     attempt: (endpoint: string) => Promise<T>,
   ): Promise<T> {
+    this.#onCall?.();
     const startMs = performance.now();
-    const route = new Route(this.#order());
+    const endpoints = this.#order();
+    const route = new Route(endpoints);
+    const channelOf = (one: string) => this.#client(Constructor, one).getChannel();
     let told = false;
     let unconfirmed = 0;
     let inDoubt = false;
     let endpoint = route.first();
     for (;;) {
       try {
+        if (endpoints.length > 1)
+          await this.#race.connect({ endpoint, endpoints, channelOf, timeoutMs: this.#timeoutMs, signal });
         const answer = await attempt(endpoint);
         this.#preferred = endpoint;
         return answer;
@@ -178,7 +200,7 @@ export class Failover implements Disposable {
           repeatable && (isUnconfirmed || (persistent === true && isLost)) && ++unconfirmed < unconfirmedMax;
         const outcome = repeats
           ? { kind: "not-leader" as const, cause: received.message }
-          : routable(received, this.#endpoints);
+          : routable(received, endpoints, skipsUnsupported);
         if (outcome === undefined) throw new CallFailed(received, false, inDoubt);
         if (!repeatable && isLost) throw new CallFailed(withUnknownOutcome(received), true, true);
         const next = route.after(endpoint, outcome, performance.now() - startMs);
@@ -196,8 +218,9 @@ export class Failover implements Disposable {
 
   #order(): readonly string[] {
     const preferred = this.#preferred;
-    if (preferred === undefined) return this.#endpoints;
-    return [preferred, ...this.#endpoints.filter((endpoint) => endpoint !== preferred)];
+    const endpoints = currentEndpoints(this.#endpoints);
+    if (preferred === undefined) return endpoints;
+    return [preferred, ...endpoints.filter((endpoint) => endpoint !== preferred)];
   }
 
   #client<C extends Client>(Constructor: ClientConstructor<C>, endpoint: string): C {
@@ -227,8 +250,13 @@ async function openStream<T>(
 }
 
 /** The outcome if another coordinator may answer the call. Undefined: this error is the answer. */
-function routable(received: ReceivedError, endpoints: readonly string[]): TryOutcome | undefined {
-  if (isUnreachable(received)) return { kind: "unreachable", cause: causeOf(received) };
+function routable(
+  received: ReceivedError,
+  endpoints: readonly string[],
+  skipsUnsupported = false,
+): TryOutcome | undefined {
+  if (isUnreachable(received) || (skipsUnsupported && received.code === "UNSUPPORTED"))
+    return { kind: "unreachable", cause: causeOf(received) };
   if (received.code !== "NOT_LEADER") return undefined;
   const leader = received.details["leader"];
   const named = leader === undefined ? undefined : parseEndpoint(leader);

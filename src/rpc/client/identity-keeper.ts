@@ -1,19 +1,25 @@
 /**
  * Keeps this process's identity current while it runs: renews the certificate, and asks the coordinators
- * which certificates to trust.
+ * which certificates to trust and which servers the cluster has.
  */
 import { revokedReason } from "../../authority/call-access.ts";
 import { Identity, type Trust } from "../../authority/identity.ts";
 import { createKeyPair } from "../../authority/key-pair.ts";
 import { ownIdentity, useIdentity } from "../../authority/own-identity.ts";
 import { AuthorityServiceClient, type Trust as TrustMessage } from "../../gen/baton/v1/authority.ts";
+import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { isAbort, sleep } from "../../runtime/retry.ts";
-import { parseEndpoint } from "../endpoint.ts";
+import { backoffBoundMs, isAbort, sleep } from "../../runtime/retry.ts";
+import { isLoopback, parseEndpoint } from "../endpoint.ts";
+import { knownEndpoints } from "../known-endpoints.ts";
+import { EndpointLearner } from "./endpoint-learner.ts";
 import { CallFailed, Failover } from "./failover.ts";
 
 /** Together with the time that a server needs to react, a revocation takes effect within a quarter of a minute. */
 const trustIntervalMs = 10_000;
+const retryInitialMs = 1_000;
+/** Interval at which the saved endpoints are read again. */
+const reloadMs = 1_000;
 /** A certificate is renewed when less than this part of 30 days is left. */
 const renewBeforeMs = 20 * 86_400_000;
 
@@ -43,59 +49,78 @@ export function adoptIdentity({ file, listen, log }: OwnIdentityOptions): Identi
 
 function isBeyondLoopback(text: string): boolean {
   const endpoint = parseEndpoint(text);
-  return endpoint?.kind === "tcp" && !/^(?:127\.|::1$|localhost$)/.test(endpoint.host);
+  return endpoint?.kind === "tcp" && !isLoopback(endpoint.host);
+}
+
+/** For `/readyz`: why the coordinators refuse this process, if its certificate is the cause. */
+export function identityTroubles(): readonly string[] {
+  const identity = ownIdentity();
+  if (identity === undefined) return [];
+  const { name, role } = identity.subject;
+  const next = `run  baton nodes add ${name} --role ${role}  on a control host, and the line that it prints here`;
+  if (identity.isRevoked) return [`${revokedReason(name)}: to join again, ${next}`];
+  return identity.expiresAtMs <= Date.now() ? [`the certificate of ${name} has expired: to join again, ${next}`] : [];
 }
 
 export interface KeeperOptions {
   readonly log: Logger;
-  /** Another process renews the certificate; this one only reads the file again. */
+  /** Another process renews the certificate; this one only reads the files again. */
   readonly shared?: boolean;
   /** Coordinators that this process knows now. Those that the identity names may no longer exist. */
   readonly known?: () => readonly string[];
+  /** Whether this process lacks a server. It then asks all coordinators for their endpoints, because one may be behind. */
+  readonly isCutOff?: () => boolean;
 }
 
 /** Runs until the signal aborts. Returns at once if the process has no identity. */
 export async function keepIdentity(
-  { log, shared = false, known = () => [] }: KeeperOptions,
+  { log, shared = false, known = () => [], isCutOff = () => false }: KeeperOptions,
   signal: AbortSignal,
 ): Promise<void> {
   const identity = ownIdentity();
   if (identity === undefined) return;
-  let endpoints: readonly string[] = identity.content.coordinators;
-  let coordinators = new Failover(endpoints);
-  let isReported = false;
+  const saved = knownEndpoints(identity);
+  const endpoints = (): readonly string[] =>
+    [...new Set([...saved.all("coordinators"), ...known()])].filter(
+      (endpoint) => parseEndpoint(endpoint)?.kind === "tcp",
+    );
+  using coordinators = new Failover(endpoints);
+  await using learner = new EndpointLearner({ saved, coordinators, log });
+  // A command may have pointed this member at other servers.
+  using _reloads = systemClock.every(reloadMs, () => saved.reload());
+  let failures = 0;
   try {
     for (;;) {
       try {
-        const others = known().filter((endpoint) => parseEndpoint(endpoint)?.kind === "tcp");
-        const current = [...new Set([...identity.content.coordinators, ...others])];
-        if (current.join() !== endpoints.join()) {
-          coordinators[Symbol.dispose]();
-          coordinators = new Failover(current);
-          endpoints = current;
-        }
         if (shared) identity.reload();
-        else await refresh(identity, coordinators, log, signal);
-        isReported = false;
+        else await refresh(identity, coordinators, learner, log, signal);
+        if (isCutOff()) await learner.askAll(endpoints(), signal);
+        failures = 0;
       } catch (error) {
         signal.throwIfAborted();
-        if (!isReported)
+        if (failures++ === 0)
           log.warn({ error }, "could not ask the coordinators which certificates to trust; trying again");
-        isReported = true;
       }
-      await sleep(trustIntervalMs * (0.75 + Math.random() / 2), signal);
+      const waitMs = failures === 0 ? trustIntervalMs : backoffBoundMs(failures, retryInitialMs, trustIntervalMs);
+      await sleep(waitMs * (0.75 + Math.random() / 2), signal);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;
-  } finally {
-    coordinators[Symbol.dispose]();
   }
 }
 
-async function refresh(identity: Identity, coordinators: Failover, log: Logger, signal: AbortSignal): Promise<void> {
-  const bounds = { signal, repeatable: true };
+async function refresh(
+  identity: Identity,
+  coordinators: Failover,
+  learner: EndpointLearner,
+  log: Logger,
+  signal: AbortSignal,
+): Promise<void> {
+  const bounds = { signal, repeatable: true, skipsUnsupported: true };
   try {
-    identity.replace({ trust: trustOf(await coordinators.call(AuthorityServiceClient, "getTrust", {}, bounds)) });
+    const answer = await coordinators.call(AuthorityServiceClient, "getTrust", {}, bounds);
+    learner.take(answer.endpoints);
+    identity.replace({ trust: trustOf(answer) });
   } catch (error) {
     if (error instanceof CallFailed && error.message.includes(revokedReason(identity.subject.name)))
       identity.noteRevoked();
@@ -108,7 +133,7 @@ async function refresh(identity: Identity, coordinators: Failover, log: Logger, 
   log.info("renewed the certificate");
 }
 
-export function trustOf({ plainAccepted, revoked, gossipMode, gossipKeys }: TrustMessage): Trust {
+export function trustOf({ plainAccepted, revoked, gossipMode, gossipKeys }: Omit<TrustMessage, "endpoints">): Trust {
   const mode = (["accept", "send", "require"] as const).find((known) => known === gossipMode);
   const gossip = mode === undefined || gossipKeys.length === 0 ? undefined : { mode, keys: gossipKeys };
   return { plainAccepted, revoked, ...(gossip && { gossip }) };

@@ -25,14 +25,14 @@ import { fromServiceError } from "../codec/errors.ts";
 import { GatewayChangeReader } from "../codec/gateway-change-codec.ts";
 import { fenceFromProto } from "../codec/node-codec.ts";
 import { helloToProto, statusToProto } from "../codec/report-codec.ts";
-import { parseEndpoint } from "../endpoint.ts";
+import { type EndpointList, parseEndpoint } from "../endpoint.ts";
 import { dial } from "./client.ts";
 import { type ConnectionEnd, EndpointChoice } from "./endpoint-choice.ts";
 import { SilenceWatch } from "./silence-watch.ts";
 
 export interface NodeClientOptions<K extends NodeKind> {
   /** Endpoints of the coordinators, "host:port" or "unix:PATH". */
-  readonly endpoints: readonly string[];
+  readonly endpoints: EndpointList;
   readonly codec: DesiredStateCodec<K>;
   /** Called whenever a stream begins. Returns the node's current description. */
   readonly hello: () => NodeHello;

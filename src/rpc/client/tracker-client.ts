@@ -8,6 +8,7 @@
 import type { FlowAnswer } from "../../flow/answer.ts";
 import type { Flow, FlowKey } from "../../flow/flow.ts";
 import type { ShardPosition } from "../../node/state.ts";
+import type { EndpointList } from "../endpoint.ts";
 import { listFlows } from "./list-client.ts";
 import { LookupClient } from "./lookup-client.ts";
 import { ShardClient } from "./shard-client.ts";
@@ -35,7 +36,7 @@ export class TrackerClient implements Disposable {
    * Endpoints of some trackers, host:port or unix:PATH. One that answers is enough. If none does, `coordinators` are
    * asked which trackers there are.
    */
-  constructor(endpoints: readonly string[], coordinators: readonly string[] = []) {
+  constructor(endpoints: EndpointList, coordinators: EndpointList = []) {
     this.#directory = new TrackerDirectory(endpoints, coordinators);
     this.#lookups = new LookupClient(this.#directory);
     this.#watches = new WatchClient(this.#directory);

@@ -19,7 +19,7 @@ import { sleep } from "../../runtime/retry.ts";
 import { fromServiceError, isUnreachable, type ReceivedError } from "../codec/errors.ts";
 import { readAssignment } from "../codec/flow-codec.ts";
 import { readReport } from "../codec/replica-codec.ts";
-import { parseEndpoint } from "../endpoint.ts";
+import { currentEndpoints, type EndpointList, parseEndpoint } from "../endpoint.ts";
 import { dial, unary } from "./client.ts";
 import { hedge } from "./hedge.ts";
 
@@ -72,8 +72,8 @@ const noLayouts: LayoutMap = new Map();
 const retryMs = 200;
 
 export class TrackerDirectory implements Disposable {
-  readonly #seeds: readonly string[];
-  readonly #coordinators: readonly string[];
+  readonly #seeds: EndpointList;
+  readonly #coordinators: EndpointList;
   readonly #peers = new Map<string, Peer>();
   #assignment: Promise<Assignment> | undefined;
   #newest: Assignment | undefined;
@@ -82,7 +82,7 @@ export class TrackerDirectory implements Disposable {
   /** The highest epoch that any tracker has named. */
   #highestEpoch = 0n;
 
-  constructor(seeds: readonly string[], coordinators: readonly string[] = []) {
+  constructor(seeds: EndpointList, coordinators: EndpointList = []) {
     this.#seeds = seeds;
     this.#coordinators = coordinators;
   }
@@ -328,7 +328,9 @@ export class TrackerDirectory implements Disposable {
     const { signal } = new AbortController();
     const ask = (endpoints: Iterable<string>) => hedge([...endpoints].map(attempt), { signal, delayMs, isGood });
     // If the coordinators fail too, the caller gets the trackers' error.
-    const told = await ask(this.#known()).catch((error) => ask(this.#coordinators).catch(() => Promise.reject(error)));
+    const told = await ask(this.#known()).catch((error) =>
+      ask(currentEndpoints(this.#coordinators)).catch(() => Promise.reject(error)),
+    );
     if (this.#newest === undefined || told.epoch > this.#newest.epoch) this.#former = this.#newest;
     if (this.#newest === undefined || told.epoch >= this.#newest.epoch) this.#newest = told;
     for (const endpoint of [...this.#peers.keys()]) this.#closeUnused(endpoint);
@@ -340,7 +342,7 @@ export class TrackerDirectory implements Disposable {
     const named = [this.#newest, this.#former].flatMap((assignment) =>
       (assignment?.holders ?? []).flatMap(({ primary, standby = primary }) => [primary.endpoint, standby.endpoint]),
     );
-    return new Set([...this.#seeds, ...named]);
+    return new Set([...currentEndpoints(this.#seeds), ...named]);
   }
 
   #use(endpoint: string): Disposable & { readonly client: TrackerServiceClient } {

@@ -103,7 +103,7 @@ export function isUnreachable(error: ReceivedError): boolean {
 
 /** There was no connection, so the server never received the call. grpc-js reports this only in its message. */
 export function wasNeverSent(error: ReceivedError): boolean {
-  return isUnreachable(error) && error.message.startsWith("No connection established");
+  return isUnreachable(error) && /^(?:No connection established|no connection within)/.test(error.message);
 }
 
 /** The message without the text that grpc-js adds around it. */
@@ -114,8 +114,8 @@ export function causeOf(error: ReceivedError): string {
 }
 
 /** An error like that of grpc-js for an expired deadline, for waits that grpc-js does not limit itself. */
-export function timeoutError(waitedMs: number): ServiceError {
-  const message = `no answer within ${waitedMs} ms`;
+export function timeoutError(waitedMs: number, awaited: "answer" | "connection" = "answer"): ServiceError {
+  const message = `no ${awaited} within ${waitedMs} ms`;
   return Object.assign(new Error(message), {
     code: status.DEADLINE_EXCEEDED,
     details: message,

@@ -12,7 +12,8 @@ import {
   type RevokeRequest,
 } from "../../gen/baton/v1/authority.ts";
 import { decode, FieldFault, readCount, readId, readName, readOneOf, readText } from "../codec/fields.ts";
-import { type CallContext, type OnBug, unaryHandler } from "./handler.ts";
+import { EndpointFeed } from "./endpoint-feed.ts";
+import { type CallContext, type OnBug, streamHandler, unaryHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 
 export interface AdmissionRequest {
@@ -77,6 +78,7 @@ export interface AuthorityApi {
   join(asked: AdmissionRequest): Promise<Result<Joined>>;
   renew(caller: Subject, publicKey: string): Promise<Result<string>>;
   trust(role: Role): Result<Trust>;
+  settings(): ClusterSettings;
   createToken(subject: Subject, lifetimeMs: number, by: string): Promise<Result<CreatedToken>>;
   addUser(subject: Subject, keys: UserKeys, by: string): Promise<Result<UserAdded>>;
   credentials(): Promise<Result<CredentialList>>;
@@ -94,6 +96,7 @@ const pemForm = /^-----BEGIN PUBLIC KEY-----\n[A-Za-z0-9+/=\n]+-----END PUBLIC K
 
 export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
   const answer = answers(onBug);
+  const endpoints = new EndpointFeed(() => api.settings());
   const by = ({ requestedBy }: { readonly requestedBy: string }) => readText("requested_by", requestedBy);
   return [
     AuthorityServiceService,
@@ -107,8 +110,9 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
       getTrust: answer(
         () => ({}),
         async (_, { caller }) => (caller === undefined ? noCertificate : api.trust(caller.role)),
-        trustToProto,
+        (trust) => ({ ...trustToProto(trust), endpoints: endpoints.current }),
       ),
+      watchEndpoints: streamHandler((_, { signal }) => endpoints.watch(signal), onBug),
       createToken: answer(
         (request: CreateTokenRequest) => ({ ...readToken(request), by: by(request) }),
         (asked) => api.createToken(asked.subject, asked.lifetimeMs, asked.by),

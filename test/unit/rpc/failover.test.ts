@@ -30,6 +30,15 @@ describe("a call to the coordinators", () => {
     expect(await get(failover)).toBe("from 2");
   });
 
+  it("does not wait for a host that never completes the connection, also with a call that can't be repeated", async () => {
+    using directory = socketDirectory();
+    const silent = createServer((socket) => socket.resume()).listen(directory.endpoint("1").slice("unix:".length));
+    await using _second = await serveFake(directory.endpoint("2"), answering("from 2"));
+    using failover = new Failover([directory.endpoint("1"), directory.endpoint("2")], { timeoutMs: 600_000 });
+    expect(await get(failover, false)).toBe("from 2");
+    silent.close();
+  });
+
   it("goes to the leader that a follower names, even if that one is not configured", async () => {
     using directory = socketDirectory();
     await using _leader = await serveFake(directory.endpoint("leader"), answering("from the leader"));

@@ -11,7 +11,9 @@ import {
   type ChannelCredentials,
   Client,
   type ClientOptions,
+  type ClientReadableStream,
   type ClientUnaryCall,
+  type handleServerStreamingCall,
   type handleUnaryCall,
   makeGenericClientConstructor,
   type Metadata,
@@ -77,6 +79,20 @@ export interface Trust {
   gossipMode: string;
   /** Base64. The first one encrypts. */
   gossipKeys: string[];
+  /** Only in answers to GetTrust, and not from coordinators before 0.3.0. */
+  endpoints: ClusterEndpoints | undefined;
+}
+
+export interface WatchEndpointsRequest {
+}
+
+/** The servers that the answering coordinator knows, each as host:port. For a moment, a list may lack servers that exist. */
+export interface ClusterEndpoints {
+  coordinators: string[];
+  trackers: string[];
+  nats: string[];
+  /** Ports of the gossip. */
+  seeds: string[];
 }
 
 export interface CreateTokenRequest {
@@ -687,7 +703,7 @@ export const GetTrustRequest: MessageFns<GetTrustRequest> = {
 };
 
 function createBaseTrust(): Trust {
-  return { plainAccepted: false, revoked: [], gossipMode: "", gossipKeys: [] };
+  return { plainAccepted: false, revoked: [], gossipMode: "", gossipKeys: [], endpoints: undefined };
 }
 
 export const Trust: MessageFns<Trust> = {
@@ -703,6 +719,9 @@ export const Trust: MessageFns<Trust> = {
     }
     for (const v of message.gossipKeys) {
       writer.uint32(34).string(v!);
+    }
+    if (message.endpoints !== undefined) {
+      ClusterEndpoints.encode(message.endpoints, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -752,6 +771,14 @@ export const Trust: MessageFns<Trust> = {
             message.gossipKeys.push(reader.string());
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.endpoints = ClusterEndpoints.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -773,6 +800,143 @@ export const Trust: MessageFns<Trust> = {
     message.revoked = object.revoked?.map((e) => e) || [];
     message.gossipMode = object.gossipMode ?? "";
     message.gossipKeys = object.gossipKeys?.map((e) => e) || [];
+    message.endpoints = (object.endpoints !== undefined && object.endpoints !== null)
+      ? ClusterEndpoints.fromPartial(object.endpoints)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseWatchEndpointsRequest(): WatchEndpointsRequest {
+  return {};
+}
+
+export const WatchEndpointsRequest: MessageFns<WatchEndpointsRequest> = {
+  encode(_: WatchEndpointsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WatchEndpointsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWatchEndpointsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<WatchEndpointsRequest>, I>>(base?: I): WatchEndpointsRequest {
+    return WatchEndpointsRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<WatchEndpointsRequest>, I>>(_: I): WatchEndpointsRequest {
+    const message = createBaseWatchEndpointsRequest();
+    return message;
+  },
+};
+
+function createBaseClusterEndpoints(): ClusterEndpoints {
+  return { coordinators: [], trackers: [], nats: [], seeds: [] };
+}
+
+export const ClusterEndpoints: MessageFns<ClusterEndpoints> = {
+  encode(message: ClusterEndpoints, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.coordinators) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.trackers) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.nats) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.seeds) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClusterEndpoints {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClusterEndpoints();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.coordinators.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.trackers.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nats.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.seeds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ClusterEndpoints>, I>>(base?: I): ClusterEndpoints {
+    return ClusterEndpoints.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ClusterEndpoints>, I>>(object: I): ClusterEndpoints {
+    const message = createBaseClusterEndpoints();
+    message.coordinators = object.coordinators?.map((e) => e) || [];
+    message.trackers = object.trackers?.map((e) => e) || [];
+    message.nats = object.nats?.map((e) => e) || [];
+    message.seeds = object.seeds?.map((e) => e) || [];
     return message;
   },
 };
@@ -1776,6 +1940,17 @@ export const AuthorityServiceService = {
     responseSerialize: (value: Trust): Buffer => Buffer.from(Trust.encode(value).finish()),
     responseDeserialize: (value: Buffer): Trust => Trust.decode(value),
   },
+  /** Sends the cluster's servers at once, and again after every change. */
+  watchEndpoints: {
+    path: "/baton.v1.AuthorityService/WatchEndpoints" as const,
+    requestStream: false as const,
+    responseStream: true as const,
+    requestSerialize: (value: WatchEndpointsRequest): Buffer =>
+      Buffer.from(WatchEndpointsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): WatchEndpointsRequest => WatchEndpointsRequest.decode(value),
+    responseSerialize: (value: ClusterEndpoints): Buffer => Buffer.from(ClusterEndpoints.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ClusterEndpoints => ClusterEndpoints.decode(value),
+  },
   /** Creates a token with which one node can join once. */
   createToken: {
     path: "/baton.v1.AuthorityService/CreateToken" as const,
@@ -1851,6 +2026,8 @@ export interface AuthorityServiceServer extends UntypedServiceImplementation {
   renew: handleUnaryCall<RenewRequest, RenewResponse>;
   /** Returns what the caller must know to accept and refuse others. Nodes ask every few seconds. */
   getTrust: handleUnaryCall<GetTrustRequest, Trust>;
+  /** Sends the cluster's servers at once, and again after every change. */
+  watchEndpoints: handleServerStreamingCall<WatchEndpointsRequest, ClusterEndpoints>;
   /** Creates a token with which one node can join once. */
   createToken: handleUnaryCall<CreateTokenRequest, CreateTokenResponse>;
   /** Returns a certificate for a person. */
@@ -1908,6 +2085,16 @@ export interface AuthorityServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Trust) => void,
   ): ClientUnaryCall;
+  /** Sends the cluster's servers at once, and again after every change. */
+  watchEndpoints(
+    request: WatchEndpointsRequest,
+    options?: Partial<CallOptions>,
+  ): ClientReadableStream<ClusterEndpoints>;
+  watchEndpoints(
+    request: WatchEndpointsRequest,
+    metadata?: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientReadableStream<ClusterEndpoints>;
   /** Creates a token with which one node can join once. */
   createToken(
     request: CreateTokenRequest,
