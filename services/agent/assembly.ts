@@ -40,6 +40,7 @@ import { countTcpSockets, listTcpActivity } from "../../src/kernel/sockets/tcp-a
 import type { Fence } from "../../src/node/fence.ts";
 import type { NodeHello } from "../../src/node/status.ts";
 import { NodeClient, type NodeClientEvent } from "../../src/rpc/client/node-client.ts";
+import { ReceiptFile } from "../../src/rpc/client/receipt-file.ts";
 import { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
 import { desiredStateCodec } from "../../src/rpc/codec/desired-state.ts";
 import { liveEndpoints } from "../../src/rpc/known-endpoints.ts";
@@ -141,7 +142,8 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     helloOf(surroundings, { boot, channels, resets, sshTunnels }, held);
   const onEvent = (event: NodeClientEvent): void => log.info(event, "coordinator connection event");
   const connect = (): NodeClient<"agent"> => {
-    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, onEvent }));
+    const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
+    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, onEvent }));
     agent.report();
     return client;
   };

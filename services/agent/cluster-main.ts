@@ -21,6 +21,7 @@ import { openRouteSocket } from "../../src/kernel/routing/rtnetlink.ts";
 import { notifyReady } from "../../src/kernel/systemd-notify.ts";
 import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import type { NodeClient } from "../../src/rpc/client/node-client.ts";
+import { receiptFileIn } from "../../src/rpc/client/receipt-file.ts";
 import { liveEndpoints } from "../../src/rpc/known-endpoints.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
@@ -79,7 +80,8 @@ async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): P
   removeSshTunnels(join(config.stateDirectory, "ssh"));
   removeFloating(config, (message) => log.error(message));
   kernel.cleanup();
-  for (const file of [stateFile(config), sysctlFile(config), wireguardFile(config)]) await rm(file, { force: true });
+  const files = [stateFile(config), receiptFileIn(config.stateDirectory), sysctlFile(config), wireguardFile(config)];
+  for (const file of files) await rm(file, { force: true });
   log.info("removed everything that baton had added to the kernel");
 }
 

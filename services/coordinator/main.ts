@@ -11,6 +11,7 @@ import { renewShare, stopShare } from "../../src/coordinator/election/election.t
 import { LeaseThread } from "../../src/coordinator/election/lease-thread.ts";
 import { Publishing } from "../../src/coordinator/events/publishing.ts";
 import { ClusterCalls } from "../../src/coordinator/requests/cluster-calls.ts";
+import { adoptLostEpochs } from "../../src/coordinator/shards/lost-epochs.ts";
 import { placeShards } from "../../src/coordinator/shards/placing.ts";
 import { settleLayouts } from "../../src/coordinator/shards/settling.ts";
 import type { IpAddress } from "../../src/flow/address.ts";
@@ -172,7 +173,10 @@ async function place(parts: PlaceParts, signal: AbortSignal): Promise<void> {
   const leader = () => coordinator.leader;
   const begin = config.identity === undefined ? {} : { beginMs: secureBeginMs };
   const reports = (stop: AbortSignal) => calls.reports(stop);
+  const assignmentAt = peers.assignment.bind(peers);
+  const dedicated = liveEndpoints("trackers", config.trackers);
   await Promise.all([
+    adoptLostEpochs({ epochs, reports, assignmentAt, dedicated, clock, log }, signal),
     placeShards({ name, shards, epochs, membership, peers, bus, log, clock, random, onMove, ...begin }, signal),
     settleLayouts({ name, epochs, bus, leader, reports, clock, log }, signal),
   ]);

@@ -27,6 +27,7 @@ import { SavedSysctls } from "../../src/kernel/sysctl.ts";
 import type { NodeHello } from "../../src/node/status.ts";
 import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import { NodeClient, type NodeClientEvent } from "../../src/rpc/client/node-client.ts";
+import { ReceiptFile, receiptFileIn } from "../../src/rpc/client/receipt-file.ts";
 import { type DesiredStateOf, desiredStateCodec } from "../../src/rpc/codec/desired-state.ts";
 import { liveEndpoints } from "../../src/rpc/known-endpoints.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
@@ -134,10 +135,10 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
 
   // An identity that can't be used does not keep the last state from being applied.
   adoptIdentity({ file: config.identity, listen: [], log });
+  await using receipts = new ReceiptFile(config.stateDirectory, log);
   await using client = new NodeClient({
     endpoints: liveEndpoints("coordinators", config.coordinators),
-    codec,
-    hello: helloOf(config, gateway, route),
+    ...{ codec, receipts, hello: helloOf(config, gateway, route) },
     onEvent: (event) => logEvent(log, event),
   });
   connected = () => client.endpoint !== undefined;
@@ -275,6 +276,7 @@ async function cleanUp(config: GatewayConfig, log: Logger): Promise<number> {
     return 1;
   }
   await stateDisk(config).remove();
+  await rm(receiptFileIn(config.stateDirectory), { force: true });
   await rm(sysctlFile(config), { force: true });
   log.info("removed all rules and files of the gateway from this host, and restored its sysctls");
   return 0;

@@ -38,6 +38,7 @@ import { type Leader, type LeaderOptions, lead, takeOver } from "./leader.ts";
 import {
   type AwaitedNodes,
   arrivalsOf,
+  nodesBeingHeard,
   nodesOfList,
   nodesOfOrder,
   nodesOfRemap,
@@ -279,15 +280,15 @@ export class Coordinator {
   }
 
   listAddresses(query: AddressQuery): Promise<Result<Page<AddressView>>> {
-    return this.#led(async (leader) => ({ ok: true, value: leader.inventory.addresses(query) }));
+    return this.#ledWith(nodesBeingHeard, async (leader) => ({ ok: true, value: leader.inventory.addresses(query) }));
   }
 
   addAddress(request: AddressRequest, by: string): Promise<Result<AddressView>> {
-    return this.#led((leader) => leader.inventory.addAddress(request, by));
+    return this.#ledWith(nodesBeingHeard, (leader) => leader.inventory.addAddress(request, by));
   }
 
   removeAddress(address: IpAddress, by: string): Promise<Result<void>> {
-    return this.#led((leader) => leader.inventory.removeAddress(address, by));
+    return this.#ledWith(nodesBeingHeard, (leader) => leader.inventory.removeAddress(address, by));
   }
 
   listFloatingAddresses(instance: string): Promise<Result<readonly FloatingAddressView[]>> {
@@ -314,7 +315,7 @@ export class Coordinator {
   }
 
   beginAnew(by: string): Promise<Result<readonly string[]>> {
-    return this.#led((leader) => leader.inventory.beginAnew(by));
+    return this.#ledWith(nodesBeingHeard, (leader) => leader.inventory.beginAnew(by));
   }
 
   async #led<T>(work: (leader: Leader) => Promise<Result<T>>): Promise<Result<T>> {

@@ -16,6 +16,9 @@ import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { isAbort } from "../runtime/retry.ts";
 import { inSlices } from "../runtime/slices.ts";
+import { Adoption } from "./adoption/adoption.ts";
+import { ReceiptIssuer } from "./adoption/receipt-issuer.ts";
+import { Seal } from "./adoption/seal.ts";
 import type { Dependencies, EndedRemap, EventPublisher, RemapStore, TrackerQueries } from "./dependencies.ts";
 import type { Term } from "./election/election.ts";
 import { TermHistory } from "./election/term-history.ts";
@@ -49,6 +52,8 @@ export interface LeaderOptions {
   readonly newId: () => string;
   /** Called with the term of a state that a node holds, if that term is not lower than the leader's. */
   readonly onNodeTerm: (term: bigint) => void;
+  /** Waits for the secret that seals receipts. Undefined: the cluster has no authority, and the store's id seals them. */
+  readonly sealKey?: ((signal: AbortSignal) => Promise<string | undefined>) | undefined;
   readonly onWrite: (ms: number) => void;
   readonly log: Logger;
 }
@@ -63,6 +68,7 @@ export interface Leader {
   readonly remaps: RemapRequests;
   readonly inventory: InventoryRequests;
   readonly evacuations: Evacuations;
+  readonly adoption: Adoption;
 }
 
 /**
@@ -81,22 +87,16 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
       term.resign(`${key} was written by an earlier leader; reading the store again`);
   }, signal);
   const recovered = await inSlices(mirror.stored.recover(), clock, signal);
-  const { inventory, lastEntry, terms, acceptedTerm } = recovered;
   const store = new LeaderStore({
     bucket,
     writer,
-    lastEntry,
+    lastEntry: recovered.lastEntry,
     signal,
     onWrite: options.onWrite,
     onAudit: (audit) => events.audit(audit),
     clock,
   });
-  const remaps = await withdrawIncompleteGroups(recovered, store, clock);
-  const states = remaps.map((record) => takeUp(record, true));
-  const history = new TermHistory(terms, acceptedTerm);
-  const leadership = { term: term.term, name: options.name, lease: term.lease, history };
-  const cluster = new ClusterState(options.projection, leadership);
-  await inSlices(cluster.load(inventory, states), clock, signal);
+  const { cluster, states, ...adopting } = await loadCluster(term, recovered, store, options);
   const ended = await inSlices(endedOf(states), clock, signal);
   const dependencies: Dependencies = {
     store,
@@ -126,8 +126,37 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
     { ...parts, store, clock, newId: options.newId, log },
     recovered.evacuations,
   );
+  const adoption = new Adoption({ ...adopting, cluster, reconciler, store, term, clock, log });
   log.info({ term: String(term.term), remaps: cluster.openRemaps().length }, "leading");
-  return { term: term.term, ...parts, evacuations };
+  return { term: term.term, ...parts, evacuations, adoption };
+}
+
+async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore, options: LeaderOptions) {
+  const { clock } = options;
+  // Before any key is removed, because the keys show how far earlier leaders came.
+  const stored = { ...recovered.history, store: recovered.history.store ?? term.lease };
+  await store.putHistory(term.term, stored);
+  const seal = new Seal((await options.sealKey?.(term.signal)) ?? stored.store);
+  const remaps = await withdrawIncompleteGroups(recovered, store, clock);
+  const states = remaps.map((record) => takeUp(record, true));
+  const history = new TermHistory(recovered.terms, recovered.acceptedTerm, stored.marks);
+  const { changed } = recovered;
+  const receipts: ReceiptIssuer = new ReceiptIssuer({
+    cluster: () => cluster,
+    term,
+    store,
+    history,
+    changed,
+    seal,
+    clock,
+  });
+  const leadership = { term: term.term, name: options.name, lease: term.lease, history, receipts };
+  const cluster = new ClusterState(options.projection, leadership);
+  await inSlices(cluster.load(recovered.inventory, states), clock, term.signal);
+  cluster.onRecord = (address, instances) => receipts.noteChange(address, instances);
+  for (const [index, { address }] of remaps.entries())
+    if (remaps[index] !== recovered.remaps[index]) receipts.noteChange(address, []);
+  return { cluster, states, history, stored, seal };
 }
 
 /** Returns the newest record of every remap. */
@@ -192,6 +221,7 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
     void removeObsoleteKeys({ ...options, delayMs, signal });
     void paceNodes(leader.cluster, options.clock, signal);
     for (;;) {
+      await leader.adoption.advance();
       await addFirstAddresses(options.firstAddresses, leader.cluster, leader.inventory);
       leader.reconciler.observeAll();
       leader.evacuations.advanceAll();

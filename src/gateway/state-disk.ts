@@ -4,12 +4,12 @@
  * A state with sixty thousand mappings takes a tenth of a second to write, and a change a millisecond.
  * The whole state is written again when the changes have become long.
  */
-import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { open, readFile, rm } from "node:fs/promises";
 import type { DesiredStateOf } from "../rpc/codec/desired-state.ts";
 import { desiredStateCodec } from "../rpc/codec/desired-state.ts";
 import { encodeGatewayChange, GatewayChangeReader } from "../rpc/codec/gateway-change-codec.ts";
+import { checkedContents, checkedRecord } from "../runtime/checked-records.ts";
 import { type FileContent, readStateFile, writeStateFile } from "../runtime/state-file.ts";
 
 type Desired = DesiredStateOf<"gateway">;
@@ -17,8 +17,6 @@ type Desired = DesiredStateOf<"gateway">;
 const codec = desiredStateCodec("gateway");
 const changesBytesMax = 1_048_576;
 const fileMode = 0o600;
-/** A record begins with its length and the SHA-256 of its content. */
-const [lengthBytes, digestBytes] = [4, 32];
 
 export class GatewayStateDisk {
   readonly #file: string;
@@ -77,26 +75,17 @@ export class GatewayStateDisk {
 /** Undefined if the change is so long that it has several parts. */
 function recordOf(written: Desired, desired: Desired): Buffer | undefined {
   const content = encodeGatewayChange(written, desired);
-  if (content === undefined) return undefined;
-  const head = Buffer.alloc(lengthBytes);
-  head.writeUInt32BE(content.length);
-  return Buffer.concat([head, createHash("sha256").update(content).digest(), content]);
+  return content && checkedRecord(content);
 }
 
-/** Applies the changes that rest on the state, up to the first one that is damaged: it was being written in a crash. */
+/** Applies the changes that rest on the state. */
 function withChanges(state: Desired, bytes: Buffer): Desired {
   const reader = new GatewayChangeReader();
   reader.reset(state);
   let newest = state;
-  for (let at = 0; at + lengthBytes + digestBytes <= bytes.length; ) {
-    const begin = at + lengthBytes + digestBytes;
-    const end = begin + bytes.readUInt32BE(at);
-    const content = bytes.subarray(begin, end);
-    const digest = bytes.subarray(at + lengthBytes, begin);
-    if (end > bytes.length || !createHash("sha256").update(content).digest().equals(digest)) break;
+  for (const content of checkedContents(bytes)) {
     const read = reader.decode(content);
     if (read.ok && read.value !== undefined) newest = read.value;
-    at = end;
   }
   return newest;
 }

@@ -41,6 +41,8 @@ export interface NodeHello {
   readonly resetsConnections?: boolean;
   readonly takesChanges?: boolean;
   readonly features?: readonly NodeFeature[];
+  /** Absent if the node keeps no receipts; see receipts.ts. */
+  readonly receiptCover?: Uint8Array;
 }
 
 export interface Device {

@@ -3,6 +3,7 @@ import type { NodeSession } from "../../src/coordinator/nodes/fenced-node.ts";
 import { type IpAddress, ipAddressFromBytes } from "../../src/flow/address.ts";
 import { isSelected, type Port } from "../../src/flow/port.ts";
 import { type Fence, judgeFence } from "../../src/node/fence.ts";
+import type { ReceiptBook } from "../../src/node/receipts.ts";
 import {
   type AgentAddress,
   type AgentState,
@@ -37,6 +38,8 @@ export class FakeNode {
   session: NodeSession | undefined;
   mtu = 1500;
   held: Fence | undefined;
+  /** Undefined: it keeps none, as nodes up to version 0.2.0. */
+  receipts: ReceiptBook | undefined;
   agentState: AgentState | undefined;
   gatewayState: GatewayState | undefined;
   features: readonly NodeFeature[] = nodeFeatures;
@@ -96,6 +99,7 @@ export class FakeNode {
       version: "0.1.0",
       ...(this.kind === "agent" && { kernel: this.kernel.toString(16).padStart(48, "0") }),
       ...(this.held && { held: this.held }),
+      ...(this.receipts && { receiptCover: this.receipts.cover }),
       devices: [
         {
           name: "eth0",

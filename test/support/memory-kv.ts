@@ -21,6 +21,8 @@ export class MemoryKv {
   readonly clock: Clock;
   /** The newest change of each key, in the order of revisions. */
   readonly entries = new Map<string, KvChange>();
+  /** All writes, oldest first. */
+  readonly journal: KvChange[] = [];
   revision = 0;
   #changed = Promise.withResolvers<void>();
 
@@ -40,9 +42,19 @@ export class MemoryKv {
 
   /** Without a value it writes the marker of a removed key. */
   write(key: string, value?: Uint8Array): void {
+    const change = { key, ...(value && { value: Uint8Array.from(value) }), revision: ++this.revision };
     this.entries.delete(key);
-    this.entries.set(key, { key, ...(value && { value: Uint8Array.from(value) }), revision: ++this.revision });
+    this.entries.set(key, change);
+    this.journal.push(change);
     this.wake();
+  }
+
+  /** Loses all writes after this revision, as a power cut or the restore of a backup does. No client may be running. */
+  returnTo(revision: number): void {
+    const kept = this.journal.splice(0).slice(0, revision);
+    this.entries.clear();
+    this.revision = 0;
+    for (const { key, value } of kept) this.write(key, value);
   }
 
   wake(): void {

@@ -5,6 +5,7 @@
 import type { Result } from "../../src/api/result.ts";
 import type { Coordinator } from "../../src/coordinator/coordinator.ts";
 import type { TrackerQueries } from "../../src/coordinator/dependencies.ts";
+import { ReceiptBook } from "../../src/node/receipts.ts";
 import type { NodeListener, NodeStream } from "../../src/rpc/server/node-stream.ts";
 import { Random } from "../simulation/random.ts";
 import type { FakeNode } from "./fake-node.ts";
@@ -16,6 +17,8 @@ import { SimulatedCoordinator } from "./simulated-coordinator.ts";
 export interface SimulatedClusterOptions extends FakeNodesOptions {
   readonly coordinators?: number;
   readonly seed?: number;
+  /** The secret of a cluster with an authority. */
+  readonly sealKey?: string;
 }
 
 /** A state that a node has received. */
@@ -29,6 +32,8 @@ export interface Order {
 interface Connection {
   readonly to: SimulatedCoordinator;
   readonly listener: NodeListener;
+  /** What the coordinator has sent besides states. */
+  readonly deliveries: (() => void)[];
 }
 
 /** Interval at which nodes connect, and exchange their messages. */
@@ -39,12 +44,17 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
   readonly store = new MemoryKv(this.clock);
   readonly coordinators: SimulatedCoordinator[] = [];
   readonly orders: Order[] = [];
+  /** Names of nodes that reach no coordinator. They keep forwarding. */
+  readonly cutOff = new Set<string>();
   readonly #connections = new Map<FakeNode, Connection>();
   readonly #random: Random;
+  readonly #sealKey: string | undefined;
 
   constructor(options: SimulatedClusterOptions = {}) {
     super(options);
     this.#random = new Random(options.seed ?? 1);
+    this.#sealKey = options.sealKey;
+    for (const node of this.nodes) node.receipts = new ReceiptBook();
     for (let count = 0; count < (options.coordinators ?? 3); count++) this.start();
     this.clock.every(exchangeMs, () => {
       for (const node of this.nodes) this.#exchange(node);
@@ -66,7 +76,14 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
     };
     const { store, clock } = this;
     const random = this.#random.fork(number);
-    const started = new SimulatedCoordinator({ name: `c${number}`, store, tracker, clock, random });
+    const started = new SimulatedCoordinator({
+      name: `c${number}`,
+      store,
+      tracker,
+      clock,
+      random,
+      sealKey: this.#sealKey,
+    });
     this.coordinators.push(started);
     return started;
   }
@@ -74,7 +91,9 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
   /** Waits for a leader from which all nodes have a state. */
   leader(): Promise<SimulatedCoordinator> {
     return this.clock.until("a leader with all nodes", () =>
-      this.leaders.find(({ coordinator }) => this.nodes.every(({ held }) => held?.term === coordinator.leader?.term)),
+      this.leaders.find(({ coordinator }) =>
+        this.nodes.every(({ name, held }) => this.cutOff.has(name) || held?.term === coordinator.leader?.term),
+      ),
     );
   }
 
@@ -86,6 +105,15 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
     return answer.value;
   }
 
+  /** Crashes all coordinators, sets the store back to this revision, and starts a new coordinator. */
+  async cutPower(revision: number): Promise<SimulatedCoordinator> {
+    for (const coordinator of this.coordinators) coordinator.crash();
+    // Requests that are under way must not arrive afterwards.
+    await this.clock.advance(exchangeMs);
+    this.store.returnTo(revision);
+    return this.start();
+  }
+
   [Symbol.dispose](): void {
     for (const coordinator of this.coordinators) coordinator.crash();
     this.clock[Symbol.dispose]();
@@ -93,12 +121,14 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
 
   #exchange(node: FakeNode): void {
     const connection = this.#connections.get(node);
+    if (this.cutOff.has(node.name)) node.session = undefined;
     if (connection === undefined || connection.to.hasCrashed || node.session === undefined) {
       if (connection?.to.hasCrashed === false) connection.listener.closed();
       this.#connect(node);
       return;
     }
     for (const status of node.outbox.splice(0)) connection.listener.status(status);
+    for (const deliver of connection.deliveries.splice(0)) deliver();
     for (const desired of node.inbox.splice(0)) {
       const { term } = desired.fence;
       this.orders.push({ atMs: this.clock.monotonicMs(), node: node.name, from: connection.to.name, term });
@@ -113,11 +143,17 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
     node.inbox.length = 0;
     node.outbox.length = 0;
     const to = this.coordinators[this.#random.below(this.coordinators.length)];
-    if (to === undefined || to.hasCrashed) return;
+    if (to === undefined || to.hasCrashed || this.cutOff.has(node.name)) return;
+    const deliveries: (() => void)[] = [];
     const stream: NodeStream = {
       welcome: () => node.report(),
       send: (desired) => node.session === stream && node.inbox.push(desired),
       pace: () => undefined,
+      sendReceipts({ addresses, read, cover, reset }) {
+        const receipts = Array.from(addresses, (address) => ({ address, data: read(address) }));
+        deliveries.push(() => node.receipts?.add({ receipts, cover, reset, more: false }));
+      },
+      askReceipts: (onPart) => deliveries.push(() => [...(node.receipts?.parts() ?? [])].map(onPart)),
       end() {
         if (node.session === stream) node.session = undefined;
       },
@@ -125,6 +161,6 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
     const greeting = to.coordinator.greet(node.hello(), stream);
     if (greeting.kind === "refused") return;
     node.session = stream;
-    this.#connections.set(node, { to, listener: greeting.listener });
+    this.#connections.set(node, { to, listener: greeting.listener, deliveries });
   }
 }

@@ -1,7 +1,7 @@
 /** One process of the real coordinator in simulated time. Its trackers and event streams are fakes. */
 import pino from "pino";
 import { Coordinator } from "../../src/coordinator/coordinator.ts";
-import type { EventPublisher, TrackerQueries } from "../../src/coordinator/dependencies.ts";
+import type { EventPublisher, StoredAudit, TrackerQueries } from "../../src/coordinator/dependencies.ts";
 import { renewShare, stopShare } from "../../src/coordinator/election/election.ts";
 import type { LeaseRenewal } from "../../src/coordinator/election/lease-renewal.ts";
 import { LeaseWriter } from "../../src/coordinator/election/lease-writer.ts";
@@ -21,6 +21,7 @@ export interface SimulatedCoordinatorOptions {
   readonly tracker: TrackerQueries;
   readonly clock: SimulatedClock;
   readonly random: Random;
+  readonly sealKey?: string | undefined;
 }
 
 export class SimulatedCoordinator {
@@ -30,11 +31,12 @@ export class SimulatedCoordinator {
   readonly bucket: MemoryKvBucket;
   /** The errors that it has logged. */
   readonly errors: string[] = [];
+  readonly audits: StoredAudit[] = [];
   readonly #clock: SimulatedClock;
   readonly #end = new AbortController();
   #hasCrashed = false;
 
-  constructor({ name, store, tracker, clock: shared, random }: SimulatedCoordinatorOptions) {
+  constructor({ name, store, tracker, clock: shared, random, sealKey }: SimulatedCoordinatorOptions) {
     const clock = shared.fork();
     const { signal } = this.#end;
     const hex = (digits: number): string =>
@@ -50,8 +52,9 @@ export class SimulatedCoordinator {
       shards: 8,
       bounds: { preparingMs: 10_000, armingMs: 10_000, sourceLostMs },
       firstAddresses: [],
+      sealKey: async () => sealKey,
       renewal: renewalOf(this.bucket, clock, signal),
-      events: eventsOf(feed),
+      events: { ...eventsOf(feed), audit: (audit) => void this.audits.push(audit) },
       flowAges: async () => ({ flows: 0 }),
       openBucket: async () => this.bucket,
       storeTrouble: () => undefined,
@@ -119,11 +122,10 @@ function renewalOf(bucket: MemoryKvBucket, clock: Clock, signal: AbortSignal): L
   };
 }
 
-function eventsOf(feed: RemapFeed): EventPublisher {
+function eventsOf(feed: RemapFeed): Omit<EventPublisher, "audit"> {
   return {
     owned: async () => undefined,
     remapChanged: (remap, step) => feed.changed(remap, step),
-    audit: (audit) => feed.audit(audit),
     takenOver: () => undefined,
   };
 }

@@ -1,11 +1,12 @@
 /**
  * Decides whether the store can explain the state that a node holds: the store has the lease of the leader that sent
- * it, or an operator has accepted it. Pure.
+ * it and the writes on which it rests, or a leader has adopted these, or an operator has accepted the state. Pure.
  *
- * A store that was emptied or restored from a backup does not know which addresses the nodes serve. A state computed
- * from it would remove these addresses from the node. Therefore the leader sends such a node nothing (SPEC F7).
+ * A store that was emptied, restored from a backup or set back by a power cut does not know which addresses the nodes serve.
+ * A state computed from it would take these addresses from the node. Therefore the leader sends such a node nothing (SPEC F7).
  */
 import type { Fence } from "../../node/fence.ts";
+import { leaseInDigest, type Mark, markKey, writesInDigest } from "./mark.ts";
 
 /** A term as the store records it. */
 export interface KnownTerm {
@@ -26,7 +27,7 @@ export type FenceOrigin =
   /** This leader is outdated, or its store was reset to an earlier content. */
   | { readonly kind: "newer" }
   /**
-   * The store does not have the lease. `acceptable`: an operator can accept the state, so that the leader may replace
+   * The store does not have the lease, or lacks writes of it. `acceptable`: an operator can accept the state, so that the leader may replace
    * it.
    */
   | { readonly kind: "unexplained"; readonly reason: string; readonly acceptable: boolean };
@@ -41,10 +42,31 @@ export class TermHistory {
   readonly #terms: ReadonlyMap<bigint, KnownTerm>;
   /** States of terms up to this one are accepted; 0: none. */
   #accepted: bigint;
+  readonly #marks = new Map<string, Mark>();
 
-  constructor(terms: ReadonlyMap<bigint, KnownTerm>, accepted: bigint) {
+  /** `marks`: the newest write of each earlier lease whose effect the store has. */
+  constructor(terms: ReadonlyMap<bigint, KnownTerm>, accepted: bigint, marks: readonly Mark[] = []) {
     this.#terms = terms;
     this.#accepted = accepted;
+    for (const mark of marks) this.add(mark);
+  }
+
+  /** The store has the effect of all writes up to this mark. */
+  add(mark: Mark): void {
+    if (mark.writes > (this.#marks.get(markKey(mark))?.writes ?? -1)) this.#marks.set(markKey(mark), mark);
+  }
+
+  /** Whether the store has the lease itself, and not only what was adopted of it. */
+  hasLease({ term, lease }: Pick<Mark, "term" | "lease">): boolean {
+    return this.#terms.get(term)?.lease === lease;
+  }
+
+  /** Whether the store has the effect of all writes up to this mark of an earlier leader, or an operator has done without. */
+  explains(mark: Mark): boolean {
+    const hasLease = this.hasLease(mark);
+    // The leader that stored an acceptance may have written more afterwards.
+    if (mark.term < this.#accepted || (mark.term === this.#accepted && !hasLease)) return true;
+    return mark.writes <= (this.#marks.get(markKey(mark))?.writes ?? (hasLease ? 0 : -1));
   }
 
   get accepted(): bigint {
@@ -61,9 +83,9 @@ export class TermHistory {
       return { kind: "unexplained", reason: implausible(held, own), acceptable: false };
     if (held.term > own.term) return { kind: "newer" };
     if (held.term === own.term) return { kind: isOf(held, { leader: own.name, lease: own.lease }) ? "known" : "newer" };
-    if (held.term <= this.#accepted) return { kind: "known" };
     const term = this.#terms.get(held.term);
-    return term !== undefined && isOf(held, term)
+    const lease = term !== undefined && isOf(held, term) ? term.lease : (held.lease ?? leaseInDigest(held.digest));
+    return this.explains({ term: held.term, lease, writes: writesInDigest(held.digest, lease) })
       ? { kind: "known" }
       : { kind: "unexplained", reason: unknown(held, term), acceptable: true };
   }
@@ -82,8 +104,11 @@ function isOf(held: Fence, term: KnownTerm): boolean {
   return held.leader === term.leader && (held.lease === undefined || held.lease === term.lease);
 }
 
-function unknown({ term, leader }: Fence, other: KnownTerm | undefined): string {
-  const store = other === undefined ? "the store has no such term" : "the store has another lease for that term";
+function unknown(held: Fence, known: KnownTerm | undefined): string {
+  const { term, leader } = held;
+  const other =
+    known && (isOf(held, known) ? "has lost the last writes of that term" : "has another lease for that term");
+  const store = `the store ${other ?? "has no such term"}`;
   const next =
     'if the store was lost, restore it, or correct the address mappings and then run "baton cluster begin-anew"';
   return `its state is from ${leader} in term ${term}, but ${store}: ${next}`;

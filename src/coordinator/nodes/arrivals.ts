@@ -65,6 +65,11 @@ export function nodesOfList(kind: "agents" | "gateways"): AwaitedNodes {
   return { names: ({ world }) => world[kind].keys(), graceMaxMs: listGraceMaxMs };
 }
 
+/** Nodes that know of newer mappings than the store. */
+export const nodesBeingHeard: AwaitedNodes = {
+  names: (cluster) => cluster.unexplained().map(({ name }) => name),
+};
+
 export function oneNode(name: string): AwaitedNodes {
   return { names: () => [name] };
 }
@@ -81,7 +86,7 @@ export function awaitedNode(
 ): string | undefined {
   if (reconciler.ledMs >= Math.min(graceMaxMs, arrivalMs(cluster.nodes.size))) return undefined;
   const { world } = cluster;
-  return [...names(cluster)].find((name) => isUnheard(world, name));
+  return [...names(cluster)].find((name) => isUnheard(world, name) || cluster.nodes.get(name)?.awaitsHearing);
 }
 
 /** Undefined once all these nodes have connected, or have had their time. Otherwise the caller should retry. */

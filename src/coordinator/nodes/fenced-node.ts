@@ -6,11 +6,12 @@
  *   any other state that the node has reported, so a store that lost writes can't make it go back.
  * - A state is sent again only if its term or content is new to the node.
  * - While the node holds a state that the store can't explain, nothing is sent to it and its reports are ignored (SPEC
- *   F7).
+ *   F7). The same holds while it has receipts that are newer than the store, until the leader has heard them (SPEC F12).
  */
 
 import type { DetailedError } from "../../api/error.ts";
 import type { Fence } from "../../node/fence.ts";
+import type { DueReceipts, Receipts } from "../../node/receipts.ts";
 import type { AgentState, GatewayState } from "../../node/state.ts";
 import { emptyStatus, type NodeHello, type NodeKind, type NodeStatus } from "../../node/status.ts";
 import type { NodeFacts } from "../../remap/world.ts";
@@ -19,6 +20,7 @@ import { digestOfState } from "../../rpc/codec/fields.ts";
 import { digestOfGateway } from "../../rpc/codec/gateway-digest.ts";
 import type { DesiredState } from "../../rpc/codec/node-codec.ts";
 import type { NodePace } from "../../rpc/server/node-stream.ts";
+import { covers, isSameContent, type Mark, markedDigest } from "../election/mark.ts";
 import type { FenceOrigin, OwnTerm, TermHistory } from "../election/term-history.ts";
 import { describeHost, isSameHost } from "./same-host.ts";
 
@@ -26,11 +28,24 @@ import { describeHost, isSameHost } from "./same-host.ts";
 export interface NodeSession {
   send(desired: DesiredState): void;
   pace?(pace: NodePace): void;
+  sendReceipts?(due: DueReceipts): void;
+  askReceipts?(onPart: (part: Receipts) => void): void;
   end(error: DetailedError): void;
+}
+
+/** Gives nodes their receipts. */
+export interface ReceiptSource {
+  /** The newest write of this leader. */
+  readonly mark: Mark;
+  /** Undefined if the node has no receipts of this cluster. */
+  coverOf(hello: NodeHello): Mark | undefined;
+  /** Sends the node the receipts that it lacks. */
+  supply(node: FencedNode): void;
 }
 
 export interface Leadership extends OwnTerm {
   readonly history: TermHistory;
+  readonly receipts?: ReceiptSource;
 }
 
 /**
@@ -38,6 +53,12 @@ export interface Leadership extends OwnTerm {
  * replaced before they are sent.
  */
 const rememberedStatesMax = 64;
+
+const beingHeard = {
+  kind: "unexplained",
+  reason: "its state is newer than the store, and the leader is adopting it: wait a few seconds",
+  acceptable: true,
+} as const;
 
 export type Content =
   | { readonly kind: "agent"; readonly state: AgentState }
@@ -56,6 +77,10 @@ export class FencedNode {
   #status: NodeStatus = emptyStatus;
   #unexplained: Extract<FenceOrigin, { kind: "unexplained" }> | undefined;
   #lastSeenMs: number | undefined;
+  /** How far the node's receipts went when it connected. */
+  #cover: Mark | undefined;
+  /** What has become of these receipts. */
+  #hearing: "due" | "stored" | "unusable" = "due";
 
   constructor(name: string, kind: NodeKind, leadership: Leadership) {
     this.name = name;
@@ -78,6 +103,24 @@ export class FencedNode {
   /** Why a connected node is held back: the store can't explain its state. Undefined if it is not held back. */
   get unexplained(): string | undefined {
     return this.#session === undefined ? undefined : this.#unexplained?.reason;
+  }
+
+  get session(): NodeSession | undefined {
+    return this.#session;
+  }
+
+  get cover(): Mark | undefined {
+    return this.#cover;
+  }
+
+  /** The node is held back until the leader has compared its receipts with the store. */
+  get awaitsHearing(): boolean {
+    return this.#session !== undefined && this.#unexplained === beingHeard;
+  }
+
+  /** Call {@link reconsider} afterwards. `stored`: the store has everything that the node's receipts say. */
+  noteHeard(result: "stored" | "unusable"): void {
+    this.#hearing = result;
   }
 
   /** Whether an operator can accept the node's state, so that the leader may replace it. */
@@ -106,6 +149,8 @@ export class FencedNode {
     this.#session = session;
     this.#hello = hello;
     this.#held = hello.held;
+    this.#cover = this.#leadership.receipts?.coverOf(hello);
+    this.#hearing = "due";
     this.#status = emptyStatus;
     this.#applied = undefined;
     this.#lastSeenMs = nowMs;
@@ -163,14 +208,15 @@ export class FencedNode {
   /** Sets the desired state, and sends it if it has changed. Returns false if it has not. */
   want(content: Content): boolean {
     if (this.#desired?.content === content) return false;
-    const digest = digestOf(content);
-    if (this.#desired?.fence.digest === digest) return false;
+    const plain = digestOf(content);
+    if (this.#desired !== undefined && isSameContent(this.#desired.fence.digest, plain)) return false;
     const held = this.#held;
     const last = this.#desired?.fence.generation ?? 0n;
     const base = held === undefined || held.generation < last ? last : held.generation;
-    const same = held !== undefined && held.digest === digest && held.generation > last;
+    const same = held !== undefined && isSameContent(held.digest, plain) && held.generation > last;
     const generation = same ? held.generation : base + 1n;
-    const { term, name: leader, lease } = this.#leadership;
+    const { term, name: leader, lease, receipts } = this.#leadership;
+    const digest = same ? held.digest : receipts === undefined ? plain : markedDigest(plain, receipts.mark);
     this.#desired = { fence: { term, leader, lease, generation, digest }, content };
     this.#remember(generation, content);
     this.#resume();
@@ -197,10 +243,23 @@ export class FencedNode {
 
   #judge(): FenceOrigin {
     const { history } = this.#leadership;
-    const origin: FenceOrigin =
-      this.#held === undefined ? { kind: "known" } : history.originOf(this.#held, this.#leadership);
+    const origin = this.#withReceipts(
+      this.#held === undefined ? { kind: "known" } : history.originOf(this.#held, this.#leadership),
+    );
     this.#unexplained = origin.kind === "unexplained" ? origin : undefined;
     return origin;
+  }
+
+  /** Receipts may explain a state that the store does not, and may be newer than a state that it does. */
+  #withReceipts(origin: FenceOrigin): FenceOrigin {
+    const { history, lease } = this.#leadership;
+    const [cover, held] = [this.#cover, this.#held];
+    if (cover === undefined || origin.kind === "newer") return origin;
+    if (origin.kind === "known")
+      return this.#hearing !== "due" || cover.lease === lease || history.explains(cover) ? origin : beingHeard;
+    if (!origin.acceptable) return origin;
+    if (this.#hearing === "due") return beingHeard;
+    return this.#hearing === "stored" && held !== undefined && covers(cover, held) ? { kind: "known" } : origin;
   }
 
   #isNewer(fence: Fence): boolean {
@@ -210,9 +269,11 @@ export class FencedNode {
   /** Sends the desired state, unless the node has reported exactly this state with this leader's term. */
   #resume(): void {
     const desired = this.#desired;
-    if (this.#session === undefined || desired === undefined || this.#unexplained !== undefined) return;
+    if (this.#session === undefined || this.#unexplained !== undefined) return;
     const held = this.#held;
     if (held !== undefined && this.#isNewer(held)) return;
+    this.#leadership.receipts?.supply(this);
+    if (desired === undefined) return;
     if (held !== undefined && this.#isDesired(held) && held.term === desired.fence.term) {
       this.#applied = desired.content;
       return;
@@ -226,8 +287,9 @@ export class FencedNode {
     const desired = this.#desired;
     if (desired === undefined || held.generation < desired.fence.generation) return false;
     if (held.generation === desired.fence.generation && held.digest === desired.fence.digest) return false;
-    const generation = held.digest === desired.fence.digest ? held.generation : held.generation + 1n;
-    const fence = { ...desired.fence, generation };
+    const same = isSameContent(held.digest, desired.fence.digest);
+    const generation = same ? held.generation : held.generation + 1n;
+    const fence = { ...desired.fence, generation, ...(same && { digest: held.digest }) };
     this.#desired = { ...desired, fence };
     this.#remember(generation, desired.content);
     this.#session?.send({ ...desired.content, fence } as DesiredState);
@@ -237,7 +299,7 @@ export class FencedNode {
   /** Forgets older states: a node returns to one only by a reboot, and then gets the desired state again. */
   #acknowledge({ generation, digest }: Fence): void {
     const content = this.#sent.get(generation);
-    this.#applied = content !== undefined && digestOf(content) === digest ? content : undefined;
+    this.#applied = content !== undefined && isSameContent(digestOf(content), digest) ? content : undefined;
     if (this.#applied === undefined) return;
     for (const older of this.#sent.keys()) if (older < generation) this.#sent.delete(older);
   }

@@ -102,8 +102,8 @@ export class NodeStreams {
       node.end({ code: "NOT_LEADER", message: "this coordinator no longer leads: connect again" });
   }
 
-  #noteHeldBack({ name, unexplained }: FencedNode, before: string | undefined): void {
-    if (unexplained !== undefined && unexplained !== before)
+  #noteHeldBack({ name, unexplained, awaitsHearing }: FencedNode, before: string | undefined): void {
+    if (unexplained !== undefined && unexplained !== before && !awaitsHearing)
       this.#options.log.error({ node: name }, `a node is held back and gets no new state: ${unexplained}`);
   }
 

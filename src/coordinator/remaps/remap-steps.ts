@@ -181,6 +181,8 @@ export class RemapSteps {
       answer?.(reject(addressGone(state.record)));
       return;
     }
+    // A time limit could abort a remap that has flipped at a node that is held back.
+    if (event.kind === "observed" && this.#cluster.isInDoubt(state.record.address)) return;
     const result = this.#transition(state, event);
     if (result.refusal !== undefined) {
       answer?.(reject(result.refusal));

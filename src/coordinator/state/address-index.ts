@@ -80,6 +80,11 @@ export class AddressIndex {
     }
   }
 
+  /** The reverse of {@link addressesAt}. */
+  instancesAt(address: IpAddress): Iterable<string> {
+    return this.#entries.get(address)?.instances ?? [];
+  }
+
   /** Addresses that the instance may hold, is to hold, or may own flows of. */
   addressesAt(instance: string): readonly AddressRemaps[] {
     const addresses = Array.from(this.#byInstance.get(instance) ?? [], (address) => this.get(address));

@@ -39,6 +39,8 @@ const loadedAtOnce = 200;
 export class ClusterState implements Holdings {
   readonly config: ProjectionConfig;
   readonly floating = new FloatingIndex();
+  /** Called when a stored record of an address has changed, with the instances that had or have a part in it. */
+  onRecord: ((address: IpAddress, instances: readonly string[]) => void) | undefined;
   readonly #leadership: Leadership;
   readonly #nodes = new Map<string, FencedNode>();
   readonly #agents = new Map<string, AgentFacts>();
@@ -136,9 +138,28 @@ export class ClusterState implements Holdings {
   /** Accepts the states that the nodes hold now. Returns the names of the nodes that are no longer held back. */
   acceptAll(): readonly string[] {
     this.#leadership.history.accept(this.#leadership.term);
+    return this.reconsider();
+  }
+
+  /** Returns the names of the nodes that are no longer held back. */
+  reconsider(): readonly string[] {
     const released = this.unexplained().filter((node) => node.reconsider());
     for (const node of released) this.noteFacts(node);
     return released.map(({ name }) => name);
+  }
+
+  /** A gateway or an instance of the address is held back. It may have seen a later step of a remap than the store. */
+  isInDoubt(address: IpAddress): boolean {
+    if (this.#unexplained.size === 0) return false;
+    return [...this.#gateways.keys(), ...this.#addresses.instancesAt(address)].some((name) => {
+      const node = this.#nodes.get(name);
+      return node?.unexplained !== undefined && node.acceptable;
+    });
+  }
+
+  /** Addresses that the instance may hold, is to hold, or may own flows of. */
+  addressesAt(instance: string): readonly IpAddress[] {
+    return this.#addresses.addressesAt(instance).map(({ base }) => base.address);
   }
 
   openRemaps(): readonly RemapState[] {
@@ -219,10 +240,10 @@ export class ClusterState implements Holdings {
     applyEntry(this.#inventory, entry);
     switch (entry.kind) {
       case "address-set":
-        this.#refresh(entry.record.address);
+        this.#refreshRecords(entry.record.address);
         return;
       case "address-removed":
-        this.#refresh(entry.address);
+        this.#refreshRecords(entry.address);
         return;
       case "node-set":
         this.#addNode(entry.record.name, entry.record.kind);
@@ -240,9 +261,12 @@ export class ClusterState implements Holdings {
   }
 
   putRemap(state: RemapState): void {
-    if (!this.#remaps.all.has(state.record.id)) this.#noteLinks(state);
+    const { id, step, address } = state.record;
+    const known = this.#remaps.all.get(id);
+    if (known === undefined) this.#noteLinks(state);
     for (const forgotten of this.#remaps.put(state)) this.#refresh(forgotten);
-    this.#refresh(state.record.address);
+    if (known?.record.step === step) this.#refresh(address);
+    else this.#refreshRecords(address);
   }
 
   /** For a state with the same record as the present one, and with the same orders for all nodes. */
@@ -293,6 +317,12 @@ export class ClusterState implements Holdings {
     const state = this.#gatewayProjection.state();
     if (this.#gatewayContent?.state !== state) this.#gatewayContent = { kind: "gateway", state };
     return this.#gatewayContent;
+  }
+
+  #refreshRecords(address: IpAddress): void {
+    const before = this.#addresses.instancesAt(address);
+    this.#refresh(address);
+    this.onRecord?.(address, [...before, ...this.#addresses.instancesAt(address)]);
   }
 
   /** Computes again what depends on the address's record, its remaps or its layout. */

@@ -6,7 +6,16 @@ import type { InventoryEntry } from "../../inventory/inventory.ts";
 import type { RemapRecord } from "../../remap/record.ts";
 import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import { type Audit, type EvacuationStore, type RemapStore, type StoredAudit, StoreFault } from "../dependencies.ts";
-import { acceptedKey, encodeEntry, encodeRemap, evacuationKey, inventoryKey, remapKey } from "./stored.ts";
+import {
+  acceptedKey,
+  encodeEntry,
+  encodeRemap,
+  evacuationKey,
+  type History,
+  historyKey,
+  inventoryKey,
+  remapKey,
+} from "./stored.ts";
 
 export interface LeaderStoreOptions {
   readonly bucket: KvBucket;
@@ -29,17 +38,27 @@ export class LeaderStore implements RemapStore, EvacuationStore {
   readonly #options: LeaderStoreOptions;
   #lastEntry: number;
   #turnEnd: Promise<void> | undefined;
+  #histories = 0;
+  #writesBegun = 0;
+  #writes = 0;
 
   constructor(options: LeaderStoreOptions) {
     this.#options = options;
     this.#lastEntry = options.lastEntry;
   }
 
+  /** Number of the newest confirmed write about an address or a remap. */
+  get writes(): number {
+    return this.#writes;
+  }
+
   async putRemap(record: RemapRecord, audit?: Audit, group?: readonly string[]): Promise<void> {
     // Coordinators of version 0.1.0 refuse a store with fields that they don't know. The reason is only for display.
     const owners = record.owners.map(({ reason: _reason, ...owner }) => owner);
-    const encode: Encode<RemapRecord> = (value, writer, stored) => encodeRemap(value, writer, stored, group);
+    const write = ++this.#writesBegun;
+    const encode: Encode<RemapRecord> = (value, writer, stored) => encodeRemap(value, writer, stored, group, write);
     await this.#create(remapKey(record.id, record.step), { ...record, owners }, audit, encode);
+    this.#writes = Math.max(this.#writes, write);
   }
 
   async putEvacuation(record: EvacuationRecord, audit?: Audit): Promise<void> {
@@ -47,7 +66,14 @@ export class LeaderStore implements RemapStore, EvacuationStore {
   }
 
   async putInventory(entry: InventoryEntry, audit?: Audit): Promise<void> {
-    await this.#create(inventoryKey(++this.#lastEntry), entry, audit);
+    const write = entry.kind === "address-set" || entry.kind === "address-removed" ? ++this.#writesBegun : undefined;
+    const encode: Encode<InventoryEntry> = (value, writer, stored) => encodeEntry(value, writer, stored, write);
+    await this.#create(inventoryKey(++this.#lastEntry), entry, audit, encode);
+    this.#writes = Math.max(this.#writes, write ?? 0);
+  }
+
+  async putHistory(term: bigint, history: History, audit?: Audit): Promise<void> {
+    await this.#create(historyKey(term, ++this.#histories), history, audit);
   }
 
   async putAccepted(term: bigint, audit?: Audit): Promise<void> {

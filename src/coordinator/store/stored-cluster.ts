@@ -21,6 +21,7 @@ import type { KnownTerm } from "../election/term-history.ts";
 import {
   acceptedKey,
   decodeEvacuation,
+  decodeHistory,
   decodeInventoryEntry,
   decodeLease,
   decodeRemap,
@@ -33,6 +34,7 @@ import {
   readEnvelope,
   StoredValueError,
 } from "./stored.ts";
+import { type RecoveredMarks, StoredMarks } from "./stored-marks.ts";
 import { endedEvacuationsMax, endedRemapsMax, type StoredStep, StoredSteps } from "./stored-steps.ts";
 
 /** Number of newest leases that are kept. If a node's state is from an older term, the store can't explain it. */
@@ -48,7 +50,7 @@ const prunedAtOnce = 1_000;
 const recordsPerPrune = 100;
 
 /** Everything that a new leader needs. */
-export interface Recovered {
+export interface Recovered extends RecoveredMarks {
   readonly inventory: Inventory;
   /** Oldest first. */
   readonly remaps: readonly RemapRecord[];
@@ -81,6 +83,7 @@ export class StoredCluster {
     (key) => this.#discard(key),
     ({ id }) => this.#isKeptForAudit(id),
   );
+  readonly #marks = new StoredMarks((key) => this.#discard(key));
   readonly #faults = new Map<string, StoredValueError>();
   readonly #obsolete = new Set<string>();
   /** By the key of their record, oldest first. */
@@ -165,10 +168,16 @@ export class StoredCluster {
 
   #putRecord(key: string, data: Uint8Array): string {
     const [kind, name = "", step = ""] = key.split(".");
-    const { writer, value, audit, group } = readEnvelope(key, data);
+    const { writer, value, audit, group, write } = readEnvelope(key, data);
     if (audit !== undefined) this.#putAudit(key, audit);
     if (kind === "accepted") this.#putAccepted(BigInt(name));
-    if (kind === "inventory") this.#putEntry(Number(name), decodeInventoryEntry(key, value));
+    if (kind === "history") this.#marks.putHistory(key, BigInt(name), Number(step), decodeHistory(key, value));
+    if (kind === "inventory") {
+      const entry = decodeInventoryEntry(key, value);
+      this.#putEntry(Number(name), entry);
+      if (entry.kind === "address-set") this.#marks.putWrite(entry.record.address, writer, write);
+      if (entry.kind === "address-removed") this.#marks.putWrite(entry.address, writer, write);
+    }
     // A copy: the value is a part of everything that was received with it.
     const stepped = () => ({ key, id: name, step: Number(step), data: Uint8Array.from(data) });
     if (kind === "evacuation" && Number(step) >= 1) {
@@ -176,7 +185,9 @@ export class StoredCluster {
       if (this.#complete) this.#evacuations.prune(prunedAtOnce);
     }
     if (kind === "remap" && Number(step) >= 1) {
-      this.#remaps.put({ ...stepped(), ...outlineOfRemap(value), ...(group && { group }) });
+      const outline = outlineOfRemap(value);
+      this.#remaps.put({ ...stepped(), ...outline, ...(group && { group }) });
+      this.#marks.putWrite(outline.subject, writer, write);
       if (this.#complete && ++this.#records % recordsPerPrune === 0) this.#remaps.prune(prunedAtOnce);
     }
     return writer;
@@ -206,7 +217,8 @@ export class StoredCluster {
     evacuations.sort((a, b) => a.startedAtMs - b.startedAtMs);
     const terms = new Map([...this.#leases].map(([term, lease]) => [term, knownTerm(lease)] as const));
     const [lastEntry, acceptedTerm] = [this.#lastEntry, this.#acceptedTerm];
-    return { inventory: this.#inventory, remaps, groups, evacuations, lastEntry, terms, acceptedTerm };
+    const marks = this.#marks.recover(terms);
+    return { inventory: this.#inventory, remaps, groups, evacuations, lastEntry, terms, acceptedTerm, ...marks };
   }
 
   /**

@@ -1,8 +1,8 @@
 /**
  * The coordinators' records in the store: their keys, their JSON format, and the validation of everything that is read.
  *
- * Keys: `lease.<term>`, `accepted.<term>`, `remap.<id>.<step>`, `evacuation.<id>.<step>`, `inventory.<n>`. Each is
- * created once; only a lease is written again, when it is renewed. The record with the highest step is the current state
+ * Keys: `lease.<term>`, `accepted.<term>`, `remap.<id>.<step>`, `evacuation.<id>.<step>`, `inventory.<n>`,
+ * `history.<term>.<n>`. Each is created once; only a lease is written again, when it is renewed. The record with the highest step is the current state
  * of a remap or an evacuation. Coordinators ignore keys of a kind that their version does not know. The inventory is
  * the result of applying its entries in the order of n. `accepted.<term>` says that an operator accepted the node
  * states of all terms up to this one, so that leaders may replace them.
@@ -174,10 +174,25 @@ const lease = z.strictObject({
 });
 export type Lease = z.infer<typeof lease>;
 
+/** What every leader stores first, and again when it has adopted records. Fields of later versions are dropped. */
+const history = z.object({
+  /** Random id of the store. A backup keeps it, and an emptied store gets a new one. */
+  store: text,
+  /** The newest write of each earlier lease whose effect the store has; see ../election/mark.ts. */
+  marks: z.array(z.object({ term: big, lease: text, writes: count })).readonly(),
+  /** When a leader last adopted records from the nodes, and for how many addresses. */
+  adopted: z.exactOptional(z.object({ atMs: z.number(), addresses: count })),
+});
+export type History = z.infer<typeof history>;
+
+/** The records about one address; see ../adoption/receipt.ts. */
+const addressRecords = z.object({ entry: inventoryEntry, remaps: z.array(remapRecord), gateways: z.array(text) });
+
 export const leaseKey = (term: bigint): string => `lease.${term}`;
 export const acceptedKey = (term: bigint): string => `accepted.${term}`;
 export const remapKey = (id: string, step: number): string => `remap.${id}.${step}`;
 export const evacuationKey = (id: string, step: number): string => `evacuation.${id}.${step}`;
+export const historyKey = (term: bigint, n: number): string => `history.${term}.${n}`;
 export const inventoryKey = (n: number): string => `inventory.${n}`;
 
 /** The operator's action that caused the write. */
@@ -191,12 +206,12 @@ const storedAudit = z.object({
  * Keys of the leaders' records, which may include an operator's action. Leases and other components' keys don't match.
  */
 export function isOwnKey(key: string): boolean {
-  return /^(remap|evacuation|inventory|accepted)\./.test(key);
+  return /^(remap|evacuation|inventory|accepted|history)\./.test(key);
 }
 
 /** `writer` makes the value differ from that of any other coordinator that tries to create the same key. */
-export function encodeEntry(value: unknown, writer: string, audit?: StoredAudit): Uint8Array {
-  return encode({ writer, value, audit });
+export function encodeEntry(value: unknown, writer: string, audit?: StoredAudit, write?: number): Uint8Array {
+  return encode({ writer, value, audit, write });
 }
 
 /** Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions ignore `group`. */
@@ -205,12 +220,13 @@ export function encodeRemap(
   writer: string,
   audit?: StoredAudit,
   group?: readonly string[],
+  write?: number,
 ): Uint8Array {
   const value = compatibleRemap(record);
-  return encode({ writer, value, audit, group, ...(!isDeepStrictEqual(value, record) && { whole: record }) });
+  return encode({ writer, value, audit, group, write, ...(!isDeepStrictEqual(value, record) && { whole: record }) });
 }
 
-function encode(envelope: object): Uint8Array {
+export function encode(envelope: object): Uint8Array {
   const json = JSON.stringify(envelope, (_key, item) => (typeof item === "bigint" ? item.toString() : item));
   return Buffer.from(json);
 }
@@ -230,6 +246,8 @@ const envelopeForm = z
     audit: z.exactOptional(storedAudit),
     /** See src/remap/group.ts. */
     group: z.exactOptional(z.array(z.string())),
+    /** Number of the write among those about addresses and remaps in its term. Versions up to 0.2.0 leave it out. */
+    write: z.exactOptional(count),
   })
   .transform(({ whole, ...envelope }) => ({ ...envelope, value: whole ?? envelope.value }));
 
@@ -254,6 +272,14 @@ export function decodeEvacuation(key: string, data: Uint8Array): EvacuationRecor
 
 export function decodeInventoryEntry(key: string, value: unknown): InventoryEntry {
   return readable(key, () => inventoryEntry.parse(value));
+}
+
+export function decodeHistory(key: string, value: unknown): History {
+  return readable(key, () => history.parse(value));
+}
+
+export function decodeAddressRecords(address: string, data: Uint8Array): z.infer<typeof addressRecords> {
+  return readable(`the records of ${address}`, () => addressRecords.parse(JSON.parse(utf8.decode(data))));
 }
 
 /** What can be said of a remap's record before it is decoded. */

@@ -17,6 +17,7 @@ import {
   type NodeReport,
   NodeServiceClient,
 } from "../../gen/baton/v1/node.ts";
+import type { ReceiptBook, Receipts } from "../../node/receipts.ts";
 import type { NodeFault, NodeHello, NodeKind, NodeStatus } from "../../node/status.ts";
 import { nodeFeatures } from "../../node/status.ts";
 import { sleep } from "../../runtime/retry.ts";
@@ -24,6 +25,7 @@ import type { DesiredStateCodec, DesiredStateOf } from "../codec/desired-state.t
 import { fromServiceError } from "../codec/errors.ts";
 import { GatewayChangeReader } from "../codec/gateway-change-codec.ts";
 import { fenceFromProto } from "../codec/node-codec.ts";
+import { receiptsToProto } from "../codec/receipt-codec.ts";
 import { helloToProto, statusToProto } from "../codec/report-codec.ts";
 import { type EndpointList, parseEndpoint } from "../endpoint.ts";
 import { dial } from "./client.ts";
@@ -36,6 +38,8 @@ export interface NodeClientOptions<K extends NodeKind> {
   readonly codec: DesiredStateCodec<K>;
   /** Called whenever a stream begins. Returns the node's current description. */
   readonly hello: () => NodeHello;
+  /** Absent: the node keeps no receipts. */
+  readonly receipts?: ReceiptBook;
   /** Called for events of the connection, for the log. */
   readonly onEvent: (event: NodeClientEvent) => void;
   /** Returns a number from 0 to below 1. */
@@ -71,6 +75,8 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
   /** The stream has no room. The newest status is sent when it has room again. */
   #congested = false;
   #flushing = false;
+  /** Receipts that the coordinator has asked for, and for which the stream had no room yet. */
+  #showing: Iterator<Receipts> | undefined;
   #status: NodeStatus | undefined;
   #unreadable: NodeFault | undefined;
   #waiting: DesiredStateOf<K> | undefined;
@@ -158,6 +164,8 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
       silence.heard();
       if (this.#stream !== stream || directive === undefined) return;
       if (directive.$case === "pace") silence.pace = directive.value;
+      else if (directive.$case === "receipts") this.#options.receipts?.add(directive.value);
+      else if (directive.$case === "showReceipts") this.#show(this.#options.receipts?.parts());
       else if (directive.$case === "state") this.#receive(directive.value, endpoint, changes);
       else if (!this.#change(directive.value, endpoint, changes)) {
         // Only a new stream brings the whole state again.
@@ -168,6 +176,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
     stream.on("drain", () => {
       this.#congested = false;
       this.#flush();
+      this.#show(this.#showing);
     });
     stream.once("error", resolve);
     stream.once("end", () => resolve(undefined));
@@ -184,6 +193,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
     const error = await ended;
     this.#stream = undefined;
     this.#endpoint = undefined;
+    this.#showing = undefined;
     signal.removeEventListener("abort", cancel);
     // An ended stream may still report an error; without a listener that would end the process.
     stream.on("error", () => undefined);
@@ -192,8 +202,18 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
   }
 
   #hello(): NodeHello {
-    const hello = { ...this.#options.hello(), features: nodeFeatures };
+    const receiptCover = this.#options.receipts?.cover;
+    const hello = { ...this.#options.hello(), features: nodeFeatures, ...(receiptCover && { receiptCover }) };
     return hello.kind === "gateway" ? { ...hello, takesChanges: true } : hello;
+  }
+
+  #show(parts: Iterator<Receipts> | undefined): void {
+    this.#showing = parts;
+    while (parts !== undefined && this.#stream !== undefined && !this.#congested) {
+      const part = parts.next();
+      if (part.done === true) return;
+      this.#congested = !this.#stream.write({ report: { $case: "receipts", value: receiptsToProto(part.value) } });
+    }
   }
 
   #whyEnded(error: unknown, endpoint: string, served: boolean): ConnectionEnd {

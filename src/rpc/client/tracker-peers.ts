@@ -3,7 +3,9 @@
  * tracker.
  */
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
+import type { Assignment } from "../../placement/assignment.ts";
 import type { PeerReport, Peers, ShardRow } from "../../placement/peers.ts";
+import { readAssignment } from "../codec/flow-codec.ts";
 import { readReport } from "../codec/replica-codec.ts";
 import { rowBytesMax, transferRowsMax } from "../tracker-limits.ts";
 import { dial, serverStream, unary } from "./client.ts";
@@ -36,6 +38,14 @@ export class TrackerPeers implements Peers, Disposable {
       signal.throwIfAborted();
       return undefined;
     }
+  }
+
+  /** The newest epoch that this tracker knows. Rejects if it does not answer. */
+  async assignment(endpoint: string, signal: AbortSignal): Promise<Assignment> {
+    using connection = this.#connect(endpoint);
+    return readAssignment(
+      await unary(connection.client, "getAssignment", {}, { signal, deadlineMs: reportDeadlineMs }),
+    );
   }
 
   async *rows(

@@ -81,6 +81,7 @@ export function helloToProto(hello: NodeHello): NodeHelloMessage {
     wireguardKey: Buffer.from(hello.wireguardKey ?? "", "base64"),
     tunnelAddress: hello.tunnelAddress ?? "",
     sshKey: Buffer.from(hello.sshKey ?? "", "base64"),
+    receiptCover: hello.receiptCover && Buffer.from(hello.receiptCover),
   };
 }
 
@@ -110,6 +111,7 @@ export function helloFromProto(message: NodeHelloMessage): Result<NodeHello, str
     ...(message.takesChanges && { takesChanges: true }),
     ...(message.wireguardKey.length > 0 && { wireguardKey: readKey("wireguard_key", message.wireguardKey) }),
     ...(message.sshKey.length > 0 && { sshKey: readKey("ssh_key", message.sshKey) }),
+    ...(message.receiptCover !== undefined && { receiptCover: message.receiptCover }),
     ...(message.tunnelAddress !== "" && { tunnelAddress: readAddress("tunnel_address", message.tunnelAddress) }),
   }));
 }

@@ -5,9 +5,11 @@
 import { Metadata, type ServerDuplexStream } from "@grpc/grpc-js";
 import type { DetailedError } from "../../api/error.ts";
 import { type NodeReport, NodeServiceService } from "../../gen/baton/v1/node.ts";
+import type { DueReceipts, Receipts } from "../../node/receipts.ts";
 import type { NodeHello, NodeStatus } from "../../node/status.ts";
 import { toServiceError } from "../codec/errors.ts";
 import type { DesiredState } from "../codec/node-codec.ts";
+import { receiptsFromProto } from "../codec/receipt-codec.ts";
 import { helloFromProto, statusFromProto } from "../codec/report-codec.ts";
 import type { Service } from "./server.ts";
 import { directiveBytes, StateSender } from "./state-sender.ts";
@@ -24,6 +26,10 @@ export interface NodeStream {
   welcome(): void;
   send(desired: DesiredState): void;
   pace(pace: NodePace): void;
+  /** The receipts arrive before every state that is sent later. */
+  sendReceipts(due: DueReceipts): void;
+  /** Asks the node for all its receipts. */
+  askReceipts(onPart: (part: Receipts) => void): void;
   /** Ends the stream with an error. NOT_LEADER with the detail `leader` redirects the node to the leader. */
   end(error: DetailedError): void;
 }
@@ -58,6 +64,7 @@ function serve(call: Call, greet: Greet): void {
   let listener: NodeListener | undefined;
   let ended = false;
   let states: StateSender | undefined;
+  let onReceipts: ((part: Receipts) => void) | undefined;
   const close = (): void => {
     ended = true;
     states?.[Symbol.dispose]();
@@ -75,6 +82,13 @@ function serve(call: Call, greet: Greet): void {
     pace(value) {
       if (!ended && !call.writableNeedDrain) call.write(directiveBytes({ $case: "pace", value }));
     },
+    sendReceipts(due) {
+      if (!ended) states?.sendReceipts(due);
+    },
+    askReceipts(onPart) {
+      onReceipts = onPart;
+      if (!ended) call.write(directiveBytes({ $case: "showReceipts", value: {} }));
+    },
     end(error) {
       if (ended) return;
       states?.finish();
@@ -90,6 +104,11 @@ function serve(call: Call, greet: Greet): void {
       if (!status.ok) return refuse(status.error);
       if (listener === undefined) return refuse("a node must send its hello before its first status");
       return listener.status(status.value);
+    }
+    if (report.$case === "receipts") {
+      const part = receiptsFromProto(report.value);
+      if (!part.ok) return refuse(part.error);
+      return onReceipts === undefined ? refuse("a node must send receipts only on request") : onReceipts(part.value);
     }
     const hello = helloFromProto(report.value);
     if (!hello.ok) return refuse(hello.error);

@@ -3,13 +3,15 @@
  *
  * A state says everything, so of those for which a node has no room only the newest is kept: a node that stands still
  * costs what the stream buffers, and one state. Gateways get the differences from what they were sent last, and what
- * changes within {@link paceMs} together.
+ * changes within {@link paceMs} together. Receipts that are due go before the next state.
  */
 
 import { NodeDirective } from "../../gen/baton/v1/node.ts";
+import { type DueReceipts, noCover, takeReceipts } from "../../node/receipts.ts";
 import { agentDirectiveBytes } from "../codec/agent-state-bytes.ts";
 import { type DesiredGateway, gatewayChangeParts } from "../codec/gateway-change-codec.ts";
 import { type DesiredState, desiredStateToProto } from "../codec/node-codec.ts";
+import { receiptsToProto } from "../codec/receipt-codec.ts";
 
 /** Shortest time between two states of a gateway. Every remap changes the gateways' states five times. */
 const paceMs = 25;
@@ -31,6 +33,8 @@ export class StateSender implements Disposable {
   #sent: DesiredGateway | undefined;
   /** Parts of a change that are still to be sent. */
   #parts: Iterator<Uint8Array> | undefined;
+  #receipts: (DueReceipts & { readonly addresses: Set<string> }) | undefined;
+  #soon: NodeJS.Immediate | undefined;
   #timer: NodeJS.Timeout | undefined;
   #sentAtMs = Number.NEGATIVE_INFINITY;
 
@@ -45,6 +49,14 @@ export class StateSender implements Disposable {
     this.#flush();
   }
 
+  sendReceipts(due: DueReceipts): void {
+    const addresses = this.#receipts?.addresses ?? new Set<string>();
+    for (const address of due.addresses) addresses.add(address);
+    this.#receipts = { ...due, addresses, reset: due.reset || this.#receipts?.reset === true };
+    // A state may follow at once, and sets the pace for both.
+    this.#flushSoon();
+  }
+
   /** Sends what is waiting, if the stream has room. */
   finish(): void {
     this.#sentAtMs = Number.NEGATIVE_INFINITY;
@@ -54,8 +66,10 @@ export class StateSender implements Disposable {
 
   [Symbol.dispose](): void {
     clearTimeout(this.#timer);
+    clearImmediate(this.#soon);
     this.#next = undefined;
     this.#parts = undefined;
+    this.#receipts = undefined;
   }
 
   #flush(): void {
@@ -65,8 +79,8 @@ export class StateSender implements Disposable {
       return;
     }
     const next = this.#next;
-    if (next === undefined) return;
-    if (next.kind === "agent") {
+    if (next?.kind !== "gateway") {
+      if (!this.#writeReceipts() || next === undefined) return;
       this.#next = undefined;
       this.#stream.write(whole(next));
       return;
@@ -78,11 +92,32 @@ export class StateSender implements Disposable {
       this.#timer = setTimeout(() => this.#flush(), waitMs);
       return;
     }
+    if (!this.#writeReceipts()) return;
     this.#next = undefined;
     this.#sentAtMs = performance.now();
     if (this.#takesChanges) this.#writePart(changes(this.#sent, next));
     else this.#stream.write(whole(next));
     this.#sent = next;
+  }
+
+  /** Writes one message. Returns true if no receipts are left. */
+  #writeReceipts(): boolean {
+    const due = this.#receipts;
+    if (due === undefined) return true;
+    const receipts = takeReceipts(due.addresses, due.read);
+    const more = due.addresses.size > 0;
+    const value = receiptsToProto({ receipts, cover: more ? noCover : due.cover, reset: due.reset, more });
+    this.#receipts = more ? { ...due, reset: false } : undefined;
+    this.#stream.write(directiveBytes({ $case: "receipts", value }));
+    if (more) this.#flushSoon();
+    return !more;
+  }
+
+  #flushSoon(): void {
+    this.#soon ??= setImmediate(() => {
+      this.#soon = undefined;
+      this.#flush();
+    });
   }
 
   /** One part in each turn of the event loop. */

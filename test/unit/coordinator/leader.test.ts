@@ -45,6 +45,8 @@ describe("a leader", () => {
       process,
       shards: 8,
       mirror,
+      bucket: { create: async () => ({ kind: "created" }) },
+      onWrite: () => undefined,
       projection: { fabric: [prefix("10.77.0.0/24")], publicPrefixes: [], probeSource: ip("192.0.2.1") },
       bounds: { preparingMs: 1, armingMs: 1 },
       clock: { ...systemClock, nowMs: () => 0, monotonicMs: () => 0 },

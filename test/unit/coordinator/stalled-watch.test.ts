@@ -58,6 +58,7 @@ test.for([
       ...{ name: "c1", endpoint: "e", process: "p1", leaseMs: 100, shards: 8, firstAddresses: [] },
       projection: { fabric: [], publicPrefixes: [] },
       events: { takenOver: () => undefined },
+      onWrite: () => undefined,
       clock,
       random: () => 0,
       newLease: () => "ab".repeat(12),

@@ -34,6 +34,8 @@ function open(connectMs = 0) {
       end: ({ message }: { message: string }) => void calls.push(`end ${name}: ${message}`),
       send() {},
       pace() {},
+      sendReceipts() {},
+      askReceipts() {},
     };
     const greeting = waiting.greet({ name } as NodeHello, stream);
     if (greeting.kind === "refused") throw new Error(greeting.error.message);

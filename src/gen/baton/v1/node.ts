@@ -26,7 +26,7 @@ import { ShardPosition } from "./tracker.ts";
  *
  * Both directions are level-triggered: a DesiredState contains everything that a node should be, and a NodeStatus
  * everything that it is. Repeating a message changes nothing, and the next message makes up for a lost one. Only
- * GatewayChange depends on the messages before it on the same stream.
+ * GatewayChange and Receipts depend on the messages before it on the same stream.
  */
 
 export const NodeKind = { UNSPECIFIED: 0, AGENT: 1, GATEWAY: 2 } as const;
@@ -76,7 +76,9 @@ export namespace Egress {
 }
 
 export interface NodeReport {
-  report: { $case: "hello"; value: NodeHello } | { $case: "status"; value: NodeStatus } | undefined;
+  report: { $case: "hello"; value: NodeHello } | { $case: "status"; value: NodeStatus } | //
+  /** Only in answer to ShowReceipts. */
+  { $case: "receipts"; value: Receipts } | undefined;
 }
 
 export interface NodeDirective {
@@ -86,7 +88,36 @@ export interface NodeDirective {
     /** Sent instead of a DesiredState to gateways whose hello has `takes_changes`. */
     { $case: "gatewayChange"; value: GatewayChange }
     | { $case: "pace"; value: Pace }
+    | //
+    /** These two are sent only to nodes whose hello has `receipt_cover`. */
+    { $case: "receipts"; value: Receipts }
+    | { $case: "showReceipts"; value: ShowReceipts }
     | undefined;
+}
+
+/**
+ * Sealed copies of the store's records, which a node keeps on its disk without reading them. They come before the
+ * state that follows from them. A leader whose store has lost writes stores them again.
+ */
+export interface Receipts {
+  /** At most 500. Each replaces the earlier one of its address. */
+  receipts: Receipt[];
+  /** Says up to which write of the store the node's receipts are complete. Empty: as before. */
+  cover: Buffer;
+  /** The node forgets all earlier receipts, and their cover. */
+  reset: boolean;
+  /** Further messages follow. */
+  more: boolean;
+}
+
+export interface Receipt {
+  /** A public address. */
+  address: string;
+  data: Buffer;
+}
+
+/** Asks a node to send all its receipts. */
+export interface ShowReceipts {
 }
 
 /**
@@ -121,7 +152,10 @@ export interface Fence {
   leader: string;
   /** Number of the node's state, incremented with every change. */
   generation: bigint;
-  /** 32 bytes that identify the content of the state. Only coordinators compute it. */
+  /**
+   * 32 bytes that identify the content of the state, and the newest write of the store on which it rests. Only
+   * coordinators compute it.
+   */
   digest: Buffer;
   /**
    * Id of the lease, 12 bytes. Terms start from 1 again after the store was emptied, so a term alone does not
@@ -167,6 +201,8 @@ export interface NodeHello {
   sshKey: Buffer;
   /** What this version can do: "relay", "ports", "relay-options". Coordinators ignore words that they don't know. */
   features: string[];
+  /** The newest cover of the node's receipts; empty: it has none yet. Absent: the node keeps no receipts. */
+  receiptCover?: Buffer | undefined;
 }
 
 export interface Device {
@@ -533,6 +569,9 @@ export const NodeReport: MessageFns<NodeReport> = {
       case "status":
         NodeStatus.encode(message.report.value, writer.uint32(18).fork()).join();
         break;
+      case "receipts":
+        Receipts.encode(message.report.value, writer.uint32(26).fork()).join();
+        break;
     }
     return writer;
   },
@@ -566,6 +605,14 @@ export const NodeReport: MessageFns<NodeReport> = {
             message.report = { $case: "status", value: NodeStatus.decode(reader, reader.uint32()) };
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.report = { $case: "receipts", value: Receipts.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -596,6 +643,12 @@ export const NodeReport: MessageFns<NodeReport> = {
         }
         break;
       }
+      case "receipts": {
+        if (object.report?.value !== undefined && object.report?.value !== null) {
+          message.report = { $case: "receipts", value: Receipts.fromPartial(object.report.value) };
+        }
+        break;
+      }
     }
     return message;
   },
@@ -616,6 +669,12 @@ export const NodeDirective: MessageFns<NodeDirective> = {
         break;
       case "pace":
         Pace.encode(message.directive.value, writer.uint32(26).fork()).join();
+        break;
+      case "receipts":
+        Receipts.encode(message.directive.value, writer.uint32(34).fork()).join();
+        break;
+      case "showReceipts":
+        ShowReceipts.encode(message.directive.value, writer.uint32(42).fork()).join();
         break;
     }
     return writer;
@@ -658,6 +717,22 @@ export const NodeDirective: MessageFns<NodeDirective> = {
             message.directive = { $case: "pace", value: Pace.decode(reader, reader.uint32()) };
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.directive = { $case: "receipts", value: Receipts.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.directive = { $case: "showReceipts", value: ShowReceipts.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -694,7 +769,220 @@ export const NodeDirective: MessageFns<NodeDirective> = {
         }
         break;
       }
+      case "receipts": {
+        if (object.directive?.value !== undefined && object.directive?.value !== null) {
+          message.directive = { $case: "receipts", value: Receipts.fromPartial(object.directive.value) };
+        }
+        break;
+      }
+      case "showReceipts": {
+        if (object.directive?.value !== undefined && object.directive?.value !== null) {
+          message.directive = { $case: "showReceipts", value: ShowReceipts.fromPartial(object.directive.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseReceipts(): Receipts {
+  return { receipts: [], cover: Buffer.alloc(0), reset: false, more: false };
+}
+
+export const Receipts: MessageFns<Receipts> = {
+  encode(message: Receipts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.receipts) {
+      Receipt.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.cover.length !== 0) {
+      writer.uint32(18).bytes(message.cover);
+    }
+    if (message.reset !== false) {
+      writer.uint32(24).bool(message.reset);
+    }
+    if (message.more !== false) {
+      writer.uint32(32).bool(message.more);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Receipts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReceipts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.receipts.push(Receipt.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.cover = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.reset = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.more = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<Receipts>, I>>(base?: I): Receipts {
+    return Receipts.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Receipts>, I>>(object: I): Receipts {
+    const message = createBaseReceipts();
+    message.receipts = object.receipts?.map((e) => Receipt.fromPartial(e)) || [];
+    message.cover = object.cover ?? Buffer.alloc(0);
+    message.reset = object.reset ?? false;
+    message.more = object.more ?? false;
+    return message;
+  },
+};
+
+function createBaseReceipt(): Receipt {
+  return { address: "", data: Buffer.alloc(0) };
+}
+
+export const Receipt: MessageFns<Receipt> = {
+  encode(message: Receipt, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.data.length !== 0) {
+      writer.uint32(18).bytes(message.data);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Receipt {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReceipt();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.data = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<Receipt>, I>>(base?: I): Receipt {
+    return Receipt.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Receipt>, I>>(object: I): Receipt {
+    const message = createBaseReceipt();
+    message.address = object.address ?? "";
+    message.data = object.data ?? Buffer.alloc(0);
+    return message;
+  },
+};
+
+function createBaseShowReceipts(): ShowReceipts {
+  return {};
+}
+
+export const ShowReceipts: MessageFns<ShowReceipts> = {
+  encode(_: ShowReceipts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ShowReceipts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShowReceipts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ShowReceipts>, I>>(base?: I): ShowReceipts {
+    return ShowReceipts.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ShowReceipts>, I>>(_: I): ShowReceipts {
+    const message = createBaseShowReceipts();
     return message;
   },
 };
@@ -896,6 +1184,7 @@ function createBaseNodeHello(): NodeHello {
     tunnelAddress: "",
     sshKey: Buffer.alloc(0),
     features: [],
+    receiptCover: undefined,
   };
 }
 
@@ -955,6 +1244,9 @@ export const NodeHello: MessageFns<NodeHello> = {
     }
     for (const v of message.features) {
       writer.uint32(162).string(v!);
+    }
+    if (message.receiptCover !== undefined) {
+      writer.uint32(170).bytes(message.receiptCover);
     }
     return writer;
   },
@@ -1118,6 +1410,14 @@ export const NodeHello: MessageFns<NodeHello> = {
             message.features.push(reader.string());
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.receiptCover = Buffer.from(reader.bytes());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1152,6 +1452,7 @@ export const NodeHello: MessageFns<NodeHello> = {
     message.tunnelAddress = object.tunnelAddress ?? "";
     message.sshKey = object.sshKey ?? Buffer.alloc(0);
     message.features = object.features?.map((e) => e) || [];
+    message.receiptCover = object.receiptCover ?? undefined;
     return message;
   },
 };

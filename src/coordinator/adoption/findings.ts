@@ -1,0 +1,87 @@
+/** What the receipts of an address have that the store has not, and the order in which it is stored. */
+import type { IpAddress } from "../../flow/address.ts";
+import type { Inventory, NodeRecord } from "../../inventory/inventory.ts";
+import { hasEnded, isFlipped } from "../../remap/phase.ts";
+import type { RemapStore } from "../dependencies.ts";
+import { type AddressRecords, changesOrders, newerRecords } from "./merge.ts";
+import type { OpenedReceipt } from "./receipt.ts";
+
+export interface Finding {
+  readonly address: IpAddress;
+  readonly newer: AddressRecords;
+  readonly changesOrders: boolean;
+  readonly gateways: readonly string[];
+}
+
+type NamedNode = Pick<NodeRecord, "name" | "kind">;
+
+/** Addresses whose records are being written at a time. */
+const writtenAtOnce = 16;
+/** Addresses that a summary names. */
+const namedMax = 10;
+
+export function findingOf(
+  address: IpAddress,
+  stored: AddressRecords,
+  receipts: readonly OpenedReceipt[],
+  nowMs: number,
+): Finding {
+  const newer = newerRecords(stored, receipts, nowMs);
+  const gateways = newer.remaps.every(hasEnded) ? [] : receipts.flatMap((receipt) => receipt.gateways);
+  return { address, newer, changesOrders: changesOrders(stored, newer), gateways };
+}
+
+/** The nodes that have a part in the address according to the new records. */
+export function nodesOf({ newer: { entry, remaps }, gateways }: Finding): readonly NamedNode[] {
+  const places = entry?.kind === "address-set" ? [entry.record, ...(entry.record.ports ?? [])] : [];
+  const open = remaps.filter((record) => !hasEnded(record));
+  const instances = [
+    ...places.map(({ instance }) => instance),
+    ...open.flatMap(({ source, target }) => [source, target]),
+  ];
+  return [
+    ...instances.map((name) => ({ name, kind: "agent" as const })),
+    ...gateways.map((name) => ({ name, kind: "gateway" as const })),
+  ];
+}
+
+/** Rejects with StoreFault. */
+export async function storeFindings(
+  findings: readonly Finding[],
+  inventory: Inventory,
+  store: RemapStore,
+  nowMs: number,
+): Promise<void> {
+  // A remap takes a node that the inventory lacks for one that an operator has removed, and does not wait for it.
+  const unknown = findings.flatMap(nodesOf).filter(({ name }) => !inventory.nodes.has(name));
+  for (const node of new Map(unknown.map((each) => [each.name, each])).values())
+    await store.putInventory({
+      kind: "node-set",
+      record: { ...node, privateAddresses: [], version: "unknown", firstSeenMs: nowMs },
+    });
+  for (let first = 0; first < findings.length; first += writtenAtOnce)
+    await Promise.all(findings.slice(first, first + writtenAtOnce).map(({ newer }) => storeRecords(newer, store)));
+}
+
+/**
+ * The leader may crash between two writes. A later generation without an earlier remap would say that this remap has
+ * ended, and a remap can't begin before its address is mapped.
+ */
+async function storeRecords({ entry, remaps }: AddressRecords, store: RemapStore): Promise<void> {
+  const first = remaps.filter((record) => isFlipped(record) || hasEnded(record));
+  for (const record of first) await store.putRemap(record);
+  if (entry !== undefined) await store.putInventory(entry);
+  for (const record of remaps) if (!first.includes(record)) await store.putRemap(record);
+}
+
+/** For the log and the audit. */
+export function summaryOf(findings: readonly Finding[]): string {
+  const named = findings.slice(0, namedMax).map(({ address, newer: { entry, remaps } }) => {
+    const remap = remaps.at(-1);
+    if (entry?.kind === "address-removed") return `${address} was removed`;
+    if (entry !== undefined && (remap === undefined || hasEnded(remap)))
+      return `${address} is at ${entry.record.instance}`;
+    return `the remap of ${address} to ${remap?.target} is ${remap?.phase.kind}`;
+  });
+  return [...named, ...(findings.length > namedMax ? [`and ${findings.length - namedMax} more`] : [])].join("; ");
+}

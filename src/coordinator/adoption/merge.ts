@@ -1,0 +1,104 @@
+/**
+ * Decides what the store must take from the receipts of an address. Only the content decides, so the order in which nodes
+ * connect does not matter, and an old receipt changes nothing. Pure.
+ */
+import type { InventoryEntry } from "../../inventory/inventory.ts";
+import { hasEnded, isFlipped } from "../../remap/phase.ts";
+import type { RemapRecord } from "../../remap/record.ts";
+
+export type AddressEntry = Extract<InventoryEntry, { readonly kind: "address-set" | "address-removed" }>;
+
+/** The records about an address at one moment. `remaps` has all that were open then. */
+export interface AddressRecords {
+  readonly entry?: AddressEntry;
+  readonly remaps: readonly RemapRecord[];
+}
+
+const adoptedRemark = "the store had lost records of this remap, and the nodes handed them back";
+const endedRemark = "this remap ended while the store's records were lost, so its figures are incomplete";
+
+export function generationOf(entry: AddressEntry | undefined): bigint {
+  return entry?.kind === "address-set" ? entry.record.generation : (entry?.generation ?? 0n);
+}
+
+export function byGeneration(one: RemapRecord, other: RemapRecord): number {
+  return Number(one.generation - other.generation);
+}
+
+/** The records to write. Each remap has a step that the store has not used. */
+export function newerRecords(
+  stored: AddressRecords,
+  receipts: readonly AddressRecords[],
+  nowMs: number,
+): AddressRecords {
+  const all = [stored, ...receipts];
+  const newest = new Map<string, RemapRecord>();
+  for (const record of all.flatMap(({ remaps }) => remaps)) {
+    const known = newest.get(record.id);
+    if (known === undefined || isLater(record, known)) newest.set(record.id, record);
+  }
+  const entry = newestEntry(all, [...newest.values()]);
+  const remaps = [...newest.values()].sort(byGeneration).flatMap((record) => {
+    const known = stored.remaps.find(({ id }) => id === record.id);
+    const isOver = !hasEnded(record) && (entry?.kind !== "address-set" || all.some((each) => outlived(each, record)));
+    if (record === known && !isOver) return [];
+    const step = Math.max(record.step + (isOver ? 1 : 0), (known?.step ?? 0) + 1);
+    return [{ ...(isOver ? ended(record, entry, nowMs) : withRemark(record, adoptedRemark)), step }];
+  });
+  return { remaps, ...(entry !== stored.entry && entry !== undefined && { entry }) };
+}
+
+/** Whether the records change what nodes are ordered. If not, they only complete the list of ended remaps. */
+export function changesOrders(stored: AddressRecords, { entry, remaps }: AddressRecords): boolean {
+  const isOpen = (id: string): boolean => stored.remaps.some((record) => record.id === id && !hasEnded(record));
+  return entry !== undefined || remaps.some((record) => !hasEnded(record) || isOpen(record.id));
+}
+
+/** A flip outweighs an abort by a leader that did not know of it. A remap that has ended stays as it is otherwise. */
+function isLater(record: RemapRecord, known: RemapRecord): boolean {
+  const [hasSwitched, hadSwitched] = [record, known].map(({ phaseAtMs }) => phaseAtMs.switching !== undefined);
+  if (hasSwitched !== hadSwitched) return hasSwitched === true;
+  if (hasEnded(record) || hasEnded(known)) return !hasEnded(known);
+  return record.step > known.step;
+}
+
+/** A removal has the generation of the mapping that it removes. Of equal entries the first counts, which is the store's. */
+function newestEntry(all: readonly AddressRecords[], remaps: readonly RemapRecord[]): AddressEntry | undefined {
+  const rank = (entry: AddressEntry): bigint => 2n * generationOf(entry) + (entry.kind === "address-removed" ? 1n : 0n);
+  const isUndone = (entry: AddressEntry): boolean =>
+    entry.kind === "address-removed" &&
+    remaps.some((record) => isFlipped(record) && !hasEnded(record) && record.generation > entry.generation);
+  let newest: AddressEntry | undefined;
+  for (const { entry } of all)
+    if (entry !== undefined && !isUndone(entry) && (newest === undefined || rank(entry) > rank(newest))) newest = entry;
+  return newest;
+}
+
+/** The records are from after the remap began, and don't have it. So it has ended. */
+function outlived({ entry, remaps }: AddressRecords, record: RemapRecord): boolean {
+  if (remaps.some(({ id }) => id === record.id)) return false;
+  if (generationOf(entry) >= record.generation) return true;
+  return remaps.some((other) =>
+    isFlipped(record)
+      ? isFlipped(other) && other.generation > record.generation
+      : other.generation >= record.generation,
+  );
+}
+
+function ended(record: RemapRecord, entry: AddressEntry | undefined, nowMs: number): RemapRecord {
+  const { phase, phaseAtMs, generation, target } = record;
+  const placed = entry?.kind === "address-set" ? entry.record : undefined;
+  const places = placed?.generation === generation ? [placed, ...(placed.ports ?? [])] : [];
+  if (isFlipped(record) || places.some(({ instance }) => instance === target)) {
+    const outcome = phase.kind === "finalizing" ? phase.outcome : "completed";
+    const times = { switching: nowMs, ...phaseAtMs, completed: nowMs };
+    return withRemark({ ...record, phase: { kind: "completed", outcome }, phaseAtMs: times }, endedRemark);
+  }
+  const message = `the store lost the end of this remap, and ${record.address} has changed since`;
+  const why = phase.kind === "aborting" ? phase.why : ({ code: "STORE_UNAVAILABLE", message } as const);
+  return { ...record, phase: { kind: "aborted", why }, phaseAtMs: { ...phaseAtMs, aborted: nowMs } };
+}
+
+function withRemark(record: RemapRecord, remark: string): RemapRecord {
+  return { ...record, remarks: [...new Set([...(record.remarks ?? []), remark])] };
+}

@@ -1,0 +1,79 @@
+/** What receipts and their covers contain. A receipt has everything from which the nodes' orders for an address follow. */
+import type { IpAddress } from "../../flow/address.ts";
+import type { InventoryEntry } from "../../inventory/inventory.ts";
+import type { Receipt } from "../../node/receipts.ts";
+import type { NodeHello, NodeKind } from "../../node/status.ts";
+import { hasEnded, isFlipped, isSourceLost } from "../../remap/phase.ts";
+import type { RemapRecord } from "../../remap/record.ts";
+import type { Mark } from "../election/mark.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
+import { decodeAddressRecords, encode, StoredValueError } from "../store/stored.ts";
+import { type AddressEntry, type AddressRecords, byGeneration, generationOf } from "./merge.ts";
+import type { Seal } from "./seal.ts";
+
+export interface OpenedReceipt extends AddressRecords {
+  readonly entry: AddressEntry;
+  /** The gateways that the open remaps wait for. */
+  readonly gateways: readonly string[];
+}
+
+/** What the leader knows of an address. */
+export function recordsOf(cluster: ClusterState, address: IpAddress): AddressRecords {
+  const { addresses, retiredGenerations } = cluster.inventory;
+  const [record, generation] = [addresses.get(address), retiredGenerations.get(address)];
+  const remaps = cluster.rememberedOf(address).map((state) => state.record);
+  if (record !== undefined) return { entry: { kind: "address-set", record }, remaps };
+  return generation === undefined ? { remaps } : { entry: { kind: "address-removed", address, generation }, remaps };
+}
+
+export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: NodeKind, seal: Seal): Uint8Array {
+  const { entry = { kind: "address-removed", address, generation: 0n }, remaps: all } = recordsOf(cluster, address);
+  const remaps = remapsToKeep(all, generationOf(entry), kind);
+  const gateways = remaps.every(hasEnded) ? [] : [...cluster.world.gateways.keys()];
+  return seal.close(`receipt ${address}`, encode({ entry, remaps, gateways }));
+}
+
+/** Undefined if the receipt is not one of this cluster, or is from a later version. */
+export function openReceipt({ address, data }: Receipt, seal: Seal): OpenedReceipt | undefined {
+  const content = seal.open(`receipt ${address}`, data);
+  try {
+    const records = content && decodeAddressRecords(address, content);
+    return records && isAddressEntry(records.entry) ? { ...records, entry: records.entry } : undefined;
+  } catch (error) {
+    if (error instanceof StoredValueError) return undefined;
+    throw error;
+  }
+}
+
+/** A cover is valid only for the node that got it: that of a gateway speaks for all addresses. */
+export function sealCover({ term, lease, writes }: Mark, { kind, name }: NodeHello, seal: Seal): Uint8Array {
+  return seal.close(`cover ${kind} ${name}`, Buffer.from(`${term} ${lease} ${writes}`));
+}
+
+export function openCover({ kind, name, receiptCover }: NodeHello, seal: Seal): Mark | undefined {
+  const content = receiptCover && seal.open(`cover ${kind} ${name}`, receiptCover);
+  const [, term, lease = "", writes] = /^(\d+) (\w+) (\d+)/.exec(Buffer.from(content ?? []).toString()) ?? [];
+  return term === undefined ? undefined : { term: BigInt(term), lease, writes: Number(writes) };
+}
+
+/**
+ * The open remaps, and the ended ones that still decide something. Instances also keep the last remap for the history.
+ * Gateways don't, because they have a receipt of every address.
+ */
+function remapsToKeep(all: readonly RemapRecord[], generation: bigint, kind: NodeKind): readonly RemapRecord[] {
+  const open = all.filter((record) => !hasEnded(record));
+  const ended = all.filter(hasEnded).sort(byGeneration);
+  const flipped = ended.filter(isFlipped);
+  const inForce = flipped.filter(
+    (record) => record.generation === generation && (open.length > 0 || record.policy.steer === "source"),
+  );
+  // An open remap must know whether the address has returned to its source since.
+  const later = flipped.filter((record) => open.some((other) => other.generation < record.generation));
+  const lastToEach = new Map(later.map((record) => [record.target, record])).values();
+  const last = ended.slice(-1).filter((record) => kind === "agent" || !isFlipped(record) || isSourceLost(record));
+  return [...new Set([...open, ...inForce, ...lastToEach, ...last])];
+}
+
+function isAddressEntry(entry: InventoryEntry): entry is AddressEntry {
+  return entry.kind === "address-set" || entry.kind === "address-removed";
+}

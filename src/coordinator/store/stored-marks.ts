@@ -1,0 +1,61 @@
+/** How far each leader's writes go in the store, and when each address was last written. Pure. */
+import { isBefore, type Mark, newestMarks } from "../election/mark.ts";
+import type { KnownTerm } from "../election/term-history.ts";
+import type { History } from "./stored.ts";
+
+export type Written = Omit<Mark, "lease">;
+
+export interface RecoveredMarks {
+  /** `store` is absent until a leader of version 0.3.0 or later has led. */
+  readonly history: Omit<History, "store"> & { readonly store?: string };
+  /** The newest write about each address. */
+  readonly changed: Map<string, Written>;
+}
+
+const unknownWrites = Number.MAX_SAFE_INTEGER;
+
+export class StoredMarks {
+  readonly #discard: (key: string) => void;
+  readonly #changed = new Map<string, Written>();
+  /** By term, since the newest history. */
+  readonly #writes = new Map<bigint, number>();
+  /** The newest term whose leader did not number its writes. */
+  #unnumberedTerm = 0n;
+  #newest: (Written & { readonly key: string; readonly history: History }) | undefined;
+
+  /** `discard` is called with each key that is no longer needed. */
+  constructor(discard: (key: string) => void) {
+    this.#discard = discard;
+  }
+
+  /** `writer` ends with the term. */
+  putWrite(address: string, writer: string, write: number | undefined): void {
+    const term = BigInt(/ (\d{1,20})$/.exec(writer)?.[1] ?? 0);
+    const written = { term, writes: write ?? unknownWrites };
+    const known = this.#changed.get(address);
+    if (known === undefined || isBefore(known, written)) this.#changed.set(address, written);
+    if (write !== undefined) this.#writes.set(term, Math.max(write, this.#writes.get(term) ?? 0));
+    else if (term > this.#unnumberedTerm) this.#unnumberedTerm = term;
+  }
+
+  /** Of several histories the newest is valid, in whatever order they come. */
+  putHistory(key: string, term: bigint, n: number, history: History): void {
+    const [known, read] = [this.#newest, { key, term, writes: n, history }];
+    const [older, newer] = known !== undefined && isBefore(read, known) ? [read, known] : [known, read];
+    this.#newest = newer;
+    if (older !== undefined && older.key !== newer.key) this.#discard(older.key);
+    for (const earlier of this.#writes.keys()) if (earlier < newer.term) this.#writes.delete(earlier);
+  }
+
+  recover(terms: ReadonlyMap<bigint, KnownTerm>): RecoveredMarks {
+    const { term: since = 0n, history } = this.#newest ?? {};
+    const later = [...terms].flatMap(([term, { lease }]) => {
+      if (term < since) return [];
+      // A leader of an earlier version has led since, and may have removed the last write without a trace.
+      const writes = since > 0n && term < this.#unnumberedTerm ? unknownWrites : this.#writes.get(term);
+      return writes === undefined ? [] : [{ term, lease, writes }];
+    });
+    const marks = newestMarks([...(history?.marks ?? []), ...later]);
+    return { history: { ...history, marks }, changed: new Map(this.#changed) };
+  }
+}
