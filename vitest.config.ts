@@ -38,6 +38,7 @@ const long = [
  */
 const unmeasured = [
   "authority",
+  "authority-rotation",
   "bad-config",
   "bad-nodes",
   "bad-orders",
@@ -82,6 +83,7 @@ const unmeasured = [
   "remap-ports",
   "remap-steer",
   "secure-cluster",
+  "standard-clients",
   "shard-loss",
   "store-keys",
   "stream-snapshot",

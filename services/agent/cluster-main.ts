@@ -8,7 +8,7 @@ import { removeSshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import { type AgentConfig, agentConfigSchema } from "../../src/agent/config.ts";
 import { removeFloating } from "../../src/agent/floating/removal.ts";
 import { flowEventMetrics } from "../../src/agent/flows/flow-events.ts";
-import { hostedPorts, planHosting } from "../../src/agent/hosting/config.ts";
+import { hostedPlaces, hostedPorts, planHosting } from "../../src/agent/hosting/config.ts";
 import { Hosting } from "../../src/agent/hosting/hosting.ts";
 import { ControlPeers } from "../../src/agent/kernel/control-peers.ts";
 import { KernelState } from "../../src/agent/kernel/kernel-state.ts";
@@ -157,7 +157,7 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
     parts.unknownPackets.run(ended),
     floating?.run({ ...parts, report: () => parts.agent.report() }, ended),
     Promise.resolve(floating?.ready(ended)).then(() => notifyReady(log)),
-    keepIdentity({ log, known: () => config.coordinators }, ended),
+    keepIdentity({ log, known: () => config.coordinators, places: hostedPlaces(config) }, ended),
   ];
   await Promise.all(work).catch((error: unknown) => {
     if (!isAbort(error, ended)) throw error;

@@ -38,7 +38,7 @@ export async function withCoordinators(
 ): Promise<ExitCode> {
   const { BatonClient } = await import("../../src/rpc/client/baton-client.ts");
   const endpoints = await usableEndpoints(shell, options);
-  await using _learning = await learnEndpoints(endpoints);
+  await using _learning = await learnEndpoints(endpoints, shell.terminal);
   using coordinators = new BatonClient(endpoints, {
     signal: shell.signal,
     onWaiting: (reasons) => shell.terminal.note(`Waiting for a leading coordinator: ${reasons.join("; ")}`),
@@ -54,28 +54,53 @@ export async function withAuthority(
 ): Promise<ExitCode> {
   const { AuthorityClient } = await import("../../src/rpc/client/authority-client.ts");
   const endpoints = await usableEndpoints(shell, options);
-  await using _learning = await learnEndpoints(endpoints);
+  await using _learning = await learnEndpoints(endpoints, shell.terminal, identityGraceMs);
   using authority = new AuthorityClient({ endpoints, signal: shell.signal });
   return await body(authority);
 }
 
 /** How long a command that has done its work waits for the list of the cluster's servers. */
 const learningGraceMs = 100;
+/** The same for a command about members, with which a person follows a rotation of the authority. */
+const identityGraceMs = 2_000;
+/** How long any command waits for a new certificate. */
+const renewalGraceMs = 10_000;
 
-/** Updates the person's saved endpoints while the command runs. */
-export async function learnEndpoints(endpoints: readonly string[]): Promise<AsyncDisposable | undefined> {
+/** Updates the person's saved endpoints and certificates while the command runs. */
+export async function learnEndpoints(
+  endpoints: readonly string[],
+  terminal?: Terminal,
+  graceMs = learningGraceMs,
+): Promise<AsyncDisposable | undefined> {
   const identity = ownIdentity();
   const remote = endpoints.filter((endpoint) => !endpoint.startsWith("unix:"));
   if (identity === undefined || remote.length === 0) return undefined;
   const { PersonEndpoints } = await import("../../src/rpc/client/person-endpoints.ts");
   const learning = new PersonEndpoints(identity, remote);
+  const { serial } = identity;
   const learnt = learning.begin();
   return {
     async [Symbol.asyncDispose]() {
-      await Promise.race([learnt, setTimeout(learningGraceMs, undefined, { ref: false })]);
+      const wait = (ms: number): Promise<void> => Promise.race([learnt, setTimeout(ms, undefined, { ref: false })]);
+      await wait(graceMs);
+      if (learning.rotation === "followed") await wait(renewalGraceMs);
       learning[Symbol.dispose]();
+      if (learning.rotation === "missed")
+        terminal?.note(
+          `warning: the cluster's authority is being replaced, and baton may not change ${identity.file}\n` +
+            "next: run the command as the owner of that file, which must be writable and no link",
+        );
+      else if (learning.rotation === "followed" && identity.serial !== serial)
+        terminal?.note("Your certificate is now of the cluster's new authority. Replace all copies of your identity.");
     },
   };
+}
+
+/** Updates the person's identity now, if a coordinator answers. */
+export async function refreshOwnIdentity(shell: Shell, options: CommonOptions): Promise<void> {
+  const known = ownIdentity()?.content.coordinators ?? (await adoptOwnIdentity(shell.env));
+  const endpoints = [...endpointTexts(shell, options), ...known];
+  await (await learnEndpoints(endpoints, shell.terminal, identityGraceMs))?.[Symbol.asyncDispose]();
 }
 
 export async function usableEndpoints(shell: Shell, options: CommonOptions): Promise<readonly string[]> {
@@ -123,7 +148,7 @@ export async function adoptOwnIdentity(env: NodeJS.ProcessEnv): Promise<readonly
     import("../../src/authority/identity.ts"),
     import("../../src/rpc/known-endpoints.ts"),
   ]);
-  const identity = Identity.read(file);
+  const identity = Identity.follow(file);
   useIdentity(identity);
   return knownEndpoints(identity).all("coordinators");
 }

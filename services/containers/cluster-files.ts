@@ -22,8 +22,10 @@ export async function clusterFiles(plan: ClusterPlan, nowMs: number): Promise<re
   const enrolment = await Enrolment.begin({ cluster, plainAccepted: false, coordinators, nowMs });
   const administrator = await enrolment.enrol({ role: "administer", name: "administrator" });
   const identities = new Map<string, string>();
-  for (const { name, service: role } of plan.machines)
-    if (role !== "nats") identities.set(name, JSON.stringify(await enrolment.enrol({ role, name })));
+  for (const { name, service: role, address } of plan.machines) {
+    const places = role === "coordinator" || role === "tracker" ? [address, name] : [];
+    if (role !== "nats") identities.set(name, JSON.stringify(await enrolment.enrol({ role, name }, places)));
+  }
   const authority = {
     [files.authority]: JSON.stringify(enrolment.keys),
     [`${files.authority}.records`]: JSON.stringify(enrolment.records),

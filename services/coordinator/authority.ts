@@ -1,17 +1,18 @@
 /** The coordinator's part in the cluster's authority: its files and its records in NATS. */
 
-import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { z } from "zod";
 import { readSecretFile, writeSecretFile } from "../../src/authority/identity.ts";
+import type { NatsTls } from "../../src/authority/nats-configuration.ts";
 import { ownIdentity } from "../../src/authority/own-identity.ts";
-import { serversRefusing } from "../../src/bus/nats-admission.ts";
+import { serversOutside, serversRefusing } from "../../src/bus/nats-admission.ts";
 import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
 import { isInStoreAccount } from "../../src/bus/store-account.ts";
 import { type ControlPlan, natsEndpoints, storeHosts } from "../../src/control/plan.ts";
 import { accessBucketName } from "../../src/coordinator/authority/access-store.ts";
 import { type AuthorityKeys, ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
+import { keepNatsCertificate } from "../../src/coordinator/authority/nats-certificate.ts";
 import { NatsUsersFile } from "../../src/coordinator/authority/nats-users-file.ts";
 import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
 import { formatPrefix } from "../../src/flow/address.ts";
@@ -20,6 +21,7 @@ import { systemClock } from "../../src/runtime/clock.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { ServiceError } from "../../src/runtime/service-error.ts";
 import { type Control, type ControlParts, openControl } from "./control.ts";
+import { hostResolver } from "./host-resolver.ts";
 
 export type Audit = (action: string, entry: Readonly<Record<string, string>>) => void;
 
@@ -57,6 +59,10 @@ export async function openAuthority(parts: ControlParts): Promise<OpenAuthority 
       // Revocations apply at once, so that a revoked administrator can't add another one.
       identity.replace({ trust: { ...identity.trust, revoked: trust.revoked } });
     },
+    onKeys: keysKeeper(keys, config, natsUsers, log),
+    natsOutside: (trusted) => serversOutside(trusted, settingsOf(parts, authority.plans.plan).nats, identity),
+    resolver: hostResolver,
+    reservedNames: section.names ?? [],
     natsChecksKeys: (signal) => bus.checksKeys(signal),
     natsRefusing: async (seed) => {
       const { plan } = authority.plans;
@@ -82,20 +88,42 @@ export async function openAuthority(parts: ControlParts): Promise<OpenAuthority 
 }
 
 function natsUsersOf(
-  { file, natsUsersFile = "", natsPidFile }: NonNullable<CoordinatorConfig["authority"]>,
+  { natsUsersFile = "", natsPidFile }: NonNullable<CoordinatorConfig["authority"]>,
   log: Logger,
 ): NatsUsersFile {
-  const directory = dirname(natsUsersFile);
-  const tls = { certificateFile: join(directory, "nats.pem"), keyFile: join(directory, "nats.key") };
-  warnOfExpiry(tls.certificateFile, file, log);
-  return new NatsUsersFile({ file: natsUsersFile, pidFile: natsPidFile, tls, log });
+  return new NatsUsersFile({ file: natsUsersFile, pidFile: natsPidFile, tls: natsTlsBeside(natsUsersFile), log });
 }
 
-/** The certificate of nats-server lasts as long as the authority. */
-function warnOfExpiry(certificateFile: string, file: string, log: Logger): void {
-  const text = readOrNothing(certificateFile);
-  if (text !== undefined && Date.parse(new X509Certificate(text).validTo) > systemClock.nowMs()) return;
-  log.warn({ certificateFile, file }, "nats-server has no valid certificate: run  baton init  again");
+function natsTlsBeside(natsUsersFile: string): NatsTls {
+  const directory = dirname(natsUsersFile);
+  return { certificateFile: join(directory, "nats.pem"), keyFile: join(directory, "nats.key") };
+}
+
+/** Stores a new authority, and keeps the certificate of this host's nats-server current. One call runs at a time. */
+function keysKeeper(
+  first: AuthorityKeys,
+  { authority: section, nats }: CoordinatorConfig,
+  natsUsers: NatsUsersFile | undefined,
+  log: Logger,
+): (keys: AuthorityKeys, trusted: string) => Promise<void> {
+  const { file = "", natsUsersFile = "", names = [] } = section ?? {};
+  const options = { tls: natsTlsBeside(natsUsersFile), places: [...nats.servers, ...names] };
+  let stored = first.key;
+  let running: Promise<void> | undefined;
+  const keep = async (keys: AuthorityKeys, trusted: string): Promise<void> => {
+    if (keys.key !== stored) writeSecretFile(file, `${JSON.stringify(keys)}\n`);
+    stored = keys.key;
+    if (natsUsers === undefined || !(await keepNatsCertificate(options, keys, trusted, systemClock.nowMs()))) return;
+    log.info("renewed the certificate of nats-server");
+    natsUsers.noteOutdated();
+  };
+  return async (keys, trusted) => {
+    while (running !== undefined) await running.catch(() => undefined);
+    running = keep(keys, trusted).finally(() => {
+      running = undefined;
+    });
+    await running;
+  };
 }
 
 function readKeys(file: string): AuthorityKeys {

@@ -128,11 +128,12 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   log.info({ version, endpoint }, "started");
   const term = (): bigint | undefined => coordinator.leader?.term;
   const published = publishing.run([new ClusterEvents({ membership, term, bus, clock, log })]);
+  const places = [endpoint, ...config.listen, ...(config.authority?.names ?? [])];
   const following = [
     epochs.run(signal),
     authority?.run(signal),
     control?.keeper?.run(signal),
-    keepIdentity({ log, known: () => [endpoint], isCutOff: () => !bus.connected }, signal),
+    keepIdentity({ log, known: () => [endpoint], places, isCutOff: () => !bus.connected }, signal),
   ];
   const placing = place({ config, coordinator, calls, epochs, membership, peers, bus, metrics, log }, signal);
   await coordinator.run(signal);

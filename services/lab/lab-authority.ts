@@ -6,7 +6,7 @@ import type { Role } from "../../src/authority/role.ts";
 import { Enrolment } from "../../src/coordinator/authority/enrolment.ts";
 import { coordinatorEndpoints, natsAccessOf } from "./config-files.ts";
 import type { OpenLab } from "./directory.ts";
-import { fabricAddress, hostsOf, type ServiceKind } from "./plan.ts";
+import { fabricAddress, hostNamed, hostsOf, type ServiceKind } from "./plan.ts";
 
 const roleOf: Readonly<Partial<Record<ServiceKind, Role>>> = {
   agent: "agent",
@@ -23,7 +23,8 @@ export async function secureLab({ plan, directory }: OpenLab, nowMs: number): Pr
   for (const { name, kind, host } of plan.services) {
     const role = roleOf[kind];
     if (role === undefined) continue;
-    const identity = await enrolment.enrol({ role, name: host });
+    const server = role === "coordinator" || role === "tracker" ? hostNamed(plan, host) : undefined;
+    const identity = await enrolment.enrol({ role, name: host }, server === undefined ? [] : [fabricAddress(server)]);
     writeSecretFile(directory.identity(name), JSON.stringify(identity));
   }
   const access = natsAccessOf(directory);

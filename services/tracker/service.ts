@@ -12,7 +12,12 @@ import type { ClusterMembership } from "../../src/cluster/membership.ts";
 import { type Assignment, shardsOf } from "../../src/placement/assignment.ts";
 import type { EpochHistory } from "../../src/placement/epoch-log.ts";
 import type { ReplicaPhase } from "../../src/placement/replica-phase.ts";
-import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
+import {
+  adoptIdentity,
+  identityTroubles,
+  type KeeperOptions,
+  keepIdentity,
+} from "../../src/rpc/client/identity-keeper.ts";
 import { TrackerPeers } from "../../src/rpc/client/tracker-peers.ts";
 import { refusedCalls } from "../../src/rpc/server/access.ts";
 import { serveGrpc } from "../../src/rpc/server/server.ts";
@@ -126,8 +131,7 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
   const keeping: Promise<void>[] = [
     epochs.run(stop),
     followEpochs(epochs, tracker, file, log, stop),
-    // The agent of a hosted tracker renews the certificate for both.
-    keepIdentity({ log, shared: openMembership === undefined, known: () => coordinatorsOf(membership) }, stop),
+    keepIdentity(keeperOptions(options, membership), stop),
   ];
   try {
     const ensured = (until: AbortSignal): Promise<void> =>
@@ -141,6 +145,15 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
     ended.abort();
     await Promise.all(keeping);
   }
+}
+
+function keeperOptions(
+  { setup, log, openMembership }: TrackerServiceOptions,
+  membership: ClusterMembership | undefined,
+): KeeperOptions {
+  // The agent of a hosted tracker renews the certificate for both.
+  const shared = openMembership === undefined;
+  return { log, shared, known: () => coordinatorsOf(membership), places: [setup.endpoint, ...setup.listen] };
 }
 
 /** Endpoints of the coordinators that gossip reports as alive. */

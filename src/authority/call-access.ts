@@ -66,6 +66,8 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.AuthorityService/Revoke": administrators,
   "baton.v1.AuthorityService/RotateGossipKey": administrators,
   "baton.v1.AuthorityService/RequireCertificates": administrators,
+  "baton.v1.AuthorityService/RotateAuthority": administrators,
+  "baton.v1.AuthorityService/ReportAuthority": members,
   "baton.v1.ControlService/InviteControlHost": administrators,
   "baton.v1.ControlService/RemoveControlHost": administrators,
   "baton.v1.ControlService/ListControlHosts": people,

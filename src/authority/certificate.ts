@@ -6,17 +6,20 @@ import "reflect-metadata";
 import { createPrivateKey, createPublicKey, randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import {
+  AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,
   ExtendedKeyUsageExtension,
   KeyUsageFlags,
   KeyUsagesExtension,
   SubjectAlternativeNameExtension,
+  SubjectKeyIdentifierExtension,
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
 import { createKeyPair } from "./key-pair.ts";
 import type { Subject } from "./role.ts";
 import { subjectUri } from "./subject.ts";
+import { authorityName, certificateOfKey } from "./trusted-authorities.ts";
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const serverUse = "1.3.6.1.5.5.7.3.1";
@@ -38,7 +41,7 @@ export interface CertificateRequest {
   readonly subject: Subject;
   /** PEM. */
   readonly publicKey: string;
-  /** IP addresses and host names of a NATS server, whose clients check them. */
+  /** IP addresses and host names of a server, which standard clients check. */
   readonly addresses?: readonly string[];
   readonly nowMs: number;
   readonly lifetimeMs: number;
@@ -50,22 +53,45 @@ export interface Issued {
   readonly expiresAtMs: number;
 }
 
-export async function createAuthority(cluster: string, nowMs: number): Promise<Authority> {
-  const pair = createKeyPair();
-  const keys = { privateKey: await signingKey(pair.key), publicKey: await verifyingKey(pair.publicKey) };
-  const certificate = await X509CertificateGenerator.createSelfSigned({
-    serialNumber: newSerial(),
-    name: `CN=baton authority of ${cluster}`,
+/** `generation`: 1 for a cluster's first authority. */
+export async function createAuthority(cluster: string, nowMs: number, generation = 1): Promise<Authority> {
+  const { key } = createKeyPair();
+  const certificate = await selfSigned(key, {
+    subject: `CN=${authorityName(cluster, generation)}`,
     notBefore: new Date(nowMs - clockDifferenceMs),
     notAfter: new Date(nowMs + authorityLifetimeMs),
+  });
+  return { cluster, certificate, key };
+}
+
+/** Another certificate of the same authority. What the authority has signed is valid with either. */
+export async function withKeyIdentifiers({ certificate, key }: Authority): Promise<string> {
+  return await selfSigned(key, new X509Certificate(certificate));
+}
+
+async function selfSigned(
+  key: string,
+  { subject, notBefore, notAfter }: Pick<X509Certificate, "subject" | "notBefore" | "notAfter">,
+): Promise<string> {
+  const keys = { privateKey: await signingKey(key), publicKey: await verifyingKey(key) };
+  const certificate = await X509CertificateGenerator.createSelfSigned({
+    ...{ name: subject, notBefore, notAfter, keys },
+    serialNumber: newSerial(),
     signingAlgorithm: algorithm,
-    keys,
     extensions: [
       new BasicConstraintsExtension(true, 0, true),
       new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
+      ...(await keyIdentifiers(key, key)),
     ],
   });
-  return { cluster, certificate: certificate.toString("pem"), key: pair.key };
+  return certificate.toString("pem");
+}
+
+async function keyIdentifiers(subjectKey: string, authorityKey: string) {
+  return [
+    await SubjectKeyIdentifierExtension.create(await verifyingKey(subjectKey)),
+    await AuthorityKeyIdentifierExtension.create(await verifyingKey(authorityKey)),
+  ];
 }
 
 /** Throws if the public key is not valid. */
@@ -79,8 +105,9 @@ export async function issue({ cluster, certificate, key }: Authority, request: C
   ];
   const issued = await X509CertificateGenerator.create({
     serialNumber,
-    subject: `CN=${subject.name}`,
-    issuer: new X509Certificate(certificate).subject,
+    // Some clients take the common name for a host name, and a member's name can be one.
+    subject: `OU=${subject.name}, CN=baton ${subject.role}`,
+    issuer: new X509Certificate(certificateOfKey(certificate, key)).subject,
     notBefore: new Date(nowMs - clockDifferenceMs),
     notAfter: new Date(expiresAtMs),
     signingAlgorithm: algorithm,
@@ -91,6 +118,7 @@ export async function issue({ cluster, certificate, key }: Authority, request: C
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
       new ExtendedKeyUsageExtension([serverUse, clientUse]),
       new SubjectAlternativeNameExtension(names),
+      ...(await keyIdentifiers(publicKey, key)),
     ],
   });
   return { certificate: issued.toString("pem"), serial: serialNumber.toUpperCase(), expiresAtMs };

@@ -3,12 +3,14 @@
  * certificate and attaches the certificate. A tracker needs no secret to check that, so it can run on any instance.
  *
  * The time keeps old events from being published again. Trackers recognise recent repetitions by themselves (SPEC E1).
- * NATS refuses revoked senders; what they published before stays valid, so that all copies of a shard agree.
+ * NATS refuses revoked senders; what they published before stays valid, so that all copies of a shard agree. The same holds
+ * for events from before the end of an authority.
  */
 import { createPrivateKey, type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import type { Identity } from "./identity.ts";
 import type { Subject } from "./role.ts";
 import { readSubject } from "./subject.ts";
+import { parseAuthorities } from "./trusted-authorities.ts";
 
 const signersMax = 20_000;
 /** The clocks of an agent and of nats-server may differ by this much. */
@@ -35,6 +37,8 @@ export class FlowProof {
   readonly #identity: Identity;
   /** By certificate, as the proof has it. */
   readonly #signers = new Map<string, Signer>();
+  /** The authorities by which the signers were checked. */
+  #authority = "";
   #own: { readonly pem: string; readonly key: KeyObject; readonly certificate: string } | undefined;
 
   constructor(identity: Identity) {
@@ -55,6 +59,8 @@ export class FlowProof {
     if (proof === "")
       return this.#identity.trust.plainAccepted ? undefined : `nothing proves that it comes from ${name}`;
     const [, time = "", signature = "", certificate = ""] = form.exec(proof) ?? [];
+    if (this.#authority !== this.#identity.content.authority) this.#signers.clear();
+    this.#authority = this.#identity.content.authority;
     const signer = this.#signers.get(certificate) ?? this.#readSigner(certificate);
     if (signer === undefined) return `it names ${name}, and has no certificate of this cluster`;
     if (!(await isSigned(signedBytes(Number(time), data), signer.publicKey, signature)))
@@ -69,10 +75,17 @@ export class FlowProof {
   #readSigner(text: string): Signer | undefined {
     const { authority, cluster } = this.#identity.content;
     const certificate = parseCertificate(text);
-    if (!certificate?.verify(new X509Certificate(authority).publicKey)) return undefined;
+    if (certificate === undefined) return undefined;
+    const { trusted, retired } = parseAuthorities(authority);
+    const issuer = [
+      ...trusted.map((pem) => ({ certificate: pem, endedAtMs: Number.POSITIVE_INFINITY })),
+      ...retired,
+    ].find((one) => certificate.verify(new X509Certificate(one.certificate).publicKey));
+    if (issuer === undefined) return undefined;
     const subject = readSubject(cluster, certificate.subjectAltName);
     if (subject === undefined) return undefined;
-    const signer = { ...subject, publicKey: certificate.publicKey, expiresAtMs: Date.parse(certificate.validTo) };
+    const expiresAtMs = Math.min(Date.parse(certificate.validTo), issuer.endedAtMs + clockDifferenceMaxMs);
+    const signer = { ...subject, publicKey: certificate.publicKey, expiresAtMs };
     if (this.#signers.size >= signersMax) this.#signers.clear();
     this.#signers.set(text, signer);
     return signer;

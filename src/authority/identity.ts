@@ -9,6 +9,7 @@ import { createSecureContext, type SecureContext } from "node:tls";
 import { z } from "zod";
 import { ServiceError } from "../runtime/service-error.ts";
 import { nodeRoles, type Subject, userRoles } from "./role.ts";
+import { issuerIn, parseAuthorities } from "./trusted-authorities.ts";
 
 const trustSchema = z.strictObject({
   /** Connections without a certificate are accepted too, as while a running cluster becomes secure. */
@@ -29,8 +30,9 @@ const identitySchema = z.strictObject({
   cluster: z.string().regex(/^[a-z0-9-]{1,63}$/),
   role: z.enum([...nodeRoles, ...userRoles]),
   name: z.string().min(1).max(63),
-  /** PEM, like the next two. */
+  /** See trusted-authorities.ts. */
   authority: z.string(),
+  /** PEM, like the key. */
   certificate: z.string(),
   key: z.string(),
   natsSeed: z.string().optional(),
@@ -51,6 +53,8 @@ export class Identity {
   #content: IdentityContent;
   #context: SecureContext | undefined;
   #isRevoked = false;
+  #isStored = true;
+  #follows = false;
   readonly #file: string | undefined;
   readonly #listeners = new Set<() => void>();
 
@@ -63,6 +67,13 @@ export class Identity {
   /** Throws a ServiceError whose message shows nothing of the file. */
   static read(file: string): Identity {
     return new Identity(readIdentity(file), file);
+  }
+
+  /** As `read`, for a program whose file a command may renew. Each new connection uses what the file has then. */
+  static follow(file: string): Identity {
+    const identity = Identity.read(file);
+    identity.#follows = true;
+    return identity;
   }
 
   get content(): IdentityContent {
@@ -102,24 +113,43 @@ export class Identity {
 
   /** Certificate, key and authority for connections that begin now. */
   get context(): SecureContext {
+    this.#catchUp();
     this.#context ??= createSecureContext(this.pem);
     return this.#context;
   }
 
   /** The certificate is sent with its authority, which a joining host compares with its token. */
   get pem(): { readonly ca: string; readonly cert: string; readonly key: string } {
+    this.#catchUp();
     const { authority, certificate, key } = this.#content;
-    return { ca: authority, cert: `${certificate}\n${authority}`, key };
+    const ca = parseAuthorities(authority).trusted.join("\n");
+    return { ca, cert: `${certificate}\n${issuerIn(authority, certificate) ?? ca}`, key };
   }
 
-  /** Applies the change at once, and stores it. Throws if the file can't be written; the change still applies. */
+  #catchUp(): void {
+    try {
+      if (this.#follows && this.#isStored) this.reload();
+    } catch {
+      // What was read before is still valid.
+    }
+  }
+
+  /**
+   * Applies the change at once, and stores it. Throws if the file can't be written; the change still applies, and the next call
+   * tries to store it again.
+   */
   replace(change: Partial<IdentityContent>): void {
+    this.#catchUp();
     const next = { ...this.#content, ...change };
-    if (JSON.stringify(next) === JSON.stringify(this.#content)) return;
-    this.#content = next;
-    this.#context = undefined;
-    for (const listener of [...this.#listeners]) listener();
-    if (this.#file !== undefined) writeSecretFile(this.#file, `${JSON.stringify(next, undefined, 2)}\n`);
+    if (JSON.stringify(next) !== JSON.stringify(this.#content)) {
+      this.#content = next;
+      this.#context = undefined;
+      this.#isStored = false;
+      for (const listener of [...this.#listeners]) listener();
+    }
+    if (this.#isStored || this.#file === undefined) return;
+    writeSecretFile(this.#file, `${JSON.stringify(this.#content, undefined, 2)}\n`);
+    this.#isStored = true;
   }
 
   /** Reads the file again, after another process has changed it. */
@@ -183,4 +213,10 @@ export function writeSecretFile(file: string, text: string): void {
     closeSync(handle);
   }
   renameSync(fresh, file);
+  const directory = openSync(dirname(file), "r");
+  try {
+    fsyncSync(directory);
+  } finally {
+    closeSync(directory);
+  }
 }

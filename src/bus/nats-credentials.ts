@@ -26,7 +26,17 @@ export function credentialsOf(
   };
 }
 
-/** NATS servers use TLS from the moment at which the cluster requires certificates. */
-export function tlsOf({ content }: Identity): Partial<ConnectionOptions> {
-  return content.trust.plainAccepted ? {} : { tls: { ca: content.authority } };
+/**
+ * NATS servers use TLS from the moment at which the cluster requires certificates. The client reads `ca` whenever it connects,
+ * so it follows a change of the authority.
+ */
+export function tlsOf(identity: Identity): Partial<ConnectionOptions> {
+  if (identity.trust.plainAccepted) return {};
+  return {
+    tls: {
+      get ca() {
+        return identity.pem.ca;
+      },
+    },
+  };
 }

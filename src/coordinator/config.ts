@@ -1,5 +1,6 @@
 /** Configuration of a coordinator. */
 import { z } from "zod";
+import { serverNameOf } from "../authority/server-names.ts";
 import { gossipField } from "../cluster/config.ts";
 import { shardsMax } from "../flow/events.ts";
 import {
@@ -77,6 +78,11 @@ export const coordinatorConfigSchema = z.strictObject({
       file: z.string().min(1),
       /** The part of nats-server's configuration that says who may connect. Without it, this host runs no nats-server. */
       natsUsersFile: z.string().min(1).optional(),
+      /** Further host names and IP addresses at which clients reach this coordinator or its nats-server. */
+      names: z
+        .array(z.string().refine((text) => serverNameOf(text) !== undefined, { error: "a host name or an IP address" }))
+        .max(16)
+        .optional(),
       natsPidFile: z.string().min(1).default("/run/baton-nats/nats.pid"),
     })
     .optional(),

@@ -80,7 +80,7 @@ export class BatonEvents implements AsyncDisposable {
     const list = typeof servers === "string" ? servers.split(",").map((server) => server.trim()) : [...servers];
     const defaults = { name: "baton/events", maxReconnectAttempts: -1 };
     if (identity === undefined) return new BatonEvents(await connect({ ...defaults, ...options, servers: list }));
-    const person = Identity.read(identity);
+    const person = Identity.follow(identity);
     const { PersonEndpoints } = await import("../rpc/client/person-endpoints.ts");
     const learning = new PersonEndpoints(person);
     const learnt = learning.begin();

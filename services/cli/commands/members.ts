@@ -16,6 +16,8 @@ import type { Line } from "../render/text.ts";
 import type { HostFiles, Started } from "../setup/host-files.ts";
 import { type CommonOptions, type Shell, withAuthority } from "../shell.ts";
 import { awaitStore, inviteControlHost, registerRemove } from "./control-hosts.ts";
+import { registerExport } from "./export-identity.ts";
+import { registerRotateAuthority } from "./rotate-authority.ts";
 
 const hourMs = 3_600_000;
 const tokenLifetimeMs = 24 * hourMs;
@@ -161,6 +163,7 @@ function registerNodes(program: Command, host: Host): void {
     .action(action(host, (name: string, options: AddOptions) => addNode(shell, name, options)));
   registerRemove(group, host);
   revokeCommand(group, host, "node");
+  registerRotateAuthority(group, host);
   addCommand(group, {
     usage: "require-certificates",
     summary: "refuse connections without a certificate, at the end of a change to a secure cluster",
@@ -222,6 +225,7 @@ function registerUsers(program: Command, host: Host): void {
       ),
     );
   revokeCommand(group, host, "user");
+  registerExport(group, host);
 }
 
 /** The private key is created here and is not sent to the coordinator. */
@@ -325,9 +329,14 @@ function revokeCommand(group: Command, host: Host, kind: "node" | "user"): void 
 }
 
 function credentialTable(found: readonly Credential[]): Line[] {
-  const rows = found.map(({ role, name, expiresAtMs, revoked }) => {
-    return [name, role, revoked ? "revoked" : `valid until ${new Date(expiresAtMs).toISOString().slice(0, 10)}`];
-  });
+  // A renewal leaves the earlier certificate in the list until it expires.
+  const keyOf = ({ role, name, revoked }: Credential): string => `${role} ${name} ${revoked}`;
+  const latest = new Map(found.toSorted((a, b) => a.expiresAtMs - b.expiresAtMs).map((one) => [keyOf(one), one]));
+  const rows = found
+    .filter((one) => one === latest.get(keyOf(one)))
+    .map(({ role, name, expiresAtMs, revoked }) => {
+      return [name, role, revoked ? "revoked" : `valid until ${new Date(expiresAtMs).toISOString().slice(0, 10)}`];
+    });
   return table(["NAME", "ROLE", "CERTIFICATE"], rows);
 }
 

@@ -1,7 +1,8 @@
 /** Whether everybody who uses the cluster has a certificate, and what is left to do. */
-import { AuthorityClient } from "../../../src/rpc/client/authority-client.ts";
+import { AuthorityClient, type RotationProgress } from "../../../src/rpc/client/authority-client.ts";
 import { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/rpc/client/failover.ts";
+import { adviceFor, awaitedText } from "../render/rotation.ts";
 import type { CheckResult } from "./check.ts";
 
 const name = "certificates";
@@ -10,8 +11,10 @@ export async function checkCertificates(endpoints: readonly string[], signal: Ab
   using authority = new AuthorityClient({ endpoints, signal });
   using cluster = new BatonClient(endpoints, { signal });
   try {
-    const { credentials, plainAccepted, natsOpen, natsAccountShared, natsOutdated } = await authority.credentials();
+    const { credentials, plainAccepted, natsOpen, natsAccountShared, natsOutdated, rotation } =
+      await authority.credentials();
     if (natsOutdated.length > 0) return { name, state: "failed", ...outdatedNats(natsOutdated) };
+    if (rotation !== undefined) return { name, state: "limited", ...unfinished(rotation) };
     if (natsOpen)
       return {
         name,
@@ -42,6 +45,13 @@ export async function checkCertificates(endpoints: readonly string[], signal: Ab
       next: "run  baton init  on a coordinator's host",
     };
   }
+}
+
+function unfinished(rotation: RotationProgress): { readonly found: string; readonly next: string } {
+  const found = "the authority is being replaced, and the old one is still valid";
+  if (rotation.awaited.length > 0)
+    return { found: `${found}; that waits for ${awaitedText(rotation)}`, next: adviceFor(rotation) };
+  return { found, next: `run  baton nodes rotate-authority${rotation.held ? "" : " --status"}` };
 }
 
 export function outdatedNats(servers: readonly string[]): { readonly found: string; readonly next: string } {

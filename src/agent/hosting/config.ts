@@ -75,6 +75,13 @@ export interface HostingPlan {
   readonly readiness: Exclude<HostingReadiness, "draining">;
 }
 
+/** The endpoints at which clients reach the hosted tracker. None without hosting. */
+export function hostedPlaces(host: HostingHost): readonly string[] {
+  if (!host.hosting.enabled) return [];
+  const { endpoint, listen } = planHosting(host).setup;
+  return [endpoint, ...listen];
+}
+
 /** The complete settings, with defaults filled in. */
 export function planHosting(host: HostingHost): HostingPlan {
   const { name, hosting, stateDirectory, nats, shards, identity, log } = host;

@@ -12,6 +12,7 @@ import { createKeyPair } from "../../authority/key-pair.ts";
 import type { NatsUser } from "../../authority/nats-permissions.ts";
 import { reloadCheckKey, withReloadCheck } from "../../authority/reload-check.ts";
 import { gossipRoles, isNodeRole, type Role, type Subject } from "../../authority/role.ts";
+import { namesIn } from "../../authority/server-names.ts";
 import { createToken, formatToken, hashSecret, matchesSecret, unusableName } from "../../authority/token.ts";
 import type { KvBucket } from "../../bus/kv.ts";
 import type {
@@ -21,13 +22,18 @@ import type {
   CreatedToken,
   CredentialList,
   Joined,
+  OfferedAuthority,
+  RenewalRequest,
   UserAdded,
   UserKeys,
 } from "../../rpc/server/authority-server.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { AccessStore, expiryCheckMs } from "./access-store.ts";
+import { grantedNames, type Resolver } from "./granted-names.ts";
 import { AccessRecords, gossipSteps, newGossipKey, type RecordOf } from "./records.ts";
+import { Rotation } from "./rotation.ts";
+import { SigningKeys } from "./signing-keys.ts";
 import { StoredPlans } from "./stored-plans.ts";
 
 export interface AuthorityKeys extends Authority {
@@ -43,6 +49,13 @@ export interface ClusterAuthorityOptions {
   readonly onRecords: (records: Readonly<Record<string, string>>) => void;
   /** Called with all users of NATS after every change, and regularly. Resolves when nats-server knows them. */
   readonly onNatsUsers: (users: readonly NatsUser[], trust: Trust, plainAtFirst: boolean) => Promise<void>;
+  /** Called before `onNatsUsers`, with the authority of the coordinators' certificates, and all that nodes trust. */
+  readonly onKeys?: (keys: AuthorityKeys, trusted: string) => Promise<void>;
+  /** The NATS servers that answer with a certificate of another authority than this one. */
+  readonly natsOutside?: (authority: string) => Promise<readonly string[]>;
+  /** Further names of coordinators and NATS servers than those in `settings`. */
+  readonly reservedNames?: readonly string[];
+  readonly resolver?: Resolver;
   readonly openBucket: (signal: AbortSignal) => Promise<KvBucket>;
   /** Whether the NATS server of this coordinator checks the members' keys. */
   readonly natsChecksKeys: (signal: AbortSignal) => Promise<boolean>;
@@ -55,6 +68,13 @@ export interface ClusterAuthorityOptions {
   readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
   readonly clock: Clock;
   readonly log: Logger;
+}
+
+interface Signing {
+  readonly subject: Subject;
+  readonly publicKey: string;
+  readonly natsKey: string | undefined;
+  readonly names: readonly string[];
 }
 
 interface Signed {
@@ -75,11 +95,15 @@ const reloadWaitsMs = [200, 400, 800];
 /** Anybody can send requests that are refused, so the audit gets at most one of them within this time. */
 const refusedIntervalMs = 10_000;
 
+const noResolver: Resolver = { ownAddresses: () => [], addressesOf: async () => [] };
+
 export class ClusterAuthority implements AuthorityApi {
   readonly plans: StoredPlans;
   readonly #options: ClusterAuthorityOptions;
   readonly #records = new AccessRecords();
   readonly #store: AccessStore;
+  readonly #keys: SigningKeys;
+  readonly rotation: Rotation;
   /** The changes of the records that `onRecords` has seen. */
   #keptChanges = 0;
   #refusedAtMs = Number.NEGATIVE_INFINITY;
@@ -89,6 +113,12 @@ export class ClusterAuthority implements AuthorityApi {
     this.#store = new AccessStore({ ...options, records: this.#records, apply: () => this.#apply() });
     this.plans = new StoredPlans(this.#records, this.#store, () => this.#apply());
     for (const [key, text] of Object.entries(options.known)) this.#records.add(key, text);
+    this.#keys = new SigningKeys(options.keys, this.#records);
+    this.rotation = new Rotation({
+      ...{ natsOutside: async () => [], ...options },
+      ...{ keys: this.#keys, records: this.#records, store: this.#store },
+      rotateGossipKey: (by) => this.rotateGossipKey(by),
+    });
   }
 
   get users(): readonly NatsUser[] {
@@ -103,15 +133,11 @@ export class ClusterAuthority implements AuthorityApi {
     const { serial, expiresAtMs, subject } = identity;
     if (expiresAtMs > this.#nowMs() + expiryCheckMs || this.#records.has(`revoked.${serial}`)) return;
     const { key, publicKey } = createKeyPair();
-    const signed = await this.#sign(
-      subject,
-      publicKey,
-      nodeLifetimeMs,
-      this.#records.get("certificate", serial)?.natsKey,
-    );
+    const natsKey = this.#records.get("certificate", serial)?.natsKey;
+    const signed = await this.#sign({ subject, publicKey, natsKey, names: namesIn(identity.content.certificate) });
     this.#records.add(signed.recordKey, JSON.stringify(signed.record));
     await this.#apply();
-    identity.replace({ certificate: signed.certificate, key });
+    identity.replace({ certificate: signed.certificate, key, authority: this.#trusted(subject.role) });
     this.#options.log.warn("replaced the expired certificate of this coordinator");
   }
 
@@ -119,13 +145,16 @@ export class ClusterAuthority implements AuthorityApi {
   async run(signal: AbortSignal): Promise<void> {
     // nats-server does not start with a list of users that it can't read, as version 0.2.0 wrote for some names.
     if (this.users.length > 0) await this.#apply();
-    await this.#store.run(signal);
+    await Promise.all([this.#store.run(signal), this.rotation.run(signal)]);
   }
 
   async #apply(): Promise<void> {
-    const { onRecords, onNatsUsers, log } = this.#options;
+    const { onRecords, onNatsUsers, onKeys, log } = this.#options;
+    await onKeys?.({ ...this.#options.keys, ...this.#keys.current }, this.#trusted("coordinator")).catch(
+      (error: unknown) => log.error({ error }, "could not store the authority, or the certificate of nats-server"),
+    );
     try {
-      await onNatsUsers(withReloadCheck(this.users, this.#options.keys.key), this.#trust(), this.#plainAtFirst);
+      await onNatsUsers(withReloadCheck(this.users, this.#keys.current.key), this.#trust(), this.#plainAtFirst);
       const { changes } = this.#records;
       if (changes !== this.#keptChanges) onRecords(this.#records.entries());
       this.#keptChanges = changes;
@@ -135,7 +164,7 @@ export class ClusterAuthority implements AuthorityApi {
   }
 
   async join(request: AdmissionRequest): Promise<Result<Joined>> {
-    const { keys, settings, audit } = this.#options;
+    const { settings, audit } = this.#options;
     const refused = (message: string): Result<Joined> => {
       const atMs = this.#nowMs();
       if (Math.abs(atMs - this.#refusedAtMs) >= refusedIntervalMs) {
@@ -160,25 +189,39 @@ export class ClusterAuthority implements AuthorityApi {
     if (!used.ok) return used;
     if (used.value === "taken") return refused(`the token was used already: ${newToken}`);
     const { role, name } = token;
-    const certificate = await this.#issue({ role, name }, request.publicKey, nodeLifetimeMs, request.natsKey);
+    const { publicKey, natsKey, peer = "" } = request;
+    // A service that is reached at other names renews its certificate when it starts.
+    const asked = role === "coordinator" ? [peer, ...(request.names ?? [])] : role === "tracker" ? [peer] : [];
+    const names = await this.#granted(role, asked, peer);
+    const certificate = await this.#issue({ subject: { role, name }, publicKey, natsKey, names });
     if (!certificate.ok) return certificate;
     audit("node-joined", { name, role, by: `token ${request.token}` });
     return accept({
       ...{ role, name },
       certificate: certificate.value,
-      authority: keys.certificate,
-      authorityKey: role === "coordinator" ? keys.key : "",
+      authority: this.#trusted(role),
+      authorityKey: role === "coordinator" ? this.#keys.current.key : "",
       trust: this.#trust(role),
       settings: settings(),
     });
   }
 
-  async renew(caller: Subject, publicKey: string): Promise<Result<string>> {
+  async renew(caller: Subject, publicKey: string, request: RenewalRequest = {}): Promise<Result<string>> {
+    const { serial, missing = [], peer = "" } = request;
     const known = this.#records.valid(this.#nowMs()).filter(([, record]) => isSame(record, caller));
     // The gRPC server may not know of a revocation yet.
     if (known.length === 0) return denied(`${caller.name} has no valid certificate: join again with a new token`);
-    const natsKey = known.toSorted(([, a], [, b]) => b.atMs - a.atMs)[0]?.[1].natsKey;
-    return await this.#issue(caller, publicKey, isNodeRole(caller.role) ? nodeLifetimeMs : userLifetimeMs, natsKey);
+    // Two identities of one person have different keys for NATS.
+    const [, held] = known.find(([id]) => id === serial) ?? known.toSorted(([, a], [, b]) => b.atMs - a.atMs)[0] ?? [];
+    const names = await this.#granted(caller.role, request.names ?? [], peer);
+    if (missing.length > 0 && !missing.some((name) => names.includes(name))) return accept("");
+    return await this.#issue({ subject: caller, publicKey, natsKey: held?.natsKey, names });
+  }
+
+  async offeredAuthority(role: Role): Promise<OfferedAuthority> {
+    if (!isNodeRole(role)) await this.#keys.addKeyIdentifiers();
+    const phase = this.#keys.rotation?.phase;
+    return { authority: phase === undefined ? "" : this.#trusted(role), rotating: (phase ?? "ended") !== "ended" };
   }
 
   trust(role: Role): Result<Trust> {
@@ -193,8 +236,8 @@ export class ClusterAuthority implements AuthorityApi {
   }
 
   async createToken({ role, name }: Subject, lifetimeMs: number, by: string): Promise<Result<CreatedToken>> {
-    const { keys, settings, audit } = this.#options;
-    const token = createToken({ role, name }, keys.certificate);
+    const { settings, audit } = this.#options;
+    const token = createToken({ role, name }, this.#keys.current.certificate);
     const expiresAtMs = this.#nowMs() + lifetimeMs;
     const record = { role, name, secretHash: hashSecret(token.secret), expiresAtMs };
     const created = await this.#store.create(`token.${token.id}`, record);
@@ -204,13 +247,15 @@ export class ClusterAuthority implements AuthorityApi {
   }
 
   async addUser(subject: Subject, { publicKey, natsKey }: UserKeys, by: string): Promise<Result<UserAdded>> {
-    const { keys, settings, audit } = this.#options;
-    const certificate = await this.#issue(subject, publicKey, userLifetimeMs, natsKey);
+    const { settings, audit } = this.#options;
+    const certificate = await this.#issue({ subject, publicKey, natsKey, names: [] });
     if (!certificate.ok) return certificate;
+    await this.rotation.notePerson({ ...subject, natsKey }, certificate.value);
+    await this.#keys.addKeyIdentifiers();
     audit("user-added", { ...subject, by });
     return accept({
       certificate: certificate.value,
-      authority: keys.certificate,
+      authority: this.#trusted(subject.role),
       coordinators: settings().coordinators,
     });
   }
@@ -227,6 +272,7 @@ export class ClusterAuthority implements AuthorityApi {
       credentials,
       plainAccepted: this.#trust().plainAccepted,
       natsOpen: await this.#isNatsOpen(),
+      rotation: await this.rotation.underWay(),
       natsOutdated: await this.outdatedNats(),
       natsAccountShared: this.#plainAtFirst && !(await this.#options.natsHasAccounts()),
     });
@@ -234,8 +280,9 @@ export class ClusterAuthority implements AuthorityApi {
 
   /** The NATS servers that have not loaded the present users. They admit revoked members, and refuse new ones. */
   async outdatedNats(): Promise<readonly string[]> {
-    const { keys, natsRefusing, clock } = this.#options;
-    const refusing = (): Promise<readonly string[]> => natsRefusing(reloadCheckKey(this.users, keys.key).seed);
+    const { natsRefusing, clock } = this.#options;
+    const refusing = (): Promise<readonly string[]> =>
+      natsRefusing(reloadCheckKey(this.users, this.#keys.current.key).seed);
     for (const waitMs of reloadWaitsMs) {
       if ((await refusing()).length === 0) return [];
       await new Promise<void>((resolve) => clock.after(waitMs, resolve));
@@ -302,23 +349,28 @@ export class ClusterAuthority implements AuthorityApi {
     return accept(undefined);
   }
 
-  async #issue(
-    subject: Subject,
-    publicKey: string,
-    lifetimeMs: number,
-    natsKey: string | undefined,
-  ): Promise<Result<string>> {
-    const { certificate, recordKey, record } = await this.#sign(subject, publicKey, lifetimeMs, natsKey);
+  #granted(role: Role, names: readonly string[], peer: string): Promise<readonly string[]> {
+    const { settings, reservedNames = [], resolver = noResolver } = this.#options;
+    const { coordinators, nats } = settings();
+    return grantedNames({ role, names, peer, reserved: [...coordinators, ...nats, ...reservedNames] }, resolver);
+  }
+
+  #trusted(role: Role): string {
+    return this.#keys.trustedBy(role, this.#nowMs());
+  }
+
+  async #issue(signing: Signing): Promise<Result<string>> {
+    const { certificate, recordKey, record } = await this.#sign(signing);
     const stored = await this.#store.create(recordKey, record);
     return stored.ok ? accept(certificate) : stored;
   }
 
-  async #sign(subject: Subject, publicKey: string, lifetimeMs: number, natsKey: string | undefined): Promise<Signed> {
+  async #sign({ subject: { role, name }, publicKey, natsKey, names }: Signing): Promise<Signed> {
     const { issue } = await import("../../authority/certificate.ts");
     const nowMs = this.#nowMs();
-    const { role, name } = subject;
-    const request = { subject: { role, name }, publicKey, nowMs, lifetimeMs };
-    const { certificate, serial, expiresAtMs } = await issue(this.#options.keys, request);
+    const lifetimeMs = isNodeRole(role) ? nodeLifetimeMs : userLifetimeMs;
+    const request = { subject: { role, name }, publicKey, addresses: names, nowMs, lifetimeMs };
+    const { certificate, serial, expiresAtMs } = await issue(this.#keys.issuerFor(role), request);
     const record: RecordOf<"certificate"> = { role, name, atMs: nowMs, expiresAtMs, ...(natsKey && { natsKey }) };
     return { certificate, recordKey: `certificate.${serial}`, record };
   }

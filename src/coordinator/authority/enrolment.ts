@@ -4,7 +4,7 @@
  */
 import { type Authority, createAuthority, issue } from "../../authority/certificate.ts";
 import type { IdentityContent } from "../../authority/identity.ts";
-import { createKeyPair } from "../../authority/key-pair.ts";
+import { createKeyPair, type KeyPair } from "../../authority/key-pair.ts";
 import { type AnonymousAccess, type NatsTls, natsConfiguration } from "../../authority/nats-configuration.ts";
 import { createNatsKey } from "../../authority/nats-key.ts";
 import { withReloadCheck } from "../../authority/reload-check.ts";
@@ -15,7 +15,7 @@ import { type AuthorityKeys, nodeLifetimeMs, userLifetimeMs } from "./cluster-au
 import { AccessRecords, newGossipKey } from "./records.ts";
 
 const yearMs = 365 * 86_400_000;
-/** nats-server's certificate lasts as long as the authority, because nobody renews it. */
+/** nats-server's certificate lasts as long as the authority, because a server may have no coordinator that renews it. */
 const natsLifetimeMs = 10 * yearMs - 86_400_000;
 /** The client for NATS compares the certificate with this name if the server's address is an IP address. */
 const loopbackNames = ["localhost"];
@@ -102,8 +102,8 @@ export async function issueNatsKeys(
   authority: Authority,
   addresses: readonly string[],
   nowMs: number,
+  { key, publicKey }: KeyPair = createKeyPair(),
 ): Promise<NatsKeys> {
-  const { key, publicKey } = createKeyPair();
   const subject = { role: "coordinator", name: "nats" } as const;
   const request = {
     subject,

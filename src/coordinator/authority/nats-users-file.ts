@@ -33,6 +33,11 @@ export class NatsUsersFile {
     this.#options = options;
   }
 
+  /** Makes the next `write` send a signal in any case, because another file of nats-server has changed. */
+  noteOutdated(): void {
+    [this.#signalled, this.#reported] = [undefined, ""];
+  }
+
   /** `plainAtFirst`: the cluster began without certificates. `admission`: of a control host. */
   write(members: readonly NatsUser[], { plainAccepted }: Trust, plainAtFirst: boolean, admission?: Admission): void {
     const { file, pidFile, tls, log } = this.#options;
@@ -44,8 +49,8 @@ export class NatsUsersFile {
     // The operator includes this file instead, after moving the streams out of the global account.
     const isAccountsChanged =
       anonymous === "nothing" &&
-      replace(join(dirname(file), accountsFileName), natsConfiguration(users, "refused", tls));
-    const isChanged = replace(file, text) || isAccountsChanged;
+      replacePublicFile(join(dirname(file), accountsFileName), natsConfiguration(users, "refused", tls));
+    const isChanged = replacePublicFile(file, text) || isAccountsChanged;
     if (!isChanged && this.#signalled === undefined && this.#reported === undefined) {
       this.#signalled = text;
       return;
@@ -64,10 +69,10 @@ export class NatsUsersFile {
 }
 
 /** Returns false if the file has this text already. */
-function replace(file: string, text: string): boolean {
+export function replacePublicFile(file: string, text: string): boolean {
   if (text === readOrNothing(file)) return false;
   const fresh = `${file}.${randomUUID()}.new`;
-  writeFileSync(fresh, text);
+  writeFileSync(fresh, text, { flush: true });
   chmodSync(fresh, fileMode);
   renameSync(fresh, file);
   return true;
@@ -80,7 +85,7 @@ function readPid(file: string): number {
   return Number(text);
 }
 
-function readOrNothing(file: string): string | undefined {
+export function readOrNothing(file: string): string | undefined {
   try {
     return readFileSync(file, "utf8");
   } catch {

@@ -33,6 +33,14 @@ const schemas = {
   closed: z.strictObject({ atMs: when, by: z.string() }),
   /** A plan of the control hosts, by its number. */
   control: planSchema,
+  /** An authority that replaces the `previous` one, by its number from 2. */
+  successor: z.strictObject({
+    ...{ certificate: z.string(), previous: z.string(), sealedKey: z.string(), atMs: when, by: z.string() },
+  }),
+  /** A step of the change to a successor, by NUMBER.STEP. The last step has the certificate of the authority that ends. */
+  rotation: z.strictObject({ atMs: when, by: z.string(), retired: z.string().optional() }),
+  /** What a member has stored of a successor, by NUMBER.PROGRESS.MEMBER. */
+  progress: z.strictObject({ atMs: when }),
 } as const;
 
 type Kind = keyof typeof schemas;
@@ -103,7 +111,7 @@ export class AccessRecords {
 
   /**
    * The keys of tokens and certificates that have expired long ago, each after the record that refers to it. A coordinator keeps
-   * its newest certificate, with which it can replace an expired one.
+   * its newest certificate, with which it can replace an expired one. Also the reports of a rotation that has ended.
    *
    * A clock that is far ahead must not remove valid records. So time counts only up to the newest certificate of another node
    * than a coordinator: that node has checked the coordinator's certificate by its own clock.
@@ -120,6 +128,9 @@ export class AccessRecords {
       ),
       ...certificates.flatMap(([serial, { expiresAtMs }]) =>
         expiresAtMs < limitMs && !kept.has(serial) ? [`revoked.${serial}`, `certificate.${serial}`] : [],
+      ),
+      ...this.all("progress").flatMap(([id]) =>
+        this.has(`rotation.${id.split(".")[0]}.ended`) ? [`progress.${id}`] : [],
       ),
     ].filter((key) => this.has(key));
   }

@@ -1,7 +1,7 @@
 /** Administration of the cluster's members, for the command line. Methods throw `CallFailed`, or the abort reason. */
 
 import type { NodeRole, UserRole } from "../../authority/role.ts";
-import { AuthorityServiceClient } from "../../gen/baton/v1/authority.ts";
+import { AuthorityServiceClient, type RotateAuthorityResponse } from "../../gen/baton/v1/authority.ts";
 import { defaultRequester } from "./baton-client.ts";
 import { Failover } from "./failover.ts";
 
@@ -29,7 +29,11 @@ export interface Credentials {
   readonly natsAccountShared: boolean;
   /** NATS servers that have not loaded the present members. */
   readonly natsOutdated: readonly string[];
+  /** Only while the authority is being replaced. */
+  readonly rotation?: RotationProgress | undefined;
 }
+
+export type RotationProgress = RotateAuthorityResponse;
 
 export interface AuthorityClientOptions {
   readonly endpoints: readonly string[];
@@ -82,6 +86,12 @@ export class AuthorityClient implements Disposable {
     return Number(
       (await this.#failover.call(AuthorityServiceClient, "rotateGossipKey", request, this.#once)).completeAtMs,
     );
+  }
+
+  /** Without an order, it only says how far the rotation is. */
+  async rotateAuthority(order: { begin?: boolean; finish?: boolean; force?: boolean } = {}): Promise<RotationProgress> {
+    const request = { begin: false, finish: false, force: false, ...order, requestedBy: this.#requestedBy };
+    return await this.#failover.call(AuthorityServiceClient, "rotateAuthority", request, this.#again);
   }
 
   async requireCertificates(): Promise<void> {

@@ -102,7 +102,7 @@ export class BatonClient implements Disposable {
   constructor(endpoints: string | readonly string[], options: ClientOptions = {}) {
     const list = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
     const named = list.map((endpoint) => endpoint.trim()).filter((endpoint) => endpoint !== "");
-    const identity = options.identity === undefined ? undefined : Identity.read(options.identity);
+    const identity = options.identity === undefined ? undefined : Identity.follow(options.identity);
     // Who names only Unix sockets may be outside the cluster's network.
     const learner = named.length > 0 && named.every((one) => one.startsWith("unix:")) ? undefined : identity;
     const all = (): string[] => [

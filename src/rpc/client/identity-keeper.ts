@@ -4,7 +4,6 @@
  */
 import { revokedReason } from "../../authority/call-access.ts";
 import { Identity, type Trust } from "../../authority/identity.ts";
-import { createKeyPair } from "../../authority/key-pair.ts";
 import { ownIdentity, useIdentity } from "../../authority/own-identity.ts";
 import { AuthorityServiceClient, type Trust as TrustMessage } from "../../gen/baton/v1/authority.ts";
 import { systemClock } from "../../runtime/clock.ts";
@@ -14,14 +13,13 @@ import { isLoopback, parseEndpoint } from "../endpoint.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
 import { EndpointLearner } from "./endpoint-learner.ts";
 import { CallFailed, Failover } from "./failover.ts";
+import { Renewal } from "./renewal.ts";
 
 /** Together with the time that a server needs to react, a revocation takes effect within a quarter of a minute. */
 const trustIntervalMs = 10_000;
 const retryInitialMs = 1_000;
 /** Interval at which the saved endpoints are read again. */
 const reloadMs = 1_000;
-/** A certificate is renewed when less than this part of 30 days is left. */
-const renewBeforeMs = 20 * 86_400_000;
 
 export interface OwnIdentityOptions {
   /** The setting `identity`. Undefined: this process has none. */
@@ -68,13 +66,15 @@ export interface KeeperOptions {
   readonly shared?: boolean;
   /** Coordinators that this process knows now. Those that the identity names may no longer exist. */
   readonly known?: () => readonly string[];
+  /** Hosts or endpoints at which clients reach this member. */
+  readonly places?: readonly string[];
   /** Whether this process lacks a server. It then asks all coordinators for their endpoints, because one may be behind. */
   readonly isCutOff?: () => boolean;
 }
 
 /** Runs until the signal aborts. Returns at once if the process has no identity. */
 export async function keepIdentity(
-  { log, shared = false, known = () => [], isCutOff = () => false }: KeeperOptions,
+  { log, shared = false, known = () => [], places = [], isCutOff = () => false }: KeeperOptions,
   signal: AbortSignal,
 ): Promise<void> {
   const identity = ownIdentity();
@@ -86,6 +86,7 @@ export async function keepIdentity(
     );
   using coordinators = new Failover(endpoints);
   await using learner = new EndpointLearner({ saved, coordinators, log });
+  const renewal = new Renewal({ identity, coordinators, endpoints, places, log });
   // A command may have pointed this member at other servers.
   using _reloads = systemClock.every(reloadMs, () => saved.reload());
   let failures = 0;
@@ -93,7 +94,7 @@ export async function keepIdentity(
     for (;;) {
       try {
         if (shared) identity.reload();
-        else await refresh(identity, coordinators, learner, log, signal);
+        else await renewal.follow(await refresh(identity, coordinators, learner, signal), signal);
         if (isCutOff()) await learner.askAll(endpoints(), signal);
         failures = 0;
       } catch (error) {
@@ -113,27 +114,27 @@ async function refresh(
   identity: Identity,
   coordinators: Failover,
   learner: EndpointLearner,
-  log: Logger,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<TrustMessage> {
   const bounds = { signal, repeatable: true, skipsUnsupported: true };
   try {
     const answer = await coordinators.call(AuthorityServiceClient, "getTrust", {}, bounds);
     learner.take(answer.endpoints);
     identity.replace({ trust: trustOf(answer) });
+    return answer;
   } catch (error) {
     if (error instanceof CallFailed && error.message.includes(revokedReason(identity.subject.name)))
       identity.noteRevoked();
     throw error;
   }
-  if (identity.expiresAtMs - Date.now() > renewBeforeMs) return;
-  const { key, publicKey } = createKeyPair();
-  const { certificate } = await coordinators.call(AuthorityServiceClient, "renew", { publicKey }, bounds);
-  identity.replace({ certificate, key });
-  log.info("renewed the certificate");
 }
 
-export function trustOf({ plainAccepted, revoked, gossipMode, gossipKeys }: Omit<TrustMessage, "endpoints">): Trust {
+export function trustOf({
+  plainAccepted,
+  revoked,
+  gossipMode,
+  gossipKeys,
+}: Omit<TrustMessage, "endpoints" | "authority" | "rotating">): Trust {
   const mode = (["accept", "send", "require"] as const).find((known) => known === gossipMode);
   const gossip = mode === undefined || gossipKeys.length === 0 ? undefined : { mode, keys: gossipKeys };
   return { plainAccepted, revoked, ...(gossip && { gossip }) };

@@ -3,6 +3,7 @@
  * that of its token.
  */
 import { X509Certificate } from "node:crypto";
+import { hostname } from "node:os";
 import { connect, type DetailedPeerCertificate } from "node:tls";
 import { Identity } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
@@ -30,7 +31,7 @@ class GuestIdentity extends Identity {
   }
 }
 
-export type JoinKeys = Omit<JoinRequest, "token" | "secret">;
+export type JoinKeys = Omit<JoinRequest, "token" | "secret" | "names">;
 
 export interface JoinAnswer extends JoinResponse {
   readonly cluster: string;
@@ -43,7 +44,7 @@ export async function join(endpoint: string, token: Token, asked: JoinKeys, sign
   const { cluster, authority } = await meetCoordinator(endpoint, token);
   const client = dial(AuthorityServiceClient, endpoint, {}, guestIdentity(cluster, authority));
   try {
-    const request = { ...asked, token: token.id, secret: token.secret };
+    const request = { ...asked, names: [hostname()], token: token.id, secret: token.secret };
     return { cluster, ...(await unary(client, "join", request, { signal, deadlineMs: joinDeadlineMs })) };
   } finally {
     client.close();
@@ -73,7 +74,7 @@ async function meetCoordinator(endpoint: string, token: Token): Promise<{ cluste
     const issuer = leaf.issuerCertificate;
     if (issuer?.raw === undefined || authorityHash(issuer.raw) !== token.authority)
       throw new ServiceError(
-        `${endpoint} belongs to another cluster than the token: check the address, or ask for a new token`,
+        `${endpoint} belongs to another cluster than the token, or its authority was replaced: check the address, or ask for a new token`,
       );
     const cluster = /URI:baton:\/\/([a-z0-9-]+)\//.exec(leaf.subjectaltname ?? "")?.[1] ?? "";
     if (readSubject(cluster, leaf.subjectaltname)?.role !== "coordinator")

@@ -1,6 +1,6 @@
 /**
  * A person's client learns the cluster's servers beside its calls, and saves them if the identity's file may be changed.
- * No call waits for that, and no failure of it is an error.
+ * It also follows a rotation of the authority. No call waits for that, and no failure of it is an error.
  */
 import { lstatSync } from "node:fs";
 import type { Identity } from "../../authority/identity.ts";
@@ -9,6 +9,7 @@ import { AuthorityServiceClient } from "../../gen/baton/v1/authority.ts";
 import { currentEndpoints, type EndpointList } from "../endpoint.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
 import { Failover } from "./failover.ts";
+import { Renewal } from "./renewal.ts";
 
 const intervalMs = 30_000;
 const ownerWrites = 0o200;
@@ -19,11 +20,17 @@ export class PersonEndpoints implements Disposable {
   readonly #end = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #learning: Promise<void> = Promise.resolve();
+  #rotation: "followed" | "missed" | undefined;
 
   /** `asked`: the coordinators to learn from. Default: the known ones. */
   constructor(identity: Identity, asked: EndpointList = () => knownEndpoints(identity).all("coordinators")) {
     this.#identity = identity;
     this.#asked = asked;
+  }
+
+  /** Undefined unless the authority is being replaced. `missed`: the identity's file may not be changed. */
+  get rotation(): "followed" | "missed" | undefined {
+    return this.#rotation;
   }
 
   /** Learns now and then regularly, unless it has begun already. Resolves when the latest attempt has ended. */
@@ -48,12 +55,16 @@ export class PersonEndpoints implements Disposable {
     known.reload();
     using coordinators = new Failover(currentEndpoints(this.#asked), { security: identity });
     const terms = { signal: this.#end.signal, repeatable: true, skipsUnsupported: true };
-    const { endpoints: told } = await coordinators.call(AuthorityServiceClient, "getTrust", {}, terms);
+    const answer = await coordinators.call(AuthorityServiceClient, "getTrust", {}, terms);
+    const { endpoints: told } = answer;
     if (told === undefined) return;
     // The person may have entered a name or a tunnel by which this host reaches the cluster.
     const reached = known.all("coordinators").filter((endpoint) => endpoint === coordinators.preferred);
     known.learn({ ...told, coordinators: [...reached, ...told.coordinators] }, Date.now());
-    if (mayChange(identity)) known.save();
+    if (answer.rotating) this.#rotation = mayChange(identity) ? "followed" : "missed";
+    if (!mayChange(identity)) return;
+    known.save();
+    await new Renewal({ identity, coordinators, endpoints: () => [] }).follow(answer, this.#end.signal);
   }
 }
 

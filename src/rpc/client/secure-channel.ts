@@ -8,6 +8,7 @@ import { type CallCredentials, ChannelCredentials, credentials } from "@grpc/grp
 import { mayServe, needsTls } from "../../authority/call-access.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
+import { issuerIn } from "../../authority/trusted-authorities.ts";
 
 type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
 type SecureConnection = Awaited<ReturnType<SecureConnector["connect"]>>;
@@ -15,6 +16,8 @@ type SecureConnection = Awaited<ReturnType<SecureConnector["connect"]>>;
 const handshakeTimeoutMs = 5_000;
 /** How long a server without TLS is used without trying TLS again. */
 const plainMs = 60_000;
+/** How long a connection stays after the authority of its server has ended. */
+const retiredGraceMs = 3 * 3_600_000;
 /** How OpenSSL and Node report that the other side does not speak TLS. */
 const notTls =
   /wrong version number|packet length too long|unknown protocol|http request|ECONNRESET|socket disconnected/i;
@@ -83,7 +86,8 @@ async function handshake(socket: Socket, identity: Identity, service: string): P
   };
   const options = { socket, secureContext: identity.context, ALPNProtocols: ["h2"], checkServerIdentity };
   const tls = connectTls(options, () => {
-    const { serialNumber } = tls.getPeerCertificate();
+    const { serialNumber, raw } = tls.getPeerCertificate();
+    endWithAuthority(tls, identity, raw);
     endWhen(tls, identity, ({ revoked }) => revoked.includes(serialNumber));
     resolve(tls);
   });
@@ -105,6 +109,16 @@ function endWhen(socket: Socket, identity: Identity, isRefused: (trust: Trust) =
   socket.once("close", () => change[Symbol.dispose]());
 }
 
+/** A server of the cluster ends such a connection sooner. */
+function endWithAuthority(socket: Socket, identity: Identity, certificate: Buffer): void {
+  const change = identity.onChange(() => {
+    if (issuerIn(identity.content.authority, certificate) !== undefined) return;
+    change[Symbol.dispose]();
+    setTimeout(() => socket.destroy(), retiredGraceMs).unref();
+  });
+  socket.once("close", () => change[Symbol.dispose]());
+}
+
 /** The library has checked the authority and the times already. */
 function serverFault(certificate: PeerCertificate, identity: Identity, service: string): Error | undefined {
   const { subjectaltname, serialNumber } = certificate;
@@ -121,7 +135,7 @@ function explained(error: unknown, cause: string): string {
   if (code.includes("EXPIRED") || code.includes("NOT_YET_VALID"))
     return `the server's certificate is not valid now (${code}): check the clocks of both hosts`;
   if (code.includes("SELF_SIGNED") || code.includes("VERIFY") || code.includes("ISSUER"))
-    return `the server's certificate was issued by another cluster's authority (${code})`;
+    return `the server's certificate was issued by another cluster's authority (${code}), or this identity has missed a rotation of the authority`;
   return cause;
 }
 

@@ -3,6 +3,7 @@
 import type { Result } from "../../api/result.ts";
 import type { Trust } from "../../authority/identity.ts";
 import { nodeRoles, type Role, type Subject, userRoles } from "../../authority/role.ts";
+import { serverNamesMax } from "../../authority/server-names.ts";
 import {
   type AddUserRequest,
   AuthorityServiceService,
@@ -10,10 +11,12 @@ import {
   type JoinRequest,
   type RenewRequest,
   type RevokeRequest,
+  type RotateAuthorityRequest,
 } from "../../gen/baton/v1/authority.ts";
-import { decode, FieldFault, readCount, readId, readName, readOneOf, readText } from "../codec/fields.ts";
+import { decode, FieldFault, readCount, readId, readList, readName, readOneOf, readText } from "../codec/fields.ts";
 import { EndpointFeed } from "./endpoint-feed.ts";
 import { type CallContext, type OnBug, streamHandler, unaryHandler } from "./handler.ts";
+import { type RotationApi, type RotationView, readProgress, rotationToProto } from "./rotation-server.ts";
 import type { Service } from "./server.ts";
 
 export interface AdmissionRequest {
@@ -22,6 +25,24 @@ export interface AdmissionRequest {
   readonly publicKey: string;
   readonly natsKey: string;
   readonly nowMs: number;
+  /** Host names for the certificate of a coordinator. */
+  readonly names?: readonly string[];
+  /** The address from which the host calls. */
+  readonly peer?: string;
+}
+
+/** See RenewRequest in authority.proto. */
+export interface RenewalRequest {
+  readonly names?: readonly string[];
+  readonly missing?: readonly string[];
+  readonly serial?: string;
+  readonly peer?: string;
+}
+
+export interface OfferedAuthority {
+  /** Empty: this coordinator does not know yet. */
+  readonly authority: string;
+  readonly rotating: boolean;
 }
 
 export interface ClusterSettings {
@@ -55,6 +76,7 @@ export interface CredentialList {
   readonly natsOpen: boolean;
   readonly natsAccountShared: boolean;
   readonly natsOutdated: readonly string[];
+  readonly rotation: RotationView | undefined;
 }
 
 export interface UserKeys {
@@ -76,7 +98,10 @@ export interface UserAdded {
 
 export interface AuthorityApi {
   join(asked: AdmissionRequest): Promise<Result<Joined>>;
-  renew(caller: Subject, publicKey: string): Promise<Result<string>>;
+  /** Returns an empty text if none of the missing names is granted. */
+  renew(caller: Subject, publicKey: string, request: RenewalRequest): Promise<Result<string>>;
+  offeredAuthority(role: Role): Promise<OfferedAuthority>;
+  readonly rotation: RotationApi;
   trust(role: Role): Result<Trust>;
   settings(): ClusterSettings;
   createToken(subject: Subject, lifetimeMs: number, by: string): Promise<Result<CreatedToken>>;
@@ -101,16 +126,19 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
   return [
     AuthorityServiceService,
     {
-      join: answer(readJoin, (asked) => api.join(asked), joinedToProto),
+      join: answer(readJoin, (asked, context) => api.join({ ...asked, peer: addressOf(context) }), joinedToProto),
       renew: answer(
-        (request: RenewRequest) => readPublicKey(request.publicKey),
-        async (key, { caller }) => (caller === undefined ? noCertificate : await api.renew(caller, key)),
+        (request: RenewRequest) => readRenewal(request),
+        async ({ publicKey, ...asked }, context) =>
+          context.caller === undefined
+            ? noCertificate
+            : await api.renew(context.caller, publicKey, { ...asked, peer: addressOf(context) }),
         (certificate) => ({ certificate }),
       ),
       getTrust: answer(
         () => ({}),
-        async (_, { caller }) => (caller === undefined ? noCertificate : api.trust(caller.role)),
-        (trust) => ({ ...trustToProto(trust), endpoints: endpoints.current }),
+        async (_, { caller }) => (caller === undefined ? noCertificate : await trustFor(api, caller.role)),
+        (trust) => ({ ...trust, endpoints: endpoints.current }),
       ),
       watchEndpoints: streamHandler((_, { signal }) => endpoints.watch(signal), onBug),
       createToken: answer(
@@ -126,7 +154,8 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
       listCredentials: answer(
         () => ({}),
         () => api.credentials(),
-        ({ credentials, natsOutdated, ...open }) => ({
+        ({ credentials, natsOutdated, rotation, ...open }) => ({
+          rotation: rotation && rotationToProto(rotation),
           natsOutdated: [...natsOutdated],
           credentials: credentials.map((view) => ({ ...view, expiresAtMs: BigInt(view.expiresAtMs) })),
           ...open,
@@ -151,8 +180,47 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
         (who) => api.requireCertificates(who),
         () => ({}),
       ),
+      ...rotationHandlers(api.rotation, onBug),
     },
   ];
+}
+
+function rotationHandlers(rotation: RotationApi, onBug: OnBug) {
+  const answer = answers(onBug);
+  return {
+    rotateAuthority: answer(
+      (request: RotateAuthorityRequest) => ({ ...request, by: readText("requested_by", request.requestedBy) }),
+      (asked) => rotation.order(asked, asked.by),
+      rotationToProto,
+    ),
+    reportAuthority: answer(
+      readProgress,
+      async (progress, { caller }) => (caller === undefined ? noCertificate : await rotation.report(caller, progress)),
+      (renew) => ({ renew }),
+    ),
+  };
+}
+
+async function trustFor(api: AuthorityApi, role: Role): Promise<Result<ReturnType<typeof trustToProto>>> {
+  const offered = await api.offeredAuthority(role);
+  const trust = api.trust(role);
+  return trust.ok ? { ok: true, value: { ...trustToProto(trust.value), ...offered } } : trust;
+}
+
+/** grpc-js puts no brackets around an IPv6 address. */
+function addressOf({ peer }: CallContext): string {
+  return peer().replace(/:\d+$/, "");
+}
+
+function readNames(field: string, names: readonly string[]): readonly string[] {
+  return readList(field, names, 2 * serverNamesMax, (name, at) => readText(at, name));
+}
+
+function readRenewal({ publicKey, names, missing, serial }: RenewRequest) {
+  return {
+    ...{ publicKey: readPublicKey(publicKey), serial: readText("serial", serial) },
+    ...{ names: readNames("names", names), missing: readNames("missing", missing) },
+  };
 }
 
 const noCertificate = {
@@ -167,6 +235,7 @@ function readJoin(request: JoinRequest): AdmissionRequest {
     publicKey: readPublicKey(request.publicKey),
     natsKey: readId("nats_key", request.natsKey),
     nowMs: readCount("now_ms", request.nowMs),
+    names: readNames("names", request.names),
   };
 }
 
@@ -213,7 +282,14 @@ function joinedToProto({ trust, settings, ...joined }: Joined) {
 }
 
 function trustToProto({ plainAccepted, revoked, gossip }: Trust) {
-  return { plainAccepted, revoked, gossipMode: gossip?.mode ?? "", gossipKeys: gossip?.keys ?? [] };
+  return {
+    plainAccepted,
+    revoked,
+    gossipMode: gossip?.mode ?? "",
+    gossipKeys: gossip?.keys ?? [],
+    authority: "",
+    rotating: false,
+  };
 }
 
 export function answers(onBug: OnBug) {

@@ -24,6 +24,8 @@ export interface CallContext {
   readonly deadlineMs: number;
   /** Whom the caller's certificate names. Undefined: the caller has none. */
   readonly caller: Subject | undefined;
+  /** The address and port from which the call comes. */
+  readonly peer: () => string;
 }
 
 /** Metadata with which access.ts tells handlers who calls. It removes what a client has sent under this name. */
@@ -106,7 +108,12 @@ function contextOf(call: ServerUnaryCall<unknown, unknown> | ServerWritableStrea
   const controller = new AbortController();
   call.once("cancelled", () => controller.abort());
   if (call.cancelled) controller.abort();
-  return { signal: controller.signal, deadlineMs: Number(call.getDeadline()), caller: callerOf(call.metadata) };
+  return {
+    signal: controller.signal,
+    deadlineMs: Number(call.getDeadline()),
+    caller: callerOf(call.metadata),
+    peer: () => call.getPeer(),
+  };
 }
 
 function callerOf(metadata: Metadata): Subject | undefined {

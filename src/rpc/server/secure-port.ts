@@ -8,6 +8,7 @@ import { type Server, ServerCredentials } from "@grpc/grpc-js";
 import { type Caller, revokedReason } from "../../authority/call-access.ts";
 import type { Identity } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
+import { generationsIn } from "../../authority/trusted-authorities.ts";
 
 /** Addresses and ports of a connection, as grpc-js gives them to interceptors. */
 export interface ConnectionEnds {
@@ -20,7 +21,7 @@ export interface ConnectionEnds {
 interface Certified {
   readonly socket: TLSSocket;
   readonly serial: string;
-  readonly expiresAtMs: number;
+  expiresAtMs: number;
 }
 
 const tlsFirstByte = 0x16;
@@ -28,6 +29,11 @@ const tlsFirstByte = 0x16;
 const handshakeTimeoutMs = 10_000;
 /** Interval at which connections with an expired certificate are ended. */
 const sweepMs = 10_000;
+/**
+ * Calls may go on for this long after the authority of their connection has ended, and at most twice as long. So the nodes
+ * don't all reconnect at once.
+ */
+const retiredGraceMs = 3_600_000;
 
 export class SecurePort implements AsyncDisposable {
   readonly #identity: Identity;
@@ -40,7 +46,8 @@ export class SecurePort implements AsyncDisposable {
 
   constructor(server: Server, identity: Identity) {
     this.#identity = identity;
-    const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
+    const newInjector = () => server.createConnectionInjector(ServerCredentials.createInsecure());
+    let [injector, { oldest }] = [newInjector(), generationsIn(identity.content.authority)];
     const options = { requestCert: true, rejectUnauthorized: false, ALPNProtocols: ["h2"] };
     const tls = createTlsServer({ ...identity.pem, ...options, handshakeTimeout: handshakeTimeoutMs });
     tls.on("secureConnection", (socket) => {
@@ -62,6 +69,14 @@ export class SecurePort implements AsyncDisposable {
     const change = identity.onChange(() => {
       tls.setSecureContext(identity.pem);
       this.#sweep();
+      const before = oldest;
+      ({ oldest } = generationsIn(identity.content.authority));
+      if (oldest === before) return;
+      // An authority has ended. For their next call, clients connect again with their present certificates.
+      injector.drain(2 * retiredGraceMs);
+      for (const open of this.#certified)
+        open.expiresAtMs = Math.min(open.expiresAtMs, Date.now() + retiredGraceMs * (1 + Math.random()));
+      injector = newInjector();
     });
     this.#resources.use(change);
     const sweeping = setInterval(() => this.#sweep(), sweepMs).unref();
@@ -129,7 +144,7 @@ export class SecurePort implements AsyncDisposable {
 function whyUnauthorized(code: string): string {
   if (code.includes("EXPIRED") || code.includes("NOT_YET_VALID"))
     return `the certificate is not valid now (${code}): check the clocks of both hosts; if they are right, join again with a new token`;
-  return `the certificate was issued by another cluster's authority (${code}): join this cluster with a token of its own`;
+  return `the certificate was issued by another cluster's authority, or by one that was replaced (${code}): join this cluster with a token of its own`;
 }
 
 function keyOf({ localAddress, localPort, remoteAddress, remotePort }: ConnectionEnds): string {

@@ -22,6 +22,8 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton demo floating", "test/system/lab-pair.test.ts", '["demo", "floating"]'],
   ["systemctl stop keepalived", "test/soak/debian-floating.test.ts", 'run("systemctl stop keepalived")'],
   ["baton addresses --floating --json", "test/system/floating-cluster.test.ts", 'json("addresses", "--floating")'],
+  ["baton users export keys", "test/system/standard-clients.test.ts", '"users", "export"'],
+  ["baton nodes rotate-authority", "test/soak/rotate-authority.test.ts", '"nodes", "rotate-authority"'],
   ["ss -tn src 10.0.1.100", "test/system/floating-commands.test.ts", '"ss -tn src 10.0.1.100"'],
   ["npm run test:containers", "test/soak/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],

@@ -33,6 +33,8 @@ export interface JoinRequest {
   natsKey: string;
   /** The caller's clock, milliseconds since the Unix epoch. The call is refused if it differs much from the coordinator's. */
   nowMs: bigint;
+  /** Host names for the certificate of a coordinator. */
+  names: string[];
 }
 
 export interface JoinResponse {
@@ -61,9 +63,16 @@ export interface ClusterSettings {
 export interface RenewRequest {
   /** Public key of the new certificate, PEM. */
   publicKey: string;
+  /** Host names and IP addresses at which clients reach the caller. The certificate gets those that the caller may have. */
+  names: string[];
+  /** If not empty, a certificate is issued only if it gets one of these names. */
+  missing: string[];
+  /** Serial number of the caller's certificate, hexadecimal. The new one keeps its key for NATS. */
+  serial: string;
 }
 
 export interface RenewResponse {
+  /** Empty if none of the missing names is granted. */
   certificate: string;
 }
 
@@ -80,7 +89,13 @@ export interface Trust {
   /** Base64. The first one encrypts. */
   gossipKeys: string[];
   /** Only in answers to GetTrust, and not from coordinators before 0.3.0. */
-  endpoints: ClusterEndpoints | undefined;
+  endpoints:
+    | ClusterEndpoints
+    | undefined;
+  /** Certificates of the trusted authorities, PEM. Only in answers to GetTrust, and not from coordinators before 0.3.0. */
+  authority: string;
+  /** The authority is being replaced. */
+  rotating: boolean;
 }
 
 export interface WatchEndpointsRequest {
@@ -141,6 +156,8 @@ export interface ListCredentialsResponse {
   natsAccountShared: boolean;
   /** NATS servers that have not loaded the present members. They admit revoked ones, and refuse new ones. */
   natsOutdated: string[];
+  /** Only while the authority is being replaced. */
+  rotation: RotateAuthorityResponse | undefined;
 }
 
 export interface Credential {
@@ -179,8 +196,52 @@ export interface RequireCertificatesRequest {
 export interface RequireCertificatesResponse {
 }
 
+/** Without any field, the call changes nothing. */
+export interface RotateAuthorityRequest {
+  /** Begins a rotation unless one is under way. */
+  begin: boolean;
+  /** Lets the old authority end when all members have the new one. */
+  finish: boolean;
+  /** Lets it end without the members that don't follow. They are revoked, and unused tokens are withdrawn. */
+  force: boolean;
+  requestedBy: string;
+}
+
+export interface RotateAuthorityResponse {
+  /** Number of the newest authority. The first one has 1. */
+  generation: number;
+  /** trusting, renewing, switching or ended. */
+  phase: string;
+  /** What the phase waits for. */
+  awaited: AwaitedByRotation[];
+  /** No request had `finish` or `force`, so the rotation stays in the phase renewing. */
+  held: boolean;
+}
+
+export interface AwaitedByRotation {
+  /** member, token or nats. */
+  kind: string;
+  /** Empty for a NATS server. */
+  role: string;
+  name: string;
+}
+
+export interface ReportAuthorityRequest {
+  /** Serial number of the caller's certificate, hexadecimal. */
+  serial: string;
+  /** Number of the newest authority that the caller trusts. */
+  trusted: number;
+  /** Number of the authority that has signed its certificate. */
+  issuer: number;
+}
+
+export interface ReportAuthorityResponse {
+  /** The caller must call Renew now, and then report again. */
+  renew: boolean;
+}
+
 function createBaseJoinRequest(): JoinRequest {
-  return { token: "", secret: "", publicKey: "", natsKey: "", nowMs: 0n };
+  return { token: "", secret: "", publicKey: "", natsKey: "", nowMs: 0n, names: [] };
 }
 
 export const JoinRequest: MessageFns<JoinRequest> = {
@@ -202,6 +263,9 @@ export const JoinRequest: MessageFns<JoinRequest> = {
         throw new globalThis.Error("value provided for field message.nowMs of type int64 too large");
       }
       writer.uint32(40).int64(message.nowMs);
+    }
+    for (const v of message.names) {
+      writer.uint32(162).string(v!);
     }
     return writer;
   },
@@ -259,6 +323,14 @@ export const JoinRequest: MessageFns<JoinRequest> = {
             message.nowMs = reader.int64() as bigint;
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.names.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -281,6 +353,7 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     message.publicKey = object.publicKey ?? "";
     message.natsKey = object.natsKey ?? "";
     message.nowMs = (object.nowMs !== undefined && object.nowMs !== null) ? BigInt(object.nowMs) : 0n;
+    message.names = object.names?.map((e) => e) || [];
     return message;
   },
 };
@@ -550,13 +623,22 @@ export const ClusterSettings: MessageFns<ClusterSettings> = {
 };
 
 function createBaseRenewRequest(): RenewRequest {
-  return { publicKey: "" };
+  return { publicKey: "", names: [], missing: [], serial: "" };
 }
 
 export const RenewRequest: MessageFns<RenewRequest> = {
   encode(message: RenewRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.publicKey !== "") {
       writer.uint32(10).string(message.publicKey);
+    }
+    for (const v of message.names) {
+      writer.uint32(162).string(v!);
+    }
+    for (const v of message.missing) {
+      writer.uint32(170).string(v!);
+    }
+    if (message.serial !== "") {
+      writer.uint32(178).string(message.serial);
     }
     return writer;
   },
@@ -582,6 +664,30 @@ export const RenewRequest: MessageFns<RenewRequest> = {
             message.publicKey = reader.string();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.names.push(reader.string());
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.missing.push(reader.string());
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.serial = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -600,6 +706,9 @@ export const RenewRequest: MessageFns<RenewRequest> = {
   fromPartial<I extends Exact<DeepPartial<RenewRequest>, I>>(object: I): RenewRequest {
     const message = createBaseRenewRequest();
     message.publicKey = object.publicKey ?? "";
+    message.names = object.names?.map((e) => e) || [];
+    message.missing = object.missing?.map((e) => e) || [];
+    message.serial = object.serial ?? "";
     return message;
   },
 };
@@ -703,7 +812,15 @@ export const GetTrustRequest: MessageFns<GetTrustRequest> = {
 };
 
 function createBaseTrust(): Trust {
-  return { plainAccepted: false, revoked: [], gossipMode: "", gossipKeys: [], endpoints: undefined };
+  return {
+    plainAccepted: false,
+    revoked: [],
+    gossipMode: "",
+    gossipKeys: [],
+    endpoints: undefined,
+    authority: "",
+    rotating: false,
+  };
 }
 
 export const Trust: MessageFns<Trust> = {
@@ -722,6 +839,12 @@ export const Trust: MessageFns<Trust> = {
     }
     if (message.endpoints !== undefined) {
       ClusterEndpoints.encode(message.endpoints, writer.uint32(82).fork()).join();
+    }
+    if (message.authority !== "") {
+      writer.uint32(162).string(message.authority);
+    }
+    if (message.rotating !== false) {
+      writer.uint32(168).bool(message.rotating);
     }
     return writer;
   },
@@ -779,6 +902,22 @@ export const Trust: MessageFns<Trust> = {
             message.endpoints = ClusterEndpoints.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.authority = reader.string();
+            continue;
+          }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.rotating = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -803,6 +942,8 @@ export const Trust: MessageFns<Trust> = {
     message.endpoints = (object.endpoints !== undefined && object.endpoints !== null)
       ? ClusterEndpoints.fromPartial(object.endpoints)
       : undefined;
+    message.authority = object.authority ?? "";
+    message.rotating = object.rotating ?? false;
     return message;
   },
 };
@@ -1347,7 +1488,14 @@ export const ListCredentialsRequest: MessageFns<ListCredentialsRequest> = {
 };
 
 function createBaseListCredentialsResponse(): ListCredentialsResponse {
-  return { credentials: [], plainAccepted: false, natsOpen: false, natsAccountShared: false, natsOutdated: [] };
+  return {
+    credentials: [],
+    plainAccepted: false,
+    natsOpen: false,
+    natsAccountShared: false,
+    natsOutdated: [],
+    rotation: undefined,
+  };
 }
 
 export const ListCredentialsResponse: MessageFns<ListCredentialsResponse> = {
@@ -1366,6 +1514,9 @@ export const ListCredentialsResponse: MessageFns<ListCredentialsResponse> = {
     }
     for (const v of message.natsOutdated) {
       writer.uint32(42).string(v!);
+    }
+    if (message.rotation !== undefined) {
+      RotateAuthorityResponse.encode(message.rotation, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -1423,6 +1574,14 @@ export const ListCredentialsResponse: MessageFns<ListCredentialsResponse> = {
             message.natsOutdated.push(reader.string());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.rotation = RotateAuthorityResponse.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1445,6 +1604,9 @@ export const ListCredentialsResponse: MessageFns<ListCredentialsResponse> = {
     message.natsOpen = object.natsOpen ?? false;
     message.natsAccountShared = object.natsAccountShared ?? false;
     message.natsOutdated = object.natsOutdated?.map((e) => e) || [];
+    message.rotation = (object.rotation !== undefined && object.rotation !== null)
+      ? RotateAuthorityResponse.fromPartial(object.rotation)
+      : undefined;
     return message;
   },
 };
@@ -1904,6 +2066,401 @@ export const RequireCertificatesResponse: MessageFns<RequireCertificatesResponse
   },
 };
 
+function createBaseRotateAuthorityRequest(): RotateAuthorityRequest {
+  return { begin: false, finish: false, force: false, requestedBy: "" };
+}
+
+export const RotateAuthorityRequest: MessageFns<RotateAuthorityRequest> = {
+  encode(message: RotateAuthorityRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.begin !== false) {
+      writer.uint32(8).bool(message.begin);
+    }
+    if (message.finish !== false) {
+      writer.uint32(16).bool(message.finish);
+    }
+    if (message.force !== false) {
+      writer.uint32(24).bool(message.force);
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(34).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RotateAuthorityRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRotateAuthorityRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.begin = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.finish = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.force = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RotateAuthorityRequest>, I>>(base?: I): RotateAuthorityRequest {
+    return RotateAuthorityRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RotateAuthorityRequest>, I>>(object: I): RotateAuthorityRequest {
+    const message = createBaseRotateAuthorityRequest();
+    message.begin = object.begin ?? false;
+    message.finish = object.finish ?? false;
+    message.force = object.force ?? false;
+    message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
+function createBaseRotateAuthorityResponse(): RotateAuthorityResponse {
+  return { generation: 0, phase: "", awaited: [], held: false };
+}
+
+export const RotateAuthorityResponse: MessageFns<RotateAuthorityResponse> = {
+  encode(message: RotateAuthorityResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.generation !== 0) {
+      writer.uint32(8).uint32(message.generation);
+    }
+    if (message.phase !== "") {
+      writer.uint32(18).string(message.phase);
+    }
+    for (const v of message.awaited) {
+      AwaitedByRotation.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.held !== false) {
+      writer.uint32(32).bool(message.held);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RotateAuthorityResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRotateAuthorityResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.generation = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.phase = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.awaited.push(AwaitedByRotation.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.held = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RotateAuthorityResponse>, I>>(base?: I): RotateAuthorityResponse {
+    return RotateAuthorityResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RotateAuthorityResponse>, I>>(object: I): RotateAuthorityResponse {
+    const message = createBaseRotateAuthorityResponse();
+    message.generation = object.generation ?? 0;
+    message.phase = object.phase ?? "";
+    message.awaited = object.awaited?.map((e) => AwaitedByRotation.fromPartial(e)) || [];
+    message.held = object.held ?? false;
+    return message;
+  },
+};
+
+function createBaseAwaitedByRotation(): AwaitedByRotation {
+  return { kind: "", role: "", name: "" };
+}
+
+export const AwaitedByRotation: MessageFns<AwaitedByRotation> = {
+  encode(message: AwaitedByRotation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.role !== "") {
+      writer.uint32(18).string(message.role);
+    }
+    if (message.name !== "") {
+      writer.uint32(26).string(message.name);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AwaitedByRotation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAwaitedByRotation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.role = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<AwaitedByRotation>, I>>(base?: I): AwaitedByRotation {
+    return AwaitedByRotation.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<AwaitedByRotation>, I>>(object: I): AwaitedByRotation {
+    const message = createBaseAwaitedByRotation();
+    message.kind = object.kind ?? "";
+    message.role = object.role ?? "";
+    message.name = object.name ?? "";
+    return message;
+  },
+};
+
+function createBaseReportAuthorityRequest(): ReportAuthorityRequest {
+  return { serial: "", trusted: 0, issuer: 0 };
+}
+
+export const ReportAuthorityRequest: MessageFns<ReportAuthorityRequest> = {
+  encode(message: ReportAuthorityRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serial !== "") {
+      writer.uint32(10).string(message.serial);
+    }
+    if (message.trusted !== 0) {
+      writer.uint32(16).uint32(message.trusted);
+    }
+    if (message.issuer !== 0) {
+      writer.uint32(24).uint32(message.issuer);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReportAuthorityRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReportAuthorityRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serial = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.trusted = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.issuer = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ReportAuthorityRequest>, I>>(base?: I): ReportAuthorityRequest {
+    return ReportAuthorityRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ReportAuthorityRequest>, I>>(object: I): ReportAuthorityRequest {
+    const message = createBaseReportAuthorityRequest();
+    message.serial = object.serial ?? "";
+    message.trusted = object.trusted ?? 0;
+    message.issuer = object.issuer ?? 0;
+    return message;
+  },
+};
+
+function createBaseReportAuthorityResponse(): ReportAuthorityResponse {
+  return { renew: false };
+}
+
+export const ReportAuthorityResponse: MessageFns<ReportAuthorityResponse> = {
+  encode(message: ReportAuthorityResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.renew !== false) {
+      writer.uint32(8).bool(message.renew);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReportAuthorityResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReportAuthorityResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.renew = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ReportAuthorityResponse>, I>>(base?: I): ReportAuthorityResponse {
+    return ReportAuthorityResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ReportAuthorityResponse>, I>>(object: I): ReportAuthorityResponse {
+    const message = createBaseReportAuthorityResponse();
+    message.renew = object.renew ?? false;
+    return message;
+  },
+};
+
 /**
  * Every coordinator serves it. No call is allowed without TLS. All except Join need a certificate, or the coordinator's
  * Unix socket.
@@ -2017,6 +2574,30 @@ export const AuthorityServiceService = {
       Buffer.from(RequireCertificatesResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RequireCertificatesResponse => RequireCertificatesResponse.decode(value),
   },
+  /** Replaces the authority, and says how far that is. The coordinators go on by themselves. */
+  rotateAuthority: {
+    path: "/baton.v1.AuthorityService/RotateAuthority" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RotateAuthorityRequest): Buffer =>
+      Buffer.from(RotateAuthorityRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): RotateAuthorityRequest => RotateAuthorityRequest.decode(value),
+    responseSerialize: (value: RotateAuthorityResponse): Buffer =>
+      Buffer.from(RotateAuthorityResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RotateAuthorityResponse => RotateAuthorityResponse.decode(value),
+  },
+  /** Says which authorities the caller has stored. Members call it while `Trust.rotating` is set. */
+  reportAuthority: {
+    path: "/baton.v1.AuthorityService/ReportAuthority" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReportAuthorityRequest): Buffer =>
+      Buffer.from(ReportAuthorityRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ReportAuthorityRequest => ReportAuthorityRequest.decode(value),
+    responseSerialize: (value: ReportAuthorityResponse): Buffer =>
+      Buffer.from(ReportAuthorityResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ReportAuthorityResponse => ReportAuthorityResponse.decode(value),
+  },
 } as const;
 
 export interface AuthorityServiceServer extends UntypedServiceImplementation {
@@ -2040,6 +2621,10 @@ export interface AuthorityServiceServer extends UntypedServiceImplementation {
   rotateGossipKey: handleUnaryCall<RotateGossipKeyRequest, RotateGossipKeyResponse>;
   /** Ends the acceptance of connections without a certificate. */
   requireCertificates: handleUnaryCall<RequireCertificatesRequest, RequireCertificatesResponse>;
+  /** Replaces the authority, and says how far that is. The coordinators go on by themselves. */
+  rotateAuthority: handleUnaryCall<RotateAuthorityRequest, RotateAuthorityResponse>;
+  /** Says which authorities the caller has stored. Members call it while `Trust.rotating` is set. */
+  reportAuthority: handleUnaryCall<ReportAuthorityRequest, ReportAuthorityResponse>;
 }
 
 export interface AuthorityServiceClient extends Client {
@@ -2190,6 +2775,38 @@ export interface AuthorityServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RequireCertificatesResponse) => void,
+  ): ClientUnaryCall;
+  /** Replaces the authority, and says how far that is. The coordinators go on by themselves. */
+  rotateAuthority(
+    request: RotateAuthorityRequest,
+    callback: (error: ServiceError | null, response: RotateAuthorityResponse) => void,
+  ): ClientUnaryCall;
+  rotateAuthority(
+    request: RotateAuthorityRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RotateAuthorityResponse) => void,
+  ): ClientUnaryCall;
+  rotateAuthority(
+    request: RotateAuthorityRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RotateAuthorityResponse) => void,
+  ): ClientUnaryCall;
+  /** Says which authorities the caller has stored. Members call it while `Trust.rotating` is set. */
+  reportAuthority(
+    request: ReportAuthorityRequest,
+    callback: (error: ServiceError | null, response: ReportAuthorityResponse) => void,
+  ): ClientUnaryCall;
+  reportAuthority(
+    request: ReportAuthorityRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ReportAuthorityResponse) => void,
+  ): ClientUnaryCall;
+  reportAuthority(
+    request: ReportAuthorityRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ReportAuthorityResponse) => void,
   ): ClientUnaryCall;
 }
 
