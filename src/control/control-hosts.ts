@@ -27,7 +27,7 @@ export interface ControlHostsOptions {
   readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
 }
 
-const changedMeanwhile = refuse("WRONG_PHASE", "the control hosts have changed meanwhile: try again");
+const changedMeanwhile = refuse("STORE_UNAVAILABLE", "the control hosts have changed meanwhile: try again");
 
 export class ControlHosts implements ControlApi {
   readonly #options: ControlHostsOptions;

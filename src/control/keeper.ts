@@ -34,8 +34,8 @@ export interface KeeperOptions extends StoreMoveOptions {
 }
 
 const intervalMs = 250;
-/** While nothing changes, the host checks its server less often. */
-const restIntervalMs = 10_000;
+const retryIntervalMs = 1_000;
+const foundIntervalMs = 60_000;
 const askIntervalMs = 1_000;
 /** A step of a move that has not succeeded within this time is given up. The other hosts wait twice as long. */
 const patienceMs = 90_000;
@@ -47,7 +47,9 @@ export class ControlKeeper {
   readonly #move: StoreMove;
   #keys: HostKeys | undefined;
   #seen = { number: 0, atMs: 0 };
-  #restUntilMs = 0;
+  /** Of the plan that this host's server was last seen to follow. */
+  #appliedNumber = 0;
+  #foundAgainAtMs = 0;
   #askedAtMs = Number.NEGATIVE_INFINITY;
   #flushedGeneration = 0;
   #waitingFor: string | undefined;
@@ -124,7 +126,7 @@ export class ControlKeeper {
         if (cause !== this.#waitingFor) log.warn({ cause }, "a change of the control hosts waits");
         this.#waitingFor = cause;
       }
-      await clock.sleep(intervalMs, signal).catch(() => undefined);
+      await clock.sleep(this.#waitingFor === undefined ? intervalMs : retryIntervalMs, signal).catch(() => undefined);
     }
   }
 
@@ -134,12 +136,14 @@ export class ControlKeeper {
     if (situation === undefined) return await this.#replaceLostHost(signal);
     const { plan, host } = situation;
     if (plan.number !== this.#seen.number) this.#seen = { number: plan.number, atMs: clock.monotonicMs() };
-    else if (clock.monotonicMs() < this.#restUntilMs) return;
-    this.#restUntilMs = 0;
     const setting = serverOf(plan, host);
     if (setting === undefined) return;
     const isRestoring = this.#move.isRestoring(plan);
-    const isReady = await server.ensure({ ...situation, setting }, isRestoring, signal);
+    // nats-server logs an error for each greeting, so the host asks for none while nothing changes.
+    const isReady =
+      (plan.number === this.#appliedNumber && !isRestoring) ||
+      (await server.ensure({ ...situation, setting }, isRestoring, signal));
+    if (isReady) this.#appliedNumber = plan.number;
     if (isRestoring) return await this.#restore(situation, isReady, signal);
     if (plan.move !== undefined) return await this.#saveOrCancel(situation, signal);
     if (saved.generation !== undefined) saved.discard();
@@ -151,15 +155,14 @@ export class ControlKeeper {
     const released = releasedHost(plan);
     if (released !== undefined) return await this.#endRemoval(situation, released);
     const move = dueMove(plan, clock.nowMs());
-    if (move?.by === host.name) return await this.#begin(situation, move, signal);
-    this.#restUntilMs = clock.monotonicMs() + restIntervalMs;
+    if (move?.by === host.name) await this.#begin(situation, move, signal);
   }
 
   /** A host that was restored from a backup has the store, and the plan of the other hosts names the lost one. */
   async #replaceLostHost(signal: AbortSignal): Promise<void> {
     const { plans, clock } = this.#options;
-    if (plans.plan === undefined || this.hasLeft || clock.monotonicMs() < this.#restUntilMs) return;
-    if (!(await this.found(signal)).ok) this.#restUntilMs = clock.monotonicMs() + restIntervalMs;
+    if (plans.plan === undefined || this.hasLeft || clock.monotonicMs() < this.#foundAgainAtMs) return;
+    if (!(await this.found(signal)).ok) this.#foundAgainAtMs = clock.monotonicMs() + foundIntervalMs;
   }
 
   /** Each host's coordinator must close or open its server. */

@@ -109,7 +109,9 @@ function next({ move: _move, fault: _fault, ...plan }: ControlPlan, change: Part
 }
 
 function refusalWhileMoving({ move }: ControlPlan): Failure | undefined {
-  return move === undefined ? undefined : notNow(`${move.by} is moving the store: try again in a minute`);
+  return move === undefined
+    ? undefined
+    : refuse("STORE_UNAVAILABLE", `${move.by} is moving the store: try again in a minute`);
 }
 
 function notNow(message: string): Failure {

@@ -41,13 +41,13 @@ import {
   fabricFacts,
   type JoinedHost,
   type JoinOptions,
+  JoinRefused,
   writeAuthority,
 } from "./join.ts";
 import { natsCommand, natsConfFile, natsConfText } from "./nats-server.ts";
 
-/** Another host may change the plan at the same moment, or move the store. */
-const enrolAttempts = 40;
-const enrolPauseMaxMs = 4_000;
+const attemptsMax = 20;
+const pauseMaxMs = 4_000;
 
 export async function joinControlHost(options: JoinOptions, token: ControlToken): Promise<JoinedHost> {
   const { files, nowMs } = options;
@@ -55,7 +55,8 @@ export async function joinControlHost(options: JoinOptions, token: ControlToken)
   for (const role of ["coordinator", "tracker"] as const)
     checkName(files, role, token[role].name, token.name, controlRole);
   prepareFiles(files);
-  const [coordinator, tracker] = [await admit(options, token.coordinator), await admit(options, token.tracker)];
+  const coordinator = await patiently(() => admit(options, token.coordinator), options.signal);
+  const tracker = await patiently(() => admit(options, token.tracker), options.signal);
   const { facts, address } = fabricFacts(files, coordinator.settings);
   const keys = await createHostKeys(address, nowMs);
   const plan = await enrol(options, new Identity(coordinator.identity), describe(token, address, keys));
@@ -114,12 +115,16 @@ async function enrol(
   host: HostDescription,
 ): Promise<ControlPlan> {
   using client = new ControlClient({ endpoints: [endpoint], identity, signal });
+  return planSchema.parse(JSON.parse(await patiently(() => client.enrol(JSON.stringify(host)), signal)));
+}
+
+/** Another host may change the plan at the same moment, or move the store. */
+function patiently<T>(step: () => Promise<T>, signal: AbortSignal): Promise<T> {
   const onError = (error: unknown): void => {
-    const isPassing = error instanceof CallFailed && /\btry again\b/.test(error.message);
-    if (!isPassing) throw error;
+    const isRefusal = error instanceof CallFailed || error instanceof JoinRefused;
+    if (!isRefusal || error.code !== "STORE_UNAVAILABLE") throw error;
   };
-  const pauses = { signal, initialMs: enrolPauseMaxMs / 8, maxMs: enrolPauseMaxMs, attempts: enrolAttempts, onError };
-  return planSchema.parse(JSON.parse(await retry(() => client.enrol(JSON.stringify(host)), pauses)));
+  return retry(step, { signal, initialMs: pauseMaxMs / 8, maxMs: pauseMaxMs, attempts: attemptsMax, onError });
 }
 
 /** The server admits only control hosts until its coordinator has read the members. */

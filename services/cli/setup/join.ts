@@ -2,6 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
+import type { BatonError, ErrorCode } from "../../../src/api/error.ts";
 import type { controlRole } from "../../../src/authority/control-token.ts";
 import { type IdentityContent, writeSecretFile } from "../../../src/authority/identity.ts";
 import { createKeyPair } from "../../../src/authority/key-pair.ts";
@@ -77,6 +78,15 @@ export async function joinHost(options: JoinOptions): Promise<JoinedHost> {
   return { role, name: answer.name, cluster: answer.cluster, started: startServices(files, { [role]: command }) };
 }
 
+export class JoinRefused extends CommandFailed {
+  readonly code: ErrorCode;
+
+  constructor({ code, message }: BatonError) {
+    super(code === "ACCESS_DENIED" ? exitCodes.refused : exitCodes.failed, message);
+    this.code = code;
+  }
+}
+
 /** Uses the token up. */
 export async function admit({ endpoint, nowMs, signal }: JoinOptions, token: Token): Promise<Admitted> {
   const { role } = token;
@@ -84,8 +94,7 @@ export async function admit({ endpoint, nowMs, signal }: JoinOptions, token: Tok
   const request = { publicKey: pair.publicKey, natsKey: nats.publicKey, nowMs: BigInt(nowMs) };
   const answer = await joinCluster(endpoint, token, request, signal).catch((error: unknown) => {
     if (!isServiceError(error)) throw error;
-    const { code, message } = fromServiceError(error);
-    throw new CommandFailed(code === "ACCESS_DENIED" ? exitCodes.refused : exitCodes.failed, message);
+    throw new JoinRefused(fromServiceError(error));
   });
   const { settings } = answer;
   if (answer.role !== role || answer.name !== token.name || settings === undefined)
