@@ -7,8 +7,13 @@ import { plainServers } from "./nats-fault.ts";
 const timeoutMs = 1_000;
 
 /** A server that can't be reached is not among them. The names contain no credentials. */
-export async function serversRefusing(seed: string, servers: readonly string[], identity: Identity): Promise<string[]> {
-  const options = { authenticator: nkeyAuthenticator(Buffer.from(seed)), reconnect: false, timeout: timeoutMs };
+export async function serversRefusing(
+  seed: string,
+  servers: readonly string[],
+  identity: Identity,
+  timeout: number = timeoutMs,
+): Promise<string[]> {
+  const options = { authenticator: nkeyAuthenticator(Buffer.from(seed)), reconnect: false, timeout };
   const refusing = servers.map(async (server) => {
     try {
       await (await connect({ ...options, ...tlsOf(identity), servers: server, name: "reload check" })).close();

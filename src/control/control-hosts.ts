@@ -109,7 +109,7 @@ export class ControlHosts implements ControlApi {
     });
     const isRestoring = keeper !== undefined && keeper.publishedPlan === undefined;
     const change = changeText(plan, { isRestoring, waitingFor: keeper?.waitingFor });
-    const moving = isRestoring || wantedMove(plan) !== undefined;
+    const moving = isRestoring || (wantedMove(plan) !== undefined && plan.fault === undefined);
     return accept({ hosts, change: change ?? (await this.#copying(plan, signal)), moving, ownHostRemoved });
   }
 

@@ -133,11 +133,11 @@ export class ControlKeeper {
   async #step(signal: AbortSignal): Promise<void> {
     const { server, saved, clock } = this.#options;
     const situation = this.#situation();
-    if (situation === undefined) return await this.#replaceLostHost(signal);
+    if (situation === undefined) return this.hasLeft ? server.leave() : await this.#replaceLostHost(signal);
     const { plan, host } = situation;
     if (plan.number !== this.#seen.number) this.#seen = { number: plan.number, atMs: clock.monotonicMs() };
     const setting = serverOf(plan, host);
-    if (setting === undefined) return;
+    if (setting === undefined) return server.leave();
     const isRestoring = this.#move.isRestoring(plan);
     // nats-server logs an error for each greeting, so the host asks for none while nothing changes.
     const isReady =
@@ -161,7 +161,7 @@ export class ControlKeeper {
   /** A host that was restored from a backup has the store, and the plan of the other hosts names the lost one. */
   async #replaceLostHost(signal: AbortSignal): Promise<void> {
     const { plans, clock } = this.#options;
-    if (plans.plan === undefined || this.hasLeft || clock.monotonicMs() < this.#foundAgainAtMs) return;
+    if (plans.plan === undefined || clock.monotonicMs() < this.#foundAgainAtMs) return;
     if (!(await this.found(signal)).ok) this.#foundAgainAtMs = clock.monotonicMs() + foundIntervalMs;
   }
 

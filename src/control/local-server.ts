@@ -9,7 +9,7 @@ import { readDurableFile, writeDurableFile } from "../kernel/durable-file.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { HostKeys } from "./host-keys.ts";
-import { clusterNameOf, configured, hasSection, routeFiles, storeDirectoryIn } from "./nats-conf.ts";
+import { clusterNameOf, configured, hasSection, routeFiles, storeDirectoryIn, withoutPeers } from "./nats-conf.ts";
 import type { ControlHost, ServerSetting } from "./plan.ts";
 
 export interface LocalServerOptions {
@@ -105,6 +105,14 @@ export class LocalServer {
     if (this.#needsReload && task.setting.peers !== undefined) process.kill(this.#pid(), "SIGHUP");
     this.#needsReload = false;
     return true;
+  }
+
+  /** After the host has left. */
+  leave(): void {
+    const text = readFileSync(this.file, "utf8");
+    if (withoutPeers(text) === text) return;
+    writeDurableFile(this.file, withoutPeers(text));
+    if (this.usesFile()) process.kill(this.#pid(), "SIGHUP");
   }
 
   /** JetStream would take minutes to flush a new store. */

@@ -53,6 +53,12 @@ export function clusterNameOf({ generation, peers }: ServerSetting): string | un
   return peers === undefined ? undefined : managedClusterName(generation);
 }
 
+/** The server of a host that has left would call its former peers several times a second. It needs one route to start. */
+export function withoutPeers(text: string): string {
+  const own = /^ {2}listen: "(.*)"$/m.exec(sectionForm.exec(text)?.[0] ?? "")?.[1];
+  return text.replace(sectionForm, (section) => section.replace(/^( {2}routes: ).*$/m, `$1["nats://${own}"]`));
+}
+
 /** The first generation is the operator's own, and stays as it is. */
 export function configured(text: string, host: ControlHost, setting: ServerSetting, files: RouteFiles): string {
   const { generation, peers } = setting;

@@ -1,6 +1,7 @@
 /** Each way from one plan of the control plane to the next, and why a request for one is refused. Pure. */
 import { accept, type Failure, type Result, refuse } from "../api/result.ts";
 import {
+  type ControlHost,
   type ControlPlan,
   clusterCopies,
   type HostDescription,
@@ -81,6 +82,18 @@ export function withoutHost(plan: ControlPlan, name: string): ControlPlan {
   const hosts = plan.hosts.filter((host) => host.name !== name);
   if (!isClustered(plan)) return next(plan, { hosts, nextGeneration: plan.nextGeneration + 1 });
   return next(plan, { hosts, formerHosts: [...plan.formerHosts, name] });
+}
+
+/** A revocation would leave the host its routes, which have all permissions in NATS. */
+export function refusalToRevoke(
+  plan: ControlPlan | undefined,
+  node: string,
+  hasCertificate: boolean,
+): Failure | undefined {
+  const isMeant = ({ name, coordinator }: ControlHost): boolean =>
+    coordinator === node || (name === node && !hasCertificate);
+  const host = plan !== undefined && plan.hosts.length > 1 ? stayingHosts(plan).find(isMeant) : undefined;
+  return host && notNow(`${host.name} is a control host, which leaves with  baton nodes remove ${host.name}`);
 }
 
 export function withMove(plan: ControlPlan, move: Move): ControlPlan {

@@ -7,7 +7,7 @@ import { tlsOf } from "../bus/nats-credentials.ts";
 import { connectFault } from "../bus/nats-fault.ts";
 import type { ControlHost } from "./plan.ts";
 
-const connectTimeoutMs = 5_000;
+const connectTimeoutMs = 10_000;
 
 export interface Access {
   readonly host: ControlHost;

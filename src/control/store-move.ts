@@ -57,6 +57,8 @@ export interface Situation {
 }
 
 const requestTimeoutMs = 5_000;
+/** All members try to log in at a server that has just closed. */
+const loginTimeoutMs = 10_000;
 const copiesTimeoutMs = 60_000;
 const copiesIntervalMs = 200;
 const trialStream = "BATON_TRIAL";
@@ -116,7 +118,7 @@ export class StoreMove {
     const { saved, identity } = this.#options;
     const sources = storeHosts(situation.plan);
     const servers = sources.map(({ endpoints }) => endpoints.nats);
-    const closed = await serversRefusing(identity.content.natsSeed ?? "", servers, identity);
+    const closed = await serversRefusing(identity.content.natsSeed ?? "", servers, identity, loginTimeoutMs);
     const open = sources.find(({ endpoints }) => !closed.includes(endpoints.nats));
     if (open !== undefined) throw new Error(`the coordinator of ${open.name} has not closed its NATS server`);
     await this.#atStore(situation, (connection) => saved.save(connection, move.to.generation, signal));

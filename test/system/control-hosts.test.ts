@@ -56,6 +56,14 @@ describe.skipIf(!newNatsServer)("a cluster that grows to three control hosts", {
     await cluster.eventually("c2", ["addresses"]);
   });
 
+  it("does not revoke a control host, which would keep its routes", async () => {
+    for (const name of ["c2", "c2-coordinator"])
+      expect(await cluster.run("c1", ["nodes", "revoke", name])).toMatchObject({
+        code: 3,
+        stderr: expect.stringContaining("baton nodes remove c2"),
+      });
+  });
+
   it("gives every stream and bucket three copies with the third host, during a drain (C1, C2)", async () => {
     await cluster.add("c2", "c3", "control");
     await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);

@@ -71,7 +71,15 @@ function remove(shell: Shell, name: string, options: CommonOptions): Promise<Exi
 /** Waits until the store has its copies, and says where they are. `endpoint`: of this host's coordinator. */
 export function awaitStore(shell: Shell, endpoint: string): Promise<string> {
   return withControl(shell, { endpoint }, async (control) =>
-    storeText((await settled(shell, control, ({ change }) => change === "")).hosts),
+    storeText(
+      (
+        await settled(
+          shell,
+          control,
+          ({ hosts, change, moving }) => change === "" || (!moving && holdersOf(hosts).length === 1),
+        )
+      ).hosts,
+    ),
   );
 }
 
@@ -86,7 +94,10 @@ async function settled(
   const told = new Set([""]);
   for (let change = "the coordinator does not answer"; ; await clock.sleep(pollMs, signal)) {
     const list = await control.list().catch(() => undefined);
-    if (list !== undefined && isDone(list)) return list;
+    if (list !== undefined && isDone(list)) {
+      if (list.change !== "" && !list.ownHostRemoved) terminal.note(`At the moment, ${list.change}`);
+      return list;
+    }
     change = list?.change ?? change;
     const [step = ""] = list?.change.split(": ") ?? [];
     if (!told.has(step)) terminal.note(`Waiting: ${step}`);
@@ -96,8 +107,12 @@ async function settled(
   }
 }
 
+function holdersOf(hosts: ControlHostList["hosts"]): readonly string[] {
+  return hosts.filter(({ hasStore }) => hasStore).map(({ name }) => name);
+}
+
 function storeText(hosts: ControlHostList["hosts"]): string {
-  const holders = hosts.filter(({ hasStore }) => hasStore).map(({ name }) => name);
+  const holders = holdersOf(hosts);
   if (holders.length > 1) return `The store has three copies, among ${holders.join(", ")}.`;
   return `The store has one copy${holders.map((name) => `, on ${name}`).join("")}. It gets three with the third control host.`;
 }

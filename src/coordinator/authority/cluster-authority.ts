@@ -15,6 +15,7 @@ import { gossipRoles, isNodeRole, type Role, type Subject } from "../../authorit
 import { namesIn } from "../../authority/server-names.ts";
 import { createToken, formatToken, hashSecret, matchesSecret, unusableName } from "../../authority/token.ts";
 import type { KvBucket } from "../../bus/kv.ts";
+import { refusalToRevoke } from "../../control/plan-changes.ts";
 import type {
   AdmissionRequest,
   AuthorityApi,
@@ -299,6 +300,8 @@ export class ClusterAuthority implements AuthorityApi {
     const open = this.#records.all("token").filter(([id, token]) => {
       return token.name === name && isNode && token.expiresAtMs > nowMs && !this.#records.has(`used.${id}`);
     });
+    const ofControlHost = isNode ? refusalToRevoke(this.plans.plan, name, certificates.length > 0) : undefined;
+    if (ofControlHost !== undefined) return ofControlHost;
     if (certificates.length + open.length === 0)
       return refuse("UNKNOWN_MEMBER", `no ${kind} ${name} has a valid certificate`);
     const coordinators = this.#records.valid(nowMs).filter(([, { role }]) => role === "coordinator");

@@ -8,6 +8,7 @@ import {
   routeFiles,
   storeDirectoryIn,
   unmanageable,
+  withoutPeers,
 } from "../../../src/control/nats-conf.ts";
 
 const keys = await createHostKeys("fd00::1", Date.now());
@@ -56,6 +57,12 @@ describe.each([
     expect(changed).toMatch(/include \S*nats-users\.conf/);
     expect(changed.includes("max_file_store: 10G")).toBe(text === byHand);
     expect(configured(changed, host, cluster, files)).toBe(changed);
+  });
+
+  it("has only its own route after the host has left", () => {
+    const among = configured(text, host, { ...cluster, peers: [{ ...host, address: "fd00::2" }, host] }, files);
+    expect(withoutPeers(among)).toBe(among.replace('"nats://[fd00::2]:6222", ', ""));
+    expect(withoutPeers(text)).toBe(text);
   });
 
   it("is the same after a detour through another generation", () => {
