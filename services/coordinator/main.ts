@@ -6,7 +6,7 @@ import { connectBus, type NatsBus } from "../../src/bus/nats.ts";
 import { ClusterEvents } from "../../src/cluster/events.ts";
 import { ClusterMembership } from "../../src/cluster/membership.ts";
 import { type CoordinatorConfig, coordinatorConfigSchema } from "../../src/coordinator/config.ts";
-import { Coordinator } from "../../src/coordinator/coordinator.ts";
+import { Coordinator, type CoordinatorOptions } from "../../src/coordinator/coordinator.ts";
 import { renewShare, stopShare } from "../../src/coordinator/election/election.ts";
 import { LeaseThread } from "../../src/coordinator/election/lease-thread.ts";
 import { Publishing } from "../../src/coordinator/events/publishing.ts";
@@ -91,7 +91,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const publishing = new Publishing({ config, bus, layout, processId, metrics, clock, random, log });
   const store = new Store(config, bus, log);
   const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, log };
-  const coordinator = assemble(parts);
+  const coordinator: Coordinator = assemble(parts, async (stop) => await authority?.receipts.secret(stop));
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
   const { name, gossip: section } = config;
   await using membership = await ClusterMembership.open({
@@ -196,10 +196,11 @@ interface CoreParts {
   readonly log: Logger;
 }
 
-function assemble(parts: CoreParts): Coordinator {
+function assemble(parts: CoreParts, sealKey: CoordinatorOptions["sealKey"]): Coordinator {
   const { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, log } = parts;
   return new Coordinator({
     renewal,
+    sealKey,
     name: config.name,
     process: processId,
     shards: config.shards,

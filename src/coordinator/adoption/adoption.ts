@@ -46,7 +46,7 @@ interface Hearing {
   isUsable: boolean;
 }
 
-/** A node that has not sent all its receipts within this time delays the others no longer. */
+/** A node that has sent all its receipts waits this long at most for those that are still sending. */
 const hearingMs = 30_000;
 
 export class Adoption {
@@ -71,11 +71,10 @@ export class Adoption {
     for (const [node, { session }] of this.#hearings)
       if (node.session !== session || !node.awaitsHearing) this.#hearings.delete(node);
     for (const node of cluster.unexplained()) if (node.awaitsHearing && !this.#hearings.has(node)) this.#ask(node);
-    const isDue = ({ isComplete, askedMs }: Hearing): boolean =>
-      !isComplete && clock.monotonicMs() - askedMs < hearingMs;
     const heard = new Map([...this.#hearings].filter(([, { isComplete }]) => isComplete));
-    if (heard.size === 0 || [...this.#hearings.values()].some(isDue) || this.#awaits(cluster.world.gateways.keys()))
-      return;
+    const [first] = heard.values();
+    if (first === undefined || this.#awaits(cluster.world.gateways.keys())) return;
+    if (heard.size < this.#hearings.size && clock.monotonicMs() - first.askedMs < hearingMs) return;
     const findings = this.#findings(heard);
     if (this.#awaits(findings.flatMap((finding) => nodesOf(finding).map(({ name }) => name)))) return;
     if (findings.some(({ changesOrders }) => changesOrders)) await this.#adopt(findings, heard);

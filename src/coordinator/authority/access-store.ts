@@ -79,7 +79,8 @@ export class AccessStore {
       for (const key of records.obsolete(clock.nowMs())) if (!stored.has(key)) records.remove(key);
       const missing = Object.entries(records.entries()).filter(([key]) => !stored.has(key));
       for (const [key, text] of missing) await bucket.create(key, Buffer.from(text), stop);
-      if (records.all("gossip").length === 0) await this.#addFirstGossipKey(bucket, stop);
+      if (records.all("gossip").length === 0) await this.#addKey("gossip.1", bucket, stop);
+      if (!records.has("seal.1")) await this.#addKey("seal.1", bucket, stop);
       this.#bucket.resolve(bucket);
       await apply();
     };
@@ -125,10 +126,11 @@ export class AccessStore {
     return await Promise.race([this.#bucket.promise, promise]);
   }
 
-  async #addFirstGossipKey(bucket: KvBucket, signal: AbortSignal): Promise<void> {
+  /** A random secret. */
+  async #addKey(key: string, bucket: KvBucket, signal: AbortSignal): Promise<void> {
     const { records, clock } = this.#options;
     const text = JSON.stringify(newGossipKey(clock.nowMs()));
-    const { kind } = await bucket.create("gossip.1", Buffer.from(text), signal);
-    if (kind === "created") records.add("gossip.1", text);
+    const { kind } = await bucket.create(key, Buffer.from(text), signal);
+    if (kind === "created") records.add(key, text);
   }
 }

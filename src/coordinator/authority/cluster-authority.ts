@@ -30,6 +30,7 @@ import type {
 } from "../../rpc/server/authority-server.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { AccessReceipts } from "./access-receipts.ts";
 import { AccessStore, expiryCheckMs } from "./access-store.ts";
 import { grantedNames, type Resolver } from "./granted-names.ts";
 import { AccessRecords, gossipSteps, newGossipKey, type RecordOf } from "./records.ts";
@@ -105,6 +106,7 @@ export class ClusterAuthority implements AuthorityApi {
   readonly #store: AccessStore;
   readonly #keys: SigningKeys;
   readonly rotation: Rotation;
+  readonly receipts: AccessReceipts;
   /** The changes of the records that `onRecords` has seen. */
   #keptChanges = 0;
   #refusedAtMs = Number.NEGATIVE_INFINITY;
@@ -113,6 +115,7 @@ export class ClusterAuthority implements AuthorityApi {
     this.#options = options;
     this.#store = new AccessStore({ ...options, records: this.#records, apply: () => this.#apply() });
     this.plans = new StoredPlans(this.#records, this.#store, () => this.#apply());
+    this.receipts = new AccessReceipts({ ...options, records: this.#records, store: this.#store });
     for (const [key, text] of Object.entries(options.known)) this.#records.add(key, text);
     this.#keys = new SigningKeys(options.keys, this.#records);
     this.rotation = new Rotation({

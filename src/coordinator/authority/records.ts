@@ -41,6 +41,8 @@ const schemas = {
   rotation: z.strictObject({ atMs: when, by: z.string(), retired: z.string().optional() }),
   /** What a member has stored of a successor, by NUMBER.PROGRESS.MEMBER. */
   progress: z.strictObject({ atMs: when }),
+  /** The secret that seals the nodes' receipts. Its only number is 1. */
+  seal: z.strictObject({ key: z.string(), atMs: when }),
 } as const;
 
 type Kind = keyof typeof schemas;

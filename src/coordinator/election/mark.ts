@@ -23,7 +23,7 @@ export function isSameContent(one: string, other: string): boolean {
   return one.slice(0, contentDigits) === other.slice(0, contentDigits);
 }
 
-/** The beginning of the lease, if the digest has a mark. Nodes of version 0.1.0 report the lease nowhere else. */
+/** The beginning of the lease, if the digest has a mark. For fences without a lease. */
 export function leaseInDigest(digest: string): string {
   return digest.slice(contentDigits, contentDigits + leaseDigits);
 }

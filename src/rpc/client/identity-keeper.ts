@@ -2,6 +2,7 @@
  * Keeps this process's identity current while it runs: renews the certificate, and asks the coordinators
  * which certificates to trust and which servers the cluster has.
  */
+import { AccessReceiptFile } from "../../authority/access-receipt.ts";
 import { revokedReason } from "../../authority/call-access.ts";
 import { Identity, type Trust } from "../../authority/identity.ts";
 import { ownIdentity, useIdentity } from "../../authority/own-identity.ts";
@@ -14,6 +15,7 @@ import { knownEndpoints } from "../known-endpoints.ts";
 import { EndpointLearner } from "./endpoint-learner.ts";
 import { CallFailed, Failover } from "./failover.ts";
 import { Renewal } from "./renewal.ts";
+import { TrustCall } from "./trust-call.ts";
 
 /** Together with the time that a server needs to react, a revocation takes effect within a quarter of a minute. */
 const trustIntervalMs = 10_000;
@@ -89,12 +91,13 @@ export async function keepIdentity(
   const renewal = new Renewal({ identity, coordinators, endpoints, places, log });
   // A command may have pointed this member at other servers.
   using _reloads = systemClock.every(reloadMs, () => saved.reload());
+  const trust = new TrustCall(new AccessReceiptFile(identity.file), log);
   let failures = 0;
   try {
     for (;;) {
       try {
         if (shared) identity.reload();
-        else await renewal.follow(await refresh(identity, coordinators, learner, signal), signal);
+        else await renewal.follow(await refresh(identity, coordinators, trust, learner, signal), signal);
         if (isCutOff()) await learner.askAll(endpoints(), signal);
         failures = 0;
       } catch (error) {
@@ -113,12 +116,13 @@ export async function keepIdentity(
 async function refresh(
   identity: Identity,
   coordinators: Failover,
+  trust: TrustCall,
   learner: EndpointLearner,
   signal: AbortSignal,
 ): Promise<TrustMessage> {
   const bounds = { signal, repeatable: true, skipsUnsupported: true };
   try {
-    const answer = await coordinators.call(AuthorityServiceClient, "getTrust", {}, bounds);
+    const answer = await trust.ask((request) => coordinators.call(AuthorityServiceClient, "getTrust", request, bounds));
     learner.take(answer.endpoints);
     identity.replace({ trust: trustOf(answer) });
     return answer;

@@ -1,6 +1,7 @@
 /** AuthorityService: validates requests, calls the coordinator's authority and encodes its answers. */
 
-import type { Result } from "../../api/result.ts";
+import { accept, type Result } from "../../api/result.ts";
+import type { HeldReceipts, ReceiptAnswer } from "../../authority/access-receipt.ts";
 import type { Trust } from "../../authority/identity.ts";
 import { nodeRoles, type Role, type Subject, userRoles } from "../../authority/role.ts";
 import { serverNamesMax } from "../../authority/server-names.ts";
@@ -8,6 +9,7 @@ import {
   type AddUserRequest,
   AuthorityServiceService,
   type CreateTokenRequest,
+  type GetTrustRequest,
   type JoinRequest,
   type RenewRequest,
   type RevokeRequest,
@@ -102,6 +104,7 @@ export interface AuthorityApi {
   renew(caller: Subject, publicKey: string, request: RenewalRequest): Promise<Result<string>>;
   offeredAuthority(role: Role): Promise<OfferedAuthority>;
   readonly rotation: RotationApi;
+  readonly receipts: { exchange(caller: Subject, held: HeldReceipts | undefined): Promise<Result<ReceiptAnswer>> };
   trust(role: Role): Result<Trust>;
   settings(): ClusterSettings;
   createToken(subject: Subject, lifetimeMs: number, by: string): Promise<Result<CreatedToken>>;
@@ -136,8 +139,9 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
         (certificate) => ({ certificate }),
       ),
       getTrust: answer(
-        () => ({}),
-        async (_, { caller }) => (caller === undefined ? noCertificate : await trustFor(api, caller.role)),
+        (request: GetTrustRequest) => request.held,
+        async (held, { caller }) =>
+          caller === undefined ? noCertificate : await trustAfterReceipts(api, caller, held),
         (trust) => ({ ...trust, endpoints: endpoints.current }),
       ),
       watchEndpoints: streamHandler((_, { signal }) => endpoints.watch(signal), onBug),
@@ -279,6 +283,15 @@ function joinedToProto({ trust, settings, ...joined }: Joined) {
       shards,
     },
   };
+}
+
+/** The caller's receipts may add revocations and keys. */
+async function trustAfterReceipts(api: AuthorityApi, caller: Subject, held: HeldReceipts | undefined) {
+  const answer = await api.receipts.exchange(caller, held);
+  if (!answer.ok) return answer;
+  const trust = await trustFor(api, caller.role);
+  const receipts = { show: answer.value.show, receipts: [...answer.value.receipts] };
+  return trust.ok ? accept({ ...trust.value, receipts }) : trust;
 }
 
 function trustToProto({ plainAccepted, revoked, gossip }: Trust) {

@@ -86,7 +86,7 @@ describe("expired access records", () => {
   it("leave the store, and a coordinator that still has them does not store them again", async () => {
     using clock = new SimulatedClock();
     const server = new MemoryKv(clock);
-    const entries = history(clock.nowMs());
+    const entries = { ...history(clock.nowMs()), "seal.1": { key: "key", atMs: 0 } };
     for (const [key, record] of Object.entries(entries)) server.write(key, Buffer.from(JSON.stringify(record)));
     const stop = new AbortController();
     const start = () => {

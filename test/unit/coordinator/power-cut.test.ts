@@ -312,13 +312,13 @@ describe("a restored backup", () => {
 describe("nodes that keep no receipts", () => {
   const all = ["gw1", "gw2", "vm-a", "vm-b"];
 
-  it.each(["0.2.0", "0.1.0"])(
-    "of version %s are held back and not ordered back, until begin-anew (F7)",
-    async (version) => {
+  it.each(["with", "without"])(
+    "are held back and not ordered back until begin-anew, %s a lease in their fences (F7)",
+    async (leases) => {
       const site = await Site.open({ instances: 2 }, all);
       const backup = site.store.revision;
       await site.complete(await site.move("vm-b"), "vm-a");
-      for (const node of version === "0.1.0" ? site.nodes : []) {
+      for (const node of leases === "without" ? site.nodes : []) {
         const { lease: _lease, ...held } = node.held ?? expect.unreachable();
         node.held = held;
       }

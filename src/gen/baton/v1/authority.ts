@@ -77,6 +77,26 @@ export interface RenewResponse {
 }
 
 export interface GetTrustRequest {
+  /** Absent: the caller keeps no receipts. */
+  held?: HeldReceipts | undefined;
+}
+
+/**
+ * Encrypted copies of access records, which a node keeps beside its identity. A coordinator whose store was restored from a
+ * backup stores the missing records again before it answers.
+ */
+export interface HeldReceipts {
+  /** SHA-256 of the SHA-256 of each receipt. */
+  digest: Buffer;
+  /** Only after an answer with `show`. */
+  receipts: Buffer[];
+}
+
+export interface ReceiptAnswer {
+  /** The caller must ignore this answer, and ask again with its receipts. */
+  show: boolean;
+  /** These replace all receipts of the caller. Empty: it keeps its own. */
+  receipts: Buffer[];
 }
 
 export interface Trust {
@@ -96,6 +116,7 @@ export interface Trust {
   authority: string;
   /** The authority is being replaced. */
   rotating: boolean;
+  receipts?: ReceiptAnswer | undefined;
 }
 
 export interface WatchEndpointsRequest {
@@ -769,11 +790,14 @@ export const RenewResponse: MessageFns<RenewResponse> = {
 };
 
 function createBaseGetTrustRequest(): GetTrustRequest {
-  return {};
+  return { held: undefined };
 }
 
 export const GetTrustRequest: MessageFns<GetTrustRequest> = {
-  encode(_: GetTrustRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: GetTrustRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.held !== undefined) {
+      HeldReceipts.encode(message.held, writer.uint32(322).fork()).join();
+    }
     return writer;
   },
 
@@ -790,6 +814,14 @@ export const GetTrustRequest: MessageFns<GetTrustRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.held = HeldReceipts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -805,8 +837,145 @@ export const GetTrustRequest: MessageFns<GetTrustRequest> = {
   create<I extends Exact<DeepPartial<GetTrustRequest>, I>>(base?: I): GetTrustRequest {
     return GetTrustRequest.fromPartial(base ?? ({} as any));
   },
-  fromPartial<I extends Exact<DeepPartial<GetTrustRequest>, I>>(_: I): GetTrustRequest {
+  fromPartial<I extends Exact<DeepPartial<GetTrustRequest>, I>>(object: I): GetTrustRequest {
     const message = createBaseGetTrustRequest();
+    message.held = (object.held !== undefined && object.held !== null)
+      ? HeldReceipts.fromPartial(object.held)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseHeldReceipts(): HeldReceipts {
+  return { digest: Buffer.alloc(0), receipts: [] };
+}
+
+export const HeldReceipts: MessageFns<HeldReceipts> = {
+  encode(message: HeldReceipts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.digest.length !== 0) {
+      writer.uint32(10).bytes(message.digest);
+    }
+    for (const v of message.receipts) {
+      writer.uint32(18).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HeldReceipts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHeldReceipts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.digest = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.receipts.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<HeldReceipts>, I>>(base?: I): HeldReceipts {
+    return HeldReceipts.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<HeldReceipts>, I>>(object: I): HeldReceipts {
+    const message = createBaseHeldReceipts();
+    message.digest = object.digest ?? Buffer.alloc(0);
+    message.receipts = object.receipts?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseReceiptAnswer(): ReceiptAnswer {
+  return { show: false, receipts: [] };
+}
+
+export const ReceiptAnswer: MessageFns<ReceiptAnswer> = {
+  encode(message: ReceiptAnswer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.show !== false) {
+      writer.uint32(8).bool(message.show);
+    }
+    for (const v of message.receipts) {
+      writer.uint32(18).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReceiptAnswer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReceiptAnswer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.show = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.receipts.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ReceiptAnswer>, I>>(base?: I): ReceiptAnswer {
+    return ReceiptAnswer.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ReceiptAnswer>, I>>(object: I): ReceiptAnswer {
+    const message = createBaseReceiptAnswer();
+    message.show = object.show ?? false;
+    message.receipts = object.receipts?.map((e) => e) || [];
     return message;
   },
 };
@@ -820,6 +989,7 @@ function createBaseTrust(): Trust {
     endpoints: undefined,
     authority: "",
     rotating: false,
+    receipts: undefined,
   };
 }
 
@@ -845,6 +1015,9 @@ export const Trust: MessageFns<Trust> = {
     }
     if (message.rotating !== false) {
       writer.uint32(168).bool(message.rotating);
+    }
+    if (message.receipts !== undefined) {
+      ReceiptAnswer.encode(message.receipts, writer.uint32(322).fork()).join();
     }
     return writer;
   },
@@ -918,6 +1091,14 @@ export const Trust: MessageFns<Trust> = {
             message.rotating = reader.bool();
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.receipts = ReceiptAnswer.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -944,6 +1125,9 @@ export const Trust: MessageFns<Trust> = {
       : undefined;
     message.authority = object.authority ?? "";
     message.rotating = object.rotating ?? false;
+    message.receipts = (object.receipts !== undefined && object.receipts !== null)
+      ? ReceiptAnswer.fromPartial(object.receipts)
+      : undefined;
     return message;
   },
 };
