@@ -39,6 +39,7 @@ const long = [
 const unmeasured = [
   "authority",
   "authority-rotation",
+  "backup",
   "bad-config",
   "bad-nodes",
   "bad-orders",

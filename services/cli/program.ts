@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { type Host, withExamples } from "./command.ts";
 import { registerAddresses } from "./commands/addresses.ts";
+import { registerBackup } from "./commands/backup.ts";
 import { registerCluster } from "./commands/cluster.ts";
 import { registerCompletion } from "./commands/completion.ts";
 import { registerConfig } from "./commands/config.ts";
@@ -39,6 +40,7 @@ export function buildProgram(host: Host): Command {
   registerFlows(program, host);
   registerCluster(program, host);
   registerMembers(program, host);
+  registerBackup(program, host);
   registerDoctor(program, host);
   registerConfig(program, host);
   registerCompletion(program, host);

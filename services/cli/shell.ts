@@ -142,7 +142,7 @@ export function defaultEndpoints(own: readonly string[]): readonly string[] {
  * knows.
  */
 export async function adoptOwnIdentity(env: NodeJS.ProcessEnv): Promise<readonly string[]> {
-  const file = env["BATON_IDENTITY"] ?? join(env["HOME"] ?? "/", ".config/baton/identity.json");
+  const file = personIdentityFile(env);
   if (env["BATON_IDENTITY"] === undefined && !existsSync(file)) return [];
   const [{ Identity }, { knownEndpoints }] = await Promise.all([
     import("../../src/authority/identity.ts"),
@@ -151,6 +151,10 @@ export async function adoptOwnIdentity(env: NodeJS.ProcessEnv): Promise<readonly
   const identity = Identity.follow(file);
   useIdentity(identity);
   return knownEndpoints(identity).all("coordinators");
+}
+
+export function personIdentityFile(env: NodeJS.ProcessEnv): string {
+  return env["BATON_IDENTITY"] ?? join(env["HOME"] ?? "/", ".config/baton/identity.json");
 }
 
 export function endpointTexts(shell: Shell, options: CommonOptions): string[] {

@@ -121,19 +121,21 @@ const byHand: readonly Step[] = [
   ...on("gw1", stopService, run("baton gateway --cleanup"), noTables),
 ];
 
+/** `index`: the place of the host's line in the output of `baton init`. */
+const joining = (host: string, index: number): Step[] =>
+  on(
+    host,
+    install,
+    run(`read -r coordinator token < <(grep -oP 'baton join \\K.*' printed | sed -n ${index + 1}p)`),
+    run("baton join $coordinator $token"),
+  );
+
 const secure: readonly Step[] = [
   ...on("gw1", install, run("ip route replace default via 198.51.100.2"), {
     ...run("baton init 203.0.113.0/24 --gateway --agents vm-a,vm-b", /baton join /),
     savedAs: "printed",
   }),
-  ...instances.flatMap((host, index) =>
-    on(
-      host,
-      install,
-      run(`read -r coordinator token < <(grep -oP 'baton join \\K.*' printed | sed -n ${index + 1}p)`),
-      run("baton join $coordinator $token"),
-    ),
-  ),
+  ...instances.flatMap(joining),
   ...firstAddress("gw1"),
 ];
 
@@ -172,9 +174,44 @@ const highlyAvailable: readonly Step[] = [
   ...reachable,
 ];
 
+const backupPage = "docs/backup.md";
+const restore = run("baton restore baton.backup", /Started baton-nats, baton-coordinator, baton-tracker/);
+
+/** The first host ends for good, and a host with another address takes its place. */
+const restoring: readonly Step[] = [
+  ...on("coordinator1", install, {
+    ...run("baton init 203.0.113.0/24 --gateways gw1 --agents vm-a,vm-b"),
+    savedAs: "printed",
+  }),
+  ...on("gw1", run("ip route replace default via 198.51.100.2")),
+  ...[...instances, "gw1"].flatMap(joining),
+  ...firstAddress("coordinator1"),
+  ...on(
+    "coordinator1",
+    run("baton backup /var/backups/baton.backup", /key of the cluster's authority/),
+    run("rm /var/backups/baton.backup"),
+    write("/etc/systemd/system/baton-backup.service", blockWith(backupPage, "ExecStart")),
+    write("/etc/systemd/system/baton-backup.timer", blockWith(backupPage, "OnCalendar")),
+    run("systemctl enable --now baton-backup.timer"),
+    run("systemctl start baton-backup && cp /var/backups/baton.backup ."),
+  ),
+  ...on("tracker1", install, exits(3, run("baton restore baton.backup", /still runs/))),
+  ...on("coordinator1", run("ip link set eth0 down")),
+  ...on("tracker1", restore),
+  ...["gw1", ...instances].flatMap((host) => on(host, retry("baton reconnect 10.77.0.31", /now uses the coordinator/))),
+  ...on(
+    "tracker1",
+    retry("baton addresses", /203\.0\.113\.10 +vm-b/),
+    retry("baton remap 203.0.113.10 --to vm-a --wait completed"),
+    retry("baton doctor"),
+  ),
+  ...reachable,
+];
+
 export const installing: Readonly<Record<string, readonly Step[]>> = {
   "install, maintain and remove a cluster with systemd's units": [...withUnits, ...maintenance],
   "start a cluster from the configurations in the page": byHand,
   "set up a secure cluster with one command for each host": secure,
   "grow to three control hosts, and lose the first": highlyAvailable,
+  "back up a cluster, and restore it on another host": restoring,
 };

@@ -340,7 +340,7 @@ function credentialTable(found: readonly Credential[]): Line[] {
   return table(["NAME", "ROLE", "CERTIFICATE"], rows);
 }
 
-async function filesOf(directory: string | undefined): Promise<HostFiles> {
+export async function filesOf(directory: string | undefined): Promise<HostFiles> {
   const { hostFiles } = await import("../setup/host-files.ts");
   return hostFiles(directory);
 }
@@ -366,11 +366,11 @@ function prefixOf(text: string): Prefix {
   throw new CommandFailed(exitCodes.wrongUsage, `${text}: expected a network prefix like 203.0.113.0/24`);
 }
 
-function startedJson({ units, commands }: Started) {
+export function startedJson({ units, commands }: Started) {
   return { started: [...units], toStart: [...commands] };
 }
 
-function startedLines({ units, commands }: Started): Line[] {
+export function startedLines({ units, commands }: Started): Line[] {
   return [
     ...(units.length > 0 ? [[`Started ${units.join(", ")}.`]] : []),
     ...(commands.length > 0 ? [["Start its services:"], ...commands.map((command): Line => [`  ${command}`])] : []),

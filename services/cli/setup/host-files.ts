@@ -130,7 +130,7 @@ export function writeService(files: HostFiles, service: NodeRole, parts: Service
 }
 
 /** The drafts have the directories of the system. */
-function directoriesOf(files: HostFiles, service: NodeRole): object {
+export function directoriesOf(files: HostFiles, service: NodeRole): object {
   if (files === systemFiles || service === "coordinator") return {};
   return { [service === "tracker" ? "dataDirectory" : "stateDirectory"]: join(files.state, service) };
 }
@@ -180,6 +180,12 @@ export function startServices(files: HostFiles, commands: Readonly<Record<string
   });
   const others = names.filter((name) => !started.includes(name)).map((name) => commands[name] ?? "");
   return { units: started.map((name) => `baton-${name}`), commands: others };
+}
+
+/** Restarts those of the services that systemd runs, and returns them. */
+export function restartRunning(files: HostFiles, services: readonly NodeRole[]): readonly NodeRole[] {
+  if (files !== systemFiles || !existsSync(systemdDirectory)) return [];
+  return services.filter((name) => systemctl("is-active", `baton-${name}`) && systemctl("restart", `baton-${name}`));
 }
 
 /** Lines of the journal that explain a failed start. */

@@ -34,7 +34,6 @@ const notRun = [
   "npm run soak",
   // Neither Debian nor npm has NATS's command line. A walkthrough creates the same record with NATS's library.
   blockWith("docs/shards.md", "nats kv create").trim(),
-  "nats account backup",
   // The walkthroughs' hosts have no ufw.
   "ufw enable",
 ];

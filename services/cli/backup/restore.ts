@@ -1,0 +1,168 @@
+/** `baton restore`: makes an empty host the control host of the cluster in a backup. */
+import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { hostname } from "node:os";
+import { Identity, writeSecretFile } from "../../../src/authority/identity.ts";
+import { natsProgram, natsUpgradeAdvice } from "../../../src/bus/nats-program.ts";
+import type { AuthorityKeys } from "../../../src/coordinator/authority/cluster-authority.ts";
+import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
+import { formatEndpoint, parseEndpoint } from "../../../src/rpc/endpoint.ts";
+import { ports } from "../config/draft.ts";
+import type { HostFacts } from "../config/host-facts.ts";
+import { exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import {
+  authorityFileOf,
+  configFile,
+  type HostFiles,
+  lastingFacts,
+  prepareFiles,
+  type Started,
+  startServices,
+} from "../setup/host-files.ts";
+import { publicDeviceOf } from "../setup/init.ts";
+import { natsCommand } from "../setup/nats-server.ts";
+import { type Archive, readArchive, type SavedHost } from "./archive.ts";
+import { type Credentials, renewCredentials } from "./credentials.ts";
+import { flush, flushTree } from "./disk.ts";
+import { hostNames, identitiesOf, type LostHosts, lostHosts } from "./lost-hosts.ts";
+import { accountOf, writeNatsFiles } from "./nats-files.ts";
+import type { HostMove } from "./relocate.ts";
+import { identityFile, type RestoredService, restoredServices } from "./restored-services.ts";
+import { checkVersion, restoreElsewhere, restoreOwnStore } from "./restored-store.ts";
+import { coordinatorOf } from "./saved-host.ts";
+import { addressOf, checkHost, markerFile, refuseIfRunning } from "./target.ts";
+
+export interface RestoreOptions {
+  readonly files: HostFiles;
+  readonly file: string;
+  /** This host's address in the fabric. */
+  readonly address: string | undefined;
+  /** This host gets a NATS server, also if the saved one had none. */
+  readonly hasNats: boolean;
+  readonly nowMs: number;
+  readonly signal: AbortSignal;
+}
+
+export interface Restored {
+  readonly createdAtMs: number;
+  readonly address: string;
+  /** The argument for `baton reconnect`. Undefined: members know this host's address. */
+  readonly reconnect: string | undefined;
+  /** What the operator must know or do. */
+  readonly notes: readonly string[];
+  readonly started: Started;
+}
+
+interface Plan {
+  readonly archive: Archive;
+  readonly saved: SavedHost;
+  readonly config: CoordinatorConfig;
+  readonly lost: LostHosts;
+  /** With this host's address in the fabric only. */
+  readonly facts: HostFacts;
+  readonly move: HostMove;
+  readonly services: readonly RestoredService[];
+}
+
+const noGateway =
+  "The saved host was a gateway too. This host has no device towards the clients, so the gateway is not restored.";
+
+export async function restoreBackup(options: RestoreOptions): Promise<Restored> {
+  const { files, hasNats, signal } = options;
+  const archive = await readArchive(options.file, signal);
+  const { host, createdAtMs } = archive.manifest;
+  const saved = { ...host, nats: host.nats ?? (hasNats ? { port: ports.nats } : undefined) };
+  const progress = checkHost(files, saved, archive.id);
+  const plan = planOf(archive, saved, options);
+  const { move, services, config } = plan;
+  const kept = progress === "empty" ? await write(plan, options) : [];
+  const notes = [
+    ...(saved.services.length > services.length ? [noGateway] : []),
+    ...(kept.length > 0 ? [`NATS still has ${kept.join(", ")}. These streams stay as they are.`] : []),
+  ];
+  const commands = services.map(({ role }) => [role, `baton ${role} --config ${configFile(files, role)}`] as const);
+  const nats = saved.nats && { nats: natsCommand(files) };
+  const started = startServices(files, { ...nats, ...Object.fromEntries(commands) });
+  rmSync(markerFile(files));
+  const isKnown = move.from.includes(move.to) && saved.nats === host.nats;
+  return { createdAtMs, address: move.to, reconnect: isKnown ? undefined : placeOf(config, move.to), notes, started };
+}
+
+function planOf(archive: Archive, saved: SavedHost, { files, address }: RestoreOptions): Plan {
+  const config = coordinatorOf(saved);
+  const lost = lostHosts(saved, config);
+  const facts = lastingFacts(files, [saved.address, address ?? ""]);
+  const own = addressOf(facts, config.fabric, lost.addresses, address);
+  const move = { from: lost.addresses, to: own.address };
+  const devices = { devices: readdirSync("/sys/class/net"), publicDevice: publicDeviceOf(facts, own.device) };
+  const services = restoredServices(saved, { files, move, fabricDevice: own.device, ...devices });
+  return { archive, saved, config, lost, facts: { ...facts, addresses: [own] }, move, services };
+}
+
+/** Returns the streams that NATS on other hosts still has. */
+async function write(plan: Plan, { files, nowMs, signal }: RestoreOptions): Promise<readonly string[]> {
+  const { archive, saved, config, lost, facts, move } = plan;
+  const program = saved.nats && usableProgram(archive);
+  const identities = identitiesOf(saved);
+  await refuseIfRunning(lost.coordinators, identities[0], signal);
+  const places = [move.to, hostname(), ...hostNames(config)];
+  const keys = saved.authority && (JSON.parse(saved.authority.keys) as AuthorityKeys);
+  const earlier = keys && { keys, records: lost.records, identities, replaced: lost.services };
+  const credentials = earlier && (await renewCredentials(earlier, { move, places, nowMs }));
+  prepareFiles(files);
+  writeSecretFile(markerFile(files), "");
+  await flush(files.state);
+  const store = { archive, state: files.state, signal };
+  let kept: readonly string[] = [];
+  if (saved.nats !== undefined && program !== undefined) {
+    await restoreOwnStore(store, { program, account: accountOf(credentials, nowMs) });
+    await writeNatsFiles({ files, saved: saved.nats, facts, places, credentials, nowMs });
+  } else {
+    const content = credentials?.identities.get("coordinator");
+    const next = "the saved host used NATS on another host: start that, or add --nats to run it on this host";
+    const access = { servers: config.nats.servers, identity: content && new Identity(content), next };
+    kept = await restoreElsewhere(store, access, config.store.replicas);
+  }
+  writeSecretFile(markerFile(files), archive.id);
+  await writeServices(files, plan.services, credentials);
+  return kept;
+}
+
+/** The address, with the coordinator's port if that is not the usual one. */
+function placeOf({ advertise = "", listen }: CoordinatorConfig, address: string): string {
+  const endpoint = [advertise, ...listen].map(parseEndpoint).find((parsed) => parsed?.kind === "tcp");
+  const port = endpoint?.kind === "tcp" ? endpoint.port : ports.coordinator;
+  return port === ports.coordinator ? address : formatEndpoint(address, port);
+}
+
+/** Returns the path of this host's nats-server. */
+function usableProgram(archive: Archive): string {
+  const program = natsProgram();
+  if (program === undefined)
+    throw new CommandFailed(exitCodes.failed, "this host has no nats-server", natsUpgradeAdvice);
+  checkVersion(archive, program.path, program.version);
+  return program.path;
+}
+
+/** The coordinator's configuration comes last, when everything else is on the disk. */
+async function writeServices(
+  files: HostFiles,
+  services: readonly RestoredService[],
+  credentials: Credentials | undefined,
+): Promise<void> {
+  const last = configFile(files, "coordinator");
+  for (const { role, configuration } of services) {
+    const identity = credentials?.identities.get(role);
+    if (identity !== undefined)
+      writeSecretFile(identityFile(files, role), `${JSON.stringify(identity, undefined, 2)}\n`);
+    writeFileSync(role === "coordinator" ? `${last}.new` : configFile(files, role), configuration);
+  }
+  if (credentials !== undefined) {
+    writeSecretFile(`${authorityFileOf(files)}.records`, `${JSON.stringify(credentials.records.entries())}\n`);
+    writeSecretFile(authorityFileOf(files), `${JSON.stringify(credentials.keys)}\n`);
+  }
+  await flushTree(files.state);
+  await flushTree(files.configuration);
+  renameSync(`${last}.new`, last);
+  await flush(files.configuration);
+}

@@ -1,0 +1,103 @@
+/** `baton backup`, `baton restore` and `baton reconnect`: the way back from the loss of all control hosts. */
+import type { Command } from "commander";
+import { action, addGroup, type CommandText, type Host } from "../command.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { personIdentityFile, type Shell } from "../shell.ts";
+import { filesOf, startedJson, startedLines } from "./members.ts";
+
+interface Options {
+  readonly json?: true;
+  readonly directory?: string;
+  readonly address?: string;
+  readonly nats?: true;
+}
+
+export function registerBackup(program: Command, host: Host): void {
+  const add = (text: CommandText, run: (shell: Shell, argument: string, options: Options) => Promise<ExitCode>) =>
+    addGroup(program, text)
+      .option("--directory <path>", "this host's files are below this directory, as with `baton init --directory`")
+      .option("--json", "print JSON")
+      .action(action(host, (argument: string, options: Options) => run(host.shell, argument, options)));
+  add(
+    {
+      usage: "backup",
+      summary: "save the running cluster in one file",
+      details: "Run it as root on a coordinator's host. The file contains the key of the cluster's authority.",
+      examples: [{ command: "baton backup /var/backups/baton.backup", what: "replace the earlier backup" }],
+    },
+    backup,
+  ).argument("<file>", "the file to write");
+  add(
+    {
+      usage: "restore",
+      summary: "make this empty host the control host of the cluster in a backup",
+      details: "Members continue without joining again. The command refuses while the saved cluster still runs.",
+      examples: [{ command: "baton restore baton.backup", what: "best on a host with the address of the lost one" }],
+    },
+    restore,
+  )
+    .argument("<file>", "a file that `baton backup` has written")
+    .option("--address <address>", "this host's address in the fabric (default: the saved one, or else detected)")
+    .option("--nats", "run NATS on this host, also if the saved host used a server on another one");
+  add(
+    {
+      usage: "reconnect",
+      summary: "point this member at a control host that was restored with another address",
+      examples: [{ command: "baton reconnect 10.77.0.42", what: "the line that `baton restore` has printed" }],
+    },
+    reconnect,
+  ).argument("<address>", "address of the restored host");
+}
+
+async function backup({ terminal, clock, signal }: Shell, file: string, options: Options): Promise<ExitCode> {
+  const [{ saveBackup }, files] = await Promise.all([import("../backup/save.ts"), filesOf(options.directory)]);
+  const saved = await saveBackup({ files, file, nowMs: clock.nowMs(), signal });
+  if (options.json) terminal.json({ ...saved, streams: saved.streams.map((stream) => ({ ...stream })) });
+  else {
+    terminal.write(`Saved the cluster in ${saved.file} (${Math.ceil(saved.bytes / 1_024)} KiB).\n`);
+    const secret = "The file contains the key of the cluster's authority. Keep it secret, and copy it to another host.";
+    terminal.write(`${saved.hasAuthority ? secret : "Copy the file to another host."}\n`);
+  }
+  return exitCodes.done;
+}
+
+async function restore({ terminal, clock, signal }: Shell, file: string, options: Options): Promise<ExitCode> {
+  const [{ restoreBackup }, files] = await Promise.all([import("../backup/restore.ts"), filesOf(options.directory)]);
+  const restored = await restoreBackup({
+    files,
+    file,
+    address: options.address,
+    hasNats: options.nats ?? false,
+    nowMs: clock.nowMs(),
+    signal,
+  });
+  const { createdAtMs, address, notes, started } = restored;
+  const command = restored.reconnect && `baton reconnect ${restored.reconnect}`;
+  if (options.json) {
+    terminal.json({ createdAtMs, address, notes: [...notes], reconnect: command ?? null, ...startedJson(started) });
+    return exitCodes.done;
+  }
+  terminal.write(`Restored the backup of ${new Date(createdAtMs).toISOString()} at ${address}.\n`);
+  for (const note of notes) terminal.write(`${note}\n`);
+  terminal.lines(startedLines(started));
+  terminal.write(
+    command === undefined
+      ? "Members connect by themselves.\n"
+      : `\nMembers don't know this address. On every other host, and for every person:\n${command}\n`,
+  );
+  return exitCodes.done;
+}
+
+async function reconnect({ terminal, env, signal }: Shell, address: string, options: Options): Promise<ExitCode> {
+  const [command, files] = await Promise.all([import("../backup/reconnect.ts"), filesOf(options.directory)]);
+  const done = await command.reconnect({ files, address, personFile: personIdentityFile(env), signal });
+  const { endpoint, members, restarted, toRestart } = done;
+  if (options.json) {
+    terminal.json({ endpoint, members: [...members], restarted: [...restarted], toRestart: [...toRestart] });
+    return exitCodes.done;
+  }
+  for (const member of members) terminal.write(`The ${member} now uses the coordinator at ${endpoint}.\n`);
+  for (const role of restarted) terminal.write(`Restarted baton-${role}.\n`);
+  for (const role of toRestart) terminal.write(`Restart the ${role}.\n`);
+  return exitCodes.done;
+}
