@@ -54,6 +54,7 @@ const unmeasured = [
   "documented-commands",
   "learned-endpoints",
   "nats-servers",
+  "status",
   "documented-subscriber",
   "events",
   "floating-cluster",

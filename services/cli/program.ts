@@ -1,4 +1,5 @@
 /** The tree of all commands. */
+
 import type { Command } from "commander";
 import { type Host, withExamples } from "./command.ts";
 import { registerAddresses } from "./commands/addresses.ts";
@@ -17,6 +18,7 @@ import { registerGateways, registerInstances } from "./commands/nodes.ts";
 import { registerRemap } from "./commands/remap.ts";
 import { registerRemaps } from "./commands/remaps.ts";
 import { registerServices } from "./commands/services.ts";
+import { registerStatus } from "./commands/status.ts";
 import { rootCommand } from "./root-command.ts";
 
 export function buildProgram(host: Host): Command {
@@ -29,6 +31,7 @@ export function buildProgram(host: Host): Command {
     },
     { command: "baton remaps", what: "list remaps" },
   ]);
+  registerStatus(program, host);
   registerAddresses(program, host);
   registerInstances(program, host);
   registerGateways(program, host);

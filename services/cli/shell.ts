@@ -115,12 +115,10 @@ export async function usableEndpoints(shell: Shell, options: CommonOptions): Pro
       `${JSON.stringify(wrong)} is not an endpoint`,
       `use ${endpointForms}, separated by commas`,
     );
-  if (endpoints.length === 0)
-    throw new CommandFailed(
-      exitCodes.wrongUsage,
-      "no coordinator endpoint is set",
-      'set it with --endpoint or BATON_ENDPOINT; for the lab: eval "$(npm run -s lab -- env)"',
-    );
+  if (endpoints.length === 0) {
+    const { hostKind } = await import("./host-kind.ts");
+    throw new CommandFailed(exitCodes.wrongUsage, "no coordinator endpoint is set", hostKind(shell.env).next);
+  }
   return endpoints;
 }
 

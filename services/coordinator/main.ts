@@ -11,6 +11,7 @@ import { renewShare, stopShare } from "../../src/coordinator/election/election.t
 import { LeaseThread } from "../../src/coordinator/election/lease-thread.ts";
 import { Publishing } from "../../src/coordinator/events/publishing.ts";
 import { ClusterCalls } from "../../src/coordinator/requests/cluster-calls.ts";
+import { controlStatus } from "../../src/coordinator/requests/control-status.ts";
 import { adoptLostEpochs } from "../../src/coordinator/shards/lost-epochs.ts";
 import { placeShards } from "../../src/coordinator/shards/placing.ts";
 import { settleLayouts } from "../../src/coordinator/shards/settling.ts";
@@ -19,7 +20,7 @@ import { type Layout, layoutOf } from "../../src/flow/layout.ts";
 import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
 import { TrackerPeers } from "../../src/rpc/client/tracker-peers.ts";
-import { liveEndpoints } from "../../src/rpc/known-endpoints.ts";
+import { liveEndpoints, presentEndpoints } from "../../src/rpc/known-endpoints.ts";
 import { refusedCalls } from "../../src/rpc/server/access.ts";
 import { authorityService } from "../../src/rpc/server/authority-server.ts";
 import { controlService } from "../../src/rpc/server/control-server.ts";
@@ -28,6 +29,7 @@ import { coordinatorServices } from "../../src/rpc/server/coordinator-server.ts"
 import { LeaderProxy } from "../../src/rpc/server/leader-proxy.ts";
 import { nodeService } from "../../src/rpc/server/node-stream.ts";
 import { serveGrpc } from "../../src/rpc/server/server.ts";
+import { statusService } from "../../src/rpc/server/status-server.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { type Clock, systemClock } from "../../src/runtime/clock.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
@@ -90,32 +92,28 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const layout = (address: IpAddress): Layout => layoutOf(coordinator.leader?.cluster.layouts, address);
   const publishing = new Publishing({ config, bus, layout, processId, metrics, clock, random, log });
   const store = new Store(config, bus, log);
-  const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, log };
+  const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, clock, log };
   const coordinator: Coordinator = assemble(parts, async (stop) => await authority?.receipts.secret(stop));
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
-  const { name, gossip: section } = config;
-  await using membership = await ClusterMembership.open({
-    name,
-    roles: ["coordinator"],
-    services: { grpc: endpoint },
-    section,
-    log,
-  });
+  const offer = { roles: ["coordinator"] as const, services: { grpc: endpoint } };
+  await using membership = await ClusterMembership.open({ ...offer, name: config.name, section: config.gossip, log });
   membership.register(metrics.registry);
   const audit: Audit = (action, entry) => publishing.feed.audit({ action, entry, atMs: clock.nowMs() });
-  const trackerEndpoints = config.trackers;
+  const trackerEndpoints = presentEndpoints("trackers", config.trackers);
   const calls = new ClusterCalls({ coordinator, epochs, peers, trackerEndpoints, bus, membership, audit, clock });
   const hasLeader = (): boolean => coordinator.settled;
   const { authority, control } =
     (await openAuthority({ config, bus, membership, endpoint, hasLeader, audit, log })) ?? {};
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
   const ready = (): string[] => [...identityTroubles(), ...reasonsNotReady(store, coordinator)];
+  const sources = { ...parts, coordinator, epochs, calls, ready };
   await using _server = await serveGrpc({
     endpoints: config.listen,
     services: [
       nodeService((hello, stream) => coordinator.greet(hello, stream)),
       ...coordinatorServices(calls.api(), onBug).map((service) => proxy.wrap(service)),
       coordinatorFlowService({ trackers, assignment: () => calls.assignment(), onBug }),
+      statusService(() => controlStatus({ ...sources, membership, authority }, signal), onBug),
       ...(authority === undefined ? [] : [authorityService(authority, onBug)]),
       ...(control === undefined ? [] : [controlService(control.hosts, onBug)]),
     ],

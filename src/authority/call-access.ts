@@ -48,6 +48,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.ClusterService/ListShards": people,
   "baton.v1.ClusterService/MoveShard": operators,
   "baton.v1.ClusterService/SetBuckets": operators,
+  "baton.v1.StatusService/GetStatus": people,
   "baton.v1.TrackerService/LookupFlows": flowReaders,
   "baton.v1.TrackerService/ListFlows": flowReaders,
   "baton.v1.TrackerService/WatchFlows": flowReaders,

@@ -6,7 +6,12 @@ import { parseEndpoint } from "../rpc/endpoint.ts";
 const timeoutMs = 2_000;
 const lineCharactersMax = 65_536;
 
-const greetingSchema = z.object({ server_id: z.string(), version: z.string(), cluster: z.string().optional() });
+const greetingSchema = z.object({
+  server_id: z.string(),
+  server_name: z.string().optional(),
+  version: z.string(),
+  cluster: z.string().optional(),
+});
 
 export type Greeting = z.infer<typeof greetingSchema>;
 

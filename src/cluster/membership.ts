@@ -5,6 +5,7 @@
  * disposed. Before {@link ClusterMembership.join} it is not a member, so that no other member connects to services that
  * are not ready. Code that places work reads {@link Membership.members} and follows {@link Membership.changes}.
  */
+
 import { once } from "node:events";
 import type { Registry } from "prom-client";
 import { Gauge } from "prom-client";
@@ -26,6 +27,7 @@ import { listenFault } from "../runtime/listen-fault.ts";
 import type { Logger } from "../runtime/log.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";
 import { ServiceError } from "../runtime/service-error.ts";
+import { version } from "../runtime/version.ts";
 import { type Characteristics, characteristics } from "./characteristics.ts";
 import type { GossipSection } from "./config.ts";
 import { LoadMeter, loadOf, smoothed } from "./load.ts";
@@ -45,6 +47,8 @@ export interface ClusterMember {
   readonly hosting: HostingReadiness;
   /** Undefined if the member does not publish them. */
   readonly characteristics?: Characteristics;
+  /** Of baton. Undefined before 0.3.0. */
+  readonly version?: string;
   /** Address of the member's gossip port. */
   readonly gossip: string;
   /** Only the member itself increases it: at each start, refutation and change of its metadata. */
@@ -254,7 +258,7 @@ function learntSeeds({ seeds, listen }: GossipSection, identity: Identity | unde
 function metadataOf({ roles, services, hosting = "ready", section }: MembershipOptions): Uint8Array {
   const { cpus, memoryMiB } = characteristics();
   const labels = { ...section.labels, cpus: String(cpus), memoryMiB: String(memoryMiB) };
-  const encoded = encodeMetadata({ roles, services, labels, hosting });
+  const encoded = encodeMetadata({ roles, services, labels, hosting, release: version });
   if (!encoded.ok) throw new ServiceError(`gossip.labels: ${encoded.message}`);
   return encoded.bytes;
 }
@@ -269,7 +273,7 @@ function envelopeOf({ label, encryption }: GossipSection, identity: Identity | u
 }
 
 function memberOf({ profile, state, incarnation, load }: Member): ClusterMember {
-  const { roles, services, labels: published, hosting = "ready" } = decodeMetadata(profile.metadata);
+  const { roles, services, labels: published, hosting = "ready", release } = decodeMetadata(profile.metadata);
   const { cpus, memoryMiB, ...labels } = published;
   const measured = { cpus: Number(cpus), memoryMiB: Number(memoryMiB) };
   const isMeasured = measured.cpus > 0 && measured.memoryMiB > 0;
@@ -282,6 +286,7 @@ function memberOf({ profile, state, incarnation, load }: Member): ClusterMember 
     labels,
     hosting,
     ...(isMeasured && { characteristics: measured }),
+    ...(release !== undefined && { version: release }),
     gossip: profile.address,
     incarnation,
   };

@@ -13,6 +13,8 @@ export interface MemberMetadata {
   readonly labels: Readonly<Record<string, string>>;
   /** Whether a tracker accepts shards; other members ignore it. Default: ready, also in versions without it. */
   readonly hosting?: HostingReadiness;
+  /** Of baton. Absent before 0.3.0, and if the rest leaves no room for it. */
+  readonly release?: string;
 }
 
 const version = 1;
@@ -24,13 +26,22 @@ export type EncodedMetadata =
   | { readonly ok: true; readonly bytes: Uint8Array }
   | { readonly ok: false; readonly message: string };
 
-export function encodeMetadata({ roles, services, labels, hosting = "ready" }: MemberMetadata): EncodedMetadata {
+export function encodeMetadata({
+  roles,
+  services,
+  labels,
+  hosting = "ready",
+  release,
+}: MemberMetadata): EncodedMetadata {
   const pairs = [...Object.entries(services), ...Object.entries(labels)];
   const long = pairs.find((pair) => pair.some((part) => part.length > textMax));
   if (long !== undefined) return { ok: false, message: `${long[0]} has more than ${textMax} characters: shorten it` };
   const parts = [version, roles.map((role) => memberRoles.indexOf(role)), services, labels];
-  const text = JSON.stringify(hosting === "ready" ? parts : [...parts, hostingReadiness.indexOf(hosting)]);
-  const bytes = new TextEncoder().encode(text);
+  const encode = (all: readonly unknown[]): Uint8Array => new TextEncoder().encode(JSON.stringify(all));
+  const withHosting = [...parts, hostingReadiness.indexOf(hosting)];
+  const whole = release === undefined ? undefined : encode([...withHosting, release]);
+  if (whole !== undefined && whole.length <= metadataBytesMax) return { ok: true, bytes: whole };
+  const bytes = encode(hosting === "ready" ? parts : withHosting);
   if (bytes.length <= metadataBytesMax) return { ok: true, bytes };
   const message = `the metadata has ${bytes.length} bytes; the maximum is ${metadataBytesMax}: shorten labels or addresses`;
   return { ok: false, message };
@@ -42,7 +53,8 @@ export function decodeMetadata(bytes: Uint8Array): MemberMetadata {
   if (!Array.isArray(value) || value[0] !== version) return { roles: [], services: {}, labels: {} };
   const numbers: readonly unknown[] = Array.isArray(value[1]) ? value[1] : [];
   const roles = memberRoles.filter((_, index) => numbers.includes(index));
-  return { roles, services: texts(value[2]), labels: texts(value[3]), ...hostingOf(value[4]) };
+  const release = texts({ release: value[5] });
+  return { roles, services: texts(value[2]), labels: texts(value[3]), ...hostingOf(value[4]), ...release };
 }
 
 function hostingOf(number: unknown): Pick<MemberMetadata, "hosting"> {

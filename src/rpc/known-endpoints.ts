@@ -15,7 +15,7 @@ import {
 } from "../authority/endpoint-memory.ts";
 import { Identity, writeSecretFile } from "../authority/identity.ts";
 import { ownIdentity } from "../authority/own-identity.ts";
-import { parseEndpoint } from "./endpoint.ts";
+import { isLoopback, parseEndpoint } from "./endpoint.ts";
 
 const list = z.array(z.string()).default([]);
 const fileSchema = z.object({
@@ -125,6 +125,21 @@ export function liveEndpoints(kind: EndpointKind, configured: readonly string[])
     if (identity === undefined) return configured;
     const known = knownEndpoints(identity);
     return [...new Set([...local, ...known.present(kind), ...configured, ...known.all(kind)])];
+  };
+}
+
+/**
+ * For a caller that waits for every server: without the configured ones on other hosts that the coordinators no longer name.
+ */
+export function presentEndpoints(kind: EndpointKind, configured: readonly string[]): () => readonly string[] {
+  const local = configured.filter((text) => {
+    const endpoint = parseEndpoint(text);
+    return endpoint?.kind !== "tcp" || isLoopback(endpoint.host);
+  });
+  return () => {
+    const identity = ownIdentity();
+    const told = identity === undefined ? [] : knownEndpoints(identity).present(kind);
+    return told.length === 0 ? configured : [...new Set([...local, ...told])];
   };
 }
 

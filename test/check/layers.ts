@@ -24,6 +24,7 @@ export const folderOrder = [
   "src/inventory",
   "src/remap",
   "src/evacuation",
+  "src/status",
   "src/dataplane",
   "src/gossip",
   "src/runtime",
@@ -57,6 +58,7 @@ const pureFolders: readonly Folder[] = [
   "src/inventory",
   "src/remap",
   "src/evacuation",
+  "src/status",
   "src/dataplane",
   "src/gossip",
 ];

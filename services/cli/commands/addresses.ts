@@ -1,8 +1,10 @@
 /** `baton addresses`: lists, adds and removes public addresses. */
+
 import type { Command } from "commander";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { action, addCommand, addGroup, addressArgument, type Host, removeAliases } from "../command.ts";
+import { printListing } from "../empty-listing.ts";
 import { exitCodes } from "../exit-code.ts";
 import { addressJson, addressTable, floatingJson, floatingTable } from "../render/inventory.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
@@ -47,7 +49,7 @@ export function registerAddresses(program: Command, host: Host): void {
     .action(
       action(host, (options: ListOptions) =>
         withCoordinators(shell, options, async (coordinators) => {
-          await list(terminal, coordinators, options);
+          await list(shell, coordinators, options);
           return exitCodes.done;
         }),
       ),
@@ -97,12 +99,16 @@ export function registerAddresses(program: Command, host: Host): void {
 }
 
 /** Programs expect a mapping in each entry of the JSON, so it never mixes the two kinds. */
-async function list(terminal: Shell["terminal"], coordinators: BatonClient, options: ListOptions): Promise<void> {
+async function list(shell: Shell, coordinators: BatonClient, options: ListOptions): Promise<void> {
   const filter = options.instance === undefined ? {} : { instance: options.instance };
   const mapped = options.floating ? [] : await coordinators.listAddresses(filter);
-  if (options.json && !options.floating) return terminal.json(mapped.map(addressJson));
-  const floating = await coordinators.listFloatingAddresses(filter);
-  if (options.json) terminal.json(floating.map(floatingJson));
-  else if (floating.length === 0 && !options.floating) terminal.lines(addressTable(mapped));
-  else terminal.lines([...(mapped.length === 0 ? [] : [...addressTable(mapped), [""]]), ...floatingTable(floating)]);
+  const floating = options.json && !options.floating ? [] : await coordinators.listFloatingAddresses(filter);
+  await printListing(shell, coordinators, options, {
+    isEmpty: mapped.length + floating.length === 0,
+    json: () => (options.floating ? floating.map(floatingJson) : mapped.map(addressJson)),
+    lines() {
+      if (floating.length === 0 && !options.floating) return addressTable(mapped);
+      return [...(mapped.length === 0 ? [] : [...addressTable(mapped), [""]]), ...floatingTable(floating)];
+    },
+  });
 }

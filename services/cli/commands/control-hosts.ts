@@ -6,7 +6,7 @@ import type { ControlClient } from "../../../src/rpc/client/control-client.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { type CommonOptions, type Shell, usableEndpoints } from "../shell.ts";
+import { type CommonOptions, learnEndpoints, type Shell, usableEndpoints } from "../shell.ts";
 
 /** Longer than a move that fails and is taken back. */
 const changeTimeoutMs = 300_000;
@@ -18,7 +18,9 @@ async function withControl<T>(
   body: (control: ControlClient) => Promise<T>,
 ): Promise<T> {
   const { ControlClient } = await import("../../../src/rpc/client/control-client.ts");
-  using control = new ControlClient({ endpoints: await usableEndpoints(shell, options), signal: shell.signal });
+  const endpoints = await usableEndpoints(shell, options);
+  await using _learning = await learnEndpoints(endpoints);
+  using control = new ControlClient({ endpoints, signal: shell.signal });
   return await body(control);
 }
 

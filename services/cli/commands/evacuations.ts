@@ -1,8 +1,10 @@
 /** `baton evacuations`: lists, shows, watches and stops evacuations. */
+
 import type { Command } from "commander";
 import { type Evacuation, evacuationToJson } from "../../../src/api/evacuation.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { action, addCommand, addGroup, type CommandText, type Host } from "../command.ts";
+import { printListing } from "../empty-listing.ts";
 import { withEvacuations } from "../evacuation/calls.ts";
 import { watchEvacuation } from "../evacuation/watch.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -61,8 +63,11 @@ export function registerEvacuations(program: Command, host: Host): void {
       action(host, (options: CommonOptions & { readonly open?: true }) =>
         withEvacuations(shell, options, async (coordinators) => {
           const found = await coordinators.listEvacuations({ openOnly: options.open === true });
-          if (options.json) shell.terminal.json(found.map(evacuationToJson));
-          else shell.terminal.lines(evacuationTable(found));
+          await printListing(shell, coordinators, options, {
+            isEmpty: found.length === 0,
+            json: () => found.map(evacuationToJson),
+            lines: () => evacuationTable(found),
+          });
           return exitCodes.done;
         }),
       ),

@@ -1,8 +1,10 @@
 /** `baton instances` and `baton gateways`: list the nodes and remove dead ones. */
+
 import type { Command } from "commander";
 import type { Json } from "../../../src/api/json.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { action, addCommand, addGroup, type Host, removeAliases } from "../command.ts";
+import { printListing } from "../empty-listing.ts";
 import { exitCodes } from "../exit-code.ts";
 import { gatewayJson, gatewayTable, instanceJson, instanceTable } from "../render/inventory.ts";
 import type { Line } from "../render/text.ts";
@@ -88,9 +90,12 @@ function registerGroup<View extends { readonly name: string; readonly connected:
           const views = all.filter(
             (view) => view.name.toLowerCase().includes(part) && !(options.disconnected && view.connected),
           );
-          if (options.json) terminal.json(views.map(nodes.json));
-          else if (views.length === 0 && all.length > 0) terminal.lines([[`no ${noun} matches`]]);
-          else terminal.lines(nodes.table(views, shell.clock.nowMs()));
+          const isFiltered = views.length === 0 && all.length > 0;
+          await printListing(shell, coordinators, options, {
+            isEmpty: all.length === 0,
+            json: () => views.map(nodes.json),
+            lines: () => (isFiltered ? [[`no ${noun} matches`]] : nodes.table(views, shell.clock.nowMs())),
+          });
           return exitCodes.done;
         }),
       ),

@@ -1,4 +1,5 @@
 /** `baton remaps`: lists, watches and changes remaps. */
+
 import { type Command, InvalidArgumentError } from "commander";
 import type { Remap } from "../../../src/api/remap.ts";
 import { remapToJson } from "../../../src/api/remap-json.ts";
@@ -13,6 +14,7 @@ import {
   type Host,
   integerArgument,
 } from "../command.ts";
+import { printListing } from "../empty-listing.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { remapDetails, remapTable } from "../render/remap.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
@@ -117,8 +119,11 @@ function addList(group: Command, host: Host): void {
             ...(options.limit !== undefined && { limit: options.limit }),
           };
           const remaps = await coordinators.listRemaps(filter);
-          if (options.json) shell.terminal.json(remaps.map(remapToJson));
-          else shell.terminal.lines(remapTable(remaps, shell.clock.nowMs()));
+          await printListing(shell, coordinators, options, {
+            isEmpty: remaps.length === 0,
+            json: () => remaps.map(remapToJson),
+            lines: () => remapTable(remaps, shell.clock.nowMs()),
+          });
           return exitCodes.done;
         }),
       ),

@@ -14,6 +14,7 @@ import type { Assignment } from "../../placement/assignment.ts";
 import type { EpochHistory } from "../../placement/epoch-log.ts";
 import { trackersOf } from "../../placement/operator-move.ts";
 import type { PeerReport, Peers } from "../../placement/peers.ts";
+import { currentEndpoints, type EndpointList } from "../../rpc/endpoint.ts";
 import type { CoordinatorApi } from "../../rpc/server/coordinator-server.ts";
 import { Refusal } from "../../rpc/server/handler.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -28,7 +29,7 @@ export interface ClusterCallsOptions {
   readonly coordinator: Coordinator;
   readonly epochs: EpochHistory;
   readonly peers: Peers;
-  readonly trackerEndpoints: readonly string[];
+  readonly trackerEndpoints: EndpointList;
   readonly bus: NatsBus;
   readonly membership: Membership;
   readonly clock: Clock;
@@ -148,7 +149,7 @@ export class ClusterCalls {
     const { trackerEndpoints, epochs, peers, membership } = this.#options;
     const assigned = epochs.current === undefined ? [] : [...trackersOf(epochs.current).values()];
     const named = [...assigned, ...livingTrackers(membership.members()).slice(0, candidatesMax)];
-    const endpoints = new Set([...named.map(({ endpoint }) => endpoint), ...trackerEndpoints]);
+    const endpoints = new Set([...named.map(({ endpoint }) => endpoint), ...currentEndpoints(trackerEndpoints)]);
     const reports = await Promise.all([...endpoints].map((endpoint) => peers.report(endpoint, [], signal)));
     const byName = new Map<string, PeerReport>();
     for (const report of reports) if (report !== undefined && !byName.has(report.name)) byName.set(report.name, report);

@@ -24,6 +24,7 @@ const protoFiles = [
   "baton/v1/inventory.proto",
   "baton/v1/node.proto",
   "baton/v1/remap.proto",
+  "baton/v1/status.proto",
   "baton/v1/tracker.proto",
   "google/rpc/status.proto",
   "grpc/health/v1/health.proto",

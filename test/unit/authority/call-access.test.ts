@@ -1,4 +1,5 @@
 /** Each cell of the table of roles and gRPC calls, against a server with TLS (SPEC A2, A3). */
+
 import { type Client, Metadata, type ServiceDefinition, type UntypedServiceImplementation } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type CallerRole, callAccess, callerRoles } from "../../../src/authority/call-access.ts";
@@ -11,6 +12,7 @@ import { EvacuationServiceService } from "../../../src/gen/baton/v1/evacuation.t
 import { InventoryServiceService } from "../../../src/gen/baton/v1/inventory.ts";
 import { NodeServiceService } from "../../../src/gen/baton/v1/node.ts";
 import { RemapServiceService } from "../../../src/gen/baton/v1/remap.ts";
+import { StatusServiceService } from "../../../src/gen/baton/v1/status.ts";
 import { TrackerServiceService } from "../../../src/gen/baton/v1/tracker.ts";
 import { HealthClient, HealthService } from "../../../src/gen/grpc/health/v1/health.ts";
 import { dial } from "../../../src/rpc/client/client.ts";
@@ -24,6 +26,7 @@ const definitions: readonly ServiceDefinition[] = [
   ControlServiceService,
   ClusterServiceService,
   EvacuationServiceService,
+  StatusServiceService,
   InventoryServiceService,
   NodeServiceService,
   RemapServiceService,

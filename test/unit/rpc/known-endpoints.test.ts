@@ -7,7 +7,13 @@ import { Identity, writeSecretFile } from "../../../src/authority/identity.ts";
 import { useIdentity } from "../../../src/authority/own-identity.ts";
 import { ServerChoice } from "../../../src/bus/server-choice.ts";
 import { EndpointChoice } from "../../../src/rpc/client/endpoint-choice.ts";
-import { endpointsFile, knownEndpoints, liveEndpoints, pointEndpoints } from "../../../src/rpc/known-endpoints.ts";
+import {
+  endpointsFile,
+  knownEndpoints,
+  liveEndpoints,
+  pointEndpoints,
+  presentEndpoints,
+} from "../../../src/rpc/known-endpoints.ts";
 import { EndpointFeed, forOtherHosts } from "../../../src/rpc/server/endpoint-feed.ts";
 import { testAuthority, testIdentity } from "../../support/identities.ts";
 
@@ -88,6 +94,7 @@ describe("saved endpoints", () => {
     learn();
     useIdentity(Identity.read(file));
     expect(endpoints()).toEqual(["unix:/run/t", "c1:7410", "c2:7410", "old:7410"]);
+    expect(presentEndpoints("trackers", ["old:7410", "unix:/run/t"])()).toEqual(["unix:/run/t", "c1:7410", "c2:7410"]);
   });
 
   it("of another cluster, or in a damaged file, are ignored", async () => {

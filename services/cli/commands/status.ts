@@ -1,0 +1,28 @@
+/** `baton status` */
+import type { Command } from "commander";
+import { action, addCommand, type Host } from "../command.ts";
+import type { StatusOptions } from "../status/show.ts";
+
+export function registerStatus(program: Command, host: Host): void {
+  addCommand(program, {
+    usage: "status",
+    summary: "show whether the cluster is healthy, which single failure it would not survive, and which versions run",
+    details:
+      "Any coordinator can answer, also without a leader. On a host without a cluster it checks the floating addresses.",
+    exitCodes: "0 healthy, 1 degraded, 2 no cluster is known here, 3 failing, 4 no leading coordinator reachable",
+    examples: [
+      { command: "baton status", what: "check the cluster" },
+      {
+        command: "baton status --json --redundant",
+        what: "for monitoring: also fail if one host's failure would stop it",
+      },
+    ],
+  })
+    .option("--redundant", "exit with 1 also if the cluster would not survive a single failure")
+    .action(
+      action(host, async (options: StatusOptions) => {
+        const { showStatus } = await import("../status/show.ts");
+        return await showStatus(host.shell, options);
+      }),
+    );
+}

@@ -1,0 +1,153 @@
+/** Gathers what this coordinator sees of the control plane. It needs neither a leader nor NATS. */
+
+import { X509Certificate } from "node:crypto";
+import {
+  type ControlStatus,
+  groupShards,
+  type ServiceStatus,
+  type ShardCopies,
+  serviceRoleOf,
+} from "../../api/status.ts";
+import { ownIdentity } from "../../authority/own-identity.ts";
+import { parseAuthorities } from "../../authority/trusted-authorities.ts";
+import type { NatsBus } from "../../bus/nats.ts";
+import { surveyServers, surveyStreams } from "../../bus/nats-survey.ts";
+import type { ClusterMember, Membership } from "../../cluster/membership.ts";
+import type { ControlHost } from "../../control/plan.ts";
+import type { Assignment } from "../../placement/assignment.ts";
+import type { EpochHistory } from "../../placement/epoch-log.ts";
+import type { PeerReport } from "../../placement/peers.ts";
+import { checkHealth } from "../../rpc/client/health-client.ts";
+import { isLoopback, natsEndpoint, parseEndpoint } from "../../rpc/endpoint.ts";
+import { knownEndpoints } from "../../rpc/known-endpoints.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { ClusterAuthority } from "../authority/cluster-authority.ts";
+import type { CoordinatorConfig } from "../config.ts";
+import type { Coordinator } from "../coordinator.ts";
+import type { ClusterCalls } from "./cluster-calls.ts";
+
+export interface StatusSources {
+  readonly coordinator: Coordinator;
+  readonly membership: Membership;
+  readonly epochs: EpochHistory;
+  readonly bus: NatsBus;
+  readonly config: Pick<CoordinatorConfig, "nats">;
+  readonly calls: Pick<ClusterCalls, "reports">;
+  readonly store: { readonly trouble: string | undefined };
+  /** Reasons why this coordinator is not ready. */
+  readonly ready: () => readonly string[];
+  readonly authority: Pick<ClusterAuthority, "plans"> | undefined;
+  readonly clock: Clock;
+}
+
+const healthDeadlineMs = 2_000;
+const natsTimeoutMs = 3_000;
+
+export async function controlStatus(sources: StatusSources, signal: AbortSignal): Promise<ControlStatus> {
+  const { coordinator, membership, epochs, bus, clock } = sources;
+  const identity = ownIdentity();
+  const told = identity === undefined ? [] : knownEndpoints(identity).present("nats");
+  const natsSignal = clock.timeout(natsTimeoutMs, signal);
+  const members = membership.members();
+  const [gossiping, reports, servers, streams] = await Promise.all([
+    Promise.all(members.flatMap((member) => serviceOf(member, sources, signal) ?? [])),
+    sources.calls.reports(signal),
+    surveyServers(bus, told.length > 0 ? told : sources.config.nats.servers.map(natsEndpoint), natsSignal),
+    surveyStreams(bus, natsSignal),
+  ]);
+  const { self } = membership;
+  const hosts = sources.authority?.plans.plan?.hosts ?? [];
+  const heard = [...gossiping, ...withoutGossip(reports, gossiping)];
+  const planned = (endpoint: string): string =>
+    hosts.find(({ endpoints }) => endpoints.nats === endpoint)?.server ?? "";
+  const other = coordinator.otherLeader();
+  const leader = members.find(({ services }) => other !== undefined && services["grpc"] === other)?.name ?? other;
+  // A loopback address means this coordinator's host.
+  const placed = <T extends { readonly address: string }>(one: T): T =>
+    isLoopback(one.address) ? { ...one, address: addressOf(self) } : one;
+  return {
+    coordinator: self.name,
+    leader: coordinator.leader === undefined ? (leader ?? "") : self.name,
+    storeTrouble: sources.store.trouble ?? "",
+    services: [...heard, ...unheard(hosts, heard)].map(placed),
+    shards: shardCopies(epochs.current, reports),
+    natsServers: servers.map((one) => placed({ ...one, name: one.name || planned(one.endpoint) })),
+    streams,
+    authorityExpiresAtMs: identity === undefined ? 0 : authorityExpiry(identity.content.authority),
+  };
+}
+
+/** During a rotation the newer authority counts. */
+function authorityExpiry(text: string): number {
+  return Math.max(0, ...parseAuthorities(text).trusted.map((pem) => Date.parse(new X509Certificate(pem).validTo)));
+}
+
+/** A coordinator that has started since a control host died knows that host only from the plan. */
+function unheard(hosts: readonly ControlHost[], gossiping: readonly ServiceStatus[]): ServiceStatus[] {
+  return hosts
+    .flatMap(({ coordinator, tracker, address }) => [
+      { name: coordinator, role: "coordinator" as const, address },
+      ...(tracker === undefined ? [] : [{ name: tracker, role: "tracker" as const, address }]),
+    ])
+    .filter(({ name }) => !gossiping.some((one) => one.name === name))
+    .map((service) => ({ ...service, state: "dead", version: "" }));
+}
+
+function serviceOf(
+  member: ClusterMember,
+  sources: StatusSources,
+  signal: AbortSignal,
+): Promise<ServiceStatus> | undefined {
+  const { name, roles, version = "" } = member;
+  const role = serviceRoleOf(roles);
+  if (role === undefined) return undefined;
+  return stateOf(member, sources, signal).then((state) => ({ name, role, address: addressOf(member), state, version }));
+}
+
+/** The gossip can't say whether a coordinator could lead. */
+async function stateOf(
+  member: ClusterMember,
+  sources: StatusSources,
+  signal: AbortSignal,
+): Promise<ServiceStatus["state"]> {
+  const { name, roles, state, services } = member;
+  if (state === "dead" || state === "left") return state;
+  if (!roles.includes("coordinator")) return "ready";
+  if (name === sources.membership.self.name) return sources.ready().length === 0 ? "ready" : "not-ready";
+  const endpoint = services["grpc"] ?? "";
+  if (parseEndpoint(endpoint) === undefined) return "not-ready";
+  const health = await checkHealth(endpoint, { signal, deadlineMs: healthDeadlineMs });
+  if (!health.ok) return "dead";
+  return health.serving ? "ready" : "not-ready";
+}
+
+function addressOf({ gossip, services }: ClusterMember): string {
+  const [first, second] = [hostOf(gossip), hostOf(services["grpc"] ?? "")];
+  return isLoopback(first) && second !== "" ? second : first;
+}
+
+function hostOf(text: string): string {
+  const endpoint = parseEndpoint(text);
+  return endpoint?.kind === "tcp" ? endpoint.host : "";
+}
+
+/** Trackers that answer although they are no members of the gossip. */
+function withoutGossip(reports: readonly PeerReport[], gossiping: readonly ServiceStatus[]): ServiceStatus[] {
+  const known = new Set(gossiping.filter(({ role }) => role !== "coordinator").map(({ name }) => name));
+  return reports
+    .filter(({ name }) => !known.has(name))
+    .map(({ name, endpoint }) => ({ name, role: "tracker", address: hostOf(endpoint), state: "ready", version: "" }));
+}
+
+function shardCopies(assignment: Assignment | undefined, reports: readonly PeerReport[]): readonly ShardCopies[] {
+  const serving = new Map<number, string[]>();
+  for (const { name, replicas } of reports)
+    for (const [shard, { phase }] of replicas)
+      if (phase === "serving" || phase === "leaving") serving.set(shard, [...(serving.get(shard) ?? []), name]);
+  return groupShards(
+    (assignment?.holders ?? []).map(({ primary, standby }, shard) => ({
+      assigned: standby === undefined ? [primary.name] : [primary.name, standby.name],
+      serving: serving.get(shard) ?? [],
+    })),
+  );
+}

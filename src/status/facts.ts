@@ -1,0 +1,36 @@
+/** Everything that the judgement of a cluster knows. */
+import type { Remap } from "../api/remap.ts";
+import type { ControlStatus } from "../api/status.ts";
+import type { GatewayView, InstanceView } from "../api/views.ts";
+
+export interface NodeFacts {
+  readonly instances: readonly InstanceView[];
+  readonly gateways: readonly GatewayView[];
+  readonly openRemaps: readonly Pick<Remap, "id" | "phase" | "waitingFor">[];
+}
+
+export interface CertificateFact {
+  readonly role: string;
+  readonly name: string;
+  readonly expiresAtMs: number;
+  readonly revoked: boolean;
+}
+
+export interface AccessFacts {
+  readonly credentials: readonly CertificateFact[];
+  /** NATS servers that have not loaded the present members. */
+  readonly natsOutdated: readonly string[];
+}
+
+export interface Facts {
+  readonly nowMs: number;
+  readonly control: ControlStatus;
+  /** The coordinator's version tells nothing about NATS, so `control` has only what its lists show. */
+  readonly isPartial: boolean;
+  /** Undefined: no leader has answered. */
+  readonly nodes: NodeFacts | undefined;
+  /** Undefined: the cluster has no certificates. */
+  readonly access: AccessFacts | undefined;
+  /** How to get a newer nats-server. */
+  readonly natsUpgradeAdvice: string;
+}

@@ -1,0 +1,115 @@
+/** The hosts whose failure the cluster would not survive, given what runs now. Pure. */
+import type { Facts } from "./facts.ts";
+import { isRunning, type Layout } from "./layout.ts";
+import { count } from "./words.ts";
+
+export interface SingleFailure {
+  readonly host: string;
+  /** Without the control plane, packets are still forwarded. */
+  readonly stops: "packets" | "remaps";
+  /** What only this host has, each as the end of "HOST has …". */
+  readonly has: readonly string[];
+  readonly next: readonly string[];
+}
+
+interface Dependence {
+  readonly host: string;
+  readonly stops: SingleFailure["stops"];
+  readonly has: string;
+  readonly next: readonly string[];
+}
+
+/** A cluster of NATS servers needs three to survive the loss of one. */
+const controlHostsMin = 3;
+
+/** Those that stop packets first. */
+export function singleFailuresOf(facts: Facts, layout: Layout): readonly SingleFailure[] {
+  const all = [onlyGateway, onlyStore, onlyCoordinator, onlyShards].flatMap((find) => find(facts, layout));
+  return [...Map.groupBy(all, ({ host }) => host)].map(([host, own]) => ({
+    host,
+    stops: own.some(({ stops }) => stops === "packets") ? "packets" : "remaps",
+    has: own.map(({ has }) => has),
+    next: [...new Set(own.flatMap(({ next }) => next))],
+  }));
+}
+
+const bringBack = "bring back what is named above";
+
+function onlyGateway({ nodes, access }: Facts): readonly Dependence[] {
+  const gateways = nodes?.gateways ?? [];
+  const [only, ...others] = gateways.filter(({ connected }) => connected);
+  if (only === undefined || others.length > 0) return [];
+  const add = access === undefined ? "start a gateway on another host" : "baton nodes add NAME --role gateway";
+  return [
+    { host: only.name, stops: "packets", has: "the only gateway", next: [gateways.length > 1 ? bringBack : add] },
+  ];
+}
+
+function moreControlHosts({ access }: Facts, { coordinators }: Layout): string {
+  const hosts = new Set(coordinators.map(({ host }) => host)).size;
+  if (hosts >= controlHostsMin && !coordinators.every(isRunning)) return bringBack;
+  if (access === undefined) return "run NATS, a coordinator and a tracker on three hosts (docs/installing.md)";
+  const missing = hosts === 1 ? "for two further hosts; with the third," : "for a third host, with which";
+  const which = hosts >= controlHostsMin ? "" : `  ${missing} the store gets three copies`;
+  return `baton nodes add NAME --role control${which}`;
+}
+
+function onlyCoordinator(facts: Facts, layout: Layout): readonly Dependence[] {
+  const { coordinators } = layout;
+  const [host, ...others] = new Set(coordinators.filter(({ state }) => state === "ready").map((one) => one.host));
+  if (host === undefined || others.length > 0) return [];
+  if (coordinators.some((one) => one.host !== host))
+    return [{ host, stops: "remaps", has: "the only coordinator that is ready", next: [bringBack] }];
+  return [{ host, stops: "remaps", has: "the only coordinator", next: [moreControlHosts(facts, layout)] }];
+}
+
+/** The streams that serve remaps: NATS needs more than half of the copies of each. */
+function onlyStore(facts: Facts, layout: Layout): readonly Dependence[] {
+  const { streams } = facts.control;
+  const hosts = new Set(streams.flatMap(({ current }) => current.map(layout.hostOfNats)));
+  return [...hosts].flatMap((host): Dependence[] => {
+    const lost = streams.filter(({ wanted, current }) => {
+      const left = current.filter((server) => layout.hostOfNats(server) !== host).length;
+      return left < current.length && 2 * left <= wanted;
+    });
+    if (lost.length === 0) return [];
+    const alone = lost.filter(({ wanted }) => wanted === 1);
+    if (alone.length === streams.length) {
+      const backup = facts.access === undefined ? [] : ["baton backup FILE  until then"];
+      return [
+        {
+          host,
+          stops: "remaps",
+          has: "the only copy of the store",
+          next: [moreControlHosts(facts, layout), ...backup],
+        },
+      ];
+    }
+    const raise = "set store.replicas and stream.replicas to 3, with NATS servers on three hosts";
+    const next = [lost.every(({ wanted, current }) => current.length < wanted) ? bringBack : raise];
+    const has =
+      alone.length > 0
+        ? `the only copy of ${alone.map(({ name }) => name).join(", ")}`
+        : "a copy that the store needs for its majority";
+    return [{ host, stops: "remaps", has, next }];
+  });
+}
+
+function onlyShards(facts: Facts, layout: Layout): readonly Dependence[] {
+  const alone = facts.control.shards.flatMap((group) => {
+    const [host, ...others] = new Set(group.serving.map(layout.hostOfTracker));
+    return host === undefined || others.length > 0 ? [] : [{ host, ...group }];
+  });
+  const hosts = new Set(layout.trackers.map(({ host }) => host)).size;
+  const add = facts.access === undefined ? "start a tracker on another host" : moreControlHosts(facts, layout);
+  return [...Map.groupBy(alone, ({ host }) => host)].map(([host, groups]) => {
+    const shards = groups.reduce((sum, group) => sum + group.shards, 0);
+    const isDown = !layout.trackers.every(isRunning);
+    const next = isDown
+      ? bringBack
+      : hosts > 1
+        ? "baton cluster shards  shows whether second copies are on their way"
+        : add;
+    return { host, stops: "remaps", has: `the only copy of ${count(shards, "shard")}`, next: [next] };
+  });
+}

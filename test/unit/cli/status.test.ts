@@ -1,0 +1,56 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { socketDirectory } from "../rpc/fake-remaps.ts";
+import { baton } from "./baton.ts";
+import { serveCluster } from "./fake-cluster.ts";
+
+describe("baton status", () => {
+  it("judges what a coordinator of 0.2.0 lists, and says what it can't know", async () => {
+    using directory = socketDirectory();
+    const env = { BATON_ENDPOINT: directory.endpoint("c.sock") };
+    await using _cluster = await serveCluster(env.BATON_ENDPOINT);
+    const { out } = await baton(["status", "--json"], env);
+    expect(JSON.parse(out)).toMatchObject({
+      singleFailuresComplete: false,
+      findings: expect.arrayContaining([expect.objectContaining({ id: "old-coordinator" })]),
+      parts: expect.arrayContaining([{ part: "agents", running: 1, total: 1, versions: { "1": ["vm-a"] } }]),
+    });
+  });
+
+  it("exits with 4 if no coordinator answers, and prints JSON all the same", async () => {
+    using directory = socketDirectory();
+    const { code, out } = await baton(["status", "--json"], { BATON_ENDPOINT: directory.endpoint("c.sock") });
+    expect([code, JSON.parse(out)]).toMatchObject([4, { health: "unknown", findings: [{ id: "no-answer" }] }]);
+  });
+});
+
+it("an empty listing says that nodes are held back, and keeps its JSON", async () => {
+  using directory = socketDirectory();
+  const env = { BATON_ENDPOINT: directory.endpoint("c.sock") };
+  await using _cluster = await serveCluster(env.BATON_ENDPOINT, { floating: [], instance: { heldBack: "why" } });
+  expect((await baton(["addresses", "--floating"], env)).out).toMatch(/^vm-a is held back.*\nnext: /);
+  const json = await baton(["addresses", "--floating", "--json"], env);
+  expect(json).toEqual({ code: 0, out: "[]\n", err: expect.stringContaining("vm-a is held back") });
+});
+
+describe("a command that knows no coordinator", () => {
+  let directory: string;
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), "baton-host-"));
+  });
+  afterEach(() => rmSync(directory, { recursive: true }));
+
+  it.each([
+    ["status", "none", "", /in no cluster.*baton init/],
+    ["addresses", "agent", "identity: a.json\ncoordinators: [c1:7400]", /^(?!.*lab).*baton users add/s],
+    ["status", "gateway", "coordinators: [c1:7400, c2:7400]", /BATON_ENDPOINT=c1:7400,c2:7400/],
+    ["addresses", "agent", "floating: []", /no cluster: {2}baton floating/],
+    ["addresses", "coordinator", "identity: c.json", /as root/],
+  ])("%s on a host with the service %s says how to get one", async (command, service, settings, advice) => {
+    writeFileSync(join(directory, `${service}.yaml`), settings);
+    const result = await baton([command], { BATON_DIRECTORY: directory });
+    expect(result).toMatchObject({ code: 2, err: expect.stringMatching(advice) });
+  });
+});
