@@ -41,6 +41,7 @@ export interface ControlStatus {
   readonly natsServers: readonly NatsServerStatus[];
   readonly streams: readonly StreamCopies[];
   readonly authorityExpiresAtMs: number;
+  readonly lastAdoption?: { readonly atMs: number; readonly addresses: number } | undefined;
 }
 
 /** The role of a member of the gossip. Undefined: it is neither coordinator nor tracker. */

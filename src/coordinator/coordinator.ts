@@ -47,6 +47,7 @@ import {
 } from "./nodes/arrivals.ts";
 import { WaitingNodes } from "./nodes/waiting-nodes.ts";
 import { Mirror } from "./store/mirror.ts";
+import type { History } from "./store/stored.ts";
 
 export interface CoordinatorOptions
   extends Omit<LeaderOptions, "mirror" | "bucket" | "events" | "onNodeTerm">,
@@ -88,6 +89,7 @@ export class Coordinator {
     clock: () => this.#options.clock,
   });
   #election: Election | undefined;
+  #mirror: Mirror | undefined;
   #leader: Leader | undefined;
   /**
    * The highest term of a state that a node holds. The next term that this coordinator claims must be higher (SPEC F8).
@@ -108,6 +110,11 @@ export class Coordinator {
 
   get leader(): Leader | undefined {
     return this.#leader;
+  }
+
+  /** When a leader last adopted records from the nodes; undefined if none is known to have. */
+  get lastAdoption(): History["adopted"] {
+    return this.#mirror?.stored.lastAdoption;
   }
 
   /** This coordinator leads, or knows the leader. */
@@ -142,6 +149,7 @@ export class Coordinator {
     const mirror = new Mirror(this.#options.clock);
     const election = new Election({ ...this.#options, bucket, mirror, highestNodeTerm: () => this.#highestNodeTerm });
     this.#election = election;
+    this.#mirror = mirror;
     const watching = bucket
       .watchAll(
         (change) => mirror.apply(change),

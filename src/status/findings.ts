@@ -50,6 +50,7 @@ const checks: readonly Check[] = [
   ["remaps-waiting", "warning", remapsWaiting],
   ["certificates-expire", "warning", certificatesExpire],
   ["authority-expires", "warning", authorityExpires],
+  ["store-adopted", "note", storeAdopted],
   ["no-nodes", "note", noNodes],
   ["nats-too-old-to-grow", "note", (facts, layout) => (hasCopies(facts) ? undefined : natsTooOld(facts, layout))],
   ["people-expire", "note", peopleExpire],
@@ -307,6 +308,16 @@ function certificatesExpire(facts: Facts): Observation | undefined {
 function peopleExpire(facts: Facts): Observation | undefined {
   const found = expiring(facts, false, personExpiryMs);
   return found && { text: found.text, next: `baton users add ${found.first.name} --role ${found.first.role}` };
+}
+
+function storeAdopted({ control: { lastAdoption }, nowMs }: Facts): Observation | undefined {
+  if (lastAdoption === undefined || nowMs - lastAdoption.atMs >= dayMs) return undefined;
+  const addresses = count(lastAdoption.addresses, "public address", "public addresses");
+  const time = new Date(lastAdoption.atMs).toISOString().slice(11, 16);
+  return {
+    text: `The store had lost writes. At ${time} UTC the leader took the records of ${addresses} from the nodes.`,
+    next: storeLostAdvice,
+  };
 }
 
 function authorityExpires(facts: Facts): Observation | undefined {

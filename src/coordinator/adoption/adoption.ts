@@ -59,11 +59,6 @@ export class Adoption {
     this.#stored = options.stored;
   }
 
-  /** The last time that any leader of this store has adopted records; undefined: never. */
-  get last(): History["adopted"] {
-    return this.#stored.adopted;
-  }
-
   /** Call it at intervals. Throws StoreFault. */
   async advance(): Promise<void> {
     const { cluster, reconciler, clock } = this.#options;

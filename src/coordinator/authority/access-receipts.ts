@@ -12,7 +12,7 @@ import { isNodeRole, type Subject } from "../../authority/role.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { AccessStore } from "./access-store.ts";
-import { AccessRecords } from "./records.ts";
+import { AccessRecords, type RecordOf } from "./records.ts";
 
 export interface AccessReceiptsOptions {
   readonly records: AccessRecords;
@@ -144,19 +144,31 @@ function receiptsFor(member: Subject, { key, parts, sealed }: Edition): readonly
 function missingOf(shown: AccessRecords, known: AccessRecords, nowMs: number): readonly Entry[] {
   const certificateOf = (serial: string) => known.get("certificate", serial) ?? shown.get("certificate", serial);
   const revoked = new Map(shown.all("revoked").filter(([serial]) => (certificateOf(serial)?.expiresAtMs ?? 0) > nowMs));
-  // A member may have renewed its certificate while its revocation was lost. A renewal keeps the key for NATS.
-  for (const [serial, revocation] of [...revoked]) {
-    const ended = certificateOf(serial);
-    for (const [other, { name, natsKey, atMs }] of known.valid(nowMs))
-      if (name === ended?.name && natsKey !== undefined && natsKey === ended.natsKey && atMs > revocation.atMs)
+  const [valid, adopted] = [known.valid(nowMs), shown.valid(nowMs)];
+  // A member may have renewed a certificate while its revocation was lost.
+  for (const [serial, revocation] of [...revoked])
+    for (const [other, record] of valid)
+      if (isRenewalOf(known.get("certificate", serial), record) && record.atMs > revocation.atMs)
         revoked.set(other, revocation);
-  }
+  // A restore revokes the certificates of the lost hosts, and does not know those that they got after the backup.
+  for (const [serial, revocation] of known.all("revoked"))
+    for (const [other, record] of adopted)
+      if (isRenewalOf(known.get("certificate", serial), record) && record.atMs < revocation.atMs)
+        revoked.set(other, revocation);
   return [
     ...Array.from(revoked, ([serial, record]): Entry => [`revoked.${serial}`, record]),
     ...entriesOf(shown, "used").filter(([key]) => isOfOpenToken(key, known, nowMs)),
     ...[...wholeKinds, "gossip" as const].flatMap((kind) => entriesOf(shown, kind)),
     ...entriesOf(shown, "certificate").filter(([key]) => (certificateOf(idOf(key))?.expiresAtMs ?? 0) > nowMs),
   ];
+}
+
+/** A renewal keeps the key for NATS. A host that joins under the same name has another one. */
+function isRenewalOf(
+  earlier: RecordOf<"certificate"> | undefined,
+  { name, natsKey }: RecordOf<"certificate">,
+): boolean {
+  return natsKey !== undefined && name === earlier?.name && natsKey === earlier.natsKey;
 }
 
 const ownPart = ({ role, name }: Subject): string => `${role} ${name}`;

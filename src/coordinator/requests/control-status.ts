@@ -73,6 +73,7 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
     shards: shardCopies(epochs.current, reports),
     natsServers: servers.map((one) => placed({ ...one, name: one.name || planned(one.endpoint) })),
     streams,
+    lastAdoption: coordinator.lastAdoption,
     authorityExpiresAtMs: identity === undefined ? 0 : authorityExpiry(identity.content.authority),
   };
 }

@@ -25,6 +25,7 @@ import {
   decodeInventoryEntry,
   decodeLease,
   decodeRemap,
+  type History,
   inventoryKey,
   isOwnKey,
   type Lease,
@@ -105,6 +106,11 @@ export class StoredCluster {
     if (lease !== undefined) return { term: this.#newestTerm, lease };
     const key = leaseKey(this.#newestTerm);
     throw this.#faults.get(key) ?? new StoredValueError(`${key} was removed from the store`);
+  }
+
+  /** When a leader last adopted records from the nodes; undefined: never. */
+  get lastAdoption(): History["adopted"] {
+    return this.#marks.lastAdoption;
   }
 
   /** Number of nodes that were ever seen and not removed. */

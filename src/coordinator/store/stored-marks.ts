@@ -28,6 +28,10 @@ export class StoredMarks {
     this.#discard = discard;
   }
 
+  get lastAdoption(): History["adopted"] {
+    return this.#newest?.history.adopted;
+  }
+
   /** `writer` ends with the term. */
   putWrite(address: string, writer: string, write: number | undefined): void {
     const term = BigInt(/ (\d{1,20})$/.exec(writer)?.[1] ?? 0);

@@ -10,6 +10,7 @@ export function controlStatusToProto(status: ControlStatus): GetStatusResponse {
     shards: status.shards.map((one) => ({ ...one, assigned: [...one.assigned], serving: [...one.serving] })),
     streams: status.streams.map((one) => ({ ...one, current: [...one.current], behind: [...one.behind] })),
     authorityExpiresAtMs: BigInt(status.authorityExpiresAtMs),
+    lastAdoption: status.lastAdoption && { ...status.lastAdoption, atMs: BigInt(Math.round(status.lastAdoption.atMs)) },
   };
 }
 
@@ -20,5 +21,6 @@ export function controlStatusFromProto(message: GetStatusResponse): ControlStatu
     const state = serviceStates.find((known) => known === one.state) ?? "not-ready";
     return role === undefined ? [] : [{ ...one, role, state }];
   });
-  return { ...message, services, authorityExpiresAtMs: Number(message.authorityExpiresAtMs) };
+  const lastAdoption = message.lastAdoption && { ...message.lastAdoption, atMs: Number(message.lastAdoption.atMs) };
+  return { ...message, services, lastAdoption, authorityExpiresAtMs: Number(message.authorityExpiresAtMs) };
 }

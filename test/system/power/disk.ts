@@ -1,6 +1,10 @@
 /** A directory on a disk of its own, which can lose its power: it then has only what the kernel had written to the device. */
+import { existsSync } from "node:fs";
 import { rename, rm, truncate, writeFile } from "node:fs/promises";
 import { runCommand } from "../../../services/lab/command.ts";
+
+/** Most containers have none. */
+export const hasLoopDevices: boolean = existsSync("/dev/loop-control");
 
 const diskBytes = 1024 * 1024 * 1024;
 

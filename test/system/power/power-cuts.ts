@@ -59,13 +59,13 @@ export class PowerCuts implements AsyncDisposable {
   }
 
   /** Moves the address to the other instance, cuts the power at this moment, and checks all until the remap has ended. */
-  async cutAt(moment: Moment, ...options: readonly string[]): Promise<void> {
+  async cutAt(moment: Moment): Promise<void> {
     const [source, target] = [this.#holder, this.#holder === "vm-a" ? "vm-b" : "vm-a"];
     const [old, fresh] = [`old${++this.#cuts}`, `new${this.#cuts}`];
     await this.#open(old);
     for (const disk of this.#disks) await disk.sync();
     const adoptions = this.#logged(/adopting what the nodes prove/).length;
-    const id = await this.#remapUntil(moment, ["--to", target, ...options], old);
+    const id = await this.#remapUntil(moment, target, old);
     await this.#cut();
     await this.#open(fresh);
     await using generations = this.#watchGenerations();
@@ -130,7 +130,7 @@ export class PowerCuts implements AsyncDisposable {
   }
 
   /** Returns the remap's id. */
-  async #remapUntil(moment: Moment, options: readonly string[], group: string): Promise<string> {
+  async #remapUntil(moment: Moment, target: string, group: string): Promise<string> {
     const { lab } = this.fixture;
     const before = this.#logged(/remap advanced/).map(({ remap }) => remap);
     const stop = new AbortController();
@@ -146,7 +146,7 @@ export class PowerCuts implements AsyncDisposable {
     try {
       // The abort must come before the flip, so the remap waits for a tracker that does not answer.
       if (moment === "aborting") await this.#kill(this.#services("tracker"));
-      ask("remap", publicAddress, "--yes", "--linger", "200ms", ...options);
+      ask("remap", publicAddress, "--yes", "--linger", "200ms", "--to", target);
       if (moment === "aborting") ask("remaps", "abort", await reached("preparing"), "--yes");
       if (moment === "finalizing" || moment === "completed") {
         await reached("draining");

@@ -112,6 +112,18 @@ describe("a coordinator with a restored backup", () => {
     expect(await restored.serve(agent, await receiptsOf(agent))).toEqual(["B1", "B2"]);
   });
 
+  it("revokes what the lost host has renewed since, and never the certificate that the restore has made", async () => {
+    const host = (ageDays: number) => certificate("coordinator", "c1", ageDays);
+    const later = {
+      "certificate.H2": host(3),
+      "revoked.H2": { atMs: nowMs - 2 * dayMs, by: "restore" },
+      "certificate.H3": host(2),
+    };
+    const made = { "certificate.H1": host(5), "revoked.H1": { atMs: nowMs, by: "restore" }, "certificate.H4": host(0) };
+    const restored = new Coordinator({ ...backup, ...made });
+    expect(await restored.serve(gateway, await receiptsOf(gateway, later))).toEqual(["H1", "H2", "H3"]);
+  });
+
   it("leaves a member its receipts and its trust while the store is unreachable", async () => {
     const [restored, file] = [new Coordinator(backup), await receiptsOf(agent)];
     restored.isStoreUp = false;

@@ -176,7 +176,7 @@ describe("a power cut", () => {
     expect(site.coordinators.at(-1)?.audits).toMatchObject([{ action: "adopted", entry }]);
     expect((await site.ask((leader) => leader.getRemap(id))).remarks?.join()).toContain("the nodes handed them back");
     await site.recover(site.store.revision);
-    expect(site.leaders[0]?.coordinator.leader?.adoption.last).toMatchObject({ addresses: 1 });
+    expect(site.leaders[0]?.coordinator.lastAdoption).toMatchObject({ addresses: 1 });
     expect(site.coordinators.flatMap(({ errors }) => errors)).toEqual([]);
   });
 

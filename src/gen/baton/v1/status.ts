@@ -39,6 +39,15 @@ export interface GetStatusResponse {
   streams: StreamCopies[];
   /** When the authority's certificate expires, in milliseconds since the Unix epoch; 0 in a cluster without certificates. */
   authorityExpiresAtMs: bigint;
+  /** The last time that the store had lost writes, and a leader took them from the nodes. Absent: never. */
+  lastAdoption?: Adoption | undefined;
+}
+
+export interface Adoption {
+  /** Milliseconds since the Unix epoch. */
+  atMs: bigint;
+  /** Number of public addresses whose records were adopted. */
+  addresses: number;
 }
 
 /** A coordinator or a tracker. */
@@ -138,6 +147,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     natsServers: [],
     streams: [],
     authorityExpiresAtMs: 0n,
+    lastAdoption: undefined,
   };
 }
 
@@ -169,6 +179,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
         throw new globalThis.Error("value provided for field message.authorityExpiresAtMs of type int64 too large");
       }
       writer.uint32(64).int64(message.authorityExpiresAtMs);
+    }
+    if (message.lastAdoption !== undefined) {
+      Adoption.encode(message.lastAdoption, writer.uint32(322).fork()).join();
     }
     return writer;
   },
@@ -250,6 +263,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             message.authorityExpiresAtMs = reader.int64() as bigint;
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.lastAdoption = Adoption.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -277,6 +298,79 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     message.authorityExpiresAtMs = (object.authorityExpiresAtMs !== undefined && object.authorityExpiresAtMs !== null)
       ? BigInt(object.authorityExpiresAtMs)
       : 0n;
+    message.lastAdoption = (object.lastAdoption !== undefined && object.lastAdoption !== null)
+      ? Adoption.fromPartial(object.lastAdoption)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseAdoption(): Adoption {
+  return { atMs: 0n, addresses: 0 };
+}
+
+export const Adoption: MessageFns<Adoption> = {
+  encode(message: Adoption, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.atMs !== 0n) {
+      if (BigInt.asIntN(64, message.atMs) !== message.atMs) {
+        throw new globalThis.Error("value provided for field message.atMs of type int64 too large");
+      }
+      writer.uint32(8).int64(message.atMs);
+    }
+    if (message.addresses !== 0) {
+      writer.uint32(16).uint32(message.addresses);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Adoption {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAdoption();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.atMs = reader.int64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.addresses = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<Adoption>, I>>(base?: I): Adoption {
+    return Adoption.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Adoption>, I>>(object: I): Adoption {
+    const message = createBaseAdoption();
+    message.atMs = (object.atMs !== undefined && object.atMs !== null) ? BigInt(object.atMs) : 0n;
+    message.addresses = object.addresses ?? 0;
     return message;
   },
 };
