@@ -113,7 +113,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
       nodeService((hello, stream) => coordinator.greet(hello, stream)),
       ...coordinatorServices(calls.api(), onBug).map((service) => proxy.wrap(service)),
       coordinatorFlowService({ trackers, assignment: () => calls.assignment(), onBug }),
-      statusService(() => controlStatus({ ...sources, membership, authority }, signal), onBug),
+      statusService(() => controlStatus({ ...sources, membership, authority, control }, signal), onBug),
       ...(authority === undefined ? [] : [authorityService(authority, onBug)]),
       ...(control === undefined ? [] : [controlService(control.hosts, onBug)]),
     ],

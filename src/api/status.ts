@@ -41,6 +41,7 @@ export interface ControlStatus {
   readonly natsServers: readonly NatsServerStatus[];
   readonly streams: readonly StreamCopies[];
   readonly authorityExpiresAtMs: number;
+  readonly controlChange?: string | undefined;
   readonly lastAdoption?: { readonly atMs: number; readonly addresses: number } | undefined;
 }
 

@@ -107,10 +107,19 @@ export class ControlHosts implements ControlApi {
       const { name, address, server, isLeaving } = host;
       return { name, address, server, hasStore: storeHosts(plan).includes(host), leaving: isLeaving };
     });
-    const isRestoring = keeper !== undefined && keeper.publishedPlan === undefined;
-    const change = changeText(plan, { isRestoring, waitingFor: keeper?.waitingFor });
-    const moving = isRestoring || (wantedMove(plan) !== undefined && plan.fault === undefined);
-    return accept({ hosts, change: change ?? (await this.#copying(plan, signal)), moving, ownHostRemoved });
+    const moving = this.#isRestoring || (wantedMove(plan) !== undefined && plan.fault === undefined);
+    return accept({ hosts, change: this.change ?? (await this.#copying(plan, signal)), moving, ownHostRemoved });
+  }
+
+  /** Undefined: the hosts are as the plan wants them. */
+  get change(): string | undefined {
+    const { plans, keeper } = this.#options;
+    return plans.plan && changeText(plans.plan, { isRestoring: this.#isRestoring, waitingFor: keeper?.waitingFor });
+  }
+
+  get #isRestoring(): boolean {
+    const { plans, keeper } = this.#options;
+    return keeper !== undefined && keeper.publishedPlan !== plans.plan;
   }
 
   async #copying(plan: ControlPlan, signal: AbortSignal): Promise<string> {

@@ -37,6 +37,7 @@ const checks: readonly Check[] = [
   ["held-back", "failure", ({ nodes }) => nodes && heldBack(nodes)],
   ["no-gateway-connected", "failure", noGatewayConnected],
   ["shards-without-copy", "failure", shardsWithoutCopy],
+  ["control-hosts-change", "warning", controlHostsChange],
   ["store-empty", "warning", storeEmpty],
   ["services-down", "warning", servicesDown],
   ["coordinators-not-ready", "warning", coordinatorsNotReady],
@@ -69,6 +70,11 @@ export function findingsOf(facts: Facts, layout: Layout): readonly Finding[] {
 function noLeader({ nodes, control }: Facts): Observation | undefined {
   if (nodes !== undefined) return undefined;
   const effect = "No remap can begin or go on. The nodes keep forwarding packets.";
+  if (control.storeTrouble !== "" && control.controlChange !== undefined)
+    return {
+      text: `The store is closed or down while the control hosts change. ${effect}`,
+      next: "ask again in a minute",
+    };
   if (control.storeTrouble !== "")
     return {
       text: `${control.coordinator} can't use the store: ${control.storeTrouble}. ${effect}`,
@@ -78,6 +84,14 @@ function noLeader({ nodes, control }: Facts): Observation | undefined {
   return {
     text: `${cause} ${effect}`,
     next: "ask again in ten seconds; then read /readyz and the log of each coordinator",
+  };
+}
+
+function controlHostsChange({ control: { controlChange } }: Facts): Observation | undefined {
+  if (controlChange === undefined) return undefined;
+  return {
+    text: `The control hosts change: ${controlChange}.`,
+    next: "if this lasts, run  baton status  on each control host, which knows what its own step waits for",
   };
 }
 

@@ -13,6 +13,7 @@ import { parseAuthorities } from "../../authority/trusted-authorities.ts";
 import type { NatsBus } from "../../bus/nats.ts";
 import { surveyServers, surveyStreams } from "../../bus/nats-survey.ts";
 import type { ClusterMember, Membership } from "../../cluster/membership.ts";
+import type { ControlHosts } from "../../control/control-hosts.ts";
 import type { ControlHost } from "../../control/plan.ts";
 import type { Assignment } from "../../placement/assignment.ts";
 import type { EpochHistory } from "../../placement/epoch-log.ts";
@@ -37,6 +38,7 @@ export interface StatusSources {
   /** Reasons why this coordinator is not ready. */
   readonly ready: () => readonly string[];
   readonly authority: Pick<ClusterAuthority, "plans"> | undefined;
+  readonly control: { readonly hosts: Pick<ControlHosts, "change"> } | undefined;
   readonly clock: Clock;
 }
 
@@ -73,6 +75,7 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
     shards: shardCopies(epochs.current, reports),
     natsServers: servers.map((one) => placed({ ...one, name: one.name || planned(one.endpoint) })),
     streams,
+    controlChange: sources.control?.hosts.change,
     lastAdoption: coordinator.lastAdoption,
     authorityExpiresAtMs: identity === undefined ? 0 : authorityExpiry(identity.content.authority),
   };

@@ -165,6 +165,7 @@ describe("the health", () => {
     ["healthy", { nodes: { openRemaps: [{ id: "r1", phase: "draining", waitingFor }] } }],
     ["degraded certificates-expire", { certificates: [certificate("agent", "vm-a", 3)] }],
     ["healthy", { certificates: [certificate("agent", "vm-a", 29), certificate("agent", "vm-a", 3)] }],
+    ["degraded control-hosts-change", { control: { controlChange: "the others remove c2" } }],
     ["healthy store-adopted", { control: { lastAdoption: { atMs: -60_000, addresses: 2 } } }],
     ["healthy", { control: { lastAdoption: { atMs: -dayMs, addresses: 2 } } }],
     ["healthy people-expire", { certificates: [certificate("view", "ann", 3)] }],

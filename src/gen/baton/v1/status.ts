@@ -39,6 +39,10 @@ export interface GetStatusResponse {
   streams: StreamCopies[];
   /** When the authority's certificate expires, in milliseconds since the Unix epoch; 0 in a cluster without certificates. */
   authorityExpiresAtMs: bigint;
+  /** What a change of the control hosts does or waits for. Absent: none is under way. */
+  controlChange?:
+    | string
+    | undefined;
   /** The last time that the store had lost writes, and a leader took them from the nodes. Absent: never. */
   lastAdoption?: Adoption | undefined;
 }
@@ -147,6 +151,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     natsServers: [],
     streams: [],
     authorityExpiresAtMs: 0n,
+    controlChange: undefined,
     lastAdoption: undefined,
   };
 }
@@ -179,6 +184,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
         throw new globalThis.Error("value provided for field message.authorityExpiresAtMs of type int64 too large");
       }
       writer.uint32(64).int64(message.authorityExpiresAtMs);
+    }
+    if (message.controlChange !== undefined) {
+      writer.uint32(74).string(message.controlChange);
     }
     if (message.lastAdoption !== undefined) {
       Adoption.encode(message.lastAdoption, writer.uint32(322).fork()).join();
@@ -263,6 +271,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             message.authorityExpiresAtMs = reader.int64() as bigint;
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.controlChange = reader.string();
+            continue;
+          }
           case 40: {
             if (tag !== 322) {
               break;
@@ -298,6 +314,7 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     message.authorityExpiresAtMs = (object.authorityExpiresAtMs !== undefined && object.authorityExpiresAtMs !== null)
       ? BigInt(object.authorityExpiresAtMs)
       : 0n;
+    message.controlChange = object.controlChange ?? undefined;
     message.lastAdoption = (object.lastAdoption !== undefined && object.lastAdoption !== null)
       ? Adoption.fromPartial(object.lastAdoption)
       : undefined;
