@@ -131,7 +131,13 @@ describe("the authority of a cluster that version 0.2.0 has created", { timeout:
     expect((await stale.baton("users")).stderr).toContain("has missed a rotation of the authority");
     caller.stdin.end();
     await once(caller, "exit");
-    expect(await failures).toBe("");
+    expect(
+      await failures,
+      [...cluster.logs().values()]
+        .join("")
+        .match(/.*"level":"error".*/g)
+        ?.join("\n"),
+    ).toBe("");
     expect(cluster.log("gw1", "gateway").slice(gatewayLog)).not.toContain("lost the connection");
     expect(JSON.parse(await summary).calls).toBeGreaterThan(100);
     await cluster.expectAlive("first", "vm-a");

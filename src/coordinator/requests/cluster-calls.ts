@@ -156,11 +156,20 @@ export class ClusterCalls {
     return [...byName.values()];
   }
 
-  /** Number of messages in the stream, by shard. */
+  /** Number of messages in the stream, by shard. Asks twice: nats-server can drop a request while it reloads. */
   async #storedMessages(signal: AbortSignal): Promise<ReadonlyMap<number, number>> {
     const connection = await this.#options.bus.connection(signal);
-    const manager = await connection.jetstreamManager({ timeout: askDeadlineMs });
-    const { state } = await manager.streams.info(flowStreamName, { subjects_filter: flowSubjects });
+    const manager = await connection.jetstreamManager({ timeout: askDeadlineMs, checkAPI: false });
+    const ask = () => manager.streams.info(flowStreamName, { subjects_filter: flowSubjects });
+    const { state } = await ask()
+      .catch(ask)
+      .catch((error: unknown) => {
+        const cause = error instanceof Error ? error.message : String(error);
+        throw new Refusal({
+          code: "STORE_UNAVAILABLE",
+          message: `NATS did not describe ${flowStreamName} (${cause}): try again`,
+        });
+      });
     return new Map(Object.entries(state.subjects ?? {}).map(([subject, count]) => [shardOfSubject(subject), count]));
   }
 }
