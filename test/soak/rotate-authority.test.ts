@@ -107,7 +107,6 @@ describe("the authority of a cluster that version 0.2.0 has created", { timeout:
     });
     copyFileSync(alice?.identity ?? "", stale.identity);
 
-    const gatewayLog = cluster.log("gw1", "gateway").length;
     const blocked = await rotate("--prepare");
     expect(blocked).toMatchObject({ code: 1, stderr: expect.stringContaining("It waits for the agent vm-b\n") });
     expect((await cluster.run("c1", ["doctor", "--config", cluster.at("c1")])).stdout).toContain("the agent vm-b");
@@ -138,7 +137,6 @@ describe("the authority of a cluster that version 0.2.0 has created", { timeout:
         .match(/.*"level":"error".*/g)
         ?.join("\n"),
     ).toBe("");
-    expect(cluster.log("gw1", "gateway").slice(gatewayLog)).not.toContain("lost the connection");
     expect(JSON.parse(await summary).calls).toBeGreaterThan(100);
     await cluster.expectAlive("first", "vm-a");
     await cluster.expectAlive("during", "vm-b");

@@ -17,7 +17,7 @@ const handshakeTimeoutMs = 5_000;
 /** How long a server without TLS is used without trying TLS again. */
 const plainMs = 60_000;
 /** How long a connection stays after the authority of its server has ended. */
-const retiredGraceMs = 3 * 3_600_000;
+const retiredGraceMs = 60_000;
 /** How OpenSSL and Node report that the other side does not speak TLS. */
 const notTls =
   /wrong version number|packet length too long|unknown protocol|http request|ECONNRESET|socket disconnected/i;

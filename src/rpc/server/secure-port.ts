@@ -21,7 +21,7 @@ export interface ConnectionEnds {
 interface Certified {
   readonly socket: TLSSocket;
   readonly serial: string;
-  expiresAtMs: number;
+  readonly expiresAtMs: number;
 }
 
 const tlsFirstByte = 0x16;
@@ -29,11 +29,8 @@ const tlsFirstByte = 0x16;
 const handshakeTimeoutMs = 10_000;
 /** Interval at which connections with an expired certificate are ended. */
 const sweepMs = 10_000;
-/**
- * Calls may go on for this long after the authority of their connection has ended, and at most twice as long. So the nodes
- * don't all reconnect at once.
- */
-const retiredGraceMs = 3_600_000;
+/** How long calls may go on after the authority of their connection has ended. grpc-js ends them at its next ping. */
+const retiredGraceMs = 30_000;
 
 export class SecurePort implements AsyncDisposable {
   readonly #identity: Identity;
@@ -73,9 +70,7 @@ export class SecurePort implements AsyncDisposable {
       ({ oldest } = generationsIn(identity.content.authority));
       if (oldest === before) return;
       // An authority has ended. For their next call, clients connect again with their present certificates.
-      injector.drain(2 * retiredGraceMs);
-      for (const open of this.#certified)
-        open.expiresAtMs = Math.min(open.expiresAtMs, Date.now() + retiredGraceMs * (1 + Math.random()));
+      injector.drain(retiredGraceMs);
       injector = newInjector();
     });
     this.#resources.use(change);
