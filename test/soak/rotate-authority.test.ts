@@ -168,7 +168,8 @@ describe("the authority of a cluster that version 0.2.0 has created", { timeout:
     await cluster.powerOff("c2");
     const status = () => cluster.eventually<Progress>("c1", ["nodes", "rotate-authority", "--status"]);
     await cluster.eventually("c1", ["addresses"]);
-    await rotate("--force");
+    // It takes 40 s for each step, which is longer than a typed command may.
+    cluster.start("c1", { toStart: ["baton nodes rotate-authority --force"] });
     await expect.poll(status, patiently).toMatchObject({ generation: 3, phase: "ended" });
     const { stdout } = await cluster.run("c1", ["nodes"]);
     expect(stdout.split("\n").filter((line) => line.includes("revoked"))).toEqual([expect.stringMatching(/^c2 /)]);
