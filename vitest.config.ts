@@ -84,6 +84,7 @@ const unmeasured = [
   "remap-lost",
   "remap-ports",
   "remap-steer",
+  "saved-rules",
   "secure-cluster",
   "standard-clients",
   "shard-loss",

@@ -76,10 +76,10 @@ export function errorsFromPublic(family: AddressFamily, counter: string): readon
   const { outer, quoted, exchangeChecksums } = formats[family];
   const translate = `${daddr} set ${daddr} map @${named("to_private")}`;
   return [
-    `${exchangeChecksums}${outer.destination} set ${quoted.source}`,
+    `${exchangeChecksums}${copyAddress(quoted.source, outer.destination)}`,
     translate,
-    `${exchangeChecksums}${outer.destination} set ${quoted.source}`,
-    `${translate} ${quoted.source} set ${outer.destination} notrack ${counter} accept`,
+    `${exchangeChecksums}${copyAddress(quoted.source, outer.destination)}`,
+    `${translate} ${copyAddress(outer.destination, quoted.source)} notrack ${counter} accept`,
   ];
 }
 
@@ -87,10 +87,10 @@ export function errorsFromPublic(family: AddressFamily, counter: string): readon
 export function errorToPort({ address, protocol, number, private: own }: PortTranslation, counter: string): string {
   const { daddr } = wordsOf(address);
   const { outer, quoted, exchangeChecksums } = formats[familyOf(address)];
-  const translate = `${exchangeChecksums}${outer.destination} set ${quoted.source} ${daddr} set ${own}`;
+  const translate = `${exchangeChecksums}${copyAddress(quoted.source, outer.destination)} ${daddr} set ${own}`;
   return [
     `${daddr} ${address} ${quoted.hasPlainHeader} ${quoted.protocol} ${protocolNumbers[protocol]} ${quoted.sourcePort} ${number}`,
-    `${translate} ${translate} ${quoted.source} set ${outer.destination} notrack ${counter} accept`,
+    `${translate} ${translate} ${copyAddress(outer.destination, quoted.source)} notrack ${counter} accept`,
   ].join(" ");
 }
 
@@ -115,11 +115,11 @@ export function errorsToPublic(family: AddressFamily, inside: string | undefined
   const setSource =
     inside === undefined ? [] : [`${saddr} ${inside} ${saddr} set ${daddr} map @${named("to_public")} ${counter}`];
   return [
-    `${outer.destination} set ${quoted.destination}`,
+    copyAddress(quoted.destination, outer.destination),
     ...setSource,
-    `${exchangeChecksums}${outer.destination} set ${quoted.destination}`,
+    `${exchangeChecksums}${copyAddress(quoted.destination, outer.destination)}`,
     `${daddr} set ${daddr} map @${named("to_public")}`,
-    `${quoted.destination} set ${outer.destination} ${exchangeChecksums}${outer.destination} set ${quoted.source}`,
+    `${copyAddress(outer.destination, quoted.destination)} ${exchangeChecksums}${copyAddress(quoted.source, outer.destination)}`,
   ];
 }
 
@@ -151,9 +151,9 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
   const rules = [
     [
       scope.setMark(0),
-      `${quoted.source} set ${outer.source}`,
-      `${outer.destinationStart} set ${icmpStart}`,
-      `${outer.source} set ${quoted.destination}`,
+      copyAddress(outer.source, quoted.source),
+      copyAddress(icmpStart, outer.destinationStart),
+      copyAddress(quoted.destination, outer.source),
       `${icmpStart} set ${quoted.ports}`,
     ].join(" "),
     // The last match decides, so the order is the reverse of the order for packets (holder-rules.ts).
@@ -166,8 +166,8 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
     ...mark("udp", "udp_learnt", ofOwner),
     ...mark("udp", "udp", ofOwner),
     [
-      `${icmpStart} set ${outer.destinationStart}`,
-      `${outer.source} set ${quoted.source}`,
+      copyAddress(outer.destinationStart, icmpStart),
+      copyAddress(quoted.source, outer.source),
       `${outer.destination} set ${own}`,
       `${quoted.source} set ${own}`,
     ].join(" "),
@@ -202,8 +202,8 @@ export function errorsToClients(scope: RuleScope): string[] {
         `${isError} ${quoted.destination} ${owner} ${daddr} != ${scope.fabric}`,
         `${exchangeChecksums}${outer.destination} set ${owner}`,
         `${daddr} set ${link.localPrivate}`,
-        `${quoted.destination} set ${outer.destination}`,
-        `${exchangeChecksums}${outer.destination} set ${quoted.source}`,
+        copyAddress(outer.destination, quoted.destination),
+        `${exchangeChecksums}${copyAddress(quoted.source, outer.destination)}`,
       ].join(" ");
     });
 }
@@ -222,6 +222,20 @@ export function smallerPaths(scope: RuleScope): string[] {
     const mark = scope.setMark(packetMark(scope.host.marks, "egress", egress.link));
     return [`${tooBig} iifname != "lo" ${mark}`, `${tooBig} iifname "lo" ${scope.setMark(0)}`];
   });
+}
+
+/**
+ * Copies a field to or from an address of the outer header: the first byte, and then the rest. nft would list a whole address by
+ * its name, and then refuse to load that listing, because the types of the two fields differ. It takes halves for ports.
+ */
+function copyAddress(from: string, to: string): string {
+  const parts = (field: string): readonly string[] => {
+    const [base, offset, bits] = field.split(",");
+    return [`${base},${offset},8`, `${base},${Number(offset) + 8},${Number(bits) - 8}`];
+  };
+  return parts(to)
+    .map((part, index) => `${part} set ${parts(from)[index]}`)
+    .join(" ");
 }
 
 /** An address as the number that raw expressions are compared with. */

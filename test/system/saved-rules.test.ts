@@ -1,0 +1,18 @@
+/** Administrators save a firewall from `nft list ruleset`. One rule that nft can't read again keeps the whole file from loading. */
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { expect, it } from "vitest";
+import { repositoryRoot } from "../check/files.ts";
+import { Namespace } from "./kernel/namespace.ts";
+
+const golden = join(repositoryRoot, "test/unit/dataplane/golden");
+/** The rules for tunnels of floating addresses need their devices. */
+const rulesets = readdirSync(golden).filter((name) => name.endsWith(".nft") && !/tunnels|guard/.test(name));
+
+it.each(rulesets)("nft loads its own listing of %s", (name) => {
+  using namespace = new Namespace("saved");
+  namespace.ip("link add eth0 type veth peer name eth1");
+  const script =
+    'nft -f "$0" && saved=$(nft list ruleset) && nft flush ruleset && echo "$saved" | nft -f - && nft list tables';
+  expect(namespace.exec("sh", "-c", script, join(golden, name))).toContain("baton");
+});
