@@ -1,5 +1,8 @@
 /** The npm package runs a cluster, and programs that use its types control and follow that cluster. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { repositoryRoot } from "../check/files.ts";
 import { PackedPackage } from "../support/packed-package.ts";
 
 const name = "baton-t-package";
@@ -39,8 +42,18 @@ describe("the npm package", () => {
         "proto/baton/v1/remap.proto",
         "schemas/remap.schema.json",
         "packaging/systemd/agent-gate.nft",
+        "packaging/monitoring/alerts.yaml",
+        "bin/get-nats-server",
+        "bin/start-nats-server",
       ]),
     );
+  });
+
+  it("contains every file that its README links to", () => {
+    const readme = readFileSync(join(repositoryRoot, "README.md"), "utf8");
+    const linked = [...readme.matchAll(/\]\((?!https?:)([^)#]+)/g)].map(([, path]) => path);
+    expect(linked).toContain("SPEC.md");
+    expect(installed.files).toEqual(expect.arrayContaining(linked));
   });
 
   it("moves an address for a program that uses baton/client, and reports that to one with baton/events", {
