@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { Registry } from "prom-client";
 import type { Agent } from "../../src/agent/agent.ts";
 import { removeSshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
-import { type AgentConfig, agentConfigSchema } from "../../src/agent/config.ts";
+import { type AgentConfig, agentConfigSchema, agentStateFile } from "../../src/agent/config.ts";
 import { removeFloating } from "../../src/agent/floating/removal.ts";
 import { flowEventMetrics } from "../../src/agent/flows/flow-events.ts";
 import { hostedPlaces, hostedPorts, planHosting } from "../../src/agent/hosting/config.ts";
@@ -80,13 +80,14 @@ async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): P
   removeSshTunnels(join(config.stateDirectory, "ssh"));
   removeFloating(config, (message) => log.error(message));
   kernel.cleanup();
-  const files = [stateFile(config), receiptFileIn(config.stateDirectory), sysctlFile(config), wireguardFile(config)];
+  const files = [
+    agentStateFile(config),
+    receiptFileIn(config.stateDirectory),
+    sysctlFile(config),
+    wireguardFile(config),
+  ];
   for (const file of files) await rm(file, { force: true });
   log.info("removed everything that baton had added to the kernel");
-}
-
-function stateFile(config: AgentConfig): string {
-  return join(config.stateDirectory, "state");
 }
 
 function sysctlFile(config: AgentConfig): string {
@@ -133,9 +134,12 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
   const floating = resources.use(ClusterFloating.open(config, log));
   warnOfMarkConflict(config, log);
   const fail = (error: Error): void => failed.abort(error);
-  const parts = assemble({ config, kernel, log, stateFile: stateFile(config), hosting, floating, fail }, resources);
+  const parts = assemble(
+    { config, kernel, log, stateFile: agentStateFile(config), hosting, floating, fail },
+    resources,
+  );
   await subscribe(parts, fail, resources);
-  await resume(parts.agent, kernel, stateFile(config), log);
+  await resume(parts.agent, kernel, agentStateFile(config), log);
   // Fail only now: if the gossip port is taken or the identity can't be used, followed connections must still be forwarded (SPEC H14).
   if (fault !== undefined) throw fault;
   const client = parts.connect();

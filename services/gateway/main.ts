@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { setImmediate, setInterval } from "node:timers/promises";
 import { logGroups } from "../../src/dataplane/nft/names.ts";
 import { proofSnapBytes } from "../../src/dataplane/packets/proof.ts";
-import { type GatewayConfig, gatewayConfigSchema } from "../../src/gateway/config.ts";
+import { type GatewayConfig, gatewayConfigSchema, gatewayStateFile } from "../../src/gateway/config.ts";
 import { Forwarding } from "../../src/gateway/forwarding.ts";
 import { ForwardingCheck } from "../../src/gateway/forwarding-check.ts";
 import { Gateway } from "../../src/gateway/gateway.ts";
@@ -108,7 +108,7 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
     removals,
     log,
   });
-  const passage = new ForwardingCheck({ table, nftables, devices, log });
+  const passage = new ForwardingCheck({ table, nftables, devices, fabric: () => gateway.fabric, log });
   const disk = stateDisk(config);
   await using kept = new KeptState<DesiredStateOf<"gateway">>({
     write: (desired) => disk.write(desired),
@@ -283,7 +283,7 @@ async function cleanUp(config: GatewayConfig, log: Logger): Promise<number> {
 }
 
 function stateDisk(config: GatewayConfig): GatewayStateDisk {
-  return new GatewayStateDisk(join(config.stateDirectory, "gateway.state"));
+  return new GatewayStateDisk(gatewayStateFile(config));
 }
 
 function sysctlFile(config: GatewayConfig): string {

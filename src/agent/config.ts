@@ -1,4 +1,5 @@
 /** Configuration of an agent. */
+import { join } from "node:path";
 import { z } from "zod";
 import { defaultBufferedMax } from "../bus/flow-publisher.ts";
 import { defaultFlushLimits } from "../flow/flush-window.ts";
@@ -100,3 +101,8 @@ export const agentConfigSchema = settings
   );
 
 export type AgentConfig = z.infer<typeof agentConfigSchema>;
+
+/** Has the last state from a coordinator. */
+export function agentStateFile({ stateDirectory }: { readonly stateDirectory: string }): string {
+  return join(stateDirectory, "state");
+}

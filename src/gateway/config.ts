@@ -1,4 +1,5 @@
 /** Configuration of a gateway. */
+import { join } from "node:path";
 import { z } from "zod";
 import { endpointField, identityField, listenField, nameField, prefixField } from "../rpc/config-fields.ts";
 import { logLevels } from "../runtime/log.ts";
@@ -37,3 +38,8 @@ export const gatewayConfigSchema = z
   });
 
 export type GatewayConfig = z.infer<typeof gatewayConfigSchema>;
+
+/** Has the last state from a coordinator. */
+export function gatewayStateFile({ stateDirectory }: { readonly stateDirectory: string }): string {
+  return join(stateDirectory, "gateway.state");
+}

@@ -3,6 +3,7 @@
 import { HeldPackets } from "../dataplane/diagnosis/held-packets.ts";
 import { firewallText } from "../dataplane/diagnosis/host-conflicts.ts";
 import type { GatewayDevices } from "../dataplane/gateway/gateway-ruleset.ts";
+import type { Prefix } from "../flow/address.ts";
 import type { Nftables } from "../kernel/nftables/nftables.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { KernelTable } from "./kernel-table.ts";
@@ -11,6 +12,7 @@ export interface ForwardingCheckParts {
   readonly table: Pick<KernelTable, "counters">;
   readonly nftables: Pick<Nftables, "list">;
   readonly devices: GatewayDevices;
+  fabric(): readonly Prefix[];
   readonly log: Logger;
 }
 
@@ -47,6 +49,7 @@ export class ForwardingCheck {
     return firewallText("packets from clients", listing.ok ? listing.objects : [], {
       kind: "between",
       devices: between,
+      fabric: this.#parts.fabric(),
     });
   }
 }

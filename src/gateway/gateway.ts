@@ -143,6 +143,11 @@ export class Gateway {
     return this.#state && translatedFamilies(this.#state.publicPrefixes);
   }
 
+  /** Empty if this run knows no state. */
+  get fabric(): GatewayState["fabric"] {
+    return this.#state?.fabric ?? [];
+  }
+
   /** The fence from which a coordinator must continue. */
   get standing(): Fence | undefined {
     const { fence } = this.#parts.table;

@@ -31,7 +31,7 @@ beforeAll(async () => {
 }, timeout);
 
 const perform = (steps: readonly Step[]) =>
-  performOnHosts({ root: join(cache, "root"), share }, on("coordinator1", ...steps), "baton-t-nats");
+  performOnHosts({ root: join(cache, "root"), share }, on("coordinator1", ...steps), { name: "baton-t-nats" });
 const runs = (program: RegExp) => retry("readlink /proc/$(cat /run/baton-nats/nats.pid)/exe", program);
 const ownServer = runs(/^\/usr\/lib\/baton\/nats\/bin\/nats-server$/);
 const serviceStarts = run("rm -f /usr/sbin/policy-rc.d");

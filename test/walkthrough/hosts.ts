@@ -7,7 +7,7 @@ import { onTestFinished } from "vitest";
 import { createLabDirectory, labDirectory } from "../../services/lab/directory.ts";
 import { removeLab } from "../../services/lab/lab.ts";
 import { buildNetwork } from "../../services/lab/network.ts";
-import { defaultOptions } from "../../services/lab/options.ts";
+import { defaultOptions, type LabOptions } from "../../services/lab/options.ts";
 import { type Host, planLab } from "../../services/lab/plan.ts";
 import { retry, run, type Step } from "./step.ts";
 import { Terminal } from "./terminal.ts";
@@ -21,11 +21,16 @@ interface Files {
   readonly share: string;
 }
 
-export async function performOnHosts(files: Files, steps: readonly Step[], name = "baton-t-hosts"): Promise<void> {
+export async function performOnHosts(
+  files: Files,
+  steps: readonly Step[],
+  options: Partial<LabOptions> = {},
+): Promise<void> {
+  const { name = "baton-t-hosts" } = options;
   const remove = async () => void (await removeLab(name, AbortSignal.timeout(removeTimeoutMs)));
   await remove();
   onTestFinished(remove);
-  const plan = planLab({ ...defaultOptions, name, coordinators: 3 });
+  const plan = planLab({ ...defaultOptions, coordinators: 3, ...options, name });
   createLabDirectory(labDirectory(name), plan.options);
   await buildNetwork(plan, labDirectory(name));
 

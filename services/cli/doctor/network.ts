@@ -68,12 +68,15 @@ export async function checkNetwork(directory: string): Promise<HostChecks> {
   }
   const marks = markLayout(services.agent?.markMask ?? defaultMarkMask) ?? { mask: defaultMarkMask, shift: 16 };
   const { gateway } = services;
-  const forwarded: Forwarded =
-    gateway === undefined
-      ? { kind: "marked", marks }
-      : { kind: "between", devices: [gateway.publicDevice, gateway.fabricDevice] };
+  const fabric = await (await import("./saved-fabric.ts")).savedFabric(services.agent, gateway);
   const forwards = (device: string): boolean => readSysctl(deviceSysctlPath(4, device, "forwarding")) !== "0";
   const network = readNetwork(addresses.value, routes.value, forwards);
+  const isPrivate = (address: IpAddress): boolean => services.agent?.privateAddresses.includes(address) === true;
+  const devices = [...network.devices].flatMap(([device, own]) => (own.some(isPrivate) ? [device] : []));
+  const forwarded: Forwarded =
+    gateway === undefined
+      ? { kind: "marked", marks, devices, fabric }
+      : { kind: "between", devices: [gateway.publicDevice, gateway.fabricDevice], fabric };
   return {
     services,
     results: [

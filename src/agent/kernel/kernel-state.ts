@@ -154,7 +154,12 @@ export class KernelState implements Disposable {
   /** Which firewall may drop forwarded packets, and the command that lets them pass. */
   firewallText(what: string): string {
     const listing = this.#nftables.list("list chains");
-    return firewallText(what, listing.ok ? listing.objects : [], { kind: "marked", marks: this.#options.marks });
+    const { fabric = [], links = [] } = this.#state ?? {};
+    const devices = new Set(
+      links.flatMap(({ localPrivate }) => this.#network.current().deviceOf.get(localPrivate) ?? []),
+    );
+    const forwarded = { kind: "marked", marks: this.#options.marks, fabric, devices: [...devices] } as const;
+    return firewallText(what, listing.ok ? listing.objects : [], forwarded);
   }
 
   /** Adapts the rules if the host's routes have changed, and connection tracking if its firewall has. */

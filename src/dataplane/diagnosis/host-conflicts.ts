@@ -4,8 +4,10 @@
  * The input is what `ip -json rule` and `nft -json list ruleset` print, parsed. Unknown parts are ignored, because other
  * versions of these programs print more.
  */
+import type { Prefix } from "../../flow/address.ts";
 import { formatMark, type MarkLayout } from "../nft/mark.ts";
 import { tableName } from "../nft/names.ts";
+import { channelDevices, firewalldCommands, firewalldTable, isPolicyChain } from "./firewalld.ts";
 
 export interface Conflict {
   readonly found: string;
@@ -55,10 +57,14 @@ function selectorText({ src = "all", srclen, dst, dstlen }: Json): string {
   return `from ${prefix(src, srclen)}${dst === undefined ? "" : ` to ${prefix(dst, dstlen)}`}`;
 }
 
-/** What a host forwards for baton: marked packets on an instance, and packets between two devices on a gateway. */
-export type Forwarded =
-  | { readonly kind: "marked"; readonly marks: MarkLayout }
-  | { readonly kind: "between"; readonly devices: readonly [string, string] };
+/** What a host forwards for baton: marked packets at the fabric's devices of an instance, and packets between two devices on a gateway. */
+export type Forwarded = {
+  /** Empty if it is not known. */
+  readonly fabric: readonly Prefix[];
+} & (
+  | { readonly kind: "marked"; readonly marks: MarkLayout; readonly devices: readonly string[] }
+  | { readonly kind: "between"; readonly devices: readonly [string, string] }
+);
 
 const ufwChain = "ufw-user-forward";
 /** Chains in which ufw and Docker keep the administrator's rules for forwarded packets. */
@@ -76,6 +82,7 @@ export function droppingChains(ruleset: unknown, forwarded: Forwarded): readonly
     const last = own.at(-1);
     if (policy !== "drop" && !(last !== undefined && isFinalDrop(last))) return [];
     if ([...own, ...ofUsers].some((rule) => isException(rule, forwarded))) return [];
+    if (table === firewalldTable && acceptsFabric(ofTable, forwarded.fabric)) return [];
     const place = placeOf(chain);
     return [{ found: `chain ${place} drops forwarded packets`, remedy: exceptionText(place, forwarded, objects) }];
   });
@@ -125,12 +132,27 @@ function isException(rule: Json, forwarded: Forwarded): boolean {
     : forwarded.devices.every((device) => text.includes(JSON.stringify(device)));
 }
 
+function acceptsFabric(firewalldRules: readonly Json[], fabric: readonly Prefix[]): boolean {
+  const jumps = firewalldRules.flatMap(({ expr }) => recordsAt(listOf(expr), "jump"));
+  const text = JSON.stringify(firewalldRules.filter(({ chain }) => isPolicyChain(chain, "_allow")));
+  return (
+    jumps.some(({ target }) => isPolicyChain(target)) &&
+    fabric.every(({ address }) => text.includes(JSON.stringify(address)))
+  );
+}
+
 /**
  * Chains that iptables manages are changed with iptables, so that it can still list them. Rules of ufw last beyond a
  * reboot, but can't match marks.
  */
 function exceptionText(place: string, forwarded: Forwarded, objects: readonly Json[]): string {
   const [family, table, name] = place.split(" ");
+  const hasChain = (isWanted: (name: unknown) => boolean): boolean =>
+    recordsAt(objects, "chain").some((chain) => isWanted(chain["name"]));
+  if (table === firewalldTable) {
+    const devices = [...forwarded.devices, ...(forwarded.kind === "marked" ? channelDevices : [])];
+    return firewalldCommands(devices, forwarded.fabric, hasChain(isPolicyChain));
+  }
   const legacy = (family === "ip" || family === "ip6") && table === "filter" && name === "FORWARD";
   const iptables = family === "ip6" ? "ip6tables" : "iptables";
   if (forwarded.kind === "between") {
@@ -139,7 +161,7 @@ function exceptionText(place: string, forwarded: Forwarded, objects: readonly Js
       [a, b],
       [b, a],
     ];
-    if (legacy && recordsAt(objects, "chain").some((chain) => chain["name"] === ufwChain))
+    if (legacy && hasChain((each) => each === ufwChain))
       return pairs.map(([from, to]) => `ufw route allow in on ${from} out on ${to}`).join(" && ");
     return pairs
       .map(([from, to]) =>

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { divertingRules, droppingChains, firewallText } from "../../../src/dataplane/diagnosis/host-conflicts.ts";
 import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts";
+import { parsePrefix } from "../../../src/flow/address.ts";
 
 const marks = markLayout(defaultMarkMask) ?? { mask: 0, shift: 0 };
 /** As iproute2 6.1 prints them. */
@@ -36,9 +37,10 @@ const chain = (family: string, table: string, name: string, policy: string) => (
 const rule = (family: string, table: string, name: string, ...expr: object[]) => ({
   rule: { family, table, chain: name, expr },
 });
+const fabric = ["10.77.0.0/24", "fd77::/64"].flatMap((text) => parsePrefix(text) ?? []);
 const forwardDrop = chain("ip", "filter", "FORWARD", "drop");
-const marked = { kind: "marked", marks } as const;
-const between = { kind: "between", devices: ["eth0", "eth1"] } as const;
+const marked = { kind: "marked", marks, devices: ["eth0"], fabric } as const;
+const between = { kind: "between", devices: ["eth0", "eth1"], fabric } as const;
 
 describe("chains that drop forwarded packets", () => {
   test("are named with a command for each kind of host", () => {
@@ -67,6 +69,27 @@ describe("chains that drop forwarded packets", () => {
     const reject = rule("inet", "firewalld", "filter_FORWARD", { counter: {} }, { reject: { type: "icmpx" } });
     const ruleset = { nftables: [chain("inet", "firewalld", "filter_FORWARD", "accept"), reject] };
     expect(droppingChains(ruleset, marked)).toHaveLength(1);
+  });
+
+  test("of firewalld are mended with a policy, which must have every prefix of the fabric", () => {
+    const name = "filter_FWD_baton";
+    const policy = [
+      { chain: { name } },
+      rule("inet", "firewalld", "filter_FORWARD_POLICIES", { jump: { target: name } }),
+    ];
+    const accept = (addr: string) =>
+      rule("inet", "firewalld", `${name}_allow`, { match: { right: { prefix: { addr } } } });
+    const remedies = (...more: object[]) =>
+      droppingChains({ nftables: [chain("inet", "firewalld", "filter_FORWARD", "drop"), ...more] }, between).map(
+        ({ remedy }) => remedy,
+      );
+    expect(remedies()).toEqual([expect.stringMatching(/^for device in eth0 eth1; .* --new-policy baton .*--reload$/)]);
+    expect(remedies(...policy, accept("10.77.0.0"))).toEqual([
+      expect.stringMatching(/^(?!.*--new-policy).*'rule family=ipv6 destination address=fd77::\/64 accept'/),
+    ]);
+    expect(remedies(...policy, accept("10.77.0.0"), accept("fd77::"))).toEqual([]);
+    // No device has a zone, so nothing leads to the policy.
+    expect(remedies({ chain: { name } }, accept("10.77.0.0"), accept("fd77::"))).toHaveLength(1);
   });
 
   test("are no conflict if they accept baton's packets, or belong to baton", () => {

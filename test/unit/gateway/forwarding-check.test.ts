@@ -10,6 +10,7 @@ function checkOf(readings: readonly Readonly<Record<string, number>>[]): readonl
     table: { counters: () => counters },
     nftables: { list: () => ({ ok: true, objects: [{ chain: forward }] }) },
     devices: { publicDevice: "eth0", fabricDevice: "eth1", guardedDevices: [] },
+    fabric: () => [],
     log: pino({ level: "silent" }),
   });
   return readings.map((reading) => {
