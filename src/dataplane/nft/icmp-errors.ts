@@ -76,9 +76,9 @@ export function errorsFromPublic(family: AddressFamily, counter: string): readon
   const { outer, quoted, exchangeChecksums } = formats[family];
   const translate = `${daddr} set ${daddr} map @${named("to_private")}`;
   return [
-    `${exchangeChecksums}${copyAddress(quoted.source, outer.destination)}`,
+    `${exchangeChecksums}${outer.destination} set ${quoted.source}`,
     translate,
-    `${exchangeChecksums}${copyAddress(quoted.source, outer.destination)}`,
+    `${exchangeChecksums}${outer.destination} set ${quoted.source}`,
     `${translate} ${copyAddress(outer.destination, quoted.source)} notrack ${counter} accept`,
   ];
 }
@@ -87,7 +87,7 @@ export function errorsFromPublic(family: AddressFamily, counter: string): readon
 export function errorToPort({ address, protocol, number, private: own }: PortTranslation, counter: string): string {
   const { daddr } = wordsOf(address);
   const { outer, quoted, exchangeChecksums } = formats[familyOf(address)];
-  const translate = `${exchangeChecksums}${copyAddress(quoted.source, outer.destination)} ${daddr} set ${own}`;
+  const translate = `${exchangeChecksums}${outer.destination} set ${quoted.source} ${daddr} set ${own}`;
   return [
     `${daddr} ${address} ${quoted.hasPlainHeader} ${quoted.protocol} ${protocolNumbers[protocol]} ${quoted.sourcePort} ${number}`,
     `${translate} ${translate} ${copyAddress(outer.destination, quoted.source)} notrack ${counter} accept`,
@@ -115,11 +115,11 @@ export function errorsToPublic(family: AddressFamily, inside: string | undefined
   const setSource =
     inside === undefined ? [] : [`${saddr} ${inside} ${saddr} set ${daddr} map @${named("to_public")} ${counter}`];
   return [
-    copyAddress(quoted.destination, outer.destination),
+    `${outer.destination} set ${quoted.destination}`,
     ...setSource,
-    `${exchangeChecksums}${copyAddress(quoted.destination, outer.destination)}`,
+    `${exchangeChecksums}${outer.destination} set ${quoted.destination}`,
     `${daddr} set ${daddr} map @${named("to_public")}`,
-    `${copyAddress(outer.destination, quoted.destination)} ${exchangeChecksums}${copyAddress(quoted.source, outer.destination)}`,
+    `${copyAddress(outer.destination, quoted.destination)} ${exchangeChecksums}${outer.destination} set ${quoted.source}`,
   ];
 }
 
@@ -152,8 +152,8 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
     [
       scope.setMark(0),
       copyAddress(outer.source, quoted.source),
-      copyAddress(icmpStart, outer.destinationStart),
-      copyAddress(quoted.destination, outer.source),
+      `${outer.destinationStart} set ${icmpStart}`,
+      `${outer.source} set ${quoted.destination}`,
       `${icmpStart} set ${quoted.ports}`,
     ].join(" "),
     // The last match decides, so the order is the reverse of the order for packets (holder-rules.ts).
@@ -166,8 +166,8 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
     ...mark("udp", "udp_learnt", ofOwner),
     ...mark("udp", "udp", ofOwner),
     [
-      copyAddress(outer.destinationStart, icmpStart),
-      copyAddress(quoted.source, outer.source),
+      `${icmpStart} set ${outer.destinationStart}`,
+      `${outer.source} set ${quoted.source}`,
       `${outer.destination} set ${own}`,
       `${quoted.source} set ${own}`,
     ].join(" "),
@@ -203,7 +203,7 @@ export function errorsToClients(scope: RuleScope): string[] {
         `${exchangeChecksums}${outer.destination} set ${owner}`,
         `${daddr} set ${link.localPrivate}`,
         copyAddress(outer.destination, quoted.destination),
-        `${exchangeChecksums}${copyAddress(quoted.source, outer.destination)}`,
+        `${exchangeChecksums}${outer.destination} set ${quoted.source}`,
       ].join(" ");
     });
 }
@@ -225,17 +225,16 @@ export function smallerPaths(scope: RuleScope): string[] {
 }
 
 /**
- * Copies a field to or from an address of the outer header: the first byte, and then the rest. nft would list a whole address by
- * its name, and then refuse to load that listing, because the types of the two fields differ. It takes halves for ports.
+ * Copies an address of the outer header into the quoted one, in two halves. nft lists a whole address by its name, and then
+ * refuses to load that listing, because the types of the two fields differ. nft 1.1 refuses the other direction too, but new
+ * kernels don't write half of an outer address.
  */
 function copyAddress(from: string, to: string): string {
-  const parts = (field: string): readonly string[] => {
+  const half = (field: string, index: number): string => {
     const [base, offset, bits] = field.split(",");
-    return [`${base},${offset},8`, `${base},${Number(offset) + 8},${Number(bits) - 8}`];
+    return `${base},${Number(offset) + (index * Number(bits)) / 2},${Number(bits) / 2}`;
   };
-  return parts(to)
-    .map((part, index) => `${part} set ${parts(from)[index]}`)
-    .join(" ");
+  return [0, 1].map((index) => `${half(to, index)} set ${half(from, index)}`).join(" ");
 }
 
 /** An address as the number that raw expressions are compared with. */
