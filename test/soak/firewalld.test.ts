@@ -21,7 +21,8 @@ beforeAll(async () => {
 
 const address = "203.0.113.10";
 const install = run("systemctl stop firewalld && dpkg --install baton_*.deb");
-const startFirewall = run("systemctl start firewalld");
+/** The unit may count as started before the rules are in the kernel. */
+const startFirewall = [run("systemctl restart firewalld"), retry("firewall-cmd --state")];
 const doctor = 'baton doctor --json | grep -oP \'\\{"name":"forwarding".*?\\}\'';
 const advice = `${doctor} | grep -oP '"next":"\\K[^"]*'`;
 const ping = `ping -c 1 -W 1 ${address}`;
@@ -41,7 +42,7 @@ const steps: readonly Step[] = [
   ...on("client1", run("systemctl stop firewalld"), retry(ping), retry(`exec 5<>/dev/tcp/${address}/7`)),
   ...echoes("open"),
 
-  ...on("gw1", startFirewall),
+  ...on("gw1", ...startFirewall),
   ...on("client1", exits(1, run(`ping -c 20 -i 0.2 -W 1 ${address}`))),
   ...on(
     "gw1",
@@ -51,13 +52,13 @@ const steps: readonly Step[] = [
   ),
   ...echoes("forwarded"),
 
-  ...on("vm-b", startFirewall),
+  ...on("vm-b", ...startFirewall),
   ...on("coordinator1", run(`! baton remap ${address} --to vm-b --channel direct --yes --wait draining`, /A firewall/)),
   ...on("vm-b", run(`eval "$(${advice})"`, /success/), run(doctor, /"state":"ok"/)),
   ...on("coordinator1", run(`baton remap ${address} --to vm-b --channel direct --yes --wait draining`)),
   ...echoes("followed"),
 
-  ...["gw1", "vm-b"].flatMap((host) => on(host, run("systemctl restart firewalld"), run(doctor, /"state":"ok"/))),
+  ...["gw1", "vm-b"].flatMap((host) => on(host, ...startFirewall, run(doctor, /"state":"ok"/))),
   ...echoes("restarted"),
 
   // The tunnel's own packets need its port.
