@@ -16,13 +16,13 @@ describe.skipIf(!newNatsServer)("the authority of three control hosts", { timeou
     cluster = await TypedCluster.create({ name: "baton-t-rotate3", controlHosts: 3 });
     await beginCluster(cluster);
     for (const host of ["c2", "c3"]) await cluster.add("c1", host, "control");
-    await expectCopies(cluster, "c1", hosts);
     admin = new Person(cluster, "gw1", await cluster.eventually("c1", ["users", "add", "ada", "--role", "administer"]));
   }, 8 * waitMs);
 
   afterAll(() => cluster?.[Symbol.asyncDispose]());
 
   it("waits for a host that is off, and ends after its return and a coordinator's crash (A10)", async () => {
+    await expectCopies(cluster, "c1", hosts);
     await cluster.powerOff("c3");
     await cluster.eventually("c1", ["nodes", "add", "vm-c", "--valid", "1s"]);
     const { code, stderr } = await admin.baton("nodes", "rotate-authority");
