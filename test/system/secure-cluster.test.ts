@@ -130,7 +130,7 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
       .filter((entry) => entry.isFile())
       .map((entry) => join(entry.parentPath, entry.name));
     const secrets = files
-      .filter((file) => /identity.*\.json/.test(file))
+      .filter((file) => /identity.*\.json$/.test(file))
       .flatMap((file) => secretsIn(readFileSync(file, "utf8")));
     secrets.push(...joins.flatMap(({ command }) => command.split(".").at(-2) ?? []));
     secrets.push(
