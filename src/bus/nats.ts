@@ -144,7 +144,7 @@ export class NatsBus implements Bus {
   /** Why there is no connection, or what the server has just refused; otherwise undefined. */
   get trouble(): string | undefined {
     if (this.#connected) return this.#refusals.trouble;
-    return `no connection to NATS at ${plainServers(this.#pool.servers)}: ${this.#fault}`;
+    return `no connection to NATS at ${plainServers(this.#pool.names)}: ${this.#fault}`;
   }
 
   onStatus(listener: (connected: boolean) => void): Disposable {
@@ -363,7 +363,7 @@ export class NatsBus implements Bus {
     this.#connected = connected;
     if (connected) {
       this.#fault = "";
-      this.#log?.info({ servers: plainServers(this.#pool.servers) }, "connected to NATS");
+      this.#log?.info({ servers: plainServers(this.#pool.names) }, "connected to NATS");
     } else if (!this.#closed.signal.aborted) this.#noteFault("the connection was lost");
     for (const listener of [...this.#listeners]) listener(connected);
   }

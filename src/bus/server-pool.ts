@@ -37,6 +37,7 @@ interface ClientInternals {
 }
 
 export class ServerPool {
+  readonly #written: readonly string[];
   readonly #configured: readonly string[];
   readonly #known: KnownEndpoints | undefined;
   /** A random number for each server spreads the clients over the servers. */
@@ -45,8 +46,14 @@ export class ServerPool {
 
   /** `identity`: whose learnt servers are used too. */
   constructor(configured: readonly string[], identity: Identity | undefined) {
+    this.#written = configured;
     this.#configured = configured.map(natsEndpoint);
     this.#known = identity && knownEndpoints(identity);
+  }
+
+  /** For messages: the configured servers as the operator has written them, and then the learnt ones. */
+  get names(): readonly string[] {
+    return [...this.#written, ...this.servers.filter((server) => !this.#configured.includes(server))];
   }
 
   get servers(): readonly string[] {

@@ -59,7 +59,7 @@ test.each([
   const connection = {
     info,
     jetstream: () => ({ views: { kv: async () => ({ watch: async () => changes }) } }),
-    jetstreamManager: async () => ({ streams: { purge } }),
+    jetstreamManager: async () => ({ streams: { purge, info: async () => ({ config: { num_replicas: 3 } }) } }),
   };
   const bucket = await NatsKvBucket.open(connection as unknown as NatsConnection, 3);
   await bucket.watch(vi.fn(), vi.fn(), signal);

@@ -20,8 +20,8 @@ function leavesOf(command: Command, path: readonly string[]): [string, Command][
 const commands = leavesOf(program, ["baton"]);
 const services = ["agent", "gateway", "tracker", "coordinator"];
 const labPrograms = ["demo", "lab"];
-/** They begin before there is a cluster to ask. */
-const first = ["init", "join"];
+/** They work on this host's files, and need no coordinator's endpoint. */
+const first = ["init", "join", "backup", "restore", "reconnect"];
 const asking = commands.filter(
   ([name]) =>
     ![...services, ...labPrograms, ...first, "completion", "config", "floating"].includes(name.split(" ")[1] ?? ""),
@@ -37,6 +37,7 @@ function helpOf(command: Command): string {
 describe("the command tree", () => {
   it("has the commands that scripts use", () => {
     expect(commands.map(([name]) => name)).toEqual([
+      "baton status",
       "baton addresses list",
       "baton addresses add",
       "baton addresses rm",
@@ -80,6 +81,9 @@ describe("the command tree", () => {
       "baton users revoke",
       "baton users export",
       "baton gossip rotate-key",
+      "baton backup",
+      "baton restore",
+      "baton reconnect",
       "baton doctor",
       "baton config",
       "baton completion",
