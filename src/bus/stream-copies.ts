@@ -7,7 +7,8 @@ import { translated } from "./nats-fault.ts";
 
 const requestTimeoutMs = 5_000;
 const managedPrefix = "baton-store-";
-const managedCopies = 3;
+/** The number of copies in a cluster of control hosts, and the number of hosts from which there is one. */
+export const clusterCopies = 3;
 
 /** The name of a cluster that baton's control hosts form. */
 export function managedClusterName(generation: number): string {
@@ -16,7 +17,7 @@ export function managedClusterName(generation: number): string {
 
 /** In a cluster of control hosts every stream has three copies, whatever a service's configuration says. */
 export function replicasAt(connection: NatsConnection, configured: number): number {
-  return connection.info?.cluster?.startsWith(managedPrefix) ? managedCopies : configured;
+  return connection.info?.cluster?.startsWith(managedPrefix) ? clusterCopies : configured;
 }
 
 /**

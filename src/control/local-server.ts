@@ -8,6 +8,7 @@ import { natsProgram } from "../bus/nats-program.ts";
 import { readDurableFile, writeDurableFile } from "../kernel/durable-file.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
+import { readPid } from "../runtime/pid-file.ts";
 import type { HostKeys } from "./host-keys.ts";
 import { clusterNameOf, configured, hasSection, routeFiles, storeDirectoryIn, withoutPeers } from "./nats-conf.ts";
 import type { ControlHost, ServerSetting } from "./plan.ts";
@@ -76,7 +77,7 @@ export class LocalServer {
   /** Whether the running server has read this configuration, and not another one. */
   usesFile(): boolean {
     try {
-      const pid = this.#pid();
+      const pid = readPid(this.#options.pidFile);
       const words = readFileSync(`/proc/${pid}/cmdline`, "utf8").split(/[\0=]/);
       return words.some((word) => word.endsWith(".conf") && resolve(dirname(this.file), word) === this.file);
     } catch {
@@ -102,7 +103,7 @@ export class LocalServer {
       this.#stop(greeting.server_id);
       return false;
     }
-    if (this.#needsReload && task.setting.peers !== undefined) process.kill(this.#pid(), "SIGHUP");
+    if (this.#needsReload && task.setting.peers !== undefined) process.kill(readPid(this.#options.pidFile), "SIGHUP");
     this.#needsReload = false;
     return true;
   }
@@ -112,7 +113,7 @@ export class LocalServer {
     const text = readFileSync(this.file, "utf8");
     if (withoutPeers(text) === text) return;
     writeDurableFile(this.file, withoutPeers(text));
-    if (this.usesFile()) process.kill(this.#pid(), "SIGHUP");
+    if (this.usesFile()) process.kill(readPid(this.#options.pidFile), "SIGHUP");
   }
 
   /** JetStream would take minutes to flush a new store. */
@@ -126,7 +127,7 @@ export class LocalServer {
 
   #stop(id: string): void {
     if (!this.usesFile()) throw new Error(`the nats-server of this host was not started with ${this.file}`);
-    const pid = this.#pid();
+    const pid = readPid(this.#options.pidFile);
     this.#options.log.info({ pid }, "restarting nats-server for the next generation of the store");
     process.kill(pid, "SIGTERM");
     this.#stopped = id;
@@ -147,13 +148,5 @@ export class LocalServer {
     child.unref();
     closeSync(output);
     log.warn({ pid: child.pid, logFile }, "started nats-server, because nothing else has started it again");
-  }
-
-  /** A signal to 0 or a negative number would reach whole groups of processes. */
-  #pid(): number {
-    const { pidFile } = this.#options;
-    const text = readFileSync(pidFile, "utf8").trim();
-    if (!/^[1-9]\d*$/.test(text)) throw new Error(`${pidFile} contains no process id`);
-    return Number(text);
   }
 }

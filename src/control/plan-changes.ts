@@ -1,9 +1,9 @@
 /** Each way from one plan of the control plane to the next, and why a request for one is refused. Pure. */
 import { accept, type Failure, type Result, refuse } from "../api/result.ts";
+import { clusterCopies } from "../bus/stream-copies.ts";
 import {
   type ControlHost,
   type ControlPlan,
-  clusterCopies,
   type HostDescription,
   hostsMax,
   isClustered,

@@ -6,9 +6,8 @@
  * one server into a cluster or back, so the store moves: to the empty directories of a new *generation*.
  */
 import { z } from "zod";
+import { clusterCopies } from "../bus/stream-copies.ts";
 
-/** The number of copies in a cluster, and the number of hosts from which there is one. */
-export const clusterCopies = 3;
 /** Every host takes part in each election of NATS. */
 export const hostsMax = 7;
 /** A move pauses the control plane, so one that has failed is not repeated at once. */

@@ -16,7 +16,7 @@ import { translated } from "../bus/nats-fault.ts";
 import { greetingOf } from "../bus/nats-greeting.ts";
 import { NatsKvBucket } from "../bus/nats-kv.ts";
 import { keepsCopiesEqual, replicationVersionMin } from "../bus/nats-version.ts";
-import { managedClusterName, streamsLackingCopies } from "../bus/stream-copies.ts";
+import { clusterCopies, managedClusterName, streamsLackingCopies } from "../bus/stream-copies.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { waitFor } from "../runtime/retry.ts";
@@ -25,7 +25,6 @@ import type { LocalServer } from "./local-server.ts";
 import {
   type ControlHost,
   type ControlPlan,
-  clusterCopies,
   isClustered,
   type Move,
   planSchema,

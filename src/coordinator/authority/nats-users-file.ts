@@ -10,6 +10,7 @@ import { type NatsTls, natsConfiguration } from "../../authority/nats-configurat
 import type { NatsUser } from "../../authority/nats-permissions.ts";
 import type { Admission } from "../../control/admission.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { readPid } from "../../runtime/pid-file.ts";
 
 export interface NatsUsersFileOptions {
   /** nats-server's configuration includes this file. */
@@ -76,13 +77,6 @@ export function replacePublicFile(file: string, text: string): boolean {
   chmodSync(fresh, fileMode);
   renameSync(fresh, file);
   return true;
-}
-
-/** A signal to 0 or a negative number would reach whole groups of processes. */
-function readPid(file: string): number {
-  const text = readFileSync(file, "utf8").trim();
-  if (!/^[1-9]\d*$/.test(text)) throw new Error(`${file} contains no process id`);
-  return Number(text);
 }
 
 export function readOrNothing(file: string): string | undefined {

@@ -21,10 +21,10 @@ const commands = leavesOf(program, ["baton"]);
 const services = ["agent", "gateway", "tracker", "coordinator"];
 const labPrograms = ["demo", "lab"];
 /** They work on this host's files, and need no coordinator's endpoint. */
-const first = ["init", "join", "backup", "restore", "reconnect"];
+const local = ["init", "join", "backup", "restore", "reconnect"];
 const asking = commands.filter(
   ([name]) =>
-    ![...services, ...labPrograms, ...first, "completion", "config", "floating"].includes(name.split(" ")[1] ?? ""),
+    ![...services, ...labPrograms, ...local, "completion", "config", "floating"].includes(name.split(" ")[1] ?? ""),
 );
 
 function helpOf(command: Command): string {
@@ -102,6 +102,11 @@ describe("the command tree", () => {
 
   it.each(asking)("%s accepts --json and --endpoint", (_name, command) => {
     expect(command.options.map((option) => option.long)).toEqual(expect.arrayContaining(["--json", "--endpoint"]));
+  });
+
+  it.each(local)("baton %s accepts --json", (name) => {
+    const options = commands.find(([path]) => path === `baton ${name}`)?.[1].options ?? [];
+    expect(options.map((option) => option.long)).toContain("--json");
   });
 
   it("shows the exit codes of a command if they have a special meaning", () => {
