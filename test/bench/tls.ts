@@ -19,8 +19,8 @@ import { systemClock } from "../../src/runtime/clock.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { Tracker } from "../../src/tracker/tracker.ts";
 import { keyOf, rowOf } from "../support/flows.ts";
+import { freePort } from "../support/free-port.ts";
 import { testAuthority, testIdentity } from "../support/identities.ts";
-import { freePort } from "../support/nats-server.ts";
 import { memoryBus, openStore, quietLog, Speaker, temporaryDirectory } from "../support/tracker.ts";
 import { type Comparison, compare, type Pair } from "./ratio.ts";
 

@@ -4,12 +4,13 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { connect, createServer } from "node:net";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { natsProgram } from "../../src/bus/nats-program.ts";
 import { keepsCopiesEqual } from "../../src/bus/nats-version.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
+import { freePort } from "./free-port.ts";
 import { killed } from "./killed.ts";
 
 const startTimeoutMs = 10_000;
@@ -106,17 +107,6 @@ export class TestNatsServer implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.wipe();
   }
-}
-
-export async function freePort(): Promise<number> {
-  const server = createServer();
-  server.listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const address = server.address();
-  server.close();
-  await once(server, "close");
-  if (address === null || typeof address === "string") throw new Error("no port");
-  return address.port;
 }
 
 async function accepts(host: string, port: number): Promise<boolean> {

@@ -5,7 +5,7 @@ import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { waitFor } from "../../src/runtime/retry.ts";
-import { freePort } from "./nats-server.ts";
+import { freePort } from "./free-port.ts";
 import type { TestDirectory } from "./tracker.ts";
 
 const startTimeoutMs = 30_000;

@@ -14,7 +14,8 @@ import type { FlowEvent } from "../../src/flow/events.ts";
 import { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { keyOf, publicAddress, rowOf } from "../support/flows.ts";
-import { freePort, startNatsServer, type TestNatsServer } from "../support/nats-server.ts";
+import { freePort } from "../support/free-port.ts";
+import { startNatsServer, type TestNatsServer } from "../support/nats-server.ts";
 import { ServiceProcess } from "../support/service-process.ts";
 import { Speaker, type TestDirectory, temporaryDirectory } from "../support/tracker.ts";
 

@@ -10,8 +10,9 @@ import { CallFailed } from "../../src/rpc/client/failover.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { ip, publicA } from "../support/fake-cluster.ts";
 import { FakeNode } from "../support/fake-node.ts";
+import { freePort } from "../support/free-port.ts";
 import { GrpcNode } from "../support/grpc-node.ts";
-import { freePort, startNatsServer, type TestNatsServer } from "../support/nats-server.ts";
+import { startNatsServer, type TestNatsServer } from "../support/nats-server.ts";
 import { brokenInvariants } from "../support/packet-invariants.ts";
 import { ServiceProcess } from "../support/service-process.ts";
 

@@ -4,7 +4,8 @@ import { connectBus } from "../../src/bus/nats.ts";
 import { flowStreamName, flowSubjects } from "../../src/flow/events.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { streamField, streamLimits } from "../../src/tracker/setup.ts";
-import { freePort, startNatsServer } from "../support/nats-server.ts";
+import { freePort } from "../support/free-port.ts";
+import { startNatsServer } from "../support/nats-server.ts";
 import { ServiceProcess } from "../support/service-process.ts";
 import { temporaryDirectory } from "../support/tracker.ts";
 
@@ -44,7 +45,13 @@ async function startServices(servers: readonly string[]) {
           () => "",
         );
       const says = (text: string | RegExp): Promise<unknown> =>
-        waitFor(async () => (await readiness()).match(text), { signal, timeoutMs: waitMs, what: `${kind}: ${text}` });
+        waitFor(async () => (await readiness()).match(text), {
+          signal,
+          timeoutMs: waitMs,
+          what: `${kind}: ${text}`,
+        }).catch(async (cause: Error) => {
+          throw new Error([cause.message, `/readyz: ${await readiness()}`, ...service.output].join("\n"), { cause });
+        });
       return { service, says };
     }),
   );

@@ -1,6 +1,6 @@
 /** Command lines of NATS servers on loopback. Several servers form a cluster. */
 import { join } from "node:path";
-import { freePort } from "../../support/nats-server.ts";
+import { freePort } from "../../support/free-port.ts";
 
 export interface NatsServerPlan {
   readonly name: string;

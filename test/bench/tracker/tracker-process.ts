@@ -10,8 +10,8 @@ import type { FlowKey } from "../../../src/flow/flow.ts";
 import { TrackerClient } from "../../../src/rpc/client/tracker-client.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { repositoryRoot } from "../../check/files.ts";
+import { freePort } from "../../support/free-port.ts";
 import { killed } from "../../support/killed.ts";
-import { freePort } from "../../support/nats-server.ts";
 import { type Message, shards } from "./flows.ts";
 
 const startTimeoutMs = 120_000;

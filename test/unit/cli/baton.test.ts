@@ -2,7 +2,7 @@ import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { remapToText } from "../../../src/api/remap-json.ts";
-import { freePort } from "../../support/nats-server.ts";
+import { freePort } from "../../support/free-port.ts";
 import { socketDirectory } from "../rpc/fake-remaps.ts";
 import { abortedRemap, cutRemap, drainingRemap, freshRemap, ip } from "../rpc/remap-samples.ts";
 import { baton, launcher, start } from "./baton.ts";
