@@ -57,6 +57,11 @@ export class FakeCoordinator implements AsyncDisposable {
     this.#stream.send(desired);
   }
 
+  /** Promises to be heard within this time, and does not keep the promise. */
+  fallSilent(heardWithinMs: number): void {
+    this.#stream?.pace({ heardWithinMs, reconnectWithinMs: 0 });
+  }
+
   /** Ends the node's stream, like a coordinator that stops leading. */
   drop(error: DetailedError): void {
     this.#stream?.end(error);

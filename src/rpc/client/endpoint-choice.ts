@@ -10,6 +10,9 @@
  *
  * After the loss of a leader with few nodes the limit stays low for a while, so that they find the next one within two
  * seconds even if two coordinators refuse their connections first.
+ *
+ * A node may notice that its leader is silent just before the followers do. So it does not follow the first hint to that
+ * leader, and asks the follower again.
  */
 
 import { currentEndpoints, type EndpointList } from "../endpoint.ts";
@@ -18,6 +21,8 @@ import { currentEndpoints, type EndpointList } from "../endpoint.ts";
 const restTries = 20;
 /** Hints that are followed in a row without delay. */
 const hintsMax = 3;
+/** Delay before a follower that has named a silent leader is asked again. */
+const askAgainMs = 500;
 const firstBoundMs = 100;
 const boundMaxMs = 2_000;
 const searchBoundMs = 500;
@@ -36,6 +41,8 @@ export type ConnectionEnd =
   | { readonly kind: "not-leader"; readonly leader: string | undefined }
   /** The connection was lost or could not be made. `served`: states were received over it. */
   | { readonly kind: "lost"; readonly served: boolean }
+  /** The leader has not kept its promise to be heard. */
+  | { readonly kind: "silent" }
   /** The connection was neither accepted nor refused in time. */
   | { readonly kind: "timeout" };
 
@@ -44,6 +51,8 @@ export class EndpointChoice {
   /** By endpoint: for how many more tries it is left out. */
   readonly #resting = new Map<string, number>();
   #last = "";
+  /** The leader that fell silent, until a follower has named it or another leader has served the node. */
+  #silent: string | undefined;
   readonly #random: () => number;
   #index: number;
   #hinted = 0;
@@ -70,13 +79,10 @@ export class EndpointChoice {
     this.#rest(end);
     if (withinMs > 0) [this.#spreadMs, this.#timeouts] = [withinMs, 0];
     if (end.kind === "not-leader") this.#timeouts = 0;
-    if (end.kind === "not-leader" && end.leader !== undefined && this.#hinted < hintsMax) {
-      this.#hinted++;
-      this.#last = end.leader;
-      return { endpoint: end.leader, waitMs: this.#random() * withinMs };
-    }
-    const lostLeader = end.kind === "lost" && end.served;
-    if (lostLeader) this.#failures = 0;
+    if (end.kind === "not-leader" && end.leader !== undefined && this.#hinted < hintsMax)
+      return this.#afterHint(end.leader, withinMs);
+    const lostLeader = end.kind === "silent" || (end.kind === "lost" && end.served);
+    if (lostLeader) [this.#failures, this.#silent] = [0, end.kind === "silent" ? this.#last : undefined];
     // The coordinator that named the lost leader is asked again, because the next in turn may be that leader.
     if (!lostLeader || this.#hinted === 0) this.#index++;
     this.#hinted = 0;
@@ -84,6 +90,16 @@ export class EndpointChoice {
     const bound = Math.max(within, Math.min(this.#boundLimitMs(), firstBoundMs * 2 ** this.#failures));
     this.#failures = Math.min(this.#failures + 1, searchFailuresMax);
     return { endpoint: this.#current(), waitMs: this.#random() * bound };
+  }
+
+  #afterHint(leader: string, withinMs: number): EndpointTry {
+    if (leader === this.#silent) {
+      this.#silent = undefined;
+      return { endpoint: this.#last, waitMs: askAgainMs };
+    }
+    this.#hinted++;
+    this.#last = leader;
+    return { endpoint: leader, waitMs: this.#random() * withinMs };
   }
 
   #boundLimitMs(): number {

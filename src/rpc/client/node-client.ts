@@ -56,6 +56,7 @@ export type NodeClientEvent =
 const connectTimeoutMs = 3_000;
 
 class ConnectTimeout extends Error {}
+class Silence extends Error {}
 
 interface SessionEnd {
   readonly end: ConnectionEnd;
@@ -158,7 +159,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
     const { promise: ended, resolve } = Promise.withResolvers<unknown>();
     let served = false;
     const changes = new GatewayChangeReader();
-    using silence = new SilenceWatch((ms) => resolve(new Error(`the coordinator was not heard for ${ms} ms`)));
+    using silence = new SilenceWatch((ms) => resolve(new Silence(`the coordinator was not heard for ${ms} ms`)));
     stream.on("data", ({ directive }) => {
       served = true;
       silence.heard();
@@ -218,6 +219,10 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
 
   #whyEnded(error: unknown, endpoint: string, served: boolean): ConnectionEnd {
     if (error === undefined) return this.#lost(endpoint, "the coordinator ended the stream", served);
+    if (error instanceof Silence) {
+      this.#lost(endpoint, error.message, served);
+      return { kind: "silent" };
+    }
     const received = fromServiceError(error);
     if (received.code !== "NOT_LEADER") return this.#lost(endpoint, received.message, served);
     const hint = received.details.leader;

@@ -76,3 +76,19 @@ test.each([
   choice.after({ kind: "not-leader", leader: "c2:1" });
   expect(choice.after({ kind: "lost", served }).endpoint).toBe(next);
 });
+
+test("a follower that names the leader which has just fallen silent is asked again, and then believed", () => {
+  const choice = new EndpointChoice(endpoints, () => 0);
+  const hint = { kind: "not-leader", leader: choice.first().endpoint } as const;
+  expect(choice.after({ kind: "silent" }).endpoint).toBe("c2:1");
+  expect(choice.after(hint)).toEqual({ endpoint: "c2:1", waitMs: 500 });
+  expect(choice.after(hint)).toEqual({ endpoint: "c1:1", waitMs: 0 });
+});
+
+test("a hint to a leader that fell silent before another one led is followed at once", () => {
+  const choice = new EndpointChoice(endpoints, () => 0);
+  const hint = { kind: "not-leader", leader: choice.first().endpoint } as const;
+  choice.after({ kind: "silent" });
+  choice.after({ kind: "lost", served: true });
+  expect(choice.after(hint)).toEqual({ endpoint: "c1:1", waitMs: 0 });
+});

@@ -132,6 +132,19 @@ describe("a node's stream", () => {
     expect(follower.hellos).toHaveLength(1);
   });
 
+  test("does not return to a silent leader on the word of a follower that has not noticed the silence yet", async () => {
+    await using silent = await FakeCoordinator.open(endpoint("silent"));
+    await using successor = await FakeCoordinator.open(endpoint("successor"));
+    successor.refusal = { code: "NOT_LEADER", message: "ask the leader", details: { leader: silent.endpoint } };
+    await using client = connect(silent.endpoint, successor.endpoint);
+    await silent.node();
+    silent.fallSilent(50);
+    await until("the hint", () => events.some(({ kind }) => kind === "not-leader"));
+    successor.refusal = undefined;
+    await until("the successor to accept the node", () => client.endpoint === successor.endpoint);
+    expect(silent.hellos).toHaveLength(1);
+  });
+
   test("skips a coordinator that does not answer", async () => {
     await using alive = await FakeCoordinator.open(endpoint("alive"));
     await using client = connect(endpoint("dead"), alive.endpoint);
