@@ -86,6 +86,11 @@ export class Reconciler {
     else if (node !== undefined) this.#observeFor(node);
   }
 
+  /** See {@link NodeStreams.absentMs}. */
+  absentMs(name: string): number | undefined {
+    return this.#nodes.absentMs(name);
+  }
+
   /** Evaluates every open remap. The leader also calls this at intervals, so that deadlines are noticed. */
   observeAll(): void {
     this.#steps.observe(this.#cluster.openRemaps().map(({ record }) => record.id));

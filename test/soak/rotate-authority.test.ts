@@ -42,6 +42,11 @@ describe("the authority of a cluster that version 0.2.0 has created", { timeout:
     JSON.parse(readFileSync(cluster.at(host, "state/identity", `${name}.json`), "utf8"));
   const remap = (to: string) =>
     cluster.eventually<{ id: string }>("c1", ["remap", address, "--to", to, "--yes", "--wait", "draining"]);
+  /** How often each node has connected to a leader. */
+  const connections = (): number[] => {
+    const lines = ["c1", "c2"].flatMap((host) => cluster.log(host, "coordinator").match(/.*"node connected".*/g) ?? []);
+    return ["gw1", "vm-a", "vm-b", "vm-c"].map((name) => lines.filter((line) => line.includes(`"${name}"`)).length);
+  };
 
   async function expectStandardClients(person: Person | undefined, id: string): Promise<void> {
     for (const program of programs)
@@ -119,6 +124,8 @@ describe("the authority of a cluster that version 0.2.0 has created", { timeout:
     await cluster.add("c2", "vm-c", "agent");
     const { id } = await remap("vm-c");
     await expectStandardClients(alice, id);
+    caller.stdin.write(`${address} vm-a\n`);
+    const before = connections();
     expect(await rotate(), cluster.logEnds()).toMatchObject({ code: 0, stdout: expect.stringContaining("has ended") });
 
     for (const [host, name] of [...services, ["vm-c", "agent"]] as const) {
@@ -128,6 +135,7 @@ describe("the authority of a cluster that version 0.2.0 has created", { timeout:
     for (const host of ["c1", "c2"]) expect(generationOf(identityOf(host, "authority").certificate)).toBe(2);
     await expectStandardClients(alice, id);
     expect((await stale.baton("users")).stderr).toContain("has missed a rotation of the authority");
+    await expect.poll(() => connections().every((count, index) => count > (before[index] ?? 0)), patiently).toBe(true);
     caller.stdin.end();
     await once(caller, "exit");
     expect(

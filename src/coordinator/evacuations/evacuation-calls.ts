@@ -6,7 +6,7 @@ import type { EvacuationApi } from "../../rpc/server/evacuation-server.ts";
 import { Refusal } from "../../rpc/server/handler.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Leader } from "../leader.ts";
-import { type AwaitedNodes, nodesOfList } from "../nodes/arrivals.ts";
+import { type AwaitedNodes, nodesOfEvacuation } from "../nodes/arrivals.ts";
 
 export interface LeaderAccess {
   leader(): Leader | undefined;
@@ -21,10 +21,9 @@ const watchPauseMs = 20;
 const noNodes: AwaitedNodes = { names: () => [] };
 
 export function evacuationCalls(access: LeaderAccess): EvacuationApi {
-  const agents = nodesOfList("agents");
   return {
-    plan: (query) => access.ledWith(agents, async ({ evacuations }) => evacuations.plan(query)),
-    start: (order) => access.ledWith(agents, ({ evacuations }) => evacuations.start(order)),
+    plan: (query) => access.ledWith(nodesOfEvacuation(query), async ({ evacuations }) => evacuations.plan(query)),
+    start: (order) => access.ledWith(nodesOfEvacuation(order), ({ evacuations }) => evacuations.start(order)),
     get: (id) => access.ledWith(noNodes, async ({ evacuations }) => evacuations.get(id)),
     list: (openOnly) => access.ledWith(noNodes, async ({ evacuations }) => accept(evacuations.list(openOnly))),
     stop: (id, by) => access.ledWith(noNodes, ({ evacuations }) => evacuations.stop(id, by)),

@@ -35,7 +35,7 @@ import {
 } from "../../evacuation/progress.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Audit, Dependencies, EvacuationStore } from "../dependencies.ts";
-import { awaitedNode, nodesOfRemap } from "../nodes/arrivals.ts";
+import { nodesOfRemap, reasonToWait } from "../nodes/arrivals.ts";
 import type { Reconciler } from "../reconciler.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import { SerialQueue } from "../requests/serial-queue.ts";
@@ -189,9 +189,12 @@ export class Evacuations {
     else if (record !== before) this.#keep(record);
   }
 
-  /** After a takeover, a move waits for its nodes instead of being refused (SPEC R18). */
+  /** A move waits for nodes that may be about to connect, instead of being refused (SPEC R18). */
   #startable(record: EvacuationRecord): readonly EvacuationMove[] {
-    return dueMoves(record).filter((move) => awaitedNode(nodesOfRemap(move), this.#options) === undefined);
+    const { policy } = record;
+    return dueMoves(record).filter(
+      (move) => reasonToWait(nodesOfRemap({ ...move, policy }), this.#options) === undefined,
+    );
   }
 
   async #begin(record: EvacuationRecord, move: EvacuationMove): Promise<EvacuationMove> {

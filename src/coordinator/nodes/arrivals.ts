@@ -1,14 +1,17 @@
 /**
- * Waits, after a takeover, for the nodes that a request is about.
+ * Waits for the nodes that a request is about, if they may be about to connect.
  *
  * The nodes of the previous leader connect within seconds. Until then they are neither down nor up, so such a request
  * waits, or is answered with "retry". A node is neither refused, listed nor removed as disconnected before it has had its
  * time.
+ *
+ * A healthy node also reconnects when the authority or the certificate of its connection ends. So a request waits for a
+ * node that it needs and that has just disconnected.
  */
 
 import type { DetailedError } from "../../api/error.ts";
-import type { RemapOrder } from "../../api/requests.ts";
-import type { IpAddress } from "../../flow/address.ts";
+import type { EvacuationQuery } from "../../api/evacuation.ts";
+import type { MoveRequest, RemapOrder } from "../../api/requests.ts";
 import { instancesOf } from "../../remap/address-remaps.ts";
 import { hasEnded, isFlipped } from "../../remap/phase.ts";
 import { isUnheard } from "../../remap/world.ts";
@@ -16,7 +19,7 @@ import type { Clock } from "../../runtime/clock.ts";
 import { noLongerLeader } from "../election/leadership.ts";
 import type { Reconciler } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
-import { arrivalMs } from "./node-pace.ts";
+import { arrivalMs, returnMs } from "./node-pace.ts";
 
 /** Callers give up after five seconds and ask again. */
 const waitMaxMs = 3_500;
@@ -24,45 +27,53 @@ const lookMs = 50;
 /** A dead node must not keep a list from its caller. Those of version 0.1.0 give up after 15 s, the election included. */
 const listGraceMaxMs = 10_000;
 
-type MoveRequest = { readonly address: IpAddress; readonly target: string };
+type Names = (cluster: ClusterState) => Iterable<string>;
 
 export interface AwaitedNodes {
   /** The nodes that the request is about. */
-  readonly names: (cluster: ClusterState) => Iterable<string>;
-  /** Time after the takeover from which the request does not wait, even if nodes may still connect. */
+  readonly names: Names;
+  /** Those of them without which the request may be refused. Default: none. */
+  readonly needed?: Names;
+  /** Time after the takeover or a disconnection from which the request does not wait, even if nodes may still connect. */
   readonly graceMaxMs?: number;
 }
 
-export function nodesOfRemap({ address, target }: MoveRequest): AwaitedNodes {
-  return {
-    names(cluster) {
-      const addressRemaps = cluster.addressRemaps(address);
-      return [
-        ...cluster.world.gateways.keys(),
-        target,
-        ...(addressRemaps === undefined ? [] : instancesOf(addressRemaps)),
-      ];
-    },
+export function nodesOfRemap({ address, target, policy }: MoveRequest): Required<Omit<AwaitedNodes, "graceMaxMs">> {
+  const always = ({ world }: ClusterState): string[] => [...world.gateways.keys(), target];
+  const names: Names = (cluster) => {
+    const addressRemaps = cluster.addressRemaps(address);
+    return [...always(cluster), ...(addressRemaps === undefined ? [] : instancesOf(addressRemaps))];
   };
+  // The move away from a failed source must not wait for it.
+  return { names, needed: policy.follow || policy.steer === "source" ? names : always };
 }
 
 export function nodesOfRemaps(requests: readonly MoveRequest[]): AwaitedNodes {
-  return { names: (cluster) => new Set(requests.flatMap((request) => [...nodesOfRemap(request).names(cluster)])) };
+  const all = requests.map(nodesOfRemap);
+  return {
+    names: (cluster) => new Set(all.flatMap(({ names }) => [...names(cluster)])),
+    needed: (cluster) => new Set(all.flatMap(({ needed }) => [...needed(cluster)])),
+  };
 }
 
 /** An abort after the flip starts a remap back. Other orders need no node. */
 export function nodesOfOrder(id: string, order: RemapOrder): AwaitedNodes {
-  return {
-    names(cluster) {
-      const record = cluster.remaps.get(id)?.record;
-      if (order.kind !== "abort" || record === undefined || !isFlipped(record) || hasEnded(record)) return [];
-      return nodesOfRemap({ address: record.address, target: record.source }).names(cluster);
-    },
+  const names: Names = (cluster) => {
+    const record = cluster.remaps.get(id)?.record;
+    if (order.kind !== "abort" || record === undefined || !isFlipped(record) || hasEnded(record)) return [];
+    return nodesOfRemap({ ...record, target: record.source }).names(cluster);
   };
+  return { names, needed: names };
 }
 
 export function nodesOfList(kind: "agents" | "gateways"): AwaitedNodes {
   return { names: ({ world }) => world[kind].keys(), graceMaxMs: listGraceMaxMs };
+}
+
+/** The plan needs the targets. Each move then waits for its own nodes. */
+export function nodesOfEvacuation({ source, to }: EvacuationQuery): AwaitedNodes {
+  const needed: Names = ({ world }) => (to.length > 0 ? to : [...world.agents.keys()].filter((one) => one !== source));
+  return { ...nodesOfList("agents"), needed };
 }
 
 /** Nodes that know of newer mappings than the store. */
@@ -79,14 +90,20 @@ interface Leading {
   readonly reconciler: Reconciler;
 }
 
-/** One of these nodes that has not connected yet and still has time to; undefined if there is none. */
-export function awaitedNode(
-  { names, graceMaxMs = Number.POSITIVE_INFINITY }: AwaitedNodes,
+/** Names one of these nodes that is not connected and still has time to connect. Undefined if there is none. */
+export function reasonToWait(
+  { names, needed, graceMaxMs = Number.POSITIVE_INFINITY }: AwaitedNodes,
   { cluster, reconciler }: Leading,
 ): string | undefined {
-  if (reconciler.ledMs >= Math.min(graceMaxMs, arrivalMs(cluster.nodes.size))) return undefined;
-  const { world } = cluster;
-  return [...names(cluster)].find((name) => isUnheard(world, name) || cluster.nodes.get(name)?.awaitsHearing);
+  const { world, nodes } = cluster;
+  const { ledMs } = reconciler;
+  const early = ledMs < Math.min(graceMaxMs, arrivalMs(nodes.size)) ? [...names(cluster)] : [];
+  const unheard = early.find((name) => isUnheard(world, name) || nodes.get(name)?.awaitsHearing);
+  if (unheard !== undefined)
+    return `this coordinator began to lead ${Math.round(ledMs / 1_000)} s ago, and ${unheard} has not connected yet`;
+  const graceMs = Math.min(graceMaxMs, returnMs(nodes.size));
+  const returning = [...(needed?.(cluster) ?? [])].find((name) => (reconciler.absentMs(name) ?? graceMs) < graceMs);
+  return returning && `${returning} has just disconnected, and may connect again`;
 }
 
 /** Undefined once all these nodes have connected, or have had their time. Otherwise the caller should retry. */
@@ -100,16 +117,9 @@ export async function arrivalsOf(
   using _stop = reconciler.onStop(() => stopped.abort());
   for (;;) {
     if (reconciler.stopped) return noLongerLeader;
-    const { ledMs } = reconciler;
-    const missing = awaitedNode(nodes, { cluster, reconciler });
-    if (missing === undefined) return undefined;
-    if (ledMs - beganMs >= waitMaxMs) {
-      const ledS = Math.round(ledMs / 1_000);
-      return {
-        code: "NOT_LEADER",
-        message: `this coordinator began to lead ${ledS} s ago, and ${missing} has not connected yet: retry`,
-      };
-    }
+    const reason = reasonToWait(nodes, { cluster, reconciler });
+    if (reason === undefined) return undefined;
+    if (reconciler.ledMs - beganMs >= waitMaxMs) return { code: "NOT_LEADER", message: `${reason}: retry` };
     await clock.sleep(lookMs, stopped.signal).catch(() => undefined);
   }
 }

@@ -23,6 +23,8 @@ const reconnectMsEach = 2;
 const turnMs = 50;
 /** Time for nodes to notice a silent loss of their leader and to connect, besides that in which they are spread. */
 const noticeMs = 8_000;
+/** Time for a node that has lost its connection to this leader to connect again, besides that in which nodes are spread. */
+const returnMinMs = 2_000;
 /** A node whose connection times out is spread again. */
 const spreadsMax = 4;
 
@@ -35,6 +37,11 @@ export function paceOf(nodes: number): NodePace & { readonly intervalMs: number 
 /** Time after a takeover within which every healthy node has connected. */
 export function arrivalMs(nodes: number): number {
   return noticeMs + spreadsMax * paceOf(nodes).reconnectWithinMs;
+}
+
+/** Time within which a healthy node is back at its leader. It may ask a follower first, and is spread each time. */
+export function returnMs(nodes: number): number {
+  return returnMinMs + 2 * paceOf(nodes).reconnectWithinMs;
 }
 
 /** Resolves when the signal aborts. */

@@ -24,6 +24,8 @@ export interface NodeStreamsOptions {
 
 export class NodeStreams {
   readonly #options: NodeStreamsOptions;
+  /** When each node last disconnected, in time since the leadership began. */
+  readonly #leftAtMs = new WeakMap<FencedNode, number>();
 
   constructor(options: NodeStreamsOptions) {
     this.#options = options;
@@ -83,9 +85,18 @@ export class NodeStreams {
     const { cluster, leadership, clock, log } = this.#options;
     const node = cluster.nodes.get(name);
     if (leadership.stopped || node === undefined || !node.disconnect(session, clock.nowMs())) return undefined;
+    this.#leftAtMs.set(node, leadership.ledMs);
     cluster.noteFacts(node);
     log.warn({ node: name }, "node disconnected");
     return node;
+  }
+
+  /** Time since the node has disconnected from this leader. Undefined if it is connected, or never was. */
+  absentMs(name: string): number | undefined {
+    const { cluster, leadership } = this.#options;
+    const node = cluster.nodes.get(name);
+    const leftAtMs = node?.connected === false ? this.#leftAtMs.get(node) : undefined;
+    return leftAtMs === undefined ? undefined : leadership.ledMs - leftAtMs;
   }
 
   /**

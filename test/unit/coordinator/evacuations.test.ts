@@ -41,6 +41,16 @@ async function storedOnly(cluster: SimulatedCluster, change: Partial<EvacuationO
 }
 
 describe("an evacuation", () => {
+  it.each(["gw1", "vm-a", "vm-b"])("waits for %s, which reconnects at its start (R18)", async (name) => {
+    const cluster = await twoAddresses();
+    cluster.cutOff.add(name);
+    await cluster.clock.advance(100);
+    using _back = cluster.clock.after(1_000, () => cluster.cutOff.delete(name));
+    await start(cluster, { to: ["vm-b"] });
+    await ended(cluster);
+    expect(await holders(cluster)).toEqual(["vm-b", "vm-b"]);
+  });
+
   it("moves the addresses as planned, one at a time, and is completed when the last drain ends (V1, V2)", async () => {
     const cluster = await twoAddresses();
     cluster.node("vm-a").open(publicB, 1);

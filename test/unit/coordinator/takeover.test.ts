@@ -1,4 +1,4 @@
-/** What a leader answers while it hands over, and while the nodes of its predecessor are still connecting. */
+/** What a leader answers while it hands over, and while nodes are connecting. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
@@ -94,6 +94,37 @@ describe("a new leader (R18)", () => {
       await cluster.until(() => cluster.remap(id).phase === "aborted", 120);
       expect(cluster.remap(id).error?.code).toBe("NODE_TIMEOUT");
     });
+  });
+});
+
+describe.each(["gw2", "vm-a", "vm-b"])("a remap whose node %s has just disconnected (R18)", (name) => {
+  const create = () => coordinator.createRemap(cluster.request(publicA, "vm-b"));
+  beforeEach(async () => {
+    await cluster.tick(60_000);
+    cluster.disconnect(cluster.node(name));
+  });
+
+  it.each([
+    ["alone", create],
+    ["in a group", () => coordinator.createRemaps([cluster.request(publicA, "vm-b")])],
+  ])("starts %s when the node is back", async (_how, request) => {
+    const answer = request();
+    await cluster.tick(1_900);
+    cluster.connectAll();
+    expect(await answer).toMatchObject({ ok: true });
+  });
+
+  it("is refused if the node stays away", async () => {
+    const answer = create();
+    await cluster.tick(2_100);
+    expect(await answer).toMatchObject({ error: { code: name === "gw2" ? "GATEWAY_DOWN" : "INSTANCE_DOWN" } });
+  });
+});
+
+it("a remap without the connections does not wait for a source that has just disconnected", async () => {
+  cluster.disconnect(cluster.node("vm-a"));
+  expect(await coordinator.createRemap(cluster.request(publicA, "vm-b", { follow: false }))).toMatchObject({
+    ok: true,
   });
 });
 
