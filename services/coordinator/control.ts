@@ -1,5 +1,7 @@
 /** The coordinator's part in the control hosts: it answers requests about them, and manages the NATS server beside it. */
+
 import { dirname, join } from "node:path";
+import { hostNameOf } from "../../src/api/control-host.ts";
 import { accept, type Result } from "../../src/api/result.ts";
 import { revokedReason } from "../../src/authority/call-access.ts";
 import type { Identity } from "../../src/authority/identity.ts";
@@ -7,7 +9,7 @@ import type { NatsBus } from "../../src/bus/nats.ts";
 import { streamsLackingCopies } from "../../src/bus/stream-copies.ts";
 import type { Membership } from "../../src/cluster/membership.ts";
 import { ControlHosts } from "../../src/control/control-hosts.ts";
-import { controlNameOf, type OwnServices } from "../../src/control/first-host.ts";
+import type { OwnServices } from "../../src/control/first-host.ts";
 import { keysFileBeside } from "../../src/control/host-keys.ts";
 import { ControlKeeper, type PeerAnswer } from "../../src/control/keeper.ts";
 import { LocalServer } from "../../src/control/local-server.ts";
@@ -48,7 +50,7 @@ export function openControl(parts: ControlParts, authority: ClusterAuthority, id
   const hosts = new ControlHosts({
     plans: authority.plans,
     keeper,
-    ownName: controlNameOf(config.name),
+    ownName: hostNameOf(config.name),
     createToken: (subject, lifetimeMs, by) => authority.createToken(subject, lifetimeMs, by),
     revoke: (nodes, by) => revokeAll(authority, nodes, by),
     streamsLackingCopies: async (signal) => {

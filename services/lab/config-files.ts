@@ -1,22 +1,18 @@
-/** Generates the configuration of every service of a cluster. Only this file knows the services' settings and ports. */
+/** Generates the configuration of every service of a cluster. Only this file knows the services' settings. */
+
 import { basename } from "node:path";
 import { stringify } from "yaml";
+import { ports } from "../../src/api/ports.ts";
 import { fabricPrefixes, firstPublicAddresses, mappedAddresses, probeSource, publicPrefixes } from "./addresses.ts";
 import type { LabDirectory } from "./directory.ts";
 import { type ClusterKind, fabricEndpoint, type Host, hostsOf, type LabPlan, type Service } from "./plan.ts";
 import type { HealthPort } from "./readiness.ts";
 
-const coordinatorPort = 7400;
-const trackerQueries = 7410;
-const gossipPort = 7420;
-const adminPort = 9464;
-const natsPort = 4222;
-const natsClusterPort = 6222;
 const natsMonitorPort = 8222;
 
 /** The port that reports whether the service is ready, on loopback in the host's namespace. */
 export function healthPortOf(kind: ClusterKind): HealthPort {
-  return kind === "nats" ? { port: natsMonitorPort, path: "/healthz" } : { port: adminPort, path: "/readyz" };
+  return kind === "nats" ? { port: natsMonitorPort, path: "/healthz" } : { port: ports.admin, path: "/readyz" };
 }
 
 /** Returns the endpoints of all coordinators for programs outside the namespaces. */
@@ -48,7 +44,7 @@ function identityOf({ options }: LabPlan, directory: LabDirectory, { name }: Ser
 }
 
 export function coordinatorEndpoints(plan: LabPlan): readonly string[] {
-  return endpointsOf(plan, "coordinator", coordinatorPort);
+  return endpointsOf(plan, "coordinator", ports.coordinator);
 }
 
 /** Files that say who may connect to NATS, and with what certificate the servers answer. All servers use the same ones. */
@@ -68,8 +64,8 @@ function authorityOf({ options }: LabPlan, directory: LabDirectory, host: Host):
 function agentConfig(plan: LabPlan, directory: LabDirectory, host: Host): object {
   return {
     name: host.name,
-    coordinators: endpointsOf(plan, "coordinator", coordinatorPort),
-    trackers: endpointsOf(plan, "tracker", trackerQueries),
+    coordinators: endpointsOf(plan, "coordinator", ports.coordinator),
+    trackers: endpointsOf(plan, "tracker", ports.tracker),
     nats: natsClient(plan),
     privateAddresses: host.cables.flatMap((cable) => mappedAddresses(plan.options.family, cable.numbers)),
     stateDirectory: directory.data(host.name),
@@ -85,7 +81,7 @@ function mayHost(plan: LabPlan, host: Host): boolean {
 function gatewayConfig(plan: LabPlan, directory: LabDirectory, host: Host): object {
   return {
     name: host.name,
-    coordinators: endpointsOf(plan, "coordinator", coordinatorPort),
+    coordinators: endpointsOf(plan, "coordinator", ports.coordinator),
     publicDevice: "eth0",
     fabricDevice: "eth1",
     publicPrefixes: prefixesOf(plan, publicPrefixes),
@@ -97,10 +93,10 @@ function gatewayConfig(plan: LabPlan, directory: LabDirectory, host: Host): obje
 function trackerConfig(plan: LabPlan, directory: LabDirectory, host: Host): object {
   return {
     name: host.name,
-    listen: [fabricEndpoint(host, trackerQueries), `unix:${directory.socket(host.name)}`],
+    listen: [fabricEndpoint(host, ports.tracker), `unix:${directory.socket(host.name)}`],
     trackers: hostsOf(plan, "tracker").map((tracker) => ({
       name: tracker.name,
-      endpoint: fabricEndpoint(tracker, trackerQueries),
+      endpoint: fabricEndpoint(tracker, ports.tracker),
     })),
     nats: natsClient(plan),
     dataDirectory: directory.data(host.name),
@@ -114,8 +110,8 @@ function coordinatorConfig(plan: LabPlan, directory: LabDirectory, host: Host): 
   const instances = hostsOf(plan, "instance");
   return {
     name: host.name,
-    listen: [fabricEndpoint(host, coordinatorPort), `unix:${directory.socket(host.name)}`],
-    trackers: endpointsOf(plan, "tracker", trackerQueries),
+    listen: [fabricEndpoint(host, ports.coordinator), `unix:${directory.socket(host.name)}`],
+    trackers: endpointsOf(plan, "tracker", ports.tracker),
     nats: natsClient(plan),
     fabric: prefixesOf(plan, fabricPrefixes),
     publicPrefixes: prefixesOf(plan, publicPrefixes),
@@ -137,13 +133,13 @@ function prefixesOf({ options }: LabPlan, [ipv4, ipv6]: readonly [string, string
   return options.family === "ipv6" ? [ipv6] : [ipv4, ipv6];
 }
 
-export const admin = { listen: `127.0.0.1:${adminPort}` };
+export const admin = { listen: `127.0.0.1:${ports.admin}` };
 
 /** All trackers and coordinators are seeds, so they find each other in any start order. */
 function gossip(plan: LabPlan, host: Host): object {
   return {
-    listen: fabricEndpoint(host, gossipPort),
-    seeds: (["tracker", "coordinator"] as const).flatMap((role) => endpointsOf(plan, role, gossipPort)),
+    listen: fabricEndpoint(host, ports.gossip),
+    seeds: (["tracker", "coordinator"] as const).flatMap((role) => endpointsOf(plan, role, ports.gossip)),
     label: plan.options.name,
     // All hosts share the processors of one machine, so the load `host` would be the same for all of them.
     load: ["loop", "delay"],
@@ -151,7 +147,7 @@ function gossip(plan: LabPlan, host: Host): object {
 }
 
 function natsClient(plan: LabPlan): { servers: string[] } {
-  return { servers: endpointsOf(plan, "nats", natsPort) };
+  return { servers: endpointsOf(plan, "nats", ports.nats) };
 }
 
 /** Replicas of JetStream streams. An even number would not tolerate more failures than the odd number below it. */
@@ -170,7 +166,7 @@ function endpointsOf(plan: LabPlan, role: "coordinator" | "tracker" | "nats", po
 function natsConfig(plan: LabPlan, directory: LabDirectory, host: Host): string {
   const lines = [
     `server_name: ${host.name}`,
-    `listen: "0.0.0.0:${natsPort}"`,
+    `listen: "0.0.0.0:${ports.nats}"`,
     `http: "127.0.0.1:${natsMonitorPort}"`,
     `jetstream { store_dir: "${directory.data(host.name)}", max_memory_store: 64MB, max_file_store: 16GB }`,
   ];
@@ -182,9 +178,9 @@ function natsConfig(plan: LabPlan, directory: LabDirectory, host: Host): string 
     );
   }
   if (plan.options.nats > 1) {
-    const routes = endpointsOf(plan, "nats", natsClusterPort).map((endpoint) => `"nats://${endpoint}"`);
+    const routes = endpointsOf(plan, "nats", ports.route).map((endpoint) => `"nats://${endpoint}"`);
     lines.push(
-      `cluster { name: ${plan.options.name}, listen: "${fabricEndpoint(host, natsClusterPort)}", routes: [${routes.join(", ")}] }`,
+      `cluster { name: ${plan.options.name}, listen: "${fabricEndpoint(host, ports.route)}", routes: [${routes.join(", ")}] }`,
     );
   }
   return `${lines.join("\n")}\n`;

@@ -19,3 +19,14 @@ export interface ControlHostList {
   /** The answering coordinator's own host was removed, so the other fields are outdated. */
   readonly ownHostRemoved: boolean;
 }
+
+/** The names that `baton init` and `baton join` give to the services of a control host. */
+export function serviceNames(host: string): { readonly coordinator: string; readonly tracker: string } {
+  return { coordinator: `${host}-coordinator`, tracker: `${host}-tracker` };
+}
+
+/** The reverse of {@link serviceNames}. Any other name stays as it is. */
+export function hostNameOf(service: string): string {
+  const suffix = Object.values(serviceNames("")).find((each) => service.endsWith(each) && service !== each);
+  return suffix === undefined ? service : service.slice(0, -suffix.length);
+}

@@ -1,4 +1,5 @@
 /** The token of a control host. It consists of two ordinary ones, for the host's coordinator and its tracker. */
+import { serviceNames } from "../api/control-host.ts";
 import { nameCharactersMax } from "../api/name.ts";
 import { formatToken, parseToken, type Token } from "./token.ts";
 
@@ -8,10 +9,6 @@ export interface ControlToken {
   readonly name: string;
   readonly coordinator: Token;
   readonly tracker: Token;
-}
-
-export function serviceNames(host: string): { readonly coordinator: string; readonly tracker: string } {
-  return { coordinator: `${host}-coordinator`, tracker: `${host}-tracker` };
 }
 
 export const controlNameCharactersMax = nameCharactersMax - serviceNames("").coordinator.length;

@@ -1,5 +1,7 @@
 /** Explains errors of NATS and JetStream to operators. */
+
 import { NatsError } from "nats";
+import { withoutLogin } from "../rpc/endpoint.ts";
 import { BusError } from "./bus.ts";
 
 /** Error codes of JetStream's API. */
@@ -71,5 +73,5 @@ function causeOf(error: NatsError, unanswered: string): string {
 
 /** Without the login in a URL. */
 export function plainServers(servers: readonly string[]): string {
-  return servers.map((server) => server.replace(/^([a-z]+:\/\/)?[^/@]*@/, "$1")).join(", ");
+  return servers.map(withoutLogin).join(", ");
 }

@@ -1,7 +1,7 @@
 /** The requests that add, remove and list control hosts. Each stores a new plan, which the hosts' keepers then follow. */
-import type { ControlHostList } from "../api/control-host.ts";
+import { type ControlHostList, serviceNames } from "../api/control-host.ts";
 import { accept, type Result, refuse } from "../api/result.ts";
-import { formatControlToken, serviceNames } from "../authority/control-token.ts";
+import { formatControlToken } from "../authority/control-token.ts";
 import type { Subject } from "../authority/role.ts";
 import { parseToken } from "../authority/token.ts";
 import { greetingOf } from "../bus/nats-greeting.ts";

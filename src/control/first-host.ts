@@ -1,6 +1,6 @@
 /** Makes the host on which the cluster began a control host of a plan, when a second one is invited. */
+import { hostNameOf } from "../api/control-host.ts";
 import { accept, type Failure, type Result, refuse } from "../api/result.ts";
-import { serviceNames } from "../authority/control-token.ts";
 import { greetingOf } from "../bus/nats-greeting.ts";
 import { natsProgram, natsUpgradeAdvice } from "../bus/nats-program.ts";
 import { keepsCopiesEqual, replicationVersionMin } from "../bus/nats-version.ts";
@@ -58,18 +58,13 @@ function tooOld(version: string): string {
   return `this host runs nats-server ${version}, and several copies need ${replicationVersionMin} or newer: ${next}`;
 }
 
-export function controlNameOf(coordinator: string): string {
-  const suffix = serviceNames("").coordinator;
-  return coordinator.endsWith(suffix) ? coordinator.slice(0, -suffix.length) : coordinator;
-}
-
 export function describeFirstHost(
   { address, coordinator, tracker }: OwnServices,
   nats: string,
   keys: HostKeys,
 ): HostDescription {
   return {
-    name: controlNameOf(coordinator.name),
+    name: hostNameOf(coordinator.name),
     address,
     coordinator: coordinator.name,
     ...(tracker && { tracker: tracker.name }),

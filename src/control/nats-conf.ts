@@ -1,12 +1,11 @@
 /** Changes the text of a control host's nats.conf for a setting of its server, and keeps the operator's other lines. Pure. */
+
 import { createHash, X509Certificate } from "node:crypto";
 import { join } from "node:path";
+import { ports } from "../api/ports.ts";
 import { managedClusterName } from "../bus/stream-copies.ts";
 import { formatEndpoint } from "../rpc/endpoint.ts";
 import type { ControlHost, ServerSetting } from "./plan.ts";
-
-export const routePort = 6222;
-const clientPort = 4222;
 
 export interface RouteFiles {
   readonly certificate: string;
@@ -41,7 +40,7 @@ export function hasSection(text: string): boolean {
 
 export function clientPortIn(text: string): number {
   return Number(
-    /^[ \t]*(?:listen|port)\s*[:=]?\s*["']?(?:\S*:)?(\d+)["']?\s*(?:#.*)?$/im.exec(text)?.[1] ?? clientPort,
+    /^[ \t]*(?:listen|port)\s*[:=]?\s*["']?(?:\S*:)?(\d+)["']?\s*(?:#.*)?$/im.exec(text)?.[1] ?? ports.nats,
   );
 }
 
@@ -85,8 +84,8 @@ function clusterLines(host: ControlHost, generation: number, peers: readonly Con
   return [
     "cluster {",
     `  name: "${managedClusterName(generation)}"`,
-    `  listen: "${formatEndpoint(host.address, routePort)}"`,
-    `  routes: ${list(peers.map(({ address }) => `nats://${formatEndpoint(address, routePort)}`))}`,
+    `  listen: "${formatEndpoint(host.address, ports.route)}"`,
+    `  routes: ${list(peers.map(({ address }) => `nats://${formatEndpoint(address, ports.route)}`))}`,
     // By default, a server takes minutes to notice that a peer is gone.
     '  ping_interval: "2s"',
     "  ping_max: 4",

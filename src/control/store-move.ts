@@ -8,7 +8,9 @@
  *
  * A coordinator that restarts continues with the step that its plan and its saved streams show.
  */
+
 import { type NatsConnection, StorageType } from "nats";
+import { ports } from "../api/ports.ts";
 import type { Identity } from "../authority/identity.ts";
 import { BusError } from "../bus/bus.ts";
 import { serversRefusing } from "../bus/nats-admission.ts";
@@ -104,7 +106,7 @@ export class StoreMove {
     const bytes = await atServer({ ...access, host }, reservedBytes);
     await atServer({ ...access, host: others[0] ?? host }, async (connection) => {
       const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
-      const what = "use the NATS servers of the new hosts, which must reach each other at TCP port 6222";
+      const what = `use the NATS servers of the new hosts, which must reach each other at TCP port ${ports.route}`;
       // An earlier trial may have left it.
       await streams.delete(trialStream).catch(() => undefined);
       const trial = { name: trialStream, storage: StorageType.File, max_bytes: bytes, num_replicas: clusterCopies - 1 };

@@ -1,4 +1,5 @@
 /** Endpoints of gRPC servers: "host:port", "[v6]:port" or "unix:PATH". */
+import { ports } from "../api/ports.ts";
 
 export type Endpoint =
   | { readonly kind: "tcp"; readonly host: string; readonly port: number; readonly text: string }
@@ -34,12 +35,22 @@ export function isLoopback(host: string): boolean {
   return /^(?:127\.|::1$|localhost$)/.test(host);
 }
 
-const natsPort = 4222;
+/** A NATS server for messages: as a configuration names it, without the login in its URL. */
+export function withoutLogin(server: string): string {
+  return server.replace(/^([a-z]+:\/\/)?[^/@]*@/, "$1");
+}
 
-/** The host:port of a NATS server that a configuration names, without scheme and credentials. */
+/** Where the NATS server is that a configuration names. The text may have a scheme and credentials, and may lack the port. */
+export function natsAddress(server: string): { readonly host: string; readonly port: number } {
+  const bare = withoutLogin(server).replace(/^[a-z]+:\/\/|\/$/g, "");
+  const parsed = parseEndpoint(bare);
+  return parsed?.kind === "tcp" ? { host: parsed.host, port: parsed.port } : { host: bareHost(bare), port: ports.nats };
+}
+
+/** The same as host:port. */
 export function natsEndpoint(server: string): string {
-  const bare = server.replace(/^(?:[a-z]+:\/\/)?(?:[^/@]*@)?/, "").replace(/\/$/, "");
-  return parseEndpoint(bare) === undefined ? formatEndpoint(bareHost(bare), natsPort) : bare;
+  const { host, port } = natsAddress(server);
+  return formatEndpoint(host, port);
 }
 
 /** Endpoints that are fixed, or a function that returns the current ones. */

@@ -2,6 +2,7 @@
  * Which services the cluster should have, and on which hosts they run. Services with the same IP address share a host, which
  * is named after its coordinator. Pure.
  */
+import { hostNameOf } from "../api/control-host.ts";
 import type { NatsServerStatus, ServiceStatus } from "../api/status.ts";
 import type { CertificateFact, Facts } from "./facts.ts";
 
@@ -23,8 +24,8 @@ export function layoutOf(facts: Facts): Layout {
     services.filter((one) => one.role === role),
   );
   for (const { address, name } of [...named, ...facts.control.natsServers])
-    if (address !== "" && name !== "" && !isServerId(name) && !hosts.has(address)) hosts.set(address, hostName(name));
-  const placed = services.map((one) => ({ ...one, host: hosts.get(one.address) ?? hostName(one.name) }));
+    if (address !== "" && name !== "" && !isServerId(name) && !hosts.has(address)) hosts.set(address, hostNameOf(name));
+  const placed = services.map((one) => ({ ...one, host: hosts.get(one.address) ?? hostNameOf(one.name) }));
   const trackers = placed.filter(({ role }) => role !== "coordinator");
   const natsServers = facts.control.natsServers.map((one) => ({
     ...one,
@@ -35,7 +36,7 @@ export function layoutOf(facts: Facts): Layout {
     coordinators: placed.filter(({ role }) => role === "coordinator"),
     trackers,
     natsServers,
-    hostOfTracker: (name) => ofTracker?.get(name) ?? hostName(name),
+    hostOfTracker: (name) => ofTracker?.get(name) ?? hostNameOf(name),
     hostOfNats: (name) => ofNats?.get(name) ?? name,
   };
 }
@@ -71,11 +72,6 @@ function expectedServices(facts: Facts): readonly ServiceStatus[] {
       return { name, role: role === "coordinator" ? role : "tracker", address: "", state: "dead", version: "" };
     }),
   ].toSorted((a, b) => a.name.localeCompare(b.name));
-}
-
-/** `baton init` and `baton join` call the services of a control host HOST-coordinator and HOST-tracker. */
-export function hostName(service: string): string {
-  return service.replace(/(?<=.)-(?:coordinator|tracker)$/, "");
 }
 
 /** A NATS server without a server_name uses its random id. */

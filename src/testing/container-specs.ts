@@ -1,4 +1,5 @@
 /** The containers that a plan needs. compose.yaml has the same ones. */
+import { ports } from "../api/ports.ts";
 import { formatPrefix } from "../flow/address.ts";
 import type { ContainerSpec, HostNetwork, Network } from "./engine.ts";
 import {
@@ -8,7 +9,6 @@ import {
   natsAccess,
   ownDirectory,
   type PlannedMachine,
-  ports,
   setupDirectory,
 } from "./plan.ts";
 

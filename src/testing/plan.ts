@@ -3,8 +3,6 @@ import { z } from "zod";
 import { ipAddressFromBytes, ipAddressToBytes, type Prefix, parsePrefix } from "../flow/address.ts";
 import { nameField } from "../rpc/config-fields.ts";
 
-export const ports = { coordinator: 7400, tracker: 7410, gossip: 7420, nats: 4222, route: 6222, admin: 9464 } as const;
-
 /** Every service has a volume of its own for configuration, identity and data. */
 export const ownDirectory = "/var/lib/baton";
 /** Coordinators and NATS servers share a volume with the list of those who may connect. */

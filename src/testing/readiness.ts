@@ -1,11 +1,11 @@
 /** Waits until a cluster in containers is ready, and says why if it does not become so. */
 
+import { ports } from "../api/ports.ts";
 import type { BatonClient } from "../rpc/client/baton-client.ts";
 import { CallFailed } from "../rpc/client/failover.ts";
 import { systemClock } from "../runtime/clock.ts";
 import { sleep } from "../runtime/retry.ts";
 import type { HostContainer, MachineContainers } from "./machine.ts";
-import { ports } from "./plan.ts";
 
 /** Returns what is not ready yet. */
 export type Check = (signal: AbortSignal) => Promise<readonly string[]>;

@@ -1,15 +1,16 @@
 /** `baton reconnect`: points the members on this host at a control host that was restored with another address. */
+
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { type Document, parseDocument } from "yaml";
 import { z } from "zod";
+import { ports } from "../../../src/api/ports.ts";
 import { byKind } from "../../../src/authority/endpoint-memory.ts";
 import { Identity } from "../../../src/authority/identity.ts";
 import { type NodeRole, nodeRoles } from "../../../src/authority/role.ts";
 import { serverNames } from "../../../src/authority/server-names.ts";
 import { greetingOf } from "../../../src/bus/nats-greeting.ts";
-import { bareHost, formatEndpoint, parseEndpoint } from "../../../src/rpc/endpoint.ts";
+import { bareHost, formatEndpoint, natsAddress, parseEndpoint } from "../../../src/rpc/endpoint.ts";
 import { endpointsFile, knownEndpoints, pointEndpoints } from "../../../src/rpc/known-endpoints.ts";
-import { ports } from "../config/draft.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { configFile, type HostFiles, isConfigured, restartRunning } from "../setup/host-files.ts";
@@ -117,7 +118,7 @@ async function checkCoordinator({ label, identity }: Member, endpoint: string, s
 /** The restored host replaces all coordinators, and all NATS servers if it has one. */
 async function moveOf(members: readonly Member[], to: string, signal: AbortSignal): Promise<HostMove> {
   const servers = members.flatMap(({ nats }) => nats);
-  const natsPorts = new Set([ports.nats, ...servers.flatMap((text) => /:(\d+)\/?$/.exec(text)?.[1] ?? []).map(Number)]);
+  const natsPorts = new Set([ports.nats, ...servers.map((server) => natsAddress(server).port)]);
   const greetings = await Promise.all([...natsPorts].map((port) => greetingOf(formatEndpoint(to, port), signal)));
   const natsHosts = serverNames(servers);
   const staying: readonly string[] = [...localAddresses(), ...(greetings.some(Boolean) ? [] : natsHosts)];

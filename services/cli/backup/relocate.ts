@@ -1,7 +1,7 @@
 /** Rewrites a service's configuration for a control plane that has moved to another host or directory. Pure. */
 import { type Document, isScalar, isSeq, visit } from "yaml";
 import { serverNames } from "../../../src/authority/server-names.ts";
-import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
+import { formatEndpoint, natsAddress } from "../../../src/rpc/endpoint.ts";
 import type { HostFiles } from "../setup/host-files.ts";
 
 export interface HostMove {
@@ -22,6 +22,14 @@ export function movedEndpoint(text: string, { from, to }: HostMove): string {
 
 export function moveEndpoints(document: Document, move: HostMove): void {
   replaceTexts(document, (text) => movedEndpoint(text, move));
+  // A NATS server may lack its port. Elsewhere, such a text is no endpoint.
+  const servers = document.getIn(["nats", "servers"]);
+  for (const server of isSeq(servers) ? servers.items : []) {
+    if (!isScalar(server)) continue;
+    const written = String(server.value);
+    const isGone = serverNames([written]).some((host) => host !== move.to && move.from.includes(host));
+    if (isGone) server.value = formatEndpoint(move.to, natsAddress(written).port);
+  }
   const withoutRepeats = (items: unknown[]): unknown[] => [
     ...new Map(items.map((item) => [isScalar(item) ? item.value : item, item])).values(),
   ];

@@ -1,12 +1,13 @@
 /** `baton restore`: makes an empty host the control host of the cluster in a backup. */
+
 import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
+import { ports } from "../../../src/api/ports.ts";
 import { Identity, writeSecretFile } from "../../../src/authority/identity.ts";
 import { natsProgram, natsUpgradeAdvice } from "../../../src/bus/nats-program.ts";
 import type { AuthorityKeys } from "../../../src/coordinator/authority/cluster-authority.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
 import { formatEndpoint, parseEndpoint } from "../../../src/rpc/endpoint.ts";
-import { ports } from "../config/draft.ts";
 import type { HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";

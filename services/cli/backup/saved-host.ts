@@ -1,4 +1,5 @@
 /** Reads what a backup needs from the files of a coordinator's host. */
+
 import { lookup } from "node:dns/promises";
 import { existsSync, readFileSync } from "node:fs";
 import { hostname, networkInterfaces } from "node:os";
@@ -9,6 +10,7 @@ import { serverNames } from "../../../src/authority/server-names.ts";
 import { clientPortIn } from "../../../src/control/nats-conf.ts";
 import { type CoordinatorConfig, coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
 import { type IpAddress, parseIpAddress, prefixContains } from "../../../src/flow/address.ts";
+import { natsAddress } from "../../../src/rpc/endpoint.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -62,7 +64,7 @@ async function natsOf(files: HostFiles, { nats }: CoordinatorConfig): Promise<Sa
   const areLocal = await Promise.all(nats.servers.map(isLocal));
   const own = nats.servers.find((_, index) => areLocal[index]);
   if (own === undefined && configuration === undefined) return undefined;
-  const port = Number(/:(\d+)\/?$/.exec(own ?? "")?.[1] ?? clientPortIn(configuration ?? ""));
+  const port = own === undefined ? clientPortIn(configuration ?? "") : natsAddress(own).port;
   return { port, configuration, certificate: textOf(natsFiles(files).tls.certificateFile) };
 }
 

@@ -1,5 +1,7 @@
 /** `baton doctor`: checks this host, and the coordinators and NATS servers that it must reach. */
+
 import { type Command, Option } from "commander";
+import { withoutLogin } from "../../../src/rpc/endpoint.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import type { CheckResult } from "../doctor/check.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -48,7 +50,8 @@ export function registerDoctor(program: Command, host: Host): void {
         const network = await networkChecks.checkNetwork(options.config);
         const namedServers = listed(options.nats ?? env["BATON_NATS_SERVERS"] ?? "");
         const servers = namedServers.length > 0 ? namedServers : networkChecks.natsServersOf(network.services);
-        const checkServer = async (server: string): Promise<CheckResult[]> => {
+        const checkServer = async (written: string): Promise<CheckResult[]> => {
+          const server = withoutLogin(written);
           const reached = await clusterChecks.checkNats(server);
           return reached.state === "ok" ? [reached, await checkStorage(server, signal)] : [reached];
         };

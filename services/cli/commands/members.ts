@@ -1,7 +1,9 @@
 /** `baton init`, `baton join`, `baton nodes`, `baton users` and `baton gossip`: who belongs to the cluster. */
+
 import { readFileSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { nameFault } from "../../../src/api/name.ts";
+import { ports } from "../../../src/api/ports.ts";
 import { controlRole, parseControlToken } from "../../../src/authority/control-token.ts";
 import { type NodeRole, nodeRoles, type UserRole, userRoles } from "../../../src/authority/role.ts";
 import { type Prefix, parsePrefix } from "../../../src/flow/address.ts";
@@ -21,7 +23,6 @@ import { registerRotateAuthority } from "./rotate-authority.ts";
 
 const hourMs = 3_600_000;
 const tokenLifetimeMs = 24 * hourMs;
-const coordinatorPort = 7400;
 const directoryText = "write everything below this directory (default: /etc/baton, /var/lib/baton and /run/baton)";
 
 interface InitOptions {
@@ -111,7 +112,7 @@ function registerJoin(program: Command, host: Host): void {
     action(host, async (address: string, text: string, options: JoinOptions) => {
       const [{ joinHost }, files] = await Promise.all([import("../setup/join.ts"), filesOf(options.directory)]);
       const token = text === "-" ? readFileSync(0, "utf8") : text;
-      const endpoint = parseEndpoint(address)?.text ?? formatEndpoint(bareHost(address), coordinatorPort);
+      const endpoint = parseEndpoint(address)?.text ?? formatEndpoint(bareHost(address), ports.coordinator);
       const request = {
         files,
         endpoint,

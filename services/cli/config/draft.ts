@@ -1,4 +1,6 @@
 /** Drafts the configuration of a service for a host, as text with comments. Pure. */
+import { serviceNames } from "../../../src/api/control-host.ts";
+import { ports } from "../../../src/api/ports.ts";
 import { familyOf, formatPrefix, type Prefix, parsePrefix, prefixContains } from "../../../src/flow/address.ts";
 import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
 import type { HostAddress, HostFacts } from "./host-facts.ts";
@@ -18,14 +20,6 @@ export interface DraftOptions {
 export type Draft =
   | { readonly ok: true; readonly text: string }
   | { readonly ok: false; readonly message: string; readonly next: string };
-
-export const ports = {
-  nats: 4222,
-  coordinator: 7400,
-  tracker: 7410,
-  coordinatorGossip: 7420,
-  trackerGossip: 7421,
-} as const;
 
 /** Private networks (RFC 1918, RFC 4193), and the shared one of RFC 6598. */
 const privateNetworks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"].flatMap(
@@ -68,7 +62,7 @@ const bodies: Readonly<Record<DraftedService, (parts: Parts) => readonly string[
     'admin: { listen: "127.0.0.1:9466" }',
   ],
   coordinator: ({ host, facts, fabric, control, options }) => [
-    `name: "${options.name ?? `${host}-coordinator`}"`,
+    `name: "${options.name ?? serviceNames(host).coordinator}"`,
     "# Agents, gateways, operators and other coordinators connect here. The socket is for operators on this host.",
     `listen: ${list([formatEndpoint(fabric.address, ports.coordinator), "unix:/run/baton/coordinator.sock"])}`,
     ...controlPlane(control, "trackers", "nats"),
@@ -76,9 +70,9 @@ const bodies: Readonly<Record<DraftedService, (parts: Parts) => readonly string[
     `fabric: ${list(fabricNetworks(facts, fabric))}`,
     "# The public addresses. Gateways drop packets to those that are not mapped.",
     `publicPrefixes: ${list((options.publicPrefixes ?? []).map(formatPrefix))}`,
-    ...gossip(fabric, ports.coordinatorGossip, control),
+    ...gossip(fabric, ports.gossip, control),
     "# Metrics and health over HTTP.",
-    'admin: { listen: "127.0.0.1:9464" }',
+    `admin: { listen: "127.0.0.1:${ports.admin}" }`,
   ],
   gateway: ({ host, facts, fabric, control, options }) => [
     `name: "${host}"`,
@@ -100,7 +94,7 @@ const bodies: Readonly<Record<DraftedService, (parts: Parts) => readonly string[
     'jetstream { store_dir: "/var/lib/baton/nats" }',
   ],
   tracker: ({ host, fabric, control, options }) => {
-    const name = options.name ?? `${host}-tracker`;
+    const name = options.name ?? serviceNames(host).tracker;
     return [
       `name: "${name}"`,
       `listen: ${list([formatEndpoint(fabric.address, ports.tracker)])}`,
@@ -138,7 +132,7 @@ function controlPlane(
 
 function gossip(fabric: HostAddress, port: number, control: readonly string[]): readonly string[] {
   const seeds = control.flatMap((host) => [
-    formatEndpoint(host, ports.coordinatorGossip),
+    formatEndpoint(host, ports.gossip),
     formatEndpoint(host, ports.trackerGossip),
   ]);
   return [

@@ -5,11 +5,11 @@ import { natsUpgradeAdvice } from "../../../src/bus/nats-program.ts";
 import { keepsCopiesEqual, replicationVersionMin } from "../../../src/bus/nats-version.ts";
 import { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { checkHealth } from "../../../src/rpc/client/health-client.ts";
+import { natsAddress } from "../../../src/rpc/endpoint.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import type { CheckResult } from "./check.ts";
 
 const reachTimeoutMs = 3_000;
-const natsPortDefault = 4222;
 /** Limit for the first line that a NATS server sends, which is much shorter. */
 const greetingBytesMax = 16_384;
 
@@ -73,12 +73,6 @@ export async function checkNats(server: string): Promise<CheckResult> {
   } finally {
     socket.destroy();
   }
-}
-
-export function natsAddress(server: string): { readonly host: string; readonly port: number } {
-  const bare = server.replace(/^[a-z]+:\/\//, "");
-  const match = /^(?:\[([^\]]+)\]|([^:]+))(?::(\d+))?$/.exec(bare);
-  return { host: match?.[1] ?? match?.[2] ?? bare, port: Number(match?.[3] ?? natsPortDefault) };
 }
 
 const enableJetStream =

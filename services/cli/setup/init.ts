@@ -1,15 +1,17 @@
 /** `baton init`: makes this host the first of a secure cluster. */
+
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { z } from "zod";
+import { ports } from "../../../src/api/ports.ts";
 import { writeSecretFile } from "../../../src/authority/identity.ts";
 import { type NodeRole, nodeRoles } from "../../../src/authority/role.ts";
 import { Enrolment } from "../../../src/coordinator/authority/enrolment.ts";
 import { type Prefix, parseIpAddress } from "../../../src/flow/address.ts";
-import { bareHost, formatEndpoint } from "../../../src/rpc/endpoint.ts";
-import { ports, withOtherFamily } from "../config/draft.ts";
+import { formatEndpoint, natsAddress } from "../../../src/rpc/endpoint.ts";
+import { withOtherFamily } from "../config/draft.ts";
 import type { HostAddress, HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -185,13 +187,20 @@ function planExisting(files: HostFiles): Plan {
       "add one to `listen` in its configuration",
     );
   const [nats = ""] = coordinator?.nats?.servers ?? [];
-  const natsAddress = bareHost(nats.replace(/^[a-z]+:\/\//, "").replace(/:\d+$/, ""));
-  return { endpoint, natsAddress, services: found.map(({ role, name }) => ({ role, name, draft: "", settings: {} })) };
+  return {
+    endpoint,
+    natsAddress: natsAddress(nats).host,
+    services: found.map(({ role, name }) => ({ role, name, draft: "", settings: {} })),
+  };
 }
 
-async function writeNats(files: HostFiles, enrolment: Enrolment, { natsAddress, natsDraft }: Plan): Promise<void> {
+async function writeNats(
+  files: HostFiles,
+  enrolment: Enrolment,
+  { natsAddress: address, natsDraft }: Plan,
+): Promise<void> {
   const { tls, setting } = natsFiles(files);
-  const { certificate, key } = await enrolment.natsServer([natsAddress, hostname()]);
+  const { certificate, key } = await enrolment.natsServer([address, hostname()]);
   writeFileSync(tls.certificateFile, certificate);
   writeSecretFile(tls.keyFile, key);
   writeFileSync(setting.natsUsersFile, enrolment.natsConfiguration(tls));

@@ -1,5 +1,7 @@
 /** `baton join` with the token of a control host: sets up a coordinator, a tracker and a NATS server. */
+
 import { rmSync, writeFileSync } from "node:fs";
+import { ports } from "../../../src/api/ports.ts";
 import { type ControlToken, controlRole } from "../../../src/authority/control-token.ts";
 import { Identity, writeSecretFile } from "../../../src/authority/identity.ts";
 import { natsConfiguration } from "../../../src/authority/nats-configuration.ts";
@@ -21,7 +23,6 @@ import { ControlClient } from "../../../src/rpc/client/control-client.ts";
 import { CallFailed } from "../../../src/rpc/client/failover.ts";
 import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
 import { retry } from "../../../src/runtime/retry.ts";
-import { ports } from "../config/draft.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import {
@@ -103,7 +104,7 @@ function describe({ name, coordinator, tracker }: ControlToken, address: string,
       coordinator: at(ports.coordinator),
       tracker: at(ports.tracker),
       nats: at(ports.nats),
-      seeds: [at(ports.coordinatorGossip), at(ports.trackerGossip)],
+      seeds: [at(ports.gossip), at(ports.trackerGossip)],
     },
     ...publicPartOf(keys),
   };

@@ -1,8 +1,10 @@
 /** `baton join`: adds this host to a secure cluster. */
+
 import { writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import type { BatonError, ErrorCode } from "../../../src/api/error.ts";
+import { ports } from "../../../src/api/ports.ts";
 import type { controlRole } from "../../../src/authority/control-token.ts";
 import { type IdentityContent, writeSecretFile } from "../../../src/authority/identity.ts";
 import { createKeyPair } from "../../../src/authority/key-pair.ts";
@@ -14,7 +16,6 @@ import { trustOf } from "../../../src/rpc/client/identity-keeper.ts";
 import { type JoinAnswer, join as joinCluster } from "../../../src/rpc/client/join-client.ts";
 import { fromServiceError, isServiceError } from "../../../src/rpc/codec/errors.ts";
 import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
-import { ports } from "../config/draft.ts";
 import { type HostFacts, readHostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -208,7 +209,7 @@ export function configurationOf(
     tracker: { ...bus, ...gossip(ports.trackerGossip), shards },
     coordinator: {
       listen: [formatEndpoint(address, ports.coordinator), `unix:${join(files.run, "coordinator.sock")}`],
-      ...{ trackers, ...bus, ...gossip(ports.coordinatorGossip), fabric, shards },
+      ...{ trackers, ...bus, ...gossip(ports.gossip), fabric, shards },
     },
   };
   return { draft, settings: byRole[role] };

@@ -1,10 +1,11 @@
 /** The file of a backup, and what a restore makes of a saved host. */
+
 import { randomBytes } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { parse } from "yaml";
+import { parse, parseDocument } from "yaml";
 import {
   isReplaceable,
   readArchive,
@@ -13,7 +14,7 @@ import {
   writeArchive,
 } from "../../../services/cli/backup/archive.ts";
 import { renewCredentials } from "../../../services/cli/backup/credentials.ts";
-import { movedEndpoint } from "../../../services/cli/backup/relocate.ts";
+import { movedEndpoint, moveEndpoints } from "../../../services/cli/backup/relocate.ts";
 import { type NewHost, restoredServices } from "../../../services/cli/backup/restored-services.ts";
 import { checkVersion } from "../../../services/cli/backup/restored-store.ts";
 import { addressOf, checkHost, markerFile } from "../../../services/cli/backup/target.ts";
@@ -173,6 +174,12 @@ describe("the configurations of a restored host", () => {
     ["unix:7400", "unix:7400"],
   ])("have %s as %s", (text, expected) => {
     expect(movedEndpoint(text, { from: ["fd77::4", "old.example"], to: "fd77::9" })).toBe(expected);
+  });
+
+  it("have the new host for a NATS server that is named without a port", () => {
+    const document = parseDocument('{ name: old, nats: { servers: ["nats://old", "10.77.0.4", "other"] } }');
+    moveEndpoints(document, { from: ["old", "10.77.0.4"], to: "fd77::9" });
+    expect(document.toJS()).toEqual({ name: "old", nats: { servers: ["[fd77::9]:4222", "other"] } });
   });
 });
 

@@ -3,10 +3,11 @@ import type { Command } from "commander";
 import { describe, expect, it } from "vitest";
 import { completionScripts, shellNames } from "../../../services/cli/completion/scripts.ts";
 import { describeTree } from "../../../services/cli/completion/tree.ts";
-import { judgeGreeting, natsAddress } from "../../../services/cli/doctor/cluster.ts";
+import { judgeGreeting } from "../../../services/cli/doctor/cluster.ts";
 import { buildProgram } from "../../../services/cli/program.ts";
 import { createShell } from "../../../services/cli/shell.ts";
 import { processTerminal } from "../../../services/cli/terminal.ts";
+import { natsAddress } from "../../../src/rpc/endpoint.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 
 const shell = createShell(processTerminal({}), {}, systemClock, new AbortController().signal);
@@ -169,6 +170,7 @@ describe("baton doctor", () => {
 
   it("parses the addresses of NATS servers as NATS clients do", () => {
     expect(natsAddress("nats://10.77.0.21:4333")).toEqual({ host: "10.77.0.21", port: 4333 });
+    expect(natsAddress("nats://me:secret@[fd77::21]/")).toEqual({ host: "fd77::21", port: 4222 });
     expect(natsAddress("nats1")).toEqual({ host: "nats1", port: 4222 });
     expect(natsAddress("[fd77::21]:4222")).toEqual({ host: "fd77::21", port: 4222 });
   });

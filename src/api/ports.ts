@@ -1,0 +1,12 @@
+/** The ports at which baton's services listen, unless their configurations name others. */
+export const ports = {
+  coordinator: 7400,
+  tracker: 7410,
+  gossip: 7420,
+  /** Of a tracker on a host that may have a coordinator too. */
+  trackerGossip: 7421,
+  nats: 4222,
+  /** Between NATS servers. */
+  route: 6222,
+  admin: 9464,
+} as const;
