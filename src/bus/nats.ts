@@ -1,30 +1,8 @@
 /** The bus on NATS and JetStream. Connects in the background, retries without limit, and drains on disposal. */
-import {
-  AckPolicy,
-  type ConnectionOptions,
-  consumerOpts,
-  DeliverPolicy,
-  DiscardPolicy,
-  Events,
-  headers,
-  type JetStreamClient,
-  type JetStreamManager,
-  type JetStreamSubscription,
-  type JsMsg,
-  type MsgRequest,
-  type NatsConnection,
-  nanos,
-  ReplayPolicy,
-  RetentionPolicy,
-  StorageType,
-  type StreamConfig as StreamConfiguration,
-  type Subscription,
-} from "nats";
+import { type ConnectionOptions, Events, type MsgRequest, type NatsConnection, type Subscription } from "nats";
 import { FlowProof } from "../authority/flow-proof.ts";
 import type { Identity } from "../authority/identity.ts";
 import { ownIdentity } from "../authority/own-identity.ts";
-import { flowSubjects } from "../flow/events.ts";
-import { senderOf } from "../rpc/codec/flow-event-codec.ts";
 import { abortable } from "../runtime/abortable.ts";
 import type { Logger } from "../runtime/log.ts";
 import {
@@ -40,10 +18,11 @@ import {
 import { raiseConsumerLimit } from "./consumer-limit.ts";
 import { credentialsOf, tlsOf } from "./nats-credentials.ts";
 import { apiCode, apiCodes, connectFault, plainServers, streamMissing, translated } from "./nats-fault.ts";
+import { batchesOf, isFlowSubject, publishMessage, subscribeInOrder } from "./nats-messages.ts";
 import { NatsRefusals } from "./nats-refusals.ts";
 import "./nats-requests.ts";
+import { createStream, readMessage, readRange, requestTimeoutMs } from "./nats-streams.ts";
 import { ServerPool } from "./server-pool.ts";
-import { replicasAt } from "./stream-copies.ts";
 import { StreamGuard, type StreamSighting } from "./stream-guard.ts";
 
 export interface BusTls {
@@ -66,14 +45,10 @@ export interface ConnectBusOptions {
   readonly log?: Logger;
 }
 
-/** Timeout of an acknowledgement or of an answer of JetStream's API. */
-const requestTimeoutMs = 5_000;
 const reconnectWaitMs = 250;
 const reconnectJitterMs = 250;
 /** A server that answers no ping for twice this time counts as disconnected. */
 const pingIntervalMs = 5_000;
-/** A consumer that receives nothing for twice this time subscribes again. */
-const idleHeartbeatMs = 5_000;
 const drainTimeoutMs = 2_000;
 /** Interval at which a consumed stream is checked for deletion, replacement and rollback. */
 const guardIntervalMs = 5_000;
@@ -153,36 +128,12 @@ export class NatsBus implements Bus {
   }
 
   async ensureStream(config: StreamConfig, signal: AbortSignal, existing: ExistingStream = "set"): Promise<void> {
-    const limits = {
-      name: config.name,
-      subjects: [...config.subjects],
-      retention: RetentionPolicy.Limits,
-      storage: StorageType.File,
-      discard: DiscardPolicy.Old,
-      max_age: nanos(config.maxAgeMs),
-      max_bytes: config.maxBytes,
-      // JetStream accepts no window that is longer than the age of the oldest message.
-      duplicate_window: nanos(Math.min(config.duplicateWindowMs, config.maxAgeMs)),
-    };
-    await this.#ask(`create the stream ${config.name}`, signal, async (connection) => {
-      const wanted = { ...limits, num_replicas: replicasAt(connection, config.replicas) };
-      const manager = await connection.jetstreamManager({ timeout: requestTimeoutMs });
-      if ((await hasStream(manager, wanted)) || existing === "keep") return;
-      if (config.keepsMaxBytes !== true) return void (await manager.streams.update(config.name, wanted));
-      const { max_bytes } = (await manager.streams.info(config.name)).config;
-      const same = { ...wanted, max_bytes };
-      if (!(await hasStream(manager, same))) await manager.streams.update(config.name, same);
-    });
+    await this.#ask(`create the stream ${config.name}`, signal, (to) => createStream(to, config, existing));
     await this.#ask(`configure the stream ${config.name}`, signal, (to) => raiseConsumerLimit(to, config.name));
   }
 
   async streamRange(stream: string, signal: AbortSignal): Promise<StreamRange> {
-    return await this.#ask(`read the state of the stream ${stream}`, signal, async (connection) => {
-      const manager = await connection.jetstreamManager({ timeout: requestTimeoutMs });
-      const { state, created } = await manager.streams.info(stream);
-      const last = BigInt(state.last_seq);
-      return { first: state.messages === 0 ? last + 1n : BigInt(state.first_seq), last, identity: String(created) };
-    });
+    return await this.#ask(`read the state of the stream ${stream}`, signal, (to) => readRange(to, stream));
   }
 
   async #see(stream: string): Promise<StreamSighting | undefined> {
@@ -203,16 +154,7 @@ export class NatsBus implements Bus {
   }
 
   async #message(stream: string, which: MsgRequest, signal: AbortSignal): Promise<BusMessage | undefined> {
-    return await this.#ask(`read a message of the stream ${stream}`, signal, async (connection) => {
-      const manager = await connection.jetstreamManager({ timeout: requestTimeoutMs });
-      try {
-        const found = await manager.streams.getMessage(stream, which);
-        return { subject: found.subject, sequence: BigInt(found.seq), data: found.data, pending: 0 };
-      } catch (error) {
-        if (apiCode(error) === apiCodes.messageNotFound) return undefined;
-        throw error;
-      }
-    });
+    return await this.#ask(`read a message of the stream ${stream}`, signal, (to) => readMessage(to, stream, which));
   }
 
   async publish(subject: string, data: Uint8Array, options: PublishOptions): Promise<bigint> {
@@ -220,14 +162,7 @@ export class NatsBus implements Bus {
     return await this.#ask(
       `publish on ${subject}`,
       options.signal,
-      async (connection) => {
-        const head = headers();
-        head.set("Nats-Msg-Id", options.messageId);
-        if (this.#proof !== undefined && isFlowSubject(subject))
-          head.set(proofHeader, this.#proof.prove(data, Date.now()));
-        const reply = await connection.request(subject, data, { timeout: requestTimeoutMs, headers: head });
-        return readAcknowledgement(reply.data);
-      },
+      (to) => publishMessage(to, { subject, data, messageId: options.messageId }, this.#proof),
       isFlowSubject(subject) ? streamMissing : "its stream is missing: a coordinator creates it when it starts",
     );
   }
@@ -244,29 +179,9 @@ export class NatsBus implements Bus {
         ? undefined
         : this.#guard.watch(options.stream, options.identity, (error) => lost.abort(error));
     const stop = AbortSignal.any([options.signal, lost.signal, this.#closed.signal]);
-    const subscription = await this.#ask(`consume ${options.subject}`, stop, async (connection) => {
-      const jetstream = connection.jetstream({ timeout: requestTimeoutMs });
-      return await subscribeInOrder(jetstream, options);
-    });
+    const subscription = await this.#ask(`consume ${options.subject}`, stop, (to) => subscribeInOrder(to, options));
     try {
-      const messages = subscription[Symbol.asyncIterator]();
-      let expected = options.from;
-      for (;;) {
-        const batch: JsMsg[] = [];
-        do {
-          const next = await translated(`consume ${options.subject}`, abortable(messages.next(), stop));
-          if (next.done) throw new BusError(`consuming ${options.subject} ended`);
-          const sequence = BigInt(next.value.info.streamSequence);
-          // The server has forgotten a consumer that had no message yet, and the client made one that begins anew.
-          if (sequence < expected) throw new BusError(`the server has forgotten the consumer of ${options.subject}`);
-          expected = sequence + 1n;
-          batch.push(next.value);
-        } while (subscription.getPending() > 0 && batch.length < options.batchMax);
-        const proof = isFlowSubject(options.subject) ? this.#proof : undefined;
-        yield proof === undefined
-          ? batch.map(toBusMessage)
-          : await Promise.all(batch.map((one) => checked(one, proof)));
-      }
+      yield* batchesOf(subscription, { ...options, signal: stop }, this.#proof);
     } finally {
       subscription.unsubscribe();
     }
@@ -386,63 +301,6 @@ export class NatsBus implements Bus {
     const closed = this.#closed.signal;
     const connection = this.#connected ? await this.#connection : await abortable(this.#connection, signal, closed);
     return await translated(what, abortable(op(connection), signal, closed), unanswered);
-  }
-}
-
-async function subscribeInOrder(jetstream: JetStreamClient, options: ConsumeOptions): Promise<JetStreamSubscription> {
-  const wanted = consumerOpts({
-    deliver_policy: DeliverPolicy.StartSequence,
-    opt_start_seq: Number(options.from),
-    ack_policy: AckPolicy.None,
-    replay_policy: ReplayPolicy.Instant,
-  });
-  wanted.orderedConsumer();
-  wanted.bindStream(options.stream);
-  wanted.idleHeartbeat(idleHeartbeatMs);
-  return await jetstream.subscribe(options.subject, wanted);
-}
-
-function toBusMessage({ subject, data, info }: JsMsg): BusMessage {
-  return { subject, sequence: BigInt(info.streamSequence), data, pending: info.pending };
-}
-
-async function checked(message: JsMsg, proof: FlowProof): Promise<BusMessage> {
-  const fault = await proof.fault({
-    sender: senderOf(message.data) ?? "",
-    data: message.data,
-    proof: message.headers?.get(proofHeader) ?? "",
-    storedAtMs: message.info.timestampNanos / nanosPerMs,
-  });
-  return { ...toBusMessage(message), ...(fault !== undefined && { fault }) };
-}
-
-const nanosPerMs = 1_000_000;
-/** Header of a flow event with the proof of its sender. */
-const proofHeader = "Baton-Proof";
-const flowPrefix = flowSubjects.slice(0, -1);
-
-function isFlowSubject(subject: string): boolean {
-  return subject.startsWith(flowPrefix);
-}
-
-/** Reads an acknowledgement: `{"stream":…,"seq":…}`, or `{"error":{…}}`. */
-function readAcknowledgement(data: Uint8Array): bigint {
-  const answer = JSON.parse(Buffer.from(data).toString("utf8")) as { seq?: unknown; error?: { description?: unknown } };
-  if (answer.error !== undefined)
-    throw new BusError(`JetStream refused the message: ${String(answer.error.description)}`);
-  if (typeof answer.seq !== "number" || answer.seq < 1)
-    throw new BusError("JetStream acknowledged the message without a sequence");
-  return BigInt(answer.seq);
-}
-
-/** Creates the stream. Returns false if there is one of this name with another configuration. */
-async function hasStream(manager: JetStreamManager, wanted: Partial<StreamConfiguration>): Promise<boolean> {
-  try {
-    await manager.streams.add(wanted);
-    return true;
-  } catch (error) {
-    if (apiCode(error) !== apiCodes.streamNameInUse) throw error;
-    return false;
   }
 }
 

@@ -8,7 +8,8 @@ import { Identity, type IdentityContent } from "../../../src/authority/identity.
 import { createKeyPair } from "../../../src/authority/key-pair.ts";
 import type { NodeRole, Subject } from "../../../src/authority/role.ts";
 import { namesIn, serverNames } from "../../../src/authority/server-names.ts";
-import { type AuthorityKeys, nodeLifetimeMs } from "../../../src/coordinator/authority/cluster-authority.ts";
+import type { AuthorityKeys } from "../../../src/coordinator/authority/cluster-authority.ts";
+import { nodeLifetimeMs } from "../../../src/coordinator/authority/issuer.ts";
 import { AccessRecords } from "../../../src/coordinator/authority/records.ts";
 import { SigningKeys } from "../../../src/coordinator/authority/signing-keys.ts";
 import { type HostMove, movedEndpoint } from "./relocate.ts";

@@ -5,17 +5,16 @@
  * Each record is created once, so coordinators need no leader for it. Known records are kept in a file too: if the store was
  * lost, they are stored again.
  */
-import { accept, type Failure, type Result, refuse } from "../../api/result.ts";
+
+import { accept, type Result, refuse } from "../../api/result.ts";
 import type { Authority } from "../../authority/certificate.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { createKeyPair } from "../../authority/key-pair.ts";
 import type { NatsUser } from "../../authority/nats-permissions.ts";
 import { reloadCheckKey, withReloadCheck } from "../../authority/reload-check.ts";
-import { gossipRoles, isNodeRole, type Role, type Subject } from "../../authority/role.ts";
+import { isNodeRole, type Role, type Subject } from "../../authority/role.ts";
 import { namesIn } from "../../authority/server-names.ts";
-import { createToken, formatToken, hashSecret, matchesSecret, unusableName } from "../../authority/token.ts";
 import type { KvBucket } from "../../bus/kv.ts";
-import { refusalToRevoke } from "../../control/plan-changes.ts";
 import type {
   AdmissionRequest,
   AuthorityApi,
@@ -33,10 +32,13 @@ import type { Logger } from "../../runtime/log.ts";
 import { AccessReceipts } from "./access-receipts.ts";
 import { AccessStore, expiryCheckMs } from "./access-store.ts";
 import { grantedNames, type Resolver } from "./granted-names.ts";
-import { AccessRecords, gossipSteps, newGossipKey, type RecordOf } from "./records.ts";
+import { Issuer } from "./issuer.ts";
+import { AccessRecords } from "./records.ts";
+import { type RevocationParts, revoke, rotateGossipKey } from "./revocation.ts";
 import { Rotation } from "./rotation.ts";
 import { SigningKeys } from "./signing-keys.ts";
 import { StoredPlans } from "./stored-plans.ts";
+import { Tokens } from "./tokens.ts";
 
 export interface AuthorityKeys extends Authority {
   /** The cluster accepts connections without a certificate until an operator ends that. */
@@ -72,30 +74,9 @@ export interface ClusterAuthorityOptions {
   readonly log: Logger;
 }
 
-interface Signing {
-  readonly subject: Subject;
-  readonly publicKey: string;
-  readonly natsKey: string | undefined;
-  readonly names: readonly string[];
-}
-
-interface Signed {
-  readonly certificate: string;
-  readonly recordKey: string;
-  readonly record: RecordOf<"certificate">;
-}
-
-const dayMs = 86_400_000;
-/** A host that was off for longer joins again with a new token. */
-export const nodeLifetimeMs = 30 * dayMs;
-export const userLifetimeMs = 365 * dayMs;
-/** Clocks that differ by more would make certificates invalid for others. */
-const clockDifferenceMaxMs = 300_000;
 const natsCheckTimeoutMs = 500;
 /** A server needs a moment to load changed users. */
 const reloadWaitsMs = [200, 400, 800];
-/** Anybody can send requests that are refused, so the audit gets at most one of them within this time. */
-const refusedIntervalMs = 10_000;
 
 const noResolver: Resolver = { ownAddresses: () => [], addressesOf: async () => [] };
 
@@ -105,11 +86,13 @@ export class ClusterAuthority implements AuthorityApi {
   readonly #records = new AccessRecords();
   readonly #store: AccessStore;
   readonly #keys: SigningKeys;
+  readonly #parts: RevocationParts;
+  readonly #issuer: Issuer;
+  readonly #tokens: Tokens;
   readonly rotation: Rotation;
   readonly receipts: AccessReceipts;
   /** The changes of the records that `onRecords` has seen. */
   #keptChanges = 0;
-  #refusedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClusterAuthorityOptions) {
     this.#options = options;
@@ -118,9 +101,13 @@ export class ClusterAuthority implements AuthorityApi {
     this.receipts = new AccessReceipts({ ...options, records: this.#records, store: this.#store });
     for (const [key, text] of Object.entries(options.known)) this.#records.add(key, text);
     this.#keys = new SigningKeys(options.keys, this.#records);
+    const parts = { ...options, keys: this.#keys, records: this.#records, store: this.#store, plans: this.plans };
+    this.#parts = parts;
+    this.#issuer = new Issuer(parts);
+    this.#tokens = new Tokens(parts);
     this.rotation = new Rotation({
-      ...{ natsOutside: async () => [], ...options },
-      ...{ keys: this.#keys, records: this.#records, store: this.#store },
+      natsOutside: async () => [],
+      ...parts,
       rotateGossipKey: (by) => this.rotateGossipKey(by),
     });
   }
@@ -138,7 +125,12 @@ export class ClusterAuthority implements AuthorityApi {
     if (expiresAtMs > this.#nowMs() + expiryCheckMs || this.#records.has(`revoked.${serial}`)) return;
     const { key, publicKey } = createKeyPair();
     const natsKey = this.#records.get("certificate", serial)?.natsKey;
-    const signed = await this.#sign({ subject, publicKey, natsKey, names: namesIn(identity.content.certificate) });
+    const signed = await this.#issuer.sign({
+      subject,
+      publicKey,
+      natsKey,
+      names: namesIn(identity.content.certificate),
+    });
     this.#records.add(signed.recordKey, JSON.stringify(signed.record));
     await this.#apply();
     identity.replace({ certificate: signed.certificate, key, authority: this.#trusted(subject.role) });
@@ -169,35 +161,14 @@ export class ClusterAuthority implements AuthorityApi {
 
   async join(request: AdmissionRequest): Promise<Result<Joined>> {
     const { settings, audit } = this.#options;
-    const refused = (message: string): Result<Joined> => {
-      const atMs = this.#nowMs();
-      if (Math.abs(atMs - this.#refusedAtMs) >= refusedIntervalMs) {
-        this.#refusedAtMs = atMs;
-        audit("refused", { by: `token ${request.token}`, call: "baton.v1.AuthorityService/Join", reason: message });
-      }
-      return denied(message);
-    };
-    const token = this.#records.get("token", request.token);
-    if (token === undefined || !matchesSecret(request.secret, token.secretHash))
-      return refused("the token is not known: create one with  baton nodes add NAME --role ROLE");
-    const nameFault = unusableName(token);
-    if (nameFault !== undefined) return refused(nameFault);
-    const newToken = `create another one with  baton nodes add ${token.name} --role ${token.role}`;
-    const nowMs = this.#nowMs();
-    if (token.expiresAtMs <= nowMs) return refused(`the token has expired: ${newToken}`);
-    if (this.#records.has(`used.${request.token}`)) return refused(`the token was used already: ${newToken}`);
-    const offMs = request.nowMs - nowMs;
-    if (Math.abs(offMs) > clockDifferenceMaxMs)
-      return refused(`the clock of the joining host is ${clockText(offMs)}: set it, and use the token again`);
-    const used = await this.#store.create(`used.${request.token}`, { atMs: nowMs });
-    if (!used.ok) return used;
-    if (used.value === "taken") return refused(`the token was used already: ${newToken}`);
-    const { role, name } = token;
+    const redeemed = await this.#tokens.redeem(request);
+    if (!redeemed.ok) return redeemed;
+    const { role, name } = redeemed.value;
     const { publicKey, natsKey, peer = "" } = request;
     // A service that is reached at other names renews its certificate when it starts.
     const asked = role === "coordinator" ? [peer, ...(request.names ?? [])] : role === "tracker" ? [peer] : [];
     const names = await this.#granted(role, asked, peer);
-    const certificate = await this.#issue({ subject: { role, name }, publicKey, natsKey, names });
+    const certificate = await this.#issuer.issue({ subject: { role, name }, publicKey, natsKey, names });
     if (!certificate.ok) return certificate;
     audit("node-joined", { name, role, by: `token ${request.token}` });
     return accept({
@@ -214,12 +185,13 @@ export class ClusterAuthority implements AuthorityApi {
     const { serial, missing = [], peer = "" } = request;
     const known = this.#records.valid(this.#nowMs()).filter(([, record]) => isSame(record, caller));
     // The gRPC server may not know of a revocation yet.
-    if (known.length === 0) return denied(`${caller.name} has no valid certificate: join again with a new token`);
+    if (known.length === 0)
+      return refuse("ACCESS_DENIED", `${caller.name} has no valid certificate: join again with a new token`);
     // Two identities of one person have different keys for NATS.
     const [, held] = known.find(([id]) => id === serial) ?? known.toSorted(([, a], [, b]) => b.atMs - a.atMs)[0] ?? [];
     const names = await this.#granted(caller.role, request.names ?? [], peer);
     if (missing.length > 0 && !missing.some((name) => names.includes(name))) return accept("");
-    return await this.#issue({ subject: caller, publicKey, natsKey: held?.natsKey, names });
+    return await this.#issuer.issue({ subject: caller, publicKey, natsKey: held?.natsKey, names });
   }
 
   async offeredAuthority(role: Role): Promise<OfferedAuthority> {
@@ -239,20 +211,14 @@ export class ClusterAuthority implements AuthorityApi {
     return this.#options.settings();
   }
 
-  async createToken({ role, name }: Subject, lifetimeMs: number, by: string): Promise<Result<CreatedToken>> {
-    const { settings, audit } = this.#options;
-    const token = createToken({ role, name }, this.#keys.current.certificate);
-    const expiresAtMs = this.#nowMs() + lifetimeMs;
-    const record = { role, name, secretHash: hashSecret(token.secret), expiresAtMs };
-    const created = await this.#store.create(`token.${token.id}`, record);
-    if (!created.ok) return created;
-    audit("token-created", { name, role, by });
-    return accept({ token: formatToken(token), expiresAtMs, endpoint: settings().coordinators[0] ?? "" });
+  async createToken(subject: Subject, lifetimeMs: number, by: string): Promise<Result<CreatedToken>> {
+    const created = await this.#tokens.create(subject, lifetimeMs, by);
+    return created.ok ? accept({ ...created.value, endpoint: this.settings().coordinators[0] ?? "" }) : created;
   }
 
   async addUser(subject: Subject, { publicKey, natsKey }: UserKeys, by: string): Promise<Result<UserAdded>> {
     const { settings, audit } = this.#options;
-    const certificate = await this.#issue({ subject, publicKey, natsKey, names: [] });
+    const certificate = await this.#issuer.issue({ subject, publicKey, natsKey, names: [] });
     if (!certificate.ok) return certificate;
     await this.rotation.notePerson({ ...subject, natsKey }, certificate.value);
     await this.#keys.addKeyIdentifiers();
@@ -294,59 +260,20 @@ export class ClusterAuthority implements AuthorityApi {
     return await refusing();
   }
 
-  async revoke(name: string, kind: "node" | "user", by: string): Promise<Result<number>> {
-    const nowMs = this.#nowMs();
-    const isNode = kind === "node";
-    const certificates = this.#records
-      .valid(nowMs)
-      .filter(([, record]) => record.name === name && isNodeRole(record.role) === isNode);
-    const open = this.#records.all("token").filter(([id, token]) => {
-      return token.name === name && isNode && token.expiresAtMs > nowMs && !this.#records.has(`used.${id}`);
-    });
-    const ofControlHost = isNode ? refusalToRevoke(this.plans.plan, name, certificates.length > 0) : undefined;
-    if (ofControlHost !== undefined) return ofControlHost;
-    if (certificates.length + open.length === 0)
-      return refuse("UNKNOWN_MEMBER", `no ${kind} ${name} has a valid certificate`);
-    const coordinators = this.#records.valid(nowMs).filter(([, { role }]) => role === "coordinator");
-    if (isNode && coordinators.length > 0 && coordinators.every(([, record]) => record.name === name))
-      return tooEarly(
-        `${name} is the only coordinator: add another one first, with  baton nodes add NAME --role control`,
-      );
-    for (const [id] of open) {
-      const withdrawn = await this.#store.create(`used.${id}`, { atMs: nowMs });
-      if (!withdrawn.ok) return withdrawn;
-    }
-    for (const [serial] of certificates) {
-      const revoked = await this.#store.create(`revoked.${serial}`, { atMs: nowMs, by });
-      if (!revoked.ok) return revoked;
-    }
-    this.#options.audit("revoked", { name, by });
-    if (certificates.some(([, { role }]) => gossipRoles.includes(role))) {
-      const rotated = await this.rotateGossipKey(by);
-      if (!rotated.ok)
-        this.#options.log.error({ name }, "a revoked node has the gossip key: run  baton gossip rotate-key");
-    }
-    return accept(certificates.length);
+  revoke(name: string, kind: "node" | "user", by: string): Promise<Result<number>> {
+    return revoke(this.#parts, name, kind, by);
   }
 
-  /** A rotation begins when the previous one has ended. One that has not begun serves all requests until then. */
-  async rotateGossipKey(by: string): Promise<Result<number>> {
-    const [number = "0", newest] = this.#records.all("gossip").toSorted(([a], [b]) => Number(b) - Number(a))[0] ?? [];
-    const nowMs = this.#nowMs();
-    const previousMs = newest === undefined || number === "1" ? Number.NEGATIVE_INFINITY : newest.atMs;
-    if (previousMs > nowMs) return accept(previousMs + gossipSteps.forgetMs);
-    const atMs = Math.max(nowMs, previousMs + gossipSteps.forgetMs);
-    const created = await this.#store.create(`gossip.${Number(number) + 1}`, newGossipKey(atMs));
-    if (!created.ok) return created;
-    this.#options.audit("gossip-key-rotated", { by });
-    return accept(atMs + gossipSteps.forgetMs);
+  rotateGossipKey(by: string): Promise<Result<number>> {
+    return rotateGossipKey(this.#parts, by);
   }
 
   async requireCertificates(by: string): Promise<Result<void>> {
     if (!this.#plainAtFirst) return accept(undefined);
     // Members would insist on TLS, which such a server never offers.
     if (await this.#isNatsOpen())
-      return tooEarly(
+      return refuse(
+        "WRONG_PHASE",
         "nats-server does not check keys yet: include nats-users.conf in its configuration, and restart it",
       );
     const closed = await this.#store.create("closed.1", { atMs: this.#nowMs(), by });
@@ -363,22 +290,6 @@ export class ClusterAuthority implements AuthorityApi {
 
   #trusted(role: Role): string {
     return this.#keys.trustedBy(role, this.#nowMs());
-  }
-
-  async #issue(signing: Signing): Promise<Result<string>> {
-    const { certificate, recordKey, record } = await this.#sign(signing);
-    const stored = await this.#store.create(recordKey, record);
-    return stored.ok ? accept(certificate) : stored;
-  }
-
-  async #sign({ subject: { role, name }, publicKey, natsKey, names }: Signing): Promise<Signed> {
-    const { issue } = await import("../../authority/certificate.ts");
-    const nowMs = this.#nowMs();
-    const lifetimeMs = isNodeRole(role) ? nodeLifetimeMs : userLifetimeMs;
-    const request = { subject: { role, name }, publicKey, addresses: names, nowMs, lifetimeMs };
-    const { certificate, serial, expiresAtMs } = await issue(this.#keys.issuerFor(role), request);
-    const record: RecordOf<"certificate"> = { role, name, atMs: nowMs, expiresAtMs, ...(natsKey && { natsKey }) };
-    return { certificate, recordKey: `certificate.${serial}`, record };
   }
 
   /** Whether the cluster began without certificates. A coordinator that joined later knows it only from the records. */
@@ -400,19 +311,6 @@ export class ClusterAuthority implements AuthorityApi {
   }
 }
 
-function tooEarly(message: string): Failure {
-  return refuse("WRONG_PHASE", message);
-}
-
 function isSame(a: Subject, b: Subject): boolean {
   return a.role === b.role && a.name === b.name;
-}
-
-function clockText(offMs: number): string {
-  const minutes = Math.round(Math.abs(offMs) / 60_000);
-  return `${minutes} minutes ${offMs > 0 ? "ahead" : "behind"}`;
-}
-
-function denied(message: string): Failure {
-  return refuse("ACCESS_DENIED", message);
 }

@@ -11,7 +11,8 @@ import { withReloadCheck } from "../../authority/reload-check.ts";
 import { isNodeRole, type Subject } from "../../authority/role.ts";
 import { serverNames } from "../../authority/server-names.ts";
 import { createToken, formatToken, hashSecret } from "../../authority/token.ts";
-import { type AuthorityKeys, nodeLifetimeMs, userLifetimeMs } from "./cluster-authority.ts";
+import type { AuthorityKeys } from "./cluster-authority.ts";
+import { nodeLifetimeMs, userLifetimeMs } from "./issuer.ts";
 import { AccessRecords, newGossipKey } from "./records.ts";
 
 const yearMs = 365 * 86_400_000;

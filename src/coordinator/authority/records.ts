@@ -144,6 +144,11 @@ export class AccessRecords {
     );
   }
 
+  /** Tokens that a host can still use. */
+  openTokens(nowMs: number): readonly (readonly [id: string, record: RecordOf<"token">])[] {
+    return this.all("token").filter(([id, { expiresAtMs }]) => expiresAtMs > nowMs && !this.has(`used.${id}`));
+  }
+
   /** Who may use NATS: each key once. */
   natsUsers(nowMs: number): readonly NatsUser[] {
     const users = new Map<string, NatsUser>();

@@ -61,11 +61,3 @@ export function lateCertificates(
     .valid(nowMs)
     .filter(([, member]) => of(member.role) && !has(progress, member) && !has("holds", member));
 }
-
-/** Tokens that a host can still use. Until the coordinators switch, tokens have the hash of the old authority. */
-export function openTokens(
-  records: AccessRecords,
-  nowMs: number,
-): readonly (readonly [id: string, record: RecordOf<"token">])[] {
-  return records.all("token").filter(([id, { expiresAtMs }]) => expiresAtMs > nowMs && !records.has(`used.${id}`));
-}

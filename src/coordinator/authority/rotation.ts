@@ -21,7 +21,6 @@ import {
   lateCertificates,
   nextPhase,
   type OpenPhase,
-  openTokens,
   progressKey,
   type Step,
   stepKey,
@@ -173,7 +172,7 @@ export class Rotation implements RotationApi {
     const { records, audit, rotateGossipKey, clock } = this.#options;
     const by = this.#by(generation);
     const late = lateCertificates(records, generation, phase, clock.nowMs());
-    const tokens = phase === "renewing" ? openTokens(records, clock.nowMs()) : [];
+    const tokens = phase === "renewing" ? records.openTokens(clock.nowMs()) : [];
     // A token may have been created since the last check.
     if (late.length + tokens.length > 0 && !this.#has(generation, "forced")) return refuse("WRONG_PHASE", "too early");
     const coordinators = records.valid(clock.nowMs()).filter(([, { role }]) => role === "coordinator");
@@ -195,7 +194,8 @@ export class Rotation implements RotationApi {
     const nowMs = clock.nowMs();
     const late = lateCertificates(records, generation, phase, nowMs).map(([, member]) => member);
     const members = new Map(late.map(({ role, name }) => [`${role} ${name}`, { kind: "member", role, name } as const]));
-    const tokens = phase === "renewing" ? openTokens(records, nowMs) : [];
+    // Until the coordinators switch, tokens have the hash of the old authority.
+    const tokens = phase === "renewing" ? records.openTokens(nowMs) : [];
     const servers = phase === "switching" ? await natsOutside(keys.current.certificate) : [];
     return [
       ...members.values(),

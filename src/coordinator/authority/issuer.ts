@@ -1,0 +1,57 @@
+/** Issues the certificates of members, each with its record. */
+import { accept, type Result } from "../../api/result.ts";
+import { isNodeRole, type Subject } from "../../authority/role.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { AccessStore } from "./access-store.ts";
+import type { RecordOf } from "./records.ts";
+import type { SigningKeys } from "./signing-keys.ts";
+
+export interface IssuerOptions {
+  readonly keys: SigningKeys;
+  readonly store: Pick<AccessStore, "create">;
+  readonly clock: Clock;
+}
+
+interface Signing {
+  readonly subject: Subject;
+  readonly publicKey: string;
+  readonly natsKey: string | undefined;
+  readonly names: readonly string[];
+}
+
+interface Signed {
+  readonly certificate: string;
+  readonly recordKey: string;
+  readonly record: RecordOf<"certificate">;
+}
+
+const dayMs = 86_400_000;
+/** A host that was off for longer joins again with a new token. */
+export const nodeLifetimeMs = 30 * dayMs;
+export const userLifetimeMs = 365 * dayMs;
+
+export class Issuer {
+  readonly #options: IssuerOptions;
+
+  constructor(options: IssuerOptions) {
+    this.#options = options;
+  }
+
+  /** Signs the certificate and stores its record. */
+  async issue(signing: Signing): Promise<Result<string>> {
+    const { certificate, recordKey, record } = await this.sign(signing);
+    const stored = await this.#options.store.create(recordKey, record);
+    return stored.ok ? accept(certificate) : stored;
+  }
+
+  /** The caller must keep the record. */
+  async sign({ subject: { role, name }, publicKey, natsKey, names }: Signing): Promise<Signed> {
+    const { issue } = await import("../../authority/certificate.ts");
+    const nowMs = this.#options.clock.nowMs();
+    const lifetimeMs = isNodeRole(role) ? nodeLifetimeMs : userLifetimeMs;
+    const request = { subject: { role, name }, publicKey, addresses: names, nowMs, lifetimeMs };
+    const { certificate, serial, expiresAtMs } = await issue(this.#options.keys.issuerFor(role), request);
+    const record: RecordOf<"certificate"> = { role, name, atMs: nowMs, expiresAtMs, ...(natsKey && { natsKey }) };
+    return { certificate, recordKey: `certificate.${serial}`, record };
+  }
+}

@@ -1,0 +1,87 @@
+/** The tokens with which hosts join. Each can be used once. */
+import { accept, type Failure, type Result, refuse } from "../../api/result.ts";
+import type { Subject } from "../../authority/role.ts";
+import { createToken, formatToken, hashSecret, matchesSecret, unusableName } from "../../authority/token.ts";
+import type { AdmissionRequest, CreatedToken } from "../../rpc/server/authority-server.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { AccessStore } from "./access-store.ts";
+import type { AccessRecords } from "./records.ts";
+import type { SigningKeys } from "./signing-keys.ts";
+
+export interface TokensOptions {
+  readonly keys: SigningKeys;
+  readonly records: AccessRecords;
+  readonly store: Pick<AccessStore, "create">;
+  readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
+  readonly clock: Clock;
+}
+
+/** Clocks that differ by more would make certificates invalid for others. */
+const clockDifferenceMaxMs = 300_000;
+/** Anybody can send requests that are refused, so the audit gets at most one of them within this time. */
+const refusedIntervalMs = 10_000;
+
+export class Tokens {
+  readonly #options: TokensOptions;
+  #refusedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: TokensOptions) {
+    this.#options = options;
+  }
+
+  async create(
+    { role, name }: Subject,
+    lifetimeMs: number,
+    by: string,
+  ): Promise<Result<Omit<CreatedToken, "endpoint">>> {
+    const { keys, store, audit, clock } = this.#options;
+    const token = createToken({ role, name }, keys.current.certificate);
+    const expiresAtMs = clock.nowMs() + lifetimeMs;
+    const created = await store.create(`token.${token.id}`, {
+      role,
+      name,
+      secretHash: hashSecret(token.secret),
+      expiresAtMs,
+    });
+    if (!created.ok) return created;
+    audit("token-created", { name, role, by });
+    return accept({ token: formatToken(token), expiresAtMs });
+  }
+
+  /** Marks the token as used, and returns whom it admits. */
+  async redeem(request: AdmissionRequest): Promise<Result<Subject>> {
+    const { records, store, clock } = this.#options;
+    const refused = (reason: string): Failure => this.#refuse(request.token, reason);
+    const token = records.get("token", request.token);
+    if (token === undefined || !matchesSecret(request.secret, token.secretHash))
+      return refused("the token is not known: create one with  baton nodes add NAME --role ROLE");
+    const nameFault = unusableName(token);
+    if (nameFault !== undefined) return refused(nameFault);
+    const newToken = `create another one with  baton nodes add ${token.name} --role ${token.role}`;
+    const nowMs = clock.nowMs();
+    if (token.expiresAtMs <= nowMs) return refused(`the token has expired: ${newToken}`);
+    if (records.has(`used.${request.token}`)) return refused(`the token was used already: ${newToken}`);
+    const offMs = request.nowMs - nowMs;
+    if (Math.abs(offMs) > clockDifferenceMaxMs)
+      return refused(`the clock of the joining host is ${clockText(offMs)}: set it, and use the token again`);
+    const used = await store.create(`used.${request.token}`, { atMs: nowMs });
+    if (!used.ok) return used;
+    if (used.value === "taken") return refused(`the token was used already: ${newToken}`);
+    return accept({ role: token.role, name: token.name });
+  }
+
+  #refuse(token: string, reason: string): Failure {
+    const { audit, clock } = this.#options;
+    const atMs = clock.nowMs();
+    if (Math.abs(atMs - this.#refusedAtMs) >= refusedIntervalMs) {
+      this.#refusedAtMs = atMs;
+      audit("refused", { by: `token ${token}`, call: "baton.v1.AuthorityService/Join", reason });
+    }
+    return refuse("ACCESS_DENIED", reason);
+  }
+}
+
+function clockText(offMs: number): string {
+  const minutes = Math.round(Math.abs(offMs) / 60_000);
+  return `${minutes} minutes ${offMs > 0 ? "ahead" : "behind"}`;
+}
