@@ -23,8 +23,8 @@ import { counterName, setName } from "../nft/names.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { type FamilyWords, wordsOf } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
+import { followedPorts } from "./followed-ports.ts";
 import type { RuleScope } from "./rule-scope.ts";
-import { followedPorts } from "./udp-rules.ts";
 
 export const fastTableName = "netdev baton";
 /** More exceptions would cost each packet more than the fast path saves. */

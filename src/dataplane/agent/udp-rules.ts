@@ -12,6 +12,7 @@ import type { IpAddress } from "../../flow/address.ts";
 import { type AgentAddress, hasSwitched, type Link, type LinkId } from "../../node/state.ts";
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
+import { followedPorts } from "./followed-ports.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { holderBehind, previousHolder } from "./new-flows.ts";
 import { relayDatagrams } from "./relay-rules.ts";
@@ -91,14 +92,6 @@ function movedPeers(scope: RuleScope, match: string, link: LinkId, forward: stri
     `${match} ${inboundDatagram} ${trying} ${forward}`,
     `${match} ${opensNoOther} ${inboundDatagram} != ${tried} ${first} ${forward}`,
   ];
-}
-
-/** Matches the ports whose flows stay with the owner: "" for all, undefined for none. */
-export function followedPorts(scope: RuleScope, link: LinkId, field: "dport" | "sport" = "dport"): string | undefined {
-  const { flows, exceptPorts } = scope.linkOf(link)?.udp ?? defaultUdpPolicy;
-  const ports = `{ ${exceptPorts.join(", ")} } `;
-  if (flows === "follow") return exceptPorts.length === 0 ? "" : `udp ${field} != ${ports}`;
-  return exceptPorts.length === 0 ? undefined : `udp ${field} ${ports}`;
 }
 
 /**
