@@ -98,6 +98,8 @@ export interface Link {
   /** Address to which the tunnel sends its packets, if that is not `peerPrivate`. */
   readonly peerEndpoint?: IpAddress;
   readonly mtu: number;
+  /** Size of the largest packet that fits, if that has fallen below `mtu`. */
+  readonly pathMtu?: number;
   readonly ownerEnd: boolean;
   readonly returnPath: ReturnPath;
   /** Default: {@link defaultUdpPolicy}. */

@@ -72,6 +72,8 @@ export interface NodeStatus {
   /** Next hops of the host's IPv4 default routes. */
   readonly defaultHops?: readonly IpAddress[];
   readonly floating?: readonly FloatingReport[];
+  /** Replaces the devices of the hello; absent if they have not changed. */
+  readonly devices?: readonly Device[];
 }
 
 export interface FloatingReport {

@@ -191,6 +191,7 @@ function linkToProto(link: Link): LinkMessage {
     udp: udp && udpPolicyToProto(udp),
     peerKey: Buffer.from(link.peerKey ?? "", "base64"),
     peerEndpoint: link.peerEndpoint ?? "",
+    pathMtu: link.pathMtu ?? 0,
   };
 }
 
@@ -276,6 +277,7 @@ function readLink(message: LinkMessage, field: string): Link {
     peerPrivate: readAddress(`${field}.peer_private`, message.peerPrivate),
     peerLinkAddress: readLinkAddress(`${field}.peer_link_address`, message.peerLinkAddress),
     mtu: readMtu(`${field}.mtu`, message.mtu),
+    ...(message.pathMtu > 0 && { pathMtu: readMtu(`${field}.path_mtu`, message.pathMtu) }),
     ownerEnd: message.ownerEnd,
     returnPath: readOptionalEnum(`${field}.return_path`, returnPaths, message.returnPath) ?? "channel",
     ...(message.udp !== undefined && { udp: readUdpPolicy(`${field}.udp`, message.udp) }),

@@ -63,12 +63,7 @@ export function helloToProto(hello: NodeHello): NodeHelloMessage {
     boot: Buffer.from(hexToBytes(hello.boot)),
     version: hello.version,
     held: hello.held && fenceToProto(hello.held),
-    devices: hello.devices.map((device) => ({
-      name: device.name,
-      linkAddress: Buffer.from(linkAddressToBytes(device.linkAddress)),
-      mtu: device.mtu,
-      addresses: device.addresses.map(({ address, prefixLength }) => `${address}/${prefixLength}`),
-    })),
+    devices: hello.devices.map(deviceToProto),
     privateAddresses: [...hello.privateAddresses],
     // Coordinators of earlier versions would refuse a kind that they don't know.
     channels: hello.channels.filter((kind) => kind !== "ssh").map((kind) => channelKinds[kind]),
@@ -139,6 +134,7 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
     troubles: [...(status.troubles ?? [])],
     flowsUnpublished: status.flowsUnpublished ?? false,
     defaultHops: [...(status.defaultHops ?? [])],
+    devices: (status.devices ?? []).map(deviceToProto),
     floating: (status.floating ?? []).map((report) => ({
       ...report,
       connectionsLeft: BigInt(report.connectionsLeft),
@@ -172,6 +168,7 @@ export function statusFromProto(message: NodeStatusMessage): Result<NodeStatus, 
     ...(message.hooks.length > 0 && { hooks: readList("hooks", message.hooks, max, readHook) }),
     ...(message.hosting && { hosting: readHosting("hosting", message.hosting) }),
     ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),
+    ...(message.devices.length > 0 && { devices: readList("devices", message.devices, limits.devicesMax, readDevice) }),
     ...(message.flowsUnpublished && { flowsUnpublished: true }),
     ...(message.defaultHops.length > 0 && {
       defaultHops: readList("default_hops", message.defaultHops, limits.addressesPerDeviceMax, (text, field) =>
@@ -199,6 +196,15 @@ function readHosting(field: string, message: HostingReportMessage): HostingRepor
     ),
     vacated: message.vacated,
     takers: message.takers,
+  };
+}
+
+function deviceToProto(device: Device): DeviceMessage {
+  return {
+    name: device.name,
+    linkAddress: Buffer.from(linkAddressToBytes(device.linkAddress)),
+    mtu: device.mtu,
+    addresses: device.addresses.map(({ address, prefixLength }) => `${address}/${prefixLength}`),
   };
 }
 

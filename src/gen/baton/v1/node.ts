@@ -332,7 +332,14 @@ export interface Link {
   /** Address to which the tunnel sends its packets; empty: `peer_private`. */
   peerEndpoint: string;
   /** Absent: as in RemapPolicy. */
-  udp: UdpPolicy | undefined;
+  udp:
+    | UdpPolicy
+    | undefined;
+  /**
+   * Size of the largest packet that fits, if the MTU of a device at either end has fallen so far that `mtu` does
+   * not; 0: it fits.
+   */
+  pathMtu: number;
 }
 
 /**
@@ -440,6 +447,8 @@ export interface NodeStatus {
   defaultHops: string[];
   /** The floating addresses in the agent's configuration. Agents only. */
   floating: FloatingReport[];
+  /** Replaces the devices of the hello. Empty: they have not changed. Devices without addresses may be left out. */
+  devices: Device[];
 }
 
 /** What a host has of an address that other software moves. */
@@ -2223,6 +2232,7 @@ function createBaseLink(): Link {
     peerKey: Buffer.alloc(0),
     peerEndpoint: "",
     udp: undefined,
+    pathMtu: 0,
   };
 }
 
@@ -2263,6 +2273,9 @@ export const Link: MessageFns<Link> = {
     }
     if (message.udp !== undefined) {
       UdpPolicy.encode(message.udp, writer.uint32(98).fork()).join();
+    }
+    if (message.pathMtu !== 0) {
+      writer.uint32(104).uint32(message.pathMtu);
     }
     return writer;
   },
@@ -2376,6 +2389,14 @@ export const Link: MessageFns<Link> = {
             message.udp = UdpPolicy.decode(reader, reader.uint32());
             continue;
           }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.pathMtu = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2405,6 +2426,7 @@ export const Link: MessageFns<Link> = {
     message.peerKey = object.peerKey ?? Buffer.alloc(0);
     message.peerEndpoint = object.peerEndpoint ?? "";
     message.udp = (object.udp !== undefined && object.udp !== null) ? UdpPolicy.fromPartial(object.udp) : undefined;
+    message.pathMtu = object.pathMtu ?? 0;
     return message;
   },
 };
@@ -3047,6 +3069,7 @@ function createBaseNodeStatus(): NodeStatus {
     flowsUnpublished: false,
     defaultHops: [],
     floating: [],
+    devices: [],
   };
 }
 
@@ -3093,6 +3116,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.floating) {
       FloatingReport.encode(v!, writer.uint32(114).fork()).join();
+    }
+    for (const v of message.devices) {
+      Device.encode(v!, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -3222,6 +3248,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.floating.push(FloatingReport.decode(reader, reader.uint32()));
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.devices.push(Device.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3257,6 +3291,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.flowsUnpublished = object.flowsUnpublished ?? false;
     message.defaultHops = object.defaultHops?.map((e) => e) || [];
     message.floating = object.floating?.map((e) => FloatingReport.fromPartial(e)) || [];
+    message.devices = object.devices?.map((e) => Device.fromPartial(e)) || [];
     return message;
   },
 };
