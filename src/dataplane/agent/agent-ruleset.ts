@@ -22,32 +22,34 @@ import {
   followSets,
   ownerSets,
   setName,
+  sharedAddressSets,
   tableName,
 } from "../nft/names.ts";
 import { stayingEgress } from "../nft/port-rules.ts";
 import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
 import { vxlanPort } from "./channel-ports.ts";
-import { answersToOwners, decisionChains, fromOwner, ownPorts, returnSources, toOwner } from "./holder-rules.ts";
+import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { isDrainingRelay } from "./new-flows.ts";
+import { learnTranslated, tagOpened, translatedOpens, translateKnown } from "./own-opens.ts";
+import { catchProofs, countSuperseded, egress, forwardedEgress, neverOpen } from "./owner-rules.ts";
 import {
-  catchProofs,
-  countSuperseded,
-  egress,
-  forwardedEgress,
-  neverOpen,
-  openedSources,
-  translatedOpens,
-} from "./owner-rules.ts";
+  changePorts,
+  clashChains,
+  isShared,
+  noteOwnOpens,
+  refusalsToOwners,
+  takeRefusals,
+  trackRefusals,
+} from "./port-clashes.ts";
 import { relayOthers } from "./relay-rules.ts";
 import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
 import {
   answerAsAsked,
   datagramChains,
   noteOwnDatagrams,
-  ownDatagramPorts,
   ownerDatagramChains,
   rememberAsked,
   reportRefused,
@@ -81,7 +83,11 @@ function allChains(scope: RuleScope): Chain[] {
 function setsOf({ state, words }: RuleScope): Map<string, string> {
   const sets = new Map<string, string>();
   for (const address of state.addresses) {
-    for (const kind of [...addressSets, ...(isDrainingRelay(address) ? drainingRelaySets : [])])
+    for (const kind of [
+      ...addressSets,
+      ...(isShared(address) ? sharedAddressSets : []),
+      ...(isDrainingRelay(address) ? drainingRelaySets : []),
+    ])
       sets.set(setName.ofAddress(kind.name, address.private), definitionOf(kind, words));
     for (const follow of address.follows)
       for (const kind of followSets) sets.set(setName.ofLink(kind.name, follow.link), definitionOf(kind, words));
@@ -118,9 +124,12 @@ function baseChains(scope: RuleScope): Chain[] {
       rules: [...errorsToClients(scope), ...returnSources(scope)],
     },
     {
-      name: "postrouting_port",
-      hook: "type nat hook postrouting priority srcnat",
-      rules: [...ownPorts(scope), ...openedSources(scope), ...ownDatagramPorts(scope)],
+      name: "postrouting_known",
+      hook: "type nat hook postrouting priority srcnat - 10",
+      rules: scope.state.addresses.flatMap((address) => [
+        ...changePorts(scope, address),
+        ...translateKnown(scope, address),
+      ]),
     },
     {
       name: "prerouting_unserved",
@@ -131,7 +140,7 @@ function baseChains(scope: RuleScope): Chain[] {
     {
       name: "postrouting_own",
       hook: "type filter hook postrouting priority srcnat + 15",
-      rules: noteOwnDatagrams(scope),
+      rules: toSent(scope),
     },
     // After all other rules, which distinguish packets by their marks.
     {
@@ -181,11 +190,11 @@ function prerouting(scope: RuleScope): string[] {
         `${scope.fromPeer(link)} ${saddr} ${link.peerPrivate} ${daddr} != ${scope.fabric} goto ${chainFor.returned(link.id)}`,
         `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
       ]),
+    ...state.addresses.flatMap((address) => trackRefusals(scope, address)),
     ...trackScope(scope),
     ...deciding.flatMap((address) => newFlowRules(scope, address, "first")),
     ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`),
     ...deciding.flatMap(decideErrors),
-    ...deciding.flatMap((address) => answersToOwners(scope, address)),
     ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto udp goto ${chainFor.datagram(a.private)}`),
   ];
 }
@@ -231,10 +240,39 @@ function linkChains(scope: RuleScope, link: Link): Chain[] {
 function addressChains(scope: RuleScope): Chain[] {
   return scope.state.addresses.flatMap((address) => [
     ...(address.follows.length === 0 ? [] : [...decisionChains(scope, address), ...errorsToOwners(scope, address)]),
+    ...clashChains(scope, address),
+    ...sentChains(scope, address),
     ...datagramChains(scope, address),
     ...ownerDatagramChains(scope, address),
     ...(address.egress.kind === "normal" ? [] : egressChains(scope, address)),
   ]);
+}
+
+/** Leads to {@link sentChains}. Return traffic has the private address by now, and is recognised by its mark. */
+function toSent(scope: RuleScope): string[] {
+  const { saddr, daddr } = scope.words;
+  const returned = scope.state.links
+    .filter((link) => !link.ownerEnd)
+    .map((link) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link.id))} accept`);
+  const own = scope.state.addresses.flatMap((address) =>
+    sentChains(scope, address).map(
+      ({ name }) => `${saddr} ${address.private} ${daddr} != ${scope.fabric} goto ${name}`,
+    ),
+  );
+  return own.length === 0 ? [] : [...returned, ...own];
+}
+
+/** External packets that this host or its containers send from the address, as they leave. */
+function sentChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  const rules = [
+    ...learnTranslated(scope, address),
+    ...tagOpened(scope, address),
+    ...noteOwnOpens(scope, address),
+    ...noteOwnDatagrams(scope, address),
+  ];
+  // Nearly all packets. None of the other rules concerns them.
+  const served = "meta l4proto tcp ct direction reply accept";
+  return rules.length === 0 ? [] : [{ name: chainFor.sent(address.private), rules: [served, ...rules] }];
 }
 
 function egressChains(scope: RuleScope, address: AgentAddress): Chain[] {
@@ -257,6 +295,7 @@ function tracked(scope: RuleScope): string[] {
     // The kernel tracks connections only while a rule uses `ct`. This rule starts tracking with the agent, long before
     // a remap needs it.
     "ct state invalid counter",
+    ...state.addresses.flatMap((address) => takeRefusals(scope, address)),
     ...state.addresses.flatMap((address) => countSuperseded(scope, address)),
     ...noOpen.flatMap((address) => neverOpen(scope, address)),
     ...state.addresses.flatMap((address) => [
@@ -294,6 +333,7 @@ function outputRoute(scope: RuleScope): string[] {
         ];
       }),
     ...reportRefused(scope),
+    ...state.addresses.flatMap((address) => refusalsToOwners(scope, address)),
     ...state.addresses.flatMap((address) => [
       ...(address.holdOpens ? [`${external(address)}${scope.exceptControl} ${pureSyn} drop`] : []),
       ...(address.egress.kind === "normal" ? [] : [`${external(address)} ${toEgress(address)}`]),

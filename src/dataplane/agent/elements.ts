@@ -41,7 +41,7 @@ export function setBoundPorts(address: IpAddress, ports: readonly number[]): str
   return ports.length === 0 ? flush : `${flush}add element ${tableName} ${set} { ${ports.join(", ")} }\n`;
 }
 
-/** Adds UDP ports that stay as they are when the owner sends from them. */
+/** Adds UDP ports at which the owner counts as a server, even if it sends first. */
 export function addServedPorts(link: LinkId, ports: readonly number[]): string {
   return `add element ${tableName} ${setName.ofLink("udp_served", link)} { ${ports.join(", ")} }\n`;
 }

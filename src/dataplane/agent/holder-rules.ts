@@ -9,15 +9,11 @@ import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { holderBehind, isDrainingRelay } from "./new-flows.ts";
+import { learnOpened, learnQuestion } from "./own-opens.ts";
+import { freeResetPorts } from "./port-clashes.ts";
 import { fromHolder, relaySegments } from "./relay-rules.ts";
-import { type Chain, ephemeralPorts, openedPorts, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
+import { type Chain, openSeconds, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
 import { datagramsFromOwner } from "./udp-rules.ts";
-
-/**
- * How long the holder remembers a connection that the owner has opened during its drain, after the owner's last packet.
- * Longer than the interval of TCP's keep-alive packets (two hours).
- */
-const openedSeconds = 10_800;
 
 /** Unknown packets above this rate are dropped. Real connections retransmit theirs, and those of scans don't matter. */
 const unknownLimit = "limit rate over 20000/second burst 5000 packets";
@@ -42,11 +38,11 @@ export function toOwner(scope: RuleScope, link: Link): string[] {
  * Flows that the tracker knows come next: they are nearly all of the traffic, and take only one look-up.
  *
  * Only packets that prove an open flow are counted. Resets and ICMP errors don't prove one, because the owner also
- * sends them in response to strangers. Packets after the end of a flow don't either. Connections and UDP questions that
- * the owner opens during its drain are recognised by their source ports; they must not prolong the drain.
+ * sends them in response to strangers. Packets after the end of a flow don't either. Nor do the connections that
+ * the owner opens during its drain (own-opens.ts).
  */
 export function fromOwner(scope: RuleScope, link: Link): string[] {
-  const { daddr, icmp, outbound, outboundDatagram } = scope.words;
+  const { daddr, icmp, outbound } = scope.words;
   const set = (kind: FollowSet) => `@${setName.ofLink(kind, link.id)}`;
   const pass = ["notrack", scope.setMark(packetMark(scope.host.marks, "returned", link.id))];
   const count = `counter name ${counterName("returned", link.id)}`;
@@ -58,9 +54,10 @@ export function fromOwner(scope: RuleScope, link: Link): string[] {
     `${outbound} ${set("follow")} ${count} accept`,
     answered,
     `${toProber} accept`,
-    `udp sport ${openedPorts.udp} ${outboundDatagram} != ${set("udp")} update ${set("asked")} { ${outboundDatagram} } accept`,
+    ...learnQuestion(scope, link.id),
     ...datagramsFromOwner(scope, link),
     "meta l4proto != tcp accept",
+    `${pureSyn} jump ${chainFor.clash(link.id)}`,
   ];
   const relayed = scope.state.addresses.find((address) => holderBehind(address)?.link === link.id);
   const holder = relayed && holderBehind(relayed);
@@ -68,12 +65,12 @@ export function fromOwner(scope: RuleScope, link: Link): string[] {
   return [
     ...known,
     `${outbound} ${set("own_syn")} counter name ${counterName("refused", link.id)} drop`,
+    `tcp flags & rst == rst ${outbound} ${set("opened")} update ${set("opened")} { ${outbound} timeout ${openSeconds.brief}s }`,
     "tcp flags & rst == rst accept",
     `${synAck} update ${set("half")} { ${outbound} timeout ${halfSeconds}s }`,
     `${synAck} ${count} accept`,
+    ...learnOpened(scope, link.id),
     `${outbound} ${set("closing")} accept`,
-    `${pureSyn} ${outbound} ${set("own")} counter name ${counterName("refused", link.id)} drop`,
-    `tcp sport ${openedPorts.tcp} update ${set("learnt")} { ${outbound} timeout ${openedSeconds}s } accept`,
     count,
     `update ${set("learnt")} { ${outbound} }`,
   ];
@@ -99,30 +96,20 @@ function decide(scope: RuleScope, address: AgentAddress): string[] {
   const { inbound } = scope.words;
   const to = (kind: FollowSet) =>
     address.follows.map(({ link }) => {
-      const count = kind === "closing" ? "" : `counter name ${counterName("followed", link)} `;
+      const count = kind === "closing" || kind === "opened" ? "" : `counter name ${counterName("followed", link)} `;
       return `${inbound} @${setName.ofLink(kind, link)} ${count}goto ${chainFor.follow(link)}`;
     });
   return [
     `${pureSyn} goto ${chainFor.syn(address.private)}`,
     ...to("follow"),
+    ...freeResetPorts(scope, address),
     ...taken(scope, address),
-    ...address.follows.map(
-      ({ link }) =>
-        `tcp dport ${openedPorts.tcp} ${inbound} @${setName.ofLink("learnt", link)} goto ${chainFor.follow(link)}`,
-    ),
+    `${inbound} @${setName.ofAddress("own_open", address.private)} ${scope.keep}`,
+    ...to("opened"),
     ...to("learnt"),
     ...to("half"),
     ...to("closing"),
   ];
-}
-
-/** Sends answers to the owner's UDP questions to the owner. */
-export function answersToOwners(scope: RuleScope, address: AgentAddress): string[] {
-  const { saddr, daddr, inboundDatagram } = scope.words;
-  const outside = `${daddr} ${address.private} ${saddr} != ${scope.fabric} udp dport ${openedPorts.udp}`;
-  return address.follows.map(
-    ({ link }) => `${outside} ${inboundDatagram} @${setName.ofLink("asked", link)} goto ${chainFor.follow(link)}`,
-  );
 }
 
 function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): string[] {
@@ -134,6 +121,7 @@ function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): 
       `${inbound} ${set("half", link)} counter name ${counterName("followed", link)} goto ${chainFor.follow(link)}`,
       `${inbound} ${set("follow", link)} goto ${chainFor.follow(link)}`,
       `${inbound} ${set("learnt", link)} goto ${chainFor.follow(link)}`,
+      `${inbound} ${set("opened", link)} goto ${chainFor.follow(link)}`,
     ]),
     ...address.follows.map(
       ({ link }) => `${inbound} ${set("closing", link)} delete ${set("closing", link)} { ${inbound} }`,
@@ -203,26 +191,4 @@ export function returnSources(scope: RuleScope): string[] {
         `${followed} counter name ${counterName("left", link.id)}`,
       ];
     });
-}
-
-/**
- * Changes the source port of a new connection of the holder if its tuple would equal that of a followed flow, or if the
- * port is reserved for the owners' new connections.
- */
-export function ownPorts(scope: RuleScope): string[] {
-  const { saddr, daddr, outbound, snatTo } = scope.words;
-  return scope.state.addresses.flatMap((address) => {
-    if (address.follows.length === 0 || address.egress.kind === "relay") return [];
-    const renamed = `${snatTo(address.private, ephemeralPorts)} fully-random`;
-    const opens = `${saddr} ${address.private} ${daddr} != ${scope.fabric}`;
-    return [
-      ...address.follows.flatMap(({ link }) =>
-        (["follow", "learnt", "half"] as const).map(
-          (kind) => `${saddr} ${address.private} ${pureSyn} ${outbound} @${setName.ofLink(kind, link)} ${renamed}`,
-        ),
-      ),
-      `${opens} tcp sport ${openedPorts.tcp} ${renamed}`,
-      `${opens} udp sport ${openedPorts.udp} ${renamed}`,
-    ];
-  });
 }

@@ -1,26 +1,10 @@
 /** The owner's rules for packets that arrive through a channel, and for the replies to them. */
 import type { IpAddress } from "../../flow/address.ts";
 import { type AgentAddress, hasSwitched, type LinkId } from "../../node/state.ts";
-import { arrivedMark, connectionMark, formatMark, packetMark } from "../nft/mark.ts";
+import { arrivedMark, connectionMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
-import {
-  type Chain,
-  clientPortMin,
-  ephemeralPorts,
-  openedPorts,
-  openingTtl,
-  pureSyn,
-  type RuleScope,
-  synAck,
-} from "./rule-scope.ts";
-
-const opens = `${pureSyn} ct state new`;
-
-/** The first packet of a UDP conversation that this host begins as a client. A server keeps its port. */
-function asks(link: LinkId, port: "udp sport" | "ct original proto-src" = "udp sport"): string {
-  const first = `meta l4proto udp ${port} ${clientPortMin}-65535 ct state new ct direction original`;
-  return `${first} ${port} != @${setName.ofLink("udp_served", link)}`;
-}
+import { opens, ownOpens } from "./own-opens.ts";
+import { openingTtl, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
 
 /**
  * Lets a SYN from a channel reach only an existing connection, never a listener, unless the holder has decided that it
@@ -131,36 +115,6 @@ export function egress(scope: RuleScope, address: AgentAddress): string[] {
   }
 }
 
-/** Sends what this host has opened since the switch through the channel. A relay sends it by its own routes. */
-function ownOpens(scope: RuleScope, address: AgentAddress, link: LinkId): string[] {
-  const { marks } = scope.host;
-  const route = address.egress.kind === "relay" ? "" : `${scope.setMark(packetMark(marks, "egress", link))} `;
-  const isNotOld = scope.connectionHas("!=", connectionMark(marks, "old", address.generation));
-  const fresh = connectionMark(marks, "new", address.generation);
-  return [
-    `${opens} ${isNotOld} ${scope.setConnectionMark(fresh)}`,
-    `${asks(link)} ${isNotOld} ${scope.setConnectionMark(fresh)}`,
-    `${scope.connectionHas("==", fresh)} ${route}accept`,
-  ];
-}
-
-/**
- * Gives what this host has opened since the switch the source ports by which the holder recognises it. Ports below 1024
- * stay, because a program has chosen them.
- */
-export function openedSources(scope: RuleScope): string[] {
-  const { saddr, daddr, snatTo } = scope.words;
-  return scope.state.addresses.flatMap((address) => {
-    if (!hasSwitched(address.egress)) return [];
-    const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", address.generation));
-    const opened = `${saddr} ${address.private} ${daddr} != ${scope.fabric} ${fresh}`;
-    return [
-      `${opened} tcp sport 1024-65535 tcp sport != ${openedPorts.tcp} ${snatTo(address.private, openedPorts.tcp)}`,
-      `${opened} udp sport != ${openedPorts.udp} ${snatTo(address.private, openedPorts.udp)}`,
-    ];
-  });
-}
-
 /**
  * Rules for direct return: the host sends its replies to the clients itself.
  *
@@ -175,81 +129,4 @@ function ownAnswers(scope: RuleScope, link: LinkId): string[] {
     "tcp flags & rst == rst accept",
     `meta l4proto tcp counter name ${returned} accept`,
   ];
-}
-
-/**
- * Applies the rules for new connections to containers behind this host's NAT. Only the result of the NAT shows that a
- * packet leaves from the private address, too late for another route or port. So the first packet of a container to a
- * destination is dropped, and both addresses are remembered. Later packets between them take the channel, and baton
- * translates them before the host's NAT can.
- */
-export function translatedOpens(scope: RuleScope): Chain[] {
-  // A relay, and a host of which only ports move, still get the answers to what they open.
-  const addresses = scope.state.addresses.filter(
-    ({ egress, moving }) => egress.kind !== "relay" && moving?.kind !== "only",
-  );
-  const known = addresses.flatMap((address) => translateKnown(scope, address));
-  const learnt = except(
-    "ct state != new",
-    addresses.flatMap((address) => learnTranslated(scope, address)),
-  );
-  // After the translation of destinations, because the set has the destinations that packets leave with.
-  const diverted = except(
-    `meta mark & ${formatMark(scope.host.marks.mask)} != 0`,
-    addresses.flatMap((address) => divertTranslated(scope, address)),
-  );
-  return [
-    { name: "prerouting_opens", hook: "type filter hook prerouting priority -80", rules: diverted },
-    { name: "output_opens", hook: "type route hook output priority -80", rules: diverted },
-    { name: "postrouting_known", hook: "type nat hook postrouting priority srcnat - 10", rules: known },
-    { name: "postrouting_opens", hook: "type filter hook postrouting priority srcnat + 10", rules: learnt },
-  ];
-}
-
-/** Lets packets that none of the rules concerns leave the chain at its first rule. */
-function except(packets: string, rules: readonly string[]): readonly string[] {
-  return rules.length === 0 ? [] : [`${packets} accept`, ...rules];
-}
-
-function learnTranslated(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {
-  const { saddr, daddr } = scope.words;
-  if (egress.kind === "normal") return [];
-  const { marks } = scope.host;
-  const old = connectionMark(marks, "old", generation);
-  const astray = `${saddr} ${own} ${daddr} != ${scope.fabric} meta mark & ${formatMark(marks.mask)} == 0`;
-  if (egress.kind === "armed") return [`${astray} ${opens} ${scope.setConnectionMark(old)}`];
-  const remember = `update @${setName.ofLink("translated", egress.link)} { ct original ${saddr} . ${daddr} }`;
-  return [opens, asks(egress.link, "ct original proto-src")].flatMap((first) => {
-    const opening = `${astray} ${first} ${scope.connectionHas("!=", old)}`;
-    return [`${opening} ${remember}`, `${opening} counter name ${counterName("refused", egress.link)} drop`];
-  });
-}
-
-function divertTranslated(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {
-  const { daddr } = scope.words;
-  if (egress.kind === "normal" || egress.kind === "armed") return [];
-  const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", generation));
-  const known = isTranslated(scope, egress.link);
-  return [
-    `${opens} ${known}`,
-    `${asks(egress.link)} ${known}`,
-    `${fresh} ct direction original ct reply ${daddr} ${own}`,
-  ].map((packet) => `${packet} goto ${chainFor.egress(own)}`);
-}
-
-function translateKnown(scope: RuleScope, { private: own, generation, egress }: AgentAddress): string[] {
-  const { snatTo } = scope.words;
-  if (egress.kind === "relayed")
-    return [`${isTranslated(scope, egress.link)} meta l4proto { tcp, udp } ${snatTo(own, ephemeralPorts)}`];
-  if (!hasSwitched(egress)) return [];
-  const fresh = scope.connectionHas("==", connectionMark(scope.host.marks, "new", generation));
-  return Object.entries(openedPorts).map(
-    ([protocol, ports]) =>
-      `${isTranslated(scope, egress.link)} ${fresh} meta l4proto ${protocol} ${snatTo(own, ports)}`,
-  );
-}
-
-function isTranslated(scope: RuleScope, link: LinkId): string {
-  const { saddr, daddr } = scope.words;
-  return `${saddr} . ${daddr} @${setName.ofLink("translated", link)}`;
 }

@@ -47,16 +47,17 @@ export interface AgentHost {
   readonly hostedPorts: readonly HostedPort[];
 }
 
-/**
- * Source ports of the connections and UDP questions that a source opens during its drain. By them the holder recognises
- * such packets, which must not prolong the drain. They lie outside the kernel's default range for outgoing connections
- * (32768 to 60999), so that the holder's own connections never have the same ports.
- */
-export const openedPorts = { tcp: "10000-32767", udp: "61001-65535" } as const;
-/** Default range of the kernel for outgoing connections (net.ipv4.ip_local_port_range). */
-export const ephemeralPorts = "32768-60999";
-/** A source takes UDP ports from here on for those of clients, unless it has had a flow there. */
+/** A host that sends first from a UDP port from here on counts as a client, unless it has served a flow there. */
 export const clientPortMin = 32_768;
+export const questionPorts = `${clientPortMin}-65535`;
+
+/**
+ * How long the holder remembers a connection that an instance has opened, after the instance's last packet. `lasting` is
+ * longer than the interval of TCP's keep-alive packets (two hours). `brief` applies to its handshake and its end.
+ */
+export const openSeconds = { lasting: 10_800, brief: 10 } as const;
+/** Matches an established TCP connection. In all other states its tracking entry expires within two minutes. */
+export const isLasting = "ct state established ct expiration > 120s";
 
 /**
  * Time to live of a SYN that may open a connection at the owner. The holder decreases it by one when it forwards the

@@ -16,7 +16,7 @@ import { followedPorts } from "./followed-ports.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { holderBehind, previousHolder } from "./new-flows.ts";
 import { relayDatagrams } from "./relay-rules.ts";
-import { type Chain, ephemeralPorts, type RuleScope } from "./rule-scope.ts";
+import { type Chain, questionPorts, type RuleScope } from "./rule-scope.ts";
 
 const refusalLimit = "limit rate 500/second burst 500 packets";
 /** First bytes of other protocols that use the same ports. */
@@ -51,11 +51,13 @@ export function datagramChains(scope: RuleScope, address: AgentAddress): Chain[]
 function followed(scope: RuleScope, link: LinkId): string[] {
   const { inboundDatagram } = scope.words;
   const ports = followedPorts(scope, link);
-  if (ports === undefined) return [];
+  const answers = `${inboundDatagram} @${setName.ofLink("asked", link)} goto ${chainFor.follow(link)}`;
+  if (ports === undefined) return [answers];
   const set = (kind: "udp" | "udp_learnt") => `${ports}${inboundDatagram} @${setName.ofLink(kind, link)}`;
   return [
     `${set("udp")} counter name ${counterName("followed", link)} goto ${chainFor.follow(link)}`,
     `${set("udp_learnt")} goto ${chainFor.follow(link)}`,
+    answers,
   ];
 }
 
@@ -108,37 +110,24 @@ export function datagramsFromOwner(scope: RuleScope, link: Link): string[] {
 }
 
 /**
- * Notes the flows in which the holder sends, after all translations. Connection tracking knows them too, but never sees
- * the owner's datagrams.
+ * Holder, after its NAT: notes the flows in which it sends. Connection tracking knows them too, but never sees the owner's
+ * datagrams. A question reserves no port, because most are answered at once: the instance that asked last gets the answer.
  */
-export function noteOwnDatagrams(scope: RuleScope): string[] {
-  const { daddr, outboundDatagram } = scope.words;
-  return sentFromFollowedPorts(scope).map(({ sent, link }) => {
-    const timeoutMs = Math.max(defaultUdpPolicy.idleMs, scope.linkOf(link)?.udp?.idleMs ?? 0);
-    const note = `update @${setName.ofLink("udp_own", link)} { ${outboundDatagram} timeout ${timeoutMs}ms }`;
-    return `${sent}${daddr} != ${scope.fabric} ct state new,established ${note}`;
-  });
-}
-
-/** Changes the source port of a new flow of the holder if its key would equal that of a followed one. */
-export function ownDatagramPorts(scope: RuleScope): string[] {
-  const { outboundDatagram, snatTo } = scope.words;
-  return sentFromFollowedPorts(scope).flatMap(({ sent, own, link }) =>
-    (["udp", "udp_learnt"] as const).map(
-      (kind) => `${sent}${outboundDatagram} @${setName.ofLink(kind, link)} ${snatTo(own, ephemeralPorts)} fully-random`,
-    ),
-  );
-}
-
-/** For each owner, a match of the holder's datagrams from ports that do not move. */
-function sentFromFollowedPorts(scope: RuleScope): { sent: string; own: IpAddress; link: LinkId }[] {
-  const { saddr } = scope.words;
-  return scope.state.addresses.flatMap(({ private: own, follows }) =>
-    follows.flatMap(({ link }) => {
+export function noteOwnDatagrams(scope: RuleScope, { follows }: AgentAddress): string[] {
+  const { outboundDatagram } = scope.words;
+  if (follows.length === 0) return [];
+  const question = `udp sport ${questionPorts} ct direction original ct status & assured == 0`;
+  const asked = follows.map(({ link }) => `@${setName.ofLink("asked", link)}`);
+  return [
+    ...asked.map((set) => `${question} ${outboundDatagram} ${set} delete ${set} { ${outboundDatagram} }`),
+    `${question} accept`,
+    ...follows.flatMap(({ link }) => {
       const ports = followedPorts(scope, link, "sport");
-      return ports === undefined ? [] : [{ sent: `meta l4proto udp ${saddr} ${own} ${ports}`, own, link }];
+      const timeoutMs = Math.max(defaultUdpPolicy.idleMs, scope.linkOf(link)?.udp?.idleMs ?? 0);
+      const note = `update @${setName.ofLink("udp_own", link)} { ${outboundDatagram} timeout ${timeoutMs}ms }`;
+      return ports === undefined ? [] : [`meta l4proto udp ${ports}${note}`];
     }),
-  );
+  ];
 }
 
 /**

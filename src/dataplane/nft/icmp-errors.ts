@@ -160,6 +160,7 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
     ...mark("tcp", "closing", ofOwner),
     ...mark("tcp", "half", ofOwner),
     ...mark("tcp", "learnt", ofOwner),
+    ...mark("tcp", "opened", ofOwner),
     ...mark("tcp", "own_syn", () => 0),
     ...mark("tcp", "follow", ofOwner),
     ...mark("udp", "asked", ofOwner),

@@ -14,8 +14,8 @@ const handshakeEntriesMax = 65_536;
 const portEntriesMax = 65_536;
 const clientEntriesMax = 262_144;
 const askedEntriesMax = 65_536;
-/** The kernel's connection tracking forgets an answered UDP question after this time, too. */
-const askedSeconds = 120;
+/** A later answer to a question still reaches the owner if no socket of the holder has its port. */
+const askedSeconds = 10;
 /** A learnt flow expires if the owner sends nothing for this long. The tracker still knows the flow if it is open. */
 const learntSeconds = 86_400;
 /** Longer than TIME_WAIT at the owner (60 s), so that the last packets of a flow are not learnt as a new one. */
@@ -64,6 +64,8 @@ export const followSets = [
   },
   /** Handshakes that the holder has accepted itself. */
   { name: "own_syn", key: tuple, options: `size ${handshakeEntriesMax}; flags dynamic,timeout` },
+  /** Connections that the owner has opened during its drain. */
+  { name: "opened", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
   /** Addresses that the owner has sent UDP questions to during its drain. Their answers go to the owner. */
   { name: "asked", key: tuple, options: `size ${askedEntriesMax}; flags dynamic,timeout; timeout ${askedSeconds}s` },
   /** Connections that the holder had when it started to follow. Only the agent changes this set. */
@@ -124,6 +126,18 @@ export const addressSets = [
   { name: "contacted", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
 ] as const;
 
+/** Further sets of an address from which another instance sends, too. */
+export const sharedAddressSets = [
+  /** Connections that the holder has opened. */
+  { name: "own_open", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
+  /** Connections of this host that need another port, by their ends before its NAT. */
+  {
+    name: "clashing",
+    key: ["address", "inet_service", "address", "inet_service", "inet_proto"],
+    options: `size ${handshakeEntriesMax}; flags dynamic,timeout; timeout ${ownSynSeconds}s`,
+  },
+] as const;
+
 /** Further sets of an address at a relay that still serves connections of its own. */
 export const drainingRelaySets = [
   /** Clients that have connections at the relay, if they stay there. */
@@ -143,7 +157,7 @@ export const drainingRelaySets = [
 export type FollowSet = (typeof followSets)[number]["name"];
 export type OwnerSet = (typeof ownerSets | typeof answeringOwnerSets)[number]["name"];
 export type AffinitySet = (typeof affinitySets)[number]["name"];
-export type AddressSet = (typeof addressSets | typeof drainingRelaySets)[number]["name"];
+export type AddressSet = (typeof addressSets | typeof sharedAddressSets | typeof drainingRelaySets)[number]["name"];
 
 export const setName = {
   ofLink: (kind: FollowSet | OwnerSet | AffinitySet, link: LinkId): string => `${kind}_${link}`,
@@ -154,12 +168,14 @@ export const chainFor = {
   follow: (link: LinkId): string => `follow_link_${link}`,
   returned: (link: LinkId): string => `return_link_${link}`,
   arrival: (link: LinkId): string => `arrival_link_${link}`,
+  clash: (link: LinkId): string => `clash_link_${link}`,
   decide: (address: IpAddress): string => `decide_${addressKey(address)}`,
   syn: (address: IpAddress): string => `syn_${addressKey(address)}`,
   newConnection: (address: IpAddress): string => `new_${addressKey(address)}`,
   unknown: (address: IpAddress): string => `unknown_${addressKey(address)}`,
   errors: (address: IpAddress): string => `errors_${addressKey(address)}`,
   egress: (address: IpAddress): string => `egress_${addressKey(address)}`,
+  sent: (address: IpAddress): string => `sent_${addressKey(address)}`,
   staying: (address: IpAddress): string => `staying_${addressKey(address)}`,
   datagram: (address: IpAddress): string => `udp_${addressKey(address)}`,
   unknownDatagram: (address: IpAddress): string => `udp_unknown_${addressKey(address)}`,

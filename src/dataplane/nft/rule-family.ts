@@ -20,8 +20,8 @@ export interface FamilyWords {
   /** The same for UDP. */
   readonly inboundDatagram: string;
   readonly outboundDatagram: string;
-  /** Translates the source to this address and a range of ports. */
-  readonly snatTo: (address: IpAddress, ports: string) => string;
+  /** Translates the source to this address, and to a range of ports if one is given. */
+  readonly snatTo: (address: IpAddress, ports?: string) => string;
   /** Name of a chain or set of which each family has one. */
   readonly named: (name: string) => string;
 }
@@ -47,7 +47,7 @@ export const familyWords: Readonly<Record<AddressFamily, FamilyWords>> = {
     isFamily: "meta nfproto ipv4",
     addressType: "ipv4_addr",
     loopback: "127.0.0.1",
-    snatTo: (address, ports) => `snat ip to ${address}:${ports}`,
+    snatTo: (address, ports) => `snat ip to ${ports === undefined ? address : `${address}:${ports}`}`,
     named: (name) => name,
   },
   6: {
@@ -58,7 +58,7 @@ export const familyWords: Readonly<Record<AddressFamily, FamilyWords>> = {
     isFamily: "meta nfproto ipv6",
     addressType: "ipv6_addr",
     loopback: "::1",
-    snatTo: (address, ports) => `snat ip6 to [${address}]:${ports}`,
+    snatTo: (address, ports) => `snat ip6 to ${ports === undefined ? address : `[${address}]:${ports}`}`,
     named: (name) => `${name}_ipv6`,
   },
 };

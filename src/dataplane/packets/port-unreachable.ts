@@ -1,5 +1,6 @@
 /**
- * Parses the ICMP errors with which a kernel refuses UDP datagrams because no socket has their port (RFC 792, RFC 4443).
+ * Parses the ICMP errors with which a kernel refuses UDP datagrams (RFC 792, RFC 4443): no socket has their port, or another
+ * instance uses it.
  *
  * The parser accepts untrusted bytes: it never reads out of bounds.
  */
@@ -9,17 +10,18 @@ import type { Tuple } from "../../flow/observe.ts";
 const udpProtocol = 17;
 const icmpHeaderBytes = 8;
 const portsBytes = 4;
-/** Protocol, type and code of "port unreachable", and the places in the IP header of each version. */
+/** Protocol, type, the codes "port unreachable" and "administratively prohibited", and the places in the IP header of each version. */
 const versions = {
-  4: { icmp: 1, type: 3, code: 3, protocolAt: 9, addressesAt: 12, addressBytes: 4, headerBytesMin: 20 },
-  6: { icmp: 58, type: 1, code: 4, protocolAt: 6, addressesAt: 8, addressBytes: 16, headerBytesMin: 40 },
+  4: { icmp: 1, type: 3, codes: [3, 13], protocolAt: 9, addressesAt: 12, addressBytes: 4, headerBytesMin: 20 },
+  6: { icmp: 58, type: 1, codes: [4, 1], protocolAt: 6, addressesAt: 8, addressBytes: 16, headerBytesMin: 40 },
 } as const;
 
 /** Returns the ends of the refused datagram; undefined for any other packet. */
 export function parseRefusal(bytes: Uint8Array): Tuple | undefined {
   const outer = headerOf(bytes);
   if (outer === undefined || bytes[outer.protocolAt] !== outer.icmp) return undefined;
-  if (bytes[outer.headerBytes] !== outer.type || bytes[outer.headerBytes + 1] !== outer.code) return undefined;
+  if (bytes[outer.headerBytes] !== outer.type || !outer.codes.some((code) => code === bytes[outer.headerBytes + 1]))
+    return undefined;
   const quoted = bytes.subarray(outer.headerBytes + icmpHeaderBytes);
   const inner = headerOf(quoted);
   if (inner === undefined || quoted[inner.protocolAt] !== udpProtocol) return undefined;

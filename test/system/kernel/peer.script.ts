@@ -1,5 +1,5 @@
 /** An actor with the sockets that the lab's clients and servers lack: unusual TCP, and UDP servers that misbehave. */
-import { createSocket, type Socket } from "node:dgram";
+import { createSocket, type RemoteInfo, type Socket } from "node:dgram";
 import { once } from "node:events";
 import type { FlowKey } from "../../../src/flow/flow.ts";
 import * as sockets from "../../support/blocking-sockets.ts";
@@ -8,7 +8,7 @@ import { serveCalls } from "./actor.ts";
 type End = readonly [address: string, port: number];
 type Priority = "normal" | "urgent";
 
-const servers = new Map<number, { readonly socket: Socket; name: string | undefined; readonly peers: string[] }>();
+const servers = new Map<number, { readonly socket: Socket; name: string | undefined; readonly peers: RemoteInfo[] }>();
 const flagsOf = { normal: 0, urgent: sockets.messageFlags.urgent } as const;
 
 const calls = {
@@ -46,10 +46,10 @@ const calls = {
   },
   /** Answers datagrams of both families like the lab's server. Without a name it only receives. */
   async serve(port: number, name?: string): Promise<void> {
-    const server = { socket: createSocket("udp6"), name, peers: [] as string[] };
+    const server = { socket: createSocket("udp6"), name, peers: [] as RemoteInfo[] };
     servers.set(port, server);
     server.socket.on("message", (message, from) => {
-      server.peers.push(from.address.replace("::ffff:", ""));
+      server.peers.push({ ...from, address: from.address.replace("::ffff:", "") });
       if (server.name !== undefined) server.socket.send(`${server.name} ${message}`, from.port, from.address);
     });
     await once(server.socket.bind(port), "listening");
@@ -69,7 +69,10 @@ const calls = {
     if (server !== undefined) server.name = undefined;
   },
   stop: (port: number) => void servers.get(port)?.socket.close(),
-  received: (port: number, from: string) => servers.get(port)?.peers.filter((peer) => peer === from).length ?? 0,
+  received: (port: number, from: string) =>
+    servers.get(port)?.peers.filter(({ address }) => address === from).length ?? 0,
+  /** The source port of the last datagram that the server at the port has got. */
+  lastPort: (port: number) => servers.get(port)?.peers.at(-1)?.port ?? 0,
 };
 
 export type PeerCalls = typeof calls;
