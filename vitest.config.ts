@@ -76,6 +76,7 @@ const unmeasured = [
   "operations",
   "packet-decisions",
   "packet-hosts",
+  "packet-ports",
   "package",
   "power-cut",
   "refusals",

@@ -3,6 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { Agent, type AgentDesired } from "../../src/agent/agent.ts";
+import { resendFirstPackets } from "../../src/agent/channels/first-packets.ts";
 import { LinkProbes } from "../../src/agent/channels/link-probes.ts";
 import { answerProof } from "../../src/agent/channels/proof-echo.ts";
 import { SshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
@@ -312,6 +313,7 @@ export async function subscribe(
     for (const packet of packets) parts.datagrams.onRefusal(packet.payload);
   };
   resources.use(await NflogSubscription.open({ groups: [logGroups.refused], handle: refusals, fail }));
+  resources.use(await resendFirstPackets(raw, fail));
   const proofs = (packets: readonly LoggedPacket[]) => echo(packets, agent, raw, log);
   const groups = [logGroups.proofAtOwner];
   resources.use(await NflogSubscription.open({ groups, snapBytes: proofSnapBytes, handle: proofs, fail }));

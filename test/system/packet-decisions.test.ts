@@ -40,8 +40,6 @@ const [dtlsHello, openVpnHello] = [atQuicPort("\x16\xfe\xfd"), atQuicPort("\x50s
 /** The rules don't ask the sockets about a port in the set `bound`. */
 const tracked = tcp("A", { port: open.bound, knownTo: "tracking" });
 const untracked = tcp("A", { knownTo: "socket" });
-/** A source gives its questions such ports. */
-const reserved = 62_000;
 
 // biome-ignore format: a table
 const settled: readonly Row[] = [
@@ -57,6 +55,7 @@ const settled: readonly Row[] = [
   ["TCP 4",      "SYN without a listener (D22)",      tcp("S", { port: closed }), "",               "may open at the owner"],
   ["TCP 5",      "flow that the trackers know",       tcp("A"),                   "follow",         "goes to the owner"],
   ["TCP 5",      "flow that the kernel has learnt",   tcp("A"),                   "learnt",         "goes to the owner"],
+  ["TCP 5",      "flow that the owner has opened",    tcp("SA"),                  "opened",         "goes to the owner"],
   ["TCP 5",      "end of the owner's handshake",      tcp("A"),                   "half",           "goes to the owner"],
   ["TCP 5",      "last packet of a closed flow",      tcp("A"),                   "closing",        "goes to the owner"],
   ["TCP 5",      "urgent data",                       tcp("UPA", data),           "follow",         "goes to the owner"],
@@ -73,13 +72,16 @@ const settled: readonly Row[] = [
   ["return 1",   "fragments",                         tcp("A", fragments),        "follow",         "returns to the client"],
   ["return 2",   "flow that was opened anew",         tcp("A"),                   "own_syn",        "does not return"],
   ["return 3",   "reset",                             tcp("R"),                   "",               "returns to the client"],
+  ["return 5",   "SYN without a tag (D21)",           tcp("S"),                   "",               "returns to the client", "opened"],
+  ["return 5",   "further packet of that flow",       tcp("A"),                   "opened",         "returns to the client"],
   ["return 4",   "SYN-ACK",                           tcp("SA"),                  "",               "returns to the client", "half"],
-  ["return 5",   "last packet of a closed flow",      tcp("A"),                   "closing",        "returns to the client"],
-  ["return 6",   "any other packet (D3)",             tcp("A"),                   "",               "returns to the client", "learnt"],
+  ["return 6",   "last packet of a closed flow",      tcp("A"),                   "closing",        "returns to the client"],
+  ["return 7",   "any other packet (D3)",             tcp("A"),                   "",               "returns to the client", "learnt"],
   ["UDP 1",      "flow that the trackers know",       udp(open.udp),              "udp",            "goes to the owner"],
   ["UDP 1",      "flow that the kernel has learnt",   udp(open.udp),              "udp_learnt",     "goes to the owner"],
   ["UDP 1",      "fragments",                         udp(open.udp, fragments),   "udp",            "goes to the owner"],
   ["UDP 1",      "port that moves",                   udp(open.dns),              "udp",            "stays at the holder"],
+  ["UDP 1",      "answer to the owner's question",    udp(open.udp),              "asked",          "goes to the owner"],
   ["UDP 4",      "new flow",                          udp(open.udp),              "",               "stays at the holder"],
   ["UDP 5",      "port without a socket",             udp(closed),                "",               "goes to the owner"],
   ["QUIC",       "handshake",                         quicLong,                   "",               "stays at the holder"],
@@ -90,8 +92,7 @@ const settled: readonly Row[] = [
   ["QUIC",       "short header with the same start",  atQuicPort("\x50"),         "",               "goes to the owner",     "quic_tried"],
   ["QUIC",       "the owner has not answered it",     quicShort,                  "quic_tried",     "stays at the holder"],
   ["UDP return", "datagram of the owner (U7)",        udp(open.udp),              "",               "returns to the client", "udp_learnt"],
-  ["UDP return", "question of the owner (D21)",       udp(reserved),              "",               "returns to the client", "asked"],
-  ["UDP return", "old flow at such a port",           udp(reserved),              "udp",            "returns to the client", "udp udp_learnt"],
+  ["UDP return", "at any port (D28)",                 udp(62_000),                "",               "returns to the client", "udp_learnt"],
 ];
 
 // biome-ignore format: a table
@@ -154,7 +155,7 @@ const stages: readonly Stage[] = [
   { when: "through ssh", follow: {}, rows: tunnelled, tunnel: "ssh" },
 ];
 
-const watchedSets = "asked closing follow half learnt own own_syn quic_tried udp udp_learnt".split(" ");
+const watchedSets = "asked closing follow half learnt opened own own_syn quic_tried udp udp_learnt".split(" ");
 
 describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
   const { targetDraining, sourceSwitched } = family === "ipv4" ? states : ipv6States;

@@ -21,6 +21,7 @@ describe.each([
   const [bridge, boxed, length] = family === "ipv4" ? ["172.17.0.1", "172.17.0.2", 24] : ["fd17::1", "fd17::2", 64];
   const resources = new AsyncDisposableStack();
   const senders = new Map<Sender, { readonly actor: Actor<PeerCalls>; readonly address: string }>();
+  const boxes = new Map<string, Namespace>();
   let network: PacketNetwork;
   let peer: Actor<PeerCalls>;
   let listener: number;
@@ -37,6 +38,7 @@ describe.each([
 
   async function addContainer(end: "holder" | "owner"): Promise<void> {
     const [host, box] = [network.hosts[end], resources.use(new Namespace(`${family}-${end}-box`))];
+    boxes.set(end, box);
     box.exec("sysctl", "-qw", "net.ipv6.conf.default.accept_dad=0");
     host.exec("sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1");
     host.connect("box0", `${bridge}/${length}`, box, "eth0", `${boxed}/${length}`);
@@ -91,11 +93,23 @@ describe.each([
     if (kind === "vxlan") await network.applyWithTunnel(kind, { holder: targetDraining, owner: sourceSwitched });
     else await Promise.all([network.apply(targetDraining), network.apply(sourceSwitched, "owner")]);
     for (const place of ["client", "owner"] as const) network.hosts[place].exec("nft", "delete table inet capture");
+    await network.resendFirstPackets();
     peer = await network.peer("client");
     listener = await peer.call("listen", peerPort);
     await peer.call("serve", peerPort, "peer");
   });
   afterAll(() => resources.disposeAsync());
+
+  it("the first packet of the owner's container arrives, from any port (D21)", async () => {
+    const forget = () => network.hosts.owner.exec("nft", "flush set inet baton translated_5");
+    for (const port of [3_478, ++nextPort]) {
+      forget();
+      expect(await ask("owner's container", port)).toBe(port);
+    }
+    forget();
+    await connect("owner's container", ++nextPort);
+    expect(boxes.get("owner")?.exec("nstat", "-asz", "TcpExtTCPSynRetrans")).toMatch(/Retrans\s+0\s/);
+  });
 
   it.each(["holder", "owner", "owner's container"] as const)("the %s keeps every port (D28)", async (name) => {
     for (const port of [2_000, 20_000, 50_000, 62_000].map((first) => first + name.length)) {

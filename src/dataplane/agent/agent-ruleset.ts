@@ -33,7 +33,7 @@ import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rule
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { isDrainingRelay } from "./new-flows.ts";
-import { learnTranslated, tagOpened, translatedOpens, translateKnown } from "./own-opens.ts";
+import { learnTranslated, resendChains, tagOpened, translatedOpens, translateKnown } from "./own-opens.ts";
 import { catchProofs, countSuperseded, egress, forwardedEgress, neverOpen } from "./owner-rules.ts";
 import {
   changePorts,
@@ -242,6 +242,7 @@ function addressChains(scope: RuleScope): Chain[] {
     ...(address.follows.length === 0 ? [] : [...decisionChains(scope, address), ...errorsToOwners(scope, address)]),
     ...clashChains(scope, address),
     ...sentChains(scope, address),
+    ...resendChains(scope, address),
     ...datagramChains(scope, address),
     ...ownerDatagramChains(scope, address),
     ...(address.egress.kind === "normal" ? [] : egressChains(scope, address)),

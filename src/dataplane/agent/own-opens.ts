@@ -5,9 +5,10 @@
  * The owner tags their packets by the time to live. So a holder also recognises them midway: after it has lost its sets, or
  * when the address has moved on.
  */
+import type { Protocol } from "../../flow/flow.ts";
 import { type AgentAddress, hasSwitched, type LinkId } from "../../node/state.ts";
 import { connectionMark, formatMark, packetMark } from "../nft/mark.ts";
-import { chainFor, counterName, setName } from "../nft/names.ts";
+import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
 import { type Chain, isLasting, openSeconds, pureSyn, questionPorts, type RuleScope } from "./rule-scope.ts";
 
 export const opens = `${pureSyn} ct state new`;
@@ -17,13 +18,12 @@ const tags = { lasting: 255, brief: 254 } as const;
 /** The time to live with which tagged packets leave the holder. */
 const usualTtl = 64;
 
+const firstDatagram = "meta l4proto udp ct state new ct direction original";
+const resendLimit = "limit rate 2000/second burst 2000 packets";
+
 /** The first datagram of a conversation that this host begins as a client. */
-function asks({ words }: RuleScope, link: LinkId, port: "udp sport" | "ct original proto-src" = "udp sport"): string {
-  return [
-    `meta l4proto udp ${port} ${questionPorts} ct state new ct direction original`,
-    `${port} != @${setName.ofLink("udp_served", link)}`,
-    `${words.outboundDatagram} != @${setName.ofLink("udp_sent", link)}`,
-  ].join(" ");
+function asks(link: LinkId): string {
+  return `${firstDatagram} udp sport ${questionPorts} udp sport != @${setName.ofLink("udp_served", link)}`;
 }
 
 function isFresh(scope: RuleScope, { generation }: AgentAddress): string {
@@ -38,7 +38,7 @@ export function ownOpens(scope: RuleScope, address: AgentAddress, link: LinkId):
   const note = scope.setConnectionMark(connectionMark(marks, "new", address.generation));
   return [
     `${opens} ${isNotOld} ${note}`,
-    `${asks(scope, link)} ${isNotOld} ${note}`,
+    `${asks(link)} ${isNotOld} ${note}`,
     `${isFresh(scope, address)} ${route}accept`,
   ];
 }
@@ -78,9 +78,9 @@ export function learnOpened({ words: { ttl, outbound } }: RuleScope, link: LinkI
 
 /**
  * Applies the rules for new connections to containers behind this host's NAT. Only the result of the NAT shows that a
- * packet leaves from the private address, too late for another route. So the first packet of a container to a
- * destination is dropped, and both addresses are remembered. Later packets between them take the channel, and baton
- * translates them before the host's NAT can.
+ * packet leaves from the private address, too late for another route. So both addresses of a container's first
+ * packet to a destination are remembered, and the agent sends that packet again. Packets between these addresses take the
+ * channel, and baton translates them before the host's NAT can.
  */
 export function translatedOpens(scope: RuleScope): Chain[] {
   const diverted = scope.state.addresses.filter(losesAnswers).flatMap((address) => divertTranslated(scope, address));
@@ -107,21 +107,35 @@ export function learnTranslated(scope: RuleScope, address: AgentAddress): string
   const old = connectionMark(marks, "old", generation);
   const astray = `meta mark & ${formatMark(marks.mask)} == 0`;
   if (egress.kind === "armed") return [`${astray} ${opens} ${scope.setConnectionMark(old)}`];
+  const [ends, set] = [`ct original ${saddr} . ${daddr}`, `@${setName.ofLink("translated", egress.link)}`];
+  return [
+    `${astray} ${opens} ct status snat ${scope.connectionHas("!=", old)} ${ends} != ${set} goto ${chainFor.resend(address.private)}`,
+    `${astray} ${firstDatagram} ct status snat ${ends} != ${set} goto ${chainFor.resend(address.private)}`,
+  ];
+}
+
+/** Gives the agent the packet as the container has sent it. One with a translated destination has to be repeated. */
+export function resendChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  const { saddr, daddr } = scope.words;
+  const { egress } = address;
+  if (egress.kind === "normal" || egress.kind === "armed" || !losesAnswers(address)) return [];
   const remember = `update @${setName.ofLink("translated", egress.link)} { ct original ${saddr} . ${daddr} }`;
-  return [opens, asks(scope, egress.link, "ct original proto-src")].flatMap((first) => {
-    const opening = `${astray} ${first} ${scope.connectionHas("!=", old)}`;
-    return [`${opening} ${remember}`, `${opening} counter name ${counterName("refused", egress.link)} drop`];
-  });
+  const resend = (protocol: Protocol) =>
+    `meta l4proto ${protocol} ${remember} ct status & dnat == 0 ${resendLimit} ${protocol} sport set ct original proto-src ` +
+    `${saddr} set ct original ${saddr} log group ${logGroups.resend}`;
+  const rules = [resend("tcp"), resend("udp"), `counter name ${counterName("refused", egress.link)} drop`];
+  return [{ name: chainFor.resend(address.private), rules }];
 }
 
 function divertTranslated(scope: RuleScope, address: AgentAddress): string[] {
+  const { saddr, daddr } = scope.words;
   const { private: own, egress } = address;
   if (egress.kind === "normal" || egress.kind === "armed") return [];
-  const known = isTranslated(scope, egress.link);
+  const known = `${isTranslated(scope, egress.link)} update @${setName.ofLink("translated", egress.link)} { ${saddr} . ${daddr} }`;
   return [
     `${opens} ${known}`,
-    `${asks(scope, egress.link)} ${known}`,
-    `${isFresh(scope, address)} ct direction original ct reply ${scope.words.daddr} ${own}`,
+    `${firstDatagram} ${known}`,
+    `${isFresh(scope, address)} ct direction original ct reply ${daddr} ${own}`,
   ].map((packet) => `${packet} goto ${chainFor.egress(own)}`);
 }
 
@@ -129,9 +143,9 @@ function divertTranslated(scope: RuleScope, address: AgentAddress): string[] {
 export function translateKnown(scope: RuleScope, address: AgentAddress): string[] {
   const { egress } = address;
   if (!losesAnswers(address) || (egress.kind !== "relayed" && !hasSwitched(egress))) return [];
-  const fresh = egress.kind === "relayed" ? "" : `${isFresh(scope, address)} `;
+  const diverted = scope.hasMark(packetMark(scope.host.marks, "egress", egress.link));
   const translate = scope.words.snatTo(address.private);
-  return [`${isTranslated(scope, egress.link)} ${fresh}meta l4proto { tcp, udp } ${translate}`];
+  return [`${diverted} ${isTranslated(scope, egress.link)} meta l4proto { tcp, udp } ${translate}`];
 }
 
 function isTranslated(scope: RuleScope, link: LinkId): string {

@@ -9,8 +9,8 @@ import type { Protocol } from "../../flow/flow.ts";
 import type { AgentAddress, LinkId } from "../../node/state.ts";
 import { arrivedMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
+import { followedPorts } from "./followed-ports.ts";
 import { type Chain, isLasting, openSeconds, pureSyn, type RuleScope } from "./rule-scope.ts";
-import { followedPorts } from "./udp-rules.ts";
 
 /** Outside the kernel's default range for outgoing connections, and apart, so that a second clash is unlikely. */
 const otherPorts = { holder: "1024-9999", owner: "10000-32767" } as const;

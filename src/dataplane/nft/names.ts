@@ -6,7 +6,13 @@ import type { FamilyWords } from "./rule-family.ts";
 export const tableName = "inet baton";
 
 /** nflog groups. */
-export const logGroups = { unknown: 7701, proofAtOwner: 7702, proofAtGateway: 7703, refused: 7704 } as const;
+export const logGroups = {
+  unknown: 7701,
+  proofAtOwner: 7702,
+  proofAtGateway: 7703,
+  refused: 7704,
+  resend: 7706,
+} as const;
 
 /** Maximum sizes of the sets, elements. */
 const followEntriesMax = 1_048_576;
@@ -175,6 +181,7 @@ export const chainFor = {
   unknown: (address: IpAddress): string => `unknown_${addressKey(address)}`,
   errors: (address: IpAddress): string => `errors_${addressKey(address)}`,
   egress: (address: IpAddress): string => `egress_${addressKey(address)}`,
+  resend: (address: IpAddress): string => `resend_${addressKey(address)}`,
   sent: (address: IpAddress): string => `sent_${addressKey(address)}`,
   staying: (address: IpAddress): string => `staying_${addressKey(address)}`,
   datagram: (address: IpAddress): string => `udp_${addressKey(address)}`,

@@ -56,6 +56,7 @@ const echo: Readonly<Record<AddressFamily, { readonly protocol: number; readonly
 };
 const maxPacketBytes = 65_535;
 const tcpProtocol = 6;
+const udpProtocol = 17;
 const dontFragment = 0x4000;
 const moreFragments = 0x2000;
 const fragmentOffsetMask = 0x1fff;
@@ -114,7 +115,7 @@ export function buildEchoRequest(request: EchoRequest): Uint8Array {
  */
 export function parseTcpPacket(bytes: Uint8Array): ParsedTcpPacket | undefined {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const ip = parseIpHeader(view, bytes);
+  const ip = parseIpHeader(view, bytes, tcpProtocol);
   if (ip === undefined) return undefined;
   const { headerBytes: tcp, totalBytes } = ip;
   const present = bytes.subarray(0, totalBytes);
@@ -136,6 +137,27 @@ export function parseTcpPacket(bytes: Uint8Array): ParsedTcpPacket | undefined {
   };
 }
 
+/**
+ * Completes the checksum of a TCP or UDP packet, which a kernel may have left to the network card. Undefined for other
+ * protocols, extension headers and incomplete packets.
+ */
+export function withChecksum(original: Uint8Array): { packet: Uint8Array; destination: IpAddress } | undefined {
+  const packet = Uint8Array.from(original);
+  const view = new DataView(packet.buffer);
+  for (const [protocol, checksumAt] of [
+    [tcpProtocol, 16],
+    [udpProtocol, 6],
+  ] as const) {
+    const ip = parseIpHeader(view, packet, protocol);
+    if (ip?.totalBytes !== packet.length || packet.length < ip.headerBytes + checksumAt + 2) continue;
+    view.setUint16(ip.headerBytes + checksumAt, 0);
+    // To UDP, 0 means that there is no checksum.
+    view.setUint16(ip.headerBytes + checksumAt, segmentChecksum(packet, ip.headerBytes, protocol) || 0xffff);
+    return { packet, destination: ip.destination };
+  }
+  return undefined;
+}
+
 interface ParsedIpHeader {
   readonly source: IpAddress;
   readonly destination: IpAddress;
@@ -144,12 +166,12 @@ interface ParsedIpHeader {
   readonly totalBytes: number;
 }
 
-/** Undefined if this is not an unfragmented packet whose IP header is followed by TCP. */
-function parseIpHeader(view: DataView, bytes: Uint8Array): ParsedIpHeader | undefined {
+/** Undefined if this is not an unfragmented packet whose IP header is followed by this protocol. */
+function parseIpHeader(view: DataView, bytes: Uint8Array, protocol: number): ParsedIpHeader | undefined {
   const version = view.byteLength === 0 ? 0 : view.getUint8(0) >> 4;
-  if (version === 6) return parseIpv6Header(view, bytes);
+  if (version === 6) return parseIpv6Header(view, bytes, protocol);
   if (version !== 4 || view.byteLength < ipHeaderBytes[4]) return undefined;
-  if (view.getUint8(9) !== tcpProtocol || (view.getUint16(6) & (moreFragments | fragmentOffsetMask)) !== 0)
+  if (view.getUint8(9) !== protocol || (view.getUint16(6) & (moreFragments | fragmentOffsetMask)) !== 0)
     return undefined;
   const headerBytes = (view.getUint8(0) & 0x0f) * 4;
   const totalBytes = view.getUint16(2);
@@ -159,9 +181,9 @@ function parseIpHeader(view: DataView, bytes: Uint8Array): ParsedIpHeader | unde
   return { source, destination, timeToLive: view.getUint8(8), headerBytes, totalBytes };
 }
 
-function parseIpv6Header(view: DataView, bytes: Uint8Array): ParsedIpHeader | undefined {
+function parseIpv6Header(view: DataView, bytes: Uint8Array, protocol: number): ParsedIpHeader | undefined {
   const headerBytes = ipHeaderBytes[6];
-  if (view.byteLength < headerBytes || view.getUint8(6) !== tcpProtocol) return undefined;
+  if (view.byteLength < headerBytes || view.getUint8(6) !== protocol) return undefined;
   const source = ipAddressFromBytes(bytes.subarray(8, 24));
   const destination = ipAddressFromBytes(bytes.subarray(24, 40));
   const totalBytes = headerBytes + view.getUint16(4);

@@ -1,11 +1,13 @@
 /** An actor that runs an agent's kernel code in its namespace. */
 
+import { resendFirstPackets } from "../../../src/agent/channels/first-packets.ts";
 import { SshTunnels } from "../../../src/agent/channels/ssh-tunnels.ts";
 import { FlowWriter } from "../../../src/agent/follow/flow-writer.ts";
 import { KernelState } from "../../../src/agent/kernel/kernel-state.ts";
 import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts";
 import type { FlowKey, FlowState } from "../../../src/flow/flow.ts";
 import { createWireguardKeys } from "../../../src/kernel/devices/wireguard.ts";
+import { RawIpSocket } from "../../../src/kernel/sockets/raw-socket.ts";
 import type { AgentState } from "../../../src/node/state.ts";
 import { quietLog } from "../../support/tracker.ts";
 import { ip, plain, states } from "../../unit/dataplane/agent-states.ts";
@@ -35,6 +37,9 @@ const calls = {
       onUnguarded: console.error,
     });
     kernel.begin();
+  },
+  async resendFirstPackets() {
+    await resendFirstPackets(new RawIpSocket(), console.error);
   },
   /** Returns the public key. */
   openSsh(directory: string): string {

@@ -103,6 +103,11 @@ export class PacketNetwork implements AsyncDisposable {
     await until("the tunnel", 20_000, () => hasCarrier("holder") && hasCarrier("owner"));
   }
 
+  /** Starts the part of the owner's agent that sends the first packets of its containers again. */
+  async resendFirstPackets(): Promise<void> {
+    await (await this.#agentAt("owner")).actor.call("resendFirstPackets");
+  }
+
   /** Opens a TCP connection from the client to the holder, and returns when the holder has accepted it. */
   async connect(clientPort: number, port: number): Promise<void> {
     const { client, public: service } = this.plan;
