@@ -135,7 +135,7 @@ function datagramRefusal({ words: { saddr, daddr, icmp }, fabric }: RuleScope, {
 
 /** Owner, before connection tracking, which otherwise may not look at packets within the fabric. */
 export function trackRefusals(scope: RuleScope, address: AgentAddress): string[] {
-  return openingLink(address) === undefined ? [] : [`${datagramRefusal(scope, address)} accept`];
+  return address.egress.kind === "normal" ? [] : [`${datagramRefusal(scope, address)} accept`];
 }
 
 /**

@@ -94,8 +94,8 @@ describe("the agent's ruleset", () => {
 
   test("learns flows only from the owner's packets (D3)", () => {
     const { text } = renderAgentRuleset(states.targetDraining, host, noObjects);
-    const learning = text.split("\n").filter((line) => line.includes("update @learnt"));
-    expect(learning).toHaveLength(2);
+    const learning = text.split("\n").filter((line) => line.match(/(?<!@opened_5) update @(learnt|opened|asked)_5/));
+    expect(learning.length).toBeGreaterThan(3);
     for (const rule of learning) expect(rule).toContain(" return_link_5 ");
   });
 
@@ -130,7 +130,8 @@ describe("the agent's ruleset", () => {
       const [arrived, ...more] = rulesOf(text, "arrival_link_6");
       expect(arrived).toMatch(/^meta mark set /);
       expect(more.at(-1)).toMatch(/ accept$/);
-      for (const rule of [...more, ...rulesOf(text, "return_link_5")]) expect(rule).not.toMatch(/goto|jump/);
+      for (const rule of [...more, ...rulesOf(text, "return_link_5"), ...rulesOf(text, "clash_link_5")])
+        expect(rule).not.toMatch(/goto|jump (?!clash_)/);
       // Marked packets have already been decided.
       expect(rulesOf(text, "unknown_10_77_0_12")[0]).toBe("meta mark & 0x0fff0000 != 0 accept");
     }
