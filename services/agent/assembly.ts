@@ -20,7 +20,7 @@ import { HostListings } from "../../src/agent/flows/host-listings.ts";
 import { externalActivity, KernelConnections } from "../../src/agent/flows/open-connections.ts";
 import { FollowSets } from "../../src/agent/follow/follow-sets.ts";
 import { RelayClients } from "../../src/agent/follow/relay-clients.ts";
-import { visitEntries } from "../../src/agent/follow/set-entries.ts";
+import { untrackedPorts, visitEntries } from "../../src/agent/follow/set-entries.ts";
 import { UnknownPackets, unknownPacketLog } from "../../src/agent/follow/unknown-packets.ts";
 import { HostHealth } from "../../src/agent/host-health.ts";
 import type { Hosting } from "../../src/agent/hosting/hosting.ts";
@@ -99,7 +99,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const trackers = resources.use(new TrackerClient(liveEndpoints("trackers", config.trackers), endpoints));
   const flowEvents = openFlowEvents({ config, boot, listings, listed: floating?.flows(listings), log }, resources);
   const { observer } = flowEvents;
-  const datagrams = resources.use(new DatagramFlows(kernel, systemClock));
+  const datagrams = resources.use(new DatagramFlows(kernel, observer));
   const unknownPackets = new UnknownPackets({
     lookup: (keys, signal) => trackers.lookup(keys, [], { signal }),
     kernel,
@@ -227,7 +227,14 @@ function relayClientsOf(
 function healthOf({ config, kernel, floating }: Surroundings, { bus }: FlowEvents): HostHealth {
   const { privateAddresses } = config;
   const others = (): readonly string[] => floating?.agent.troubles() ?? [];
-  return new HostHealth({ privateAddresses, devices: () => kernel.devices(), defaultHops, others, bus });
+  return new HostHealth({
+    privateAddresses,
+    devices: () => kernel.devices(),
+    defaultHops,
+    untrackedPorts,
+    others,
+    bus,
+  });
 }
 
 function keptStateOf({ stateFile, log }: Surroundings): KeptState<AgentDesired> {
@@ -310,7 +317,7 @@ export async function subscribe(
   };
   resources.use(await NflogSubscription.open({ ...unknownPacketLog, handle: unknown, fail }));
   const refusals = (packets: readonly LoggedPacket[]) => {
-    for (const packet of packets) parts.datagrams.onRefusal(packet.payload);
+    for (const packet of packets) parts.datagrams.onRefusal(packet.payload, agent.state);
   };
   resources.use(await NflogSubscription.open({ groups: [logGroups.refused], handle: refusals, fail }));
   resources.use(await resendFirstPackets(raw, fail));

@@ -184,7 +184,8 @@ export class Agent {
     this.restore(this.#ticks % repairTicks === 0 || this.#unrestored !== undefined ? "everything" : "sysctls");
     if (this.#pending !== undefined && this.#ticks % resumeRetryTicks === 0) this.#resumePending();
     const state = this.state;
-    if (this.#ticks % healthTicks === 0 && this.#parts.health.check(state?.fabric ?? [])) this.report();
+    if (this.#ticks % healthTicks === 0 && this.#parts.health.check(state ?? { fabric: [], addresses: [] }))
+      this.report();
     if (state === undefined) return;
     try {
       this.#own.syncBoundPorts(state);

@@ -3,6 +3,8 @@
  * /readyz and in `baton instances`.
  */
 import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../flow/address.ts";
+import type { Port } from "../flow/port.ts";
+import type { AgentState } from "../node/state.ts";
 import type { Device, NodeStatus } from "../node/status.ts";
 import { troublesMax } from "../rpc/limits.ts";
 
@@ -10,16 +12,18 @@ export interface HostHealthParts {
   readonly privateAddresses: readonly IpAddress[];
   devices(): readonly Device[];
   defaultHops(): readonly IpAddress[];
+  /** Ports of a private address whose traffic is exempt from connection tracking. */
+  untrackedPorts(own: IpAddress): readonly Port[];
   /** Troubles of other parts of the agent. */
   others?(): readonly string[];
   readonly bus: { readonly trouble: string | undefined };
 }
 
-type HealthReport = Required<Pick<NodeStatus, "troubles" | "flowsUnpublished" | "defaultHops">>;
+type HealthReport = Required<Pick<NodeStatus, "troubles" | "flowsUnpublished" | "defaultHops" | "untracked">>;
 
 export class HostHealth {
   readonly #parts: HostHealthParts;
-  #report: HealthReport = { troubles: [], flowsUnpublished: false, defaultHops: [] };
+  #report: HealthReport = { troubles: [], flowsUnpublished: false, defaultHops: [], untracked: [] };
 
   constructor(parts: HostHealthParts) {
     this.#parts = parts;
@@ -29,8 +33,8 @@ export class HostHealth {
     return this.#report;
   }
 
-  /** Checks again. `fabric` is that of the applied state. Returns whether the report has changed. */
-  check(fabric: readonly Prefix[]): boolean {
+  /** Checks again. Returns whether the report has changed. */
+  check({ fabric, addresses }: Pick<AgentState, "fabric" | "addresses">): boolean {
     const { bus, privateAddresses } = this.#parts;
     const unpublished =
       bus.trouble === undefined ? [] : [`${bus.trouble}; new connections are unknown to the trackers`];
@@ -43,6 +47,9 @@ export class HostHealth {
       ].slice(0, troublesMax),
       flowsUnpublished: bus.trouble !== undefined,
       defaultHops: this.#parts.defaultHops(),
+      untracked: addresses
+        .map(({ address, private: own }) => ({ address, ports: this.#parts.untrackedPorts(own) }))
+        .filter(({ ports }) => ports.length > 0),
     };
     const changed = JSON.stringify(next) !== JSON.stringify(this.#report);
     this.#report = next;

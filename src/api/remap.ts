@@ -1,5 +1,6 @@
 /** The public form of a remap. The coordinator's own record is in record.ts. */
 import type { IpAddress } from "../flow/address.ts";
+import type { Port } from "../flow/port.ts";
 import type { BatonError } from "./error.ts";
 import type { ChannelKind, RemapPolicy } from "./policy.ts";
 
@@ -100,6 +101,8 @@ export interface RemapPreview {
   /** Absent if no channel is possible. */
   readonly channel?: RemapChannel;
   readonly flows: number;
+  /** Ports whose flows are missing in `flows`, because the source exempts them from connection tracking. */
+  readonly untrackedPorts?: readonly Port[];
   readonly medianAgeMs?: number;
   readonly oldestAgeMs?: number;
   /** All reasons for which the remap would be refused; empty if it would start. */

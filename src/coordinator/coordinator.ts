@@ -229,7 +229,7 @@ export class Coordinator {
         };
       const { address, target, policy } = request;
       const ages = await this.#options.flowAges(address, plan.source, signal, plan.moving);
-      const { source, targetPrivate, channel, mtu, refusals, remarks } = plan;
+      const { source, targetPrivate, channel, mtu, refusals, remarks, untrackedPorts } = plan;
       const preview: RemapPreview = {
         address,
         source,
@@ -237,6 +237,7 @@ export class Coordinator {
         policy,
         refusals,
         remarks,
+        ...(untrackedPorts && { untrackedPorts }),
         ...ages,
         ...(mtu !== undefined && { mtu }),
         ...(targetPrivate !== undefined && { targetPrivate }),

@@ -7,6 +7,7 @@ import type { ErrorCode } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
 import type { OfflineReport } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
+import type { Port } from "../flow/port.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { Fence } from "./fence.ts";
 import type { LinkId, ShardPosition } from "./state.ts";
@@ -71,9 +72,15 @@ export interface NodeStatus {
   readonly flowsUnpublished?: boolean;
   /** Next hops of the host's IPv4 default routes. */
   readonly defaultHops?: readonly IpAddress[];
+  readonly untracked?: readonly UntrackedReport[];
   readonly floating?: readonly FloatingReport[];
   /** Replaces the devices of the hello; absent if they have not changed. */
   readonly devices?: readonly Device[];
+}
+
+export interface UntrackedReport {
+  readonly address: IpAddress;
+  readonly ports: readonly Port[];
 }
 
 export interface FloatingReport {

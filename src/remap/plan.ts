@@ -9,7 +9,7 @@ import type { BatonError } from "../api/error.ts";
 import type { RemapPolicy } from "../api/policy.ts";
 import type { MtuVerdict } from "../api/remap.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
-import type { PortSelection } from "../flow/port.ts";
+import type { Port, PortSelection } from "../flow/port.ts";
 import { choosePrivate, type Inventory } from "../inventory/inventory.ts";
 import type { LinkId } from "../node/state.ts";
 import { holderOf, movingAt, remapsOfPart } from "./address-remaps.ts";
@@ -19,7 +19,7 @@ import { type PlannedOwner, planOwners, type Route } from "./owner-plan.ts";
 import type { Holdings } from "./proposal.ts";
 import { noFlows, type RemapRecord } from "./record.ts";
 import { refusalsOf, requestRefusals } from "./refusals.ts";
-import { remarksOf } from "./remarks.ts";
+import { remarksOf, untrackedPortsOf } from "./remarks.ts";
 import type { World } from "./world.ts";
 
 export interface RemapRequest {
@@ -51,6 +51,8 @@ export interface Plan {
   readonly refusals: readonly BatonError[];
   /** Consequences that the operator should know, but that are no reason to refuse. */
   readonly remarks: readonly string[];
+  /** Moving ports at which the source's agent can't see flows; absent if there are none. */
+  readonly untrackedPorts?: readonly Port[];
   /** Present when there are no refusals. */
   readonly draft?: RemapDraft;
 }
@@ -81,7 +83,9 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   const { owners, channels, mtu, refusals: ofChannels } = planOwners(route, input.recentLinks);
   const channel = channels.get(target) ?? channels.get(source);
   const moving = movingAt(remaps, source);
+  const untrackedPorts = untrackedPortsOf(proposal);
   const plan = {
+    ...(untrackedPorts.length > 0 && { untrackedPorts }),
     ...(moving && { moving }),
     source,
     targetPrivate: chosen.value,

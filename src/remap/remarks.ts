@@ -1,5 +1,6 @@
 /** Consequences of a remap that the operator should know before it starts, but that are no reason to refuse it. */
 import type { RemapPolicy } from "../api/policy.ts";
+import { type Port, partsOfPort } from "../flow/port.ts";
 import { placementOf } from "./address-remaps.ts";
 import type { Edge } from "./edge.ts";
 import type { Proposal } from "./proposal.ts";
@@ -12,7 +13,22 @@ export function remarksOf(proposal: Proposal, edge: Edge): string[] {
     ...staying.map(({ port, instance }) => `${port} has a mapping of its own, and stays at ${instance}`),
     ...directRemarks(policy),
     ...sourceRemarks(proposal),
+    ...untrackedRemarks(proposal),
   ];
+}
+
+/** The moving ports at which the source's agent can't see flows. */
+export function untrackedPortsOf({ address, source, policy, world }: Proposal): readonly Port[] {
+  const ports = world.agents.get(source)?.status.untracked?.find((report) => report.address === address)?.ports ?? [];
+  return ports.filter((port) => policy.ports?.includes(port) ?? true);
+}
+
+function untrackedRemarks(proposal: Proposal): string[] {
+  const ports = untrackedPortsOf(proposal);
+  if (ports.length === 0) return [];
+  const found = `baton can't count the flows of ${ports.join(", ")}, because a firewall rule of ${proposal.source} exempts them from connection tracking`;
+  const isUdp = ports.some((port) => partsOfPort(port).protocol === "udp");
+  return [isUdp ? `${found}: a UDP flow stays only if ${proposal.source} sends in it during the switch` : found];
 }
 
 function sourceRemarks({ address, source, policy, world, holdings }: Proposal): string[] {

@@ -1,4 +1,5 @@
 /** UDP flows of both families during and after a remap. */
+import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import { type DatagramsCommand, ports } from "../../services/lab/traffic/protocol.ts";
@@ -9,8 +10,16 @@ import { addressesOf } from "./lab-fixture.ts";
 type Family = (typeof families)[number];
 
 const intervalMs = 50;
+const forget = join(import.meta.dirname, "forget-connections.ts");
 /** Ports of further servers. */
-const portOf = { hanging: 9_001, exiting: 9_002, logging: 9_003, moving: 9_004, sourceOnly: 9_005 } as const;
+const portOf = {
+  hanging: 9_001,
+  exiting: 9_002,
+  logging: 9_003,
+  moving: 9_004,
+  sourceOnly: 9_005,
+  untracked: 9_006,
+} as const;
 /** WireGuard's port, which lies in the kernel's range for clients. */
 const highPort = 51_820;
 
@@ -35,7 +44,7 @@ describe("UDP flows", () => {
     lab = await DualLab.start("udp");
     client = lab.fixture.client();
     for (const host of instances) {
-      for (const port of [portOf.hanging, portOf.exiting, portOf.moving, highPort])
+      for (const port of [portOf.hanging, portOf.exiting, portOf.moving, portOf.untracked, highPort])
         await lab.peers[host].call("serve", port, host);
       await lab.peers[host].call("serve", portOf.logging);
     }
@@ -51,10 +60,16 @@ describe("UDP flows", () => {
 
     beforeAll(async () => {
       inside = lab.fixture.client("vm-b");
+      const exempt = (hook: string, port: string) =>
+        `chain ${hook} { type filter hook ${hook} priority raw; udp ${port} ${portOf.untracked} notrack; };`;
+      await lab.fixture.nft(
+        "vm-a",
+        `table inet exempt { ${exempt("prerouting", "dport")} ${exempt("output", "sport")} }`,
+      );
       for (const family of families) {
         await begin(family, "old", { count: 50 });
         await begin(family, "hairpin", {}, inside);
-        for (const group of ["hanging", "logging", "moving"] as const)
+        for (const group of ["hanging", "logging", "moving", "untracked"] as const)
           await begin(family, group, { port: portOf[group] });
         await expectServers(family, "old", { "vm-a": 50 });
         await expectServers(family, "hairpin", { "vm-a": 1 }, inside);
@@ -67,13 +82,19 @@ describe("UDP flows", () => {
         await lab.peers.client1.call("send", tunnels[family], "hello");
         await eventually(() => lab.peers.client1.call("receive", tunnels[family]), "vm-a hello");
       }
+      for (const family of families) {
+        const preview = () =>
+          lab.fixture.baton("remap", addressesOf[family].publicAddress, "--to", "vm-b", "--dry-run");
+        const expected = [expect.objectContaining({ untrackedPorts: [`udp/${portOf.untracked}`] })];
+        await eventually(async () => (await preview()).json, expected);
+      }
       for (const family of families) await begin(family, "during", { count: 75, apartMs: 30 });
       await lab.remap("vm-b", "--udp-idle", "2s", "--udp", `move:${portOf.moving},move:${highPort}`);
       await lab.peers["vm-a"].call("mute", portOf.hanging);
     });
 
     describe.each(families)("over %s", (family) => {
-      const { publicAddress, clientAddress } = addressesOf[family];
+      const { publicAddress, clientAddress, privateOf } = addressesOf[family];
 
       it("begin at the target, whose server answers all of 1,500 datagrams from the address that was asked (U5)", async () => {
         await begin(family, "new", { count: 50, intervalMs: 20 });
@@ -132,6 +153,42 @@ describe("UDP flows", () => {
           await expect.poll(() => lab.fixture.nft("vm-a", `list set inet baton ${set}`), soon).toContain(`${highPort}`);
         await lab.peers["vm-a"].call("tell", highPort, [clientAddress, tunnelPort], "keepalive");
         await eventually(() => lab.peers.client1.call("receive", tunnels[family]), "keepalive");
+      });
+
+      it("stay although another program deletes their tracking entries, again and again (U8)", async () => {
+        for (let round = 0; round < 3; round++) {
+          const { sent } = await seen(family, "old");
+          for (const host of instances) await lab.fixture.exec(host, process.execPath, forget, privateOf[host], "udp");
+          await expect.poll(async () => (await seen(family, "old")).sent, soon).toBeGreaterThan(sent + 500);
+        }
+        await expectServers(family, "old", { "vm-a": 50 });
+      });
+
+      it("stay, and are listed, if their server is exempt from connection tracking (U8)", async () => {
+        const { json } = await lab.fixture.baton("flows", publicAddress, "--peer", clientAddress);
+        expect(json.flat()).toContainEqual(expect.objectContaining({ port: portOf.untracked, owner: "vm-a" }));
+        expect(await end(family, "untracked")).toMatchObject({ lostAtMs: [], servers: { "vm-a": 1 } });
+      });
+
+      it("give the source another port if the target has a flow with the same ends (D28)", async () => {
+        const [port, peerPort] = family === "ipv4" ? [45_004, 9_104] : [45_006, 9_106];
+        const { client1: peer, "vm-a": source, "vm-b": target } = lab.peers;
+        await target.call("serve", port, "vm-b");
+        await peer.call("serve", peerPort);
+        const flows = () => target.call("received", port, clientAddress);
+        await peer.call("tell", peerPort, [publicAddress, port], "hello");
+        await eventually(() => peer.call("lastPort", peerPort), port);
+        const socket = await source.call("associate", [privateOf["vm-a"], port], [clientAddress, peerPort]);
+        await expect
+          .poll(async () => {
+            await source.call("send", socket, "question");
+            return await peer.call("lastPort", peerPort);
+          }, soon)
+          .toBeLessThan(32_768);
+        await peer.call("tell", peerPort, [publicAddress, await peer.call("lastPort", peerPort)], "answer");
+        await eventually(() => source.call("receive", socket), "answer");
+        await peer.call("tell", peerPort, [publicAddress, port], "again");
+        await eventually(flows, 2);
       });
 
       it("stay at the source without losing a datagram, also those of another instance (U1, G6)", async () => {

@@ -206,6 +206,7 @@ export function previewJson(preview: RemapPreview): Json {
     policy: policyToJson(preview.policy),
     ...(channel && { channel: channelToJson(channel) }),
     flows: preview.flows,
+    ...(preview.untrackedPorts !== undefined && { untrackedPorts: preview.untrackedPorts }),
     ...(preview.medianAgeMs !== undefined && { medianAgeMs: preview.medianAgeMs }),
     ...(preview.oldestAgeMs !== undefined && { oldestAgeMs: preview.oldestAgeMs }),
     ...(preview.mtu && { mtu: { needed: preview.mtu.needed, carried: preview.mtu.carried, fits: preview.mtu.fits } }),
@@ -223,7 +224,7 @@ export function previewDetails(preview: RemapPreview): Line[] {
   return [
     [paint(movedText(preview), "bold"), `  ${preview.source} → ${preview.target}`],
     ...(preview.targetPrivate === undefined ? [] : [labelled("private", preview.targetPrivate)]),
-    labelled("connections", [`${formatCount(preview.flows)} open now`, ...ages].join(", ")),
+    labelled("connections", [openText(preview), ...ages].join(", ")),
     ...(channel === undefined ? [] : [labelled("channel", channelText(channel))]),
     ...(mtu === undefined ? [] : [labelled("packet size", mtuText(mtu))]),
     labelled("policy", policyText(preview.policy)),
@@ -231,6 +232,12 @@ export function previewDetails(preview: RemapPreview): Line[] {
     ...preview.refusals.map(({ code, message }) => labelled("refused", [paint(code, "red"), `: ${message}`])),
     ...(preview.refusals.length === 0 ? [labelled("result", paint("the remap can start", "green"))] : []),
   ];
+}
+
+function openText({ flows, untrackedPorts }: RemapPreview): string {
+  if (untrackedPorts === undefined) return `${formatCount(flows)} open now`;
+  const unknown = `an unknown number at ${untrackedPorts.join(", ")}`;
+  return flows === 0 ? unknown : `${unknown}; ${formatCount(flows)} others open now`;
 }
 
 function mtuText({ needed, carried, fits }: MtuVerdict): Span {

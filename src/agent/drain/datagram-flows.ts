@@ -1,35 +1,34 @@
 /**
  * The UDP flows that a source still serves, and their end.
  *
- * Connection tracking keeps an entry as long as anybody sends, also a client whose server has died. So the entry of a
- * flow is deleted once this host has sent nothing for the idle time, or has refused a datagram because no socket has
- * the port any more. The deletion causes the event that ends the flow everywhere.
+ * The kernel's set `udp_sent` decides. It gets the flows that exist at the switch, and the rules renew a flow whenever this
+ * host sends in it. Connection tracking can't decide: other programs delete its entries or exempt ports from it, and it keeps
+ * an entry as long as anybody sends, also a client whose server has died.
  */
 
 import { defaultUdpPolicy, type UdpPolicy } from "../../api/udp-policy.ts";
 import { addServedPorts } from "../../dataplane/agent/elements.ts";
-import { flowOfElement } from "../../dataplane/agent/flow-sets.ts";
+import { type SetChange, sentFlows } from "../../dataplane/agent/flow-sets.ts";
 import { clientPortMin } from "../../dataplane/agent/rule-scope.ts";
 import type { MarkLayout } from "../../dataplane/nft/mark.ts";
-import { setName, tableName } from "../../dataplane/nft/names.ts";
 import { parseRefusal } from "../../dataplane/packets/port-unreachable.ts";
 import type { IpAddress } from "../../flow/address.ts";
+import type { FlowKey } from "../../flow/flow.ts";
 import { type ConntrackRecord, observeConntrack, type Tuple } from "../../flow/observe.ts";
+import { isSelected } from "../../flow/port.ts";
 import { deleteConntrack, openConntrack, streamConntrack } from "../../kernel/conntrack/conntrack.ts";
 import type { ConntrackRows } from "../../kernel/conntrack/conntrack-row.ts";
-import { NetlinkSocket, netlinkFamily } from "../../kernel/netlink/netlink.ts";
-import { streamSetKeys } from "../../kernel/nftables/set-elements.ts";
+import { SetFull } from "../../kernel/nftables/set-changes.ts";
 import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../node/state.ts";
-import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
+import type { FlowObserver } from "../flows/flow-observer.ts";
 import { vantageOf } from "../flows/open-connections.ts";
+import { visitSent } from "../follow/set-entries.ts";
 
 const sliceMs = 4;
+const flowsPerStepMax = 500;
 /** IPS_ASSURED: packets in both directions for longer than two seconds. */
 const assured = 4;
-/** How long after the switch an answer may still arrive. */
-const answerMs = 2_000;
-const table = tableName.split(" ").at(-1) ?? tableName;
 
 export interface DatagramKernel {
   readonly marks: MarkLayout;
@@ -37,72 +36,75 @@ export interface DatagramKernel {
   readonly restorations: number;
   /** Runs a transaction on baton's sets. */
   run(commands: string): void;
+  changeSets(changes: readonly SetChange[]): void;
 }
 
-interface Switch {
-  /** Of the address. A later remap may get the same link id. */
-  readonly generation: bigint;
-  /** When this agent has first seen the replies of the link move. */
-  readonly sinceMs: number;
+/** A flow that connection tracking or the agent knows. */
+interface KnownFlow {
+  readonly key: FlowKey;
+  readonly record?: ConntrackRecord;
+}
+
+interface Drain {
+  readonly address: AgentAddress;
+  readonly link: LinkId;
+  /** The kernel's number of restorations when the sets were filled; undefined before that. */
+  restorations: number | undefined;
   /** Ports that this agent has put into the set `udp_served`. */
-  served: ReadonlySet<number>;
-  /** The kernel's number of restorations at that time. */
-  restorations: number;
+  readonly served: Set<number>;
+  /** Flows that the last count has missed in the set. */
+  missed: ReadonlySet<string>;
 }
 
 export class DatagramFlows implements Disposable {
   readonly #kernel: DatagramKernel;
-  readonly #clock: Clock;
+  readonly #observer: Pick<FlowObserver, "flowsOf" | "report">;
   readonly #resources = new DisposableStack();
   readonly #listing = this.#resources.use(openConntrack());
   readonly #changes = this.#resources.use(openConntrack());
-  readonly #sets = this.#resources.use(new NetlinkSocket(netlinkFamily.netfilter));
   readonly #closed = new AbortController();
-  readonly #switches = new Map<LinkId, Switch>();
+  readonly #slices = { sliceMs, itemsPerLook: 64, signal: this.#closed.signal };
+  /** By private address. */
+  readonly #drains = new Map<IpAddress, Drain>();
 
-  constructor(kernel: DatagramKernel, clock: Clock) {
+  constructor(kernel: DatagramKernel, observer: Pick<FlowObserver, "flowsOf" | "report">) {
     this.#kernel = kernel;
-    this.#clock = clock;
+    this.#observer = observer;
   }
 
   /** Ends the flows that are idle, and returns the number of the others. Only one call may run at a time. */
   async count(address: AgentAddress, state: AgentState): Promise<number> {
-    const { egress } = address;
-    const flows = await this.#list(address, state);
-    if (!hasSwitched(egress)) return flows.length;
-    for (const link of this.#switches.keys())
-      if (!state.links.some(({ id }) => id === link)) this.#switches.delete(link);
-    const nowMs = this.#clock.monotonicMs();
-    const known = this.#switches.get(egress.link);
-    const { generation } = address;
-    const switched =
-      known?.generation === generation
-        ? known
-        : { generation, sinceMs: nowMs, served: new Set<number>(), restorations: 0 };
-    this.#switches.set(egress.link, switched);
-    this.#keepPorts(flows, address, egress.link, switched);
-    const policy = state.links.find(({ id }) => id === egress.link)?.udp ?? defaultUdpPolicy;
-    const elapsedMs = nowMs - switched.sinceMs;
-    const sent = elapsedMs < policy.idleMs ? undefined : await this.#sent(egress.link, address.address);
-    const hasEnded = (record: ConntrackRecord) =>
-      isMoved(record, address, policy) ||
-      (elapsedMs >= answerMs && isQuestion(record, address)) ||
-      sent?.has(sentText(record, address.private)) === false;
-    let open = 0;
-    const judge = (record: ConntrackRecord) => {
-      if (hasEnded(record)) deleteConntrack(this.#changes, record);
-      else open++;
+    const known = await this.#list(address, state);
+    if (!hasSwitched(address.egress)) return known.size;
+    const drain = this.#drainOf(address, address.egress.link, state);
+    const policy = state.links.find(({ id }) => id === drain.link)?.udp ?? defaultUdpPolicy;
+    const { restorations } = this.#kernel;
+    if (drain.restorations !== restorations) await this.#fill(drain, known.values(), policy);
+    drain.restorations = restorations;
+    const sent = await this.#sent(drain, known);
+    const missed = new Set<string>();
+    // A listing of a set may miss an element, and a question may still get its answer. So a flow ends at the second count.
+    const judge = ([id, flow]: [string, KnownFlow]): void => {
+      if (sent.has(id)) return;
+      if (drain.missed.has(id) || isMoved(flow.key, policy)) this.#end(flow);
+      else missed.add(id);
     };
-    await eachInSlices(flows, judge, { sliceMs, itemsPerLook: 64, signal: this.#closed.signal });
-    return open;
+    await eachInSlices(known, judge, this.#slices);
+    drain.missed = missed;
+    return sent.size;
   }
 
-  /** Takes the header of an ICMP error with which this host has refused a datagram. */
-  onRefusal(header: Uint8Array): void {
+  /** Takes the header of an ICMP error that refuses a datagram. Its flow ends at once. */
+  onRefusal(header: Uint8Array, state: AgentState | undefined): void {
     const original = parseRefusal(header);
     if (original === undefined) return;
     if (deleteConntrack(this.#changes, { protocol: "udp", original }) === "absent")
       deleteConntrack(this.#changes, { protocol: "udp", original: reversed(original) });
+    const now = state?.addresses.find(({ private: own }) => own === original.destination);
+    if (now === undefined || !hasSwitched(now.egress)) return;
+    const { source: peer, sourcePort: peerPort, destinationPort: port } = original;
+    const key: FlowKey = { address: now.address, protocol: "udp", peer, peerPort, port };
+    if (this.#observer.report(key, "closed")) this.#change(sentFlows("remove", now.egress.link, [key]));
   }
 
   [Symbol.dispose](): void {
@@ -110,63 +112,104 @@ export class DatagramFlows implements Disposable {
     this.#resources.dispose();
   }
 
-  /** Without this, a server that sends after its flow's entry is gone would count as a client, and get another port. */
-  #keepPorts(flows: readonly ConntrackRecord[], address: AgentAddress, link: LinkId, switched: Switch): void {
-    const { restorations } = this.#kernel;
-    const added = new Set(restorations === switched.restorations ? [] : switched.served);
-    for (const record of flows) {
-      const port = sendingPort(record, address.private);
-      if (port >= clientPortMin && !switched.served.has(port) && !isQuestion(record, address)) added.add(port);
-    }
-    if (added.size === 0) return;
-    this.#kernel.run(addServedPorts(link, [...added]));
-    switched.served = new Set([...switched.served, ...added]);
-    switched.restorations = restorations;
+  #drainOf(address: AgentAddress, link: LinkId, state: AgentState): Drain {
+    for (const [own, drain] of this.#drains)
+      if (!state.addresses.some((now) => now.private === own && now.generation === drain.address.generation))
+        this.#drains.delete(own);
+    const known = this.#drains.get(address.private);
+    if (known?.link === link) return known;
+    const drain = { address, link, restorations: undefined, served: new Set<number>(), missed: new Set<string>() };
+    this.#drains.set(address.private, drain);
+    return drain;
   }
 
-  async #list(address: AgentAddress, state: AgentState): Promise<ConntrackRecord[]> {
-    const vantage = vantageOf(address, state, this.#kernel.marks);
-    const flows: ConntrackRecord[] = [];
-    const take = (rows: ConntrackRows) => {
-      for (const record of rows) if (observeConntrack(record, vantage) !== undefined) flows.push(record);
+  async #list(address: AgentAddress, state: AgentState): Promise<Map<string, KnownFlow>> {
+    const flows = new Map<string, KnownFlow>();
+    const takeKnown = ({ key }: KnownFlow): void => {
+      if (key.protocol === "udp" && isSelected(address.moving, "udp", key.port)) flows.set(idOf(key), { key });
     };
-    const filter = { protocol: "udp", localAddress: address.private } as const;
-    await eachInSlices(streamConntrack(this.#listing, filter), take, { sliceMs, signal: this.#closed.signal });
+    await eachInSlices(this.#observer.flowsOf(address.address), takeKnown, this.#slices);
+    const vantage = vantageOf(address, state, this.#kernel.marks);
+    const takeTracked = (rows: ConntrackRows): void => {
+      for (const record of rows) {
+        const key = observeConntrack(record, vantage)?.key;
+        if (key !== undefined) flows.set(idOf(key), { key, record });
+      }
+    };
+    const tracked = streamConntrack(this.#listing, { protocol: "udp", localAddress: address.private });
+    await eachInSlices(tracked, takeTracked, { ...this.#slices, itemsPerLook: 1 });
     return flows;
   }
 
-  /** Flows in which this host has sent within the idle time. */
-  async #sent(link: LinkId, address: IpAddress): Promise<ReadonlySet<string>> {
-    const sent = new Set<string>();
-    const take = (element: Uint8Array) => {
-      const key = flowOfElement(address, "udp", element);
-      if (key !== undefined) sent.add(`${key.peer} ${key.peerPort} ${key.port}`);
+  /** A flow that was silent before the switch gets only the time that its tracking entry has left. */
+  async #fill(drain: Drain, known: Iterable<KnownFlow>, policy: UdpPolicy): Promise<void> {
+    const idleSeconds = Math.ceil(policy.idleMs / 1_000);
+    const served = [...known].filter(({ record }) => record === undefined || !isQuestion(record, drain.address));
+    const ports = new Set([...drain.served, ...served.map(({ key }) => key.port)]);
+    drain.served.clear();
+    this.#keepPorts(drain, ports);
+    const groups = Map.groupBy(
+      served.filter(({ key }) => !isMoved(key, policy)),
+      ({ record }) => Math.min(idleSeconds, (record?.timeoutSeconds ?? idleSeconds) + 1),
+    );
+    const steps = [...groups].flatMap(([seconds, flows]) =>
+      Array.from({ length: Math.ceil(flows.length / flowsPerStepMax) }, (_, step) => {
+        const keys = flows.slice(step * flowsPerStepMax, (step + 1) * flowsPerStepMax).map(({ key }) => key);
+        return sentFlows("add", drain.link, keys, seconds);
+      }),
+    );
+    await eachInSlices(steps, (step) => this.#change(step), { ...this.#slices, itemsPerLook: 1 });
+  }
+
+  /** Reads the set. Flows that only the set has are those of servers without connection tracking. */
+  async #sent(drain: Drain, known: ReadonlyMap<string, KnownFlow>): Promise<ReadonlySet<string>> {
+    const { address, moving } = drain.address;
+    const [sent, ports] = [new Set<string>(), new Set<number>()];
+    const take = (key: FlowKey): void => {
+      if (!isSelected(moving, "udp", key.port)) return;
+      sent.add(idOf(key));
+      ports.add(key.port);
+      if (!known.has(idOf(key))) this.#observer.report(key, "open");
     };
-    const keys = streamSetKeys(this.#sets, table, setName.ofLink("udp_sent", link));
-    await eachInSlices(keys, take, { sliceMs, itemsPerLook: 64, signal: this.#closed.signal });
+    await visitSent(drain.link, address, take, this.#closed.signal);
+    this.#keepPorts(drain, ports);
     return sent;
+  }
+
+  /** Without this, a server that sends first from such a port would count as a client. */
+  #keepPorts({ link, served }: Drain, ports: Iterable<number>): void {
+    const added = [...ports].filter((port) => port >= clientPortMin && !served.has(port));
+    if (added.length > 0) this.#kernel.run(addServedPorts(link, added));
+    for (const port of added) served.add(port);
+  }
+
+  #end({ key, record }: KnownFlow): void {
+    if (record !== undefined) deleteConntrack(this.#changes, record);
+    this.#observer.report(key, "closed");
+  }
+
+  /** Flows for which the set has no room end, unless this host sends in them after others have ended. */
+  #change(change: SetChange): void {
+    try {
+      this.#kernel.changeSets([change]);
+    } catch (error) {
+      if (!(error instanceof SetFull)) throw error;
+    }
   }
 }
 
 /** Whether this host has asked something and got the answer, for example from a name server. Nothing more will follow. */
 function isQuestion({ original, status }: ConntrackRecord, { private: own }: AgentAddress): boolean {
-  return original.source === own && (status & assured) === 0;
+  return original.destination !== own && (status & assured) === 0;
 }
 
 /** Whether the policy gives the flow's datagrams to the holder. */
-function isMoved({ original, reply }: ConntrackRecord, { private: own }: AgentAddress, policy: UdpPolicy): boolean {
-  const port = original.destination === own ? original.destinationPort : reply.destinationPort;
+function isMoved({ port }: FlowKey, policy: UdpPolicy): boolean {
   return policy.exceptPorts.includes(port) === (policy.flows === "follow");
 }
 
-/** The flow as the rules see it when this host sends, before the host translates its source. */
-function sentText({ original, reply }: ConntrackRecord, own: IpAddress): string {
-  if (original.destination === own) return `${original.source} ${original.sourcePort} ${reply.sourcePort}`;
-  return `${original.destination} ${original.destinationPort} ${original.sourcePort}`;
-}
-
-function sendingPort({ original, reply }: ConntrackRecord, own: IpAddress): number {
-  return original.destination === own ? reply.sourcePort : original.sourcePort;
+function idOf({ peer, peerPort, port }: FlowKey): string {
+  return `${peer} ${peerPort} ${port}`;
 }
 
 function reversed(tuple: Tuple): Tuple {

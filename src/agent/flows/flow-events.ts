@@ -9,6 +9,7 @@ import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { AgentConfig } from "../config.ts";
 import { registerCount } from "../counts.ts";
+import { visitSent } from "../follow/set-entries.ts";
 import { FlowObserver } from "./flow-observer.ts";
 import type { HostListings } from "./host-listings.ts";
 import type { ListedFlows } from "./listings.ts";
@@ -57,6 +58,7 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
     layouts,
     listings,
     listed,
+    visitSent,
     sink: publisher,
     clock: systemClock,
     log,

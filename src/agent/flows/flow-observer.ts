@@ -8,7 +8,7 @@
 import type { MarkLayout } from "../../dataplane/nft/mark.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type { Forward } from "../../flow/events.ts";
-import type { Flow } from "../../flow/flow.ts";
+import type { Flow, FlowKey, FlowState } from "../../flow/flow.ts";
 import { FlowTable } from "../../flow/flow-table.ts";
 import { type Digest, KeyDigest } from "../../flow/key-digest.ts";
 import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../flow/layout.ts";
@@ -29,6 +29,7 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { forwardsByShard } from "../follow/forwards.ts";
+import { KeptDatagrams, type VisitSent } from "./kept-datagrams.ts";
 import { ListingQueue } from "./listing-queue.ts";
 import type { ListedFlows, Listings } from "./listings.ts";
 import { publicAddressOf } from "./open-connections.ts";
@@ -57,6 +58,7 @@ export interface ObserverParts {
   readonly listings: Pick<Listings, "walk">;
   /** {@link FlowObserver.refreshListed} publishes their changes. */
   readonly listed?: ListedFlows | undefined;
+  readonly visitSent?: VisitSent;
   readonly sink: FlowSink;
   readonly clock: Clock;
   readonly log: Logger;
@@ -77,6 +79,7 @@ export class FlowObserver {
   #vantage: Vantage = createVantage(new Map(), []);
   readonly #opened = new Map<IpAddress, number>();
   readonly #relistings = new Relistings();
+  readonly #kept: KeptDatagrams;
   readonly #turns = new ListingQueue();
   /** Shards for which a snapshot is being prepared, with a reason if another one was requested meanwhile. */
   readonly #publishing = new Map<number, string | undefined>();
@@ -96,6 +99,7 @@ export class FlowObserver {
   constructor(parts: ObserverParts) {
     this.#parts = parts;
     this.#table = new FlowTable(parts.instance);
+    this.#kept = new KeptDatagrams(parts.visitSent);
     this.#outdated = new Set(Array.from({ length: parts.shards }, (_, shard) => shard));
   }
 
@@ -107,6 +111,7 @@ export class FlowObserver {
     );
     this.#vantage = createVantage(owned, [...state.fabric, { address: state.probeSource, length: 32 }]);
     this.#watching = true;
+    for (const address of this.#kept.watch(state)) this.#relistings.certain(address, this.#parts.clock.monotonicMs());
     for (const { address, layout = oneBucket } of state.addresses) this.#takeLayout(address, layout);
     this.#parts.sink.speakFor(this.#ownShards());
     for (const [own, { address, generation }] of owned) {
@@ -168,7 +173,7 @@ export class FlowObserver {
     const nowMs = this.#parts.clock.monotonicMs();
     for (const record of records) {
       const change = observeConntrack(record, this.#vantage);
-      if (change === undefined) continue;
+      if (change === undefined || (change.state === "closed" && this.#kept.has(change.key))) continue;
       if (change.unproven === true) this.#relistings.doubt(change.key, nowMs);
       else if (change.forgotten) this.#relistings.certain(change.key.address, nowMs);
       else {
@@ -176,6 +181,23 @@ export class FlowObserver {
         this.#apply(change);
       }
     }
+  }
+
+  flowsOf(address: IpAddress): Iterable<Flow> {
+    return this.#table.flowsOf(address);
+  }
+
+  /** Takes the state of a kept UDP flow, which no event of the kernel reports. Returns whether that is news. */
+  report(key: FlowKey, state: FlowState): boolean {
+    const [change, before] = [this.#changeOf(key, state), this.#table.size];
+    if (change !== undefined) this.#apply(change);
+    return this.#table.size !== before;
+  }
+
+  #changeOf(key: FlowKey, state: FlowState): ObservedChange | undefined {
+    const own = this.#privateOf(key.address);
+    const generation = own && this.#vantage.owned.get(own)?.generation;
+    return generation === undefined ? undefined : { key, state, generation, forgotten: false };
   }
 
   /** Called when connection events were lost: lists all connections and publishes them in full. */
@@ -334,6 +356,7 @@ export class FlowObserver {
         connection: (record) => note(observer.connection(record)),
         socket: (socket) => note(observer.socket(socket)),
       });
+    await this.#kept.list(address, this.flowsOf(address), (key) => note(this.#changeOf(key, "open")));
     await this.#finish(address, reconciliation);
   }
 

@@ -1,11 +1,14 @@
 /**
  * Reads the flows in the kernel's sets of a link. Nothing else shows what an earlier run of the agent has added and
- * what the kernel has learnt from packets. The sets are read only to compare them with a snapshot.
+ * what the kernel has learnt from packets.
  */
 import { flowOfElement } from "../../dataplane/agent/flow-sets.ts";
+import { portOfElement } from "../../dataplane/agent/untracked-ports.ts";
 import { setName, tableName } from "../../dataplane/nft/names.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type { FlowKey } from "../../flow/flow.ts";
+import { type Port, sortedPorts } from "../../flow/port.ts";
+import { KernelError } from "../../kernel/kernel-error.ts";
 import { NetlinkSocket, netlinkFamily } from "../../kernel/netlink/netlink.ts";
 import { streamSetKeys } from "../../kernel/nftables/set-elements.ts";
 import type { LinkId } from "../../node/state.ts";
@@ -19,7 +22,6 @@ const sets = [
   ["learnt", "tcp"],
   ["udp", "udp"],
 ] as const;
-const table = tableName.split(" ").at(-1) ?? tableName;
 
 /**
  * Reads in slices, between which other tasks run.
@@ -31,13 +33,42 @@ export async function visitEntries(
   visit: (key: FlowKey) => void,
   signal: AbortSignal,
 ): Promise<void> {
+  for (const [kind, protocol] of sets) await visitSet(setName.ofLink(kind, link), { address, protocol }, visit, signal);
+}
+
+/** The same for the UDP flows in which this owner has sent within the idle time. */
+export function visitSent(
+  link: LinkId,
+  address: IpAddress,
+  visit: (key: FlowKey) => void,
+  signal?: AbortSignal,
+): Promise<void> {
+  return visitSet(setName.ofLink("udp_sent", link), { address, protocol: "udp" }, visit, signal);
+}
+
+async function visitSet(
+  set: string,
+  { address, protocol }: Pick<FlowKey, "address" | "protocol">,
+  visit: (key: FlowKey) => void,
+  signal: AbortSignal | undefined,
+): Promise<void> {
   using socket = new NetlinkSocket(netlinkFamily.netfilter);
-  for (const [kind, protocol] of sets) {
-    const visitElement = (element: Uint8Array) => {
-      const key = flowOfElement(address, protocol, element);
-      if (key !== undefined) visit(key);
-    };
-    const keys = streamSetKeys(socket, table, setName.ofLink(kind, link));
-    await eachInSlices(keys, visitElement, { sliceMs, itemsPerLook: entriesPerLook, signal });
+  const visitElement = (element: Uint8Array) => {
+    const key = flowOfElement(address, protocol, element);
+    if (key !== undefined) visit(key);
+  };
+  const keys = streamSetKeys(socket, tableName, set);
+  await eachInSlices(keys, visitElement, { sliceMs, itemsPerLook: entriesPerLook, ...(signal && { signal }) });
+}
+
+/** None if another program has just removed the set. */
+export function untrackedPorts(own: IpAddress): readonly Port[] {
+  using socket = new NetlinkSocket(netlinkFamily.netfilter);
+  try {
+    const keys = [...streamSetKeys(socket, tableName, setName.ofAddress("untracked", own))];
+    return sortedPorts(keys.flatMap((key) => portOfElement(key) ?? []));
+  } catch (error) {
+    if (error instanceof KernelError && error.errno === "ENOENT") return [];
+    throw error;
   }
 }

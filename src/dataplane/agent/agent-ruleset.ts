@@ -49,11 +49,13 @@ import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from ".
 import {
   answerAsAsked,
   datagramChains,
+  noteHeardDatagrams,
   noteOwnDatagrams,
+  noteSentDatagrams,
   ownerDatagramChains,
   rememberAsked,
-  reportRefused,
 } from "./udp-rules.ts";
+import { toUntracked, untrackedChain } from "./untracked-ports.ts";
 
 export interface Ruleset {
   /** Commands of one nft transaction. */
@@ -243,6 +245,7 @@ function addressChains(scope: RuleScope): Chain[] {
     ...clashChains(scope, address),
     ...sentChains(scope, address),
     ...resendChains(scope, address),
+    untrackedChain(scope, address, noteHeardDatagrams(scope, address)),
     ...datagramChains(scope, address),
     ...ownerDatagramChains(scope, address),
     ...(address.egress.kind === "normal" ? [] : egressChains(scope, address)),
@@ -268,6 +271,7 @@ function sentChains(scope: RuleScope, address: AgentAddress): Chain[] {
   const rules = [
     ...learnTranslated(scope, address),
     ...tagOpened(scope, address),
+    ...noteSentDatagrams(scope, address),
     ...noteOwnOpens(scope, address),
     ...noteOwnDatagrams(scope, address),
   ];
@@ -292,10 +296,10 @@ function tracked(scope: RuleScope): string[] {
     // Nearly all packets from a channel. None of the other rules concerns them.
     ...(owners.length === 0
       ? []
-      : [`tcp flags & (syn | rst) == 0 ${arrived} accept`, `meta l4proto udp ${arrived} accept`]),
-    // The kernel tracks connections only while a rule uses `ct`. This rule starts tracking with the agent, long before
+      : [`tcp flags & (syn | rst) == 0 ${arrived} accept`, `meta l4proto udp ${arrived} ct state != untracked accept`]),
+    // The kernel tracks connections only while a rule uses `ct`. These rules start tracking with the agent, long before
     // a remap needs it.
-    "ct state invalid counter",
+    ...(state.addresses.length === 0 ? ["ct state invalid counter"] : toUntracked(scope)),
     ...state.addresses.flatMap((address) => takeRefusals(scope, address)),
     ...state.addresses.flatMap((address) => countSuperseded(scope, address)),
     ...noOpen.flatMap((address) => neverOpen(scope, address)),
@@ -333,7 +337,6 @@ function outputRoute(scope: RuleScope): string[] {
           `${answer} ${icmp} type echo-reply ${icmp} id ${link.id} ${mark} accept`,
         ];
       }),
-    ...reportRefused(scope),
     ...state.addresses.flatMap((address) => refusalsToOwners(scope, address)),
     ...state.addresses.flatMap((address) => [
       ...(address.holdOpens ? [`${external(address)}${scope.exceptControl} ${pureSyn} drop`] : []),

@@ -77,6 +77,20 @@ export function muteSockets(link: LinkId, sockets: readonly SocketEnds[]): SetCh
   return changeOf(["add", "muted", ownSynSeconds], link, sockets.map(tupleOf));
 }
 
+/** Changes the UDP flows that this owner serves. */
+export function sentFlows(
+  action: SetChange["action"],
+  link: LinkId,
+  flows: readonly FlowTuple[],
+  timeoutSeconds?: number,
+): SetChange {
+  return changeOf(
+    timeoutSeconds === undefined ? [action, "udp_sent"] : [action, "udp_sent", timeoutSeconds],
+    link,
+    flows,
+  );
+}
+
 function changeOf([action, kind, timeoutSeconds]: Effect, link: LinkId, flows: readonly FlowTuple[]): SetChange {
   const set = setName.ofLink(kind, link);
   return { action, set, flows, ...(timeoutSeconds !== undefined && { timeoutSeconds }) };

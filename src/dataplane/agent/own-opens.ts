@@ -22,8 +22,11 @@ const firstDatagram = "meta l4proto udp ct state new ct direction original";
 const resendLimit = "limit rate 2000/second burst 2000 packets";
 
 /** The first datagram of a conversation that this host begins as a client. */
-function asks(link: LinkId): string {
-  return `${firstDatagram} udp sport ${questionPorts} udp sport != @${setName.ofLink("udp_served", link)}`;
+function asks({ words }: RuleScope, link: LinkId): string {
+  const isNoFlow = (["udp_sent", "udp_heard"] as const).map(
+    (kind) => `${words.outboundDatagram} != @${setName.ofLink(kind, link)}`,
+  );
+  return `${firstDatagram} udp sport ${questionPorts} udp sport != @${setName.ofLink("udp_served", link)} ${isNoFlow.join(" ")}`;
 }
 
 function isFresh(scope: RuleScope, { generation }: AgentAddress): string {
@@ -38,7 +41,7 @@ export function ownOpens(scope: RuleScope, address: AgentAddress, link: LinkId):
   const note = scope.setConnectionMark(connectionMark(marks, "new", address.generation));
   return [
     `${opens} ${isNotOld} ${note}`,
-    `${asks(link)} ${isNotOld} ${note}`,
+    `${asks(scope, link)} ${isNotOld} ${note}`,
     `${isFresh(scope, address)} ${route}accept`,
   ];
 }

@@ -4,7 +4,7 @@
  * The relay's connection tracking and sockets say what is its own, so the decision needs no tracker. Flows of earlier
  * holders are followed as in holder-rules.ts, before these rules.
  */
-import type { AgentAddress, Follow } from "../../node/state.ts";
+import { type AgentAddress, type Follow, hasSwitched } from "../../node/state.ts";
 import { formatMark } from "../nft/mark.ts";
 import { chainFor, counterName, setName } from "../nft/names.ts";
 import { newFlowRules, noteRefusals, passOn } from "./new-flow-rules.ts";
@@ -28,7 +28,14 @@ export function relaySegments(scope: RuleScope, address: AgentAddress, { link }:
 
 /** The same for UDP. `followed` matches the ports whose flows stay during the drain; undefined: none stay. */
 export function relayDatagrams(scope: RuleScope, address: AgentAddress, followed: string | undefined): string[] {
-  const old = isDrainingRelay(address) && followed !== undefined ? [`${followed}ct status seen-reply accept`] : [];
+  const { egress } = address;
+  const old =
+    isDrainingRelay(address) && hasSwitched(egress) && followed !== undefined
+      ? [
+          `${followed}ct status seen-reply accept`,
+          `${followed}${scope.words.inboundDatagram} @${setName.ofLink("udp_sent", egress.link)} ${scope.keep}`,
+        ]
+      : [];
   return [isDecided(scope), "ct direction reply accept", ...old, ...newFlowRules(scope, address, "udp")];
 }
 

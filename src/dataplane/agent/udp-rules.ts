@@ -10,7 +10,7 @@
 import { defaultUdpPolicy } from "../../api/udp-policy.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { type AgentAddress, hasSwitched, type Link, type LinkId } from "../../node/state.ts";
-import { formatMark, packetMark } from "../nft/mark.ts";
+import { connectionMark, formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
 import { followedPorts } from "./followed-ports.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
@@ -65,7 +65,14 @@ function followed(scope: RuleScope, link: LinkId): string[] {
 function unknown(scope: RuleScope, address: AgentAddress): string[] {
   const holder = holderBehind(address);
   if (holder !== undefined) return relayDatagrams(scope, address, followedPorts(scope, holder.link));
-  const known = [`meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`, "ct status seen-reply accept"];
+  const known = [
+    `meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`,
+    "ct status seen-reply accept",
+    // Other programs may have deleted the tracking entry.
+    ...address.follows.map(
+      ({ link }) => `${scope.words.inboundDatagram} @${setName.ofLink("udp_own", link)} ${scope.keep}`,
+    ),
+  ];
   const previous = previousHolder(address);
   if (previous === undefined) return known;
   const { link, settled } = previous;
@@ -133,29 +140,44 @@ export function noteOwnDatagrams(scope: RuleScope, { follows }: AgentAddress): s
 /**
  * The owner's rules for the datagrams that it sends after the switch. All go through the channel, whatever the return
  * path is, so that the holder's kernel learns the flow. Questions that the owner itself asks don't get here. A
- * relay only notes the flow.
+ * relay needs no channel for them.
  */
 export function ownerDatagramChains(scope: RuleScope, address: AgentAddress): Chain[] {
-  const { outboundDatagram } = scope.words;
   const { egress } = address;
   if (!hasSwitched(egress)) return [];
-  const link = scope.linkOf(egress.link);
-  const note = `update @${setName.ofLink("udp_sent", egress.link)} { ${outboundDatagram} timeout ${idleOf(link)} }`;
   const mark = scope.setMark(packetMark(scope.host.marks, "egress", egress.link));
-  const rules =
-    egress.kind === "relay" ? [note] : [mark, note, `counter name ${counterName("returned", egress.link)} accept`];
+  const rules = egress.kind === "relay" ? [] : [mark, `counter name ${counterName("returned", egress.link)} accept`];
   return [{ name: chainFor.ownerDatagram(address.private), rules: address.cut ? ["drop"] : rules }];
 }
 
-/** Gives the agent a copy when the owner's kernel refuses a datagram because no socket has the port any more. */
-export function reportRefused(scope: RuleScope): string[] {
-  const { saddr, icmp } = scope.words;
-  return scope.state.addresses
-    .filter(({ egress }) => hasSwitched(egress))
-    .map(
-      ({ private: own }) =>
-        `${saddr} ${own} ${icmp} type destination-unreachable ${icmp} code port-unreachable ${refusalLimit} log group ${logGroups.refused} snaplen 128`,
-    );
+/**
+ * Owner, after its NAT: renews the flows in which it sends. A flow begins with an answer, or when a conversation that the
+ * owner has begun as a server goes on. The agent gets a copy if the host or a container refuses a datagram, because no
+ * socket has the port any more.
+ */
+export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): string[] {
+  const { icmp, outboundDatagram } = scope.words;
+  if (!hasSwitched(address.egress)) return [];
+  const { link } = address.egress;
+  const refused = `${icmp} type destination-unreachable ${icmp} code port-unreachable ${refusalLimit} log group ${logGroups.refused} snaplen 128`;
+  const ports = followedPorts(scope, link, "sport");
+  if (ports === undefined) return [refused];
+  const sent = `@${setName.ofLink("udp_sent", link)}`;
+  const inFlow = [
+    `${outboundDatagram} ${sent}`,
+    "ct direction reply",
+    `ct status assured ${scope.connectionHas("!=", connectionMark(scope.host.marks, "new", address.generation))}`,
+    `${outboundDatagram} @${setName.ofLink("udp_heard", link)}`,
+  ];
+  const renew = `update ${sent} { ${outboundDatagram} timeout ${idleOf(scope.linkOf(link))} }`;
+  return [...inFlow.map((match) => `meta l4proto udp ${ports}${match} ${renew} accept`), refused];
+}
+
+/** Owner: notes an untracked datagram of a client, by which it recognises the answer. */
+export function noteHeardDatagrams(scope: RuleScope, { egress }: AgentAddress): string[] {
+  if (!hasSwitched(egress)) return [];
+  const idle = idleOf(scope.linkOf(egress.link));
+  return [`update @${setName.ofLink("udp_heard", egress.link)} { ${scope.words.inboundDatagram} timeout ${idle} }`];
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Names of everything that baton creates in the kernel. baton finds and removes its objects by these names. */
 import type { IpAddress } from "../../flow/address.ts";
+import { portsPerAddressMax } from "../../flow/port.ts";
 import type { Link, LinkId } from "../../node/state.ts";
 import type { FamilyWords } from "./rule-family.ts";
 
@@ -19,6 +20,7 @@ const followEntriesMax = 1_048_576;
 const handshakeEntriesMax = 65_536;
 const portEntriesMax = 65_536;
 const clientEntriesMax = 262_144;
+const untrackedSeconds = 300;
 const askedEntriesMax = 65_536;
 /** A later answer to a question still reaches the owner if no socket of the holder has its port. */
 const askedSeconds = 10;
@@ -102,8 +104,10 @@ export const ownerSets = [
     key: ["address", "address"],
     options: `size ${clientEntriesMax}; flags dynamic,timeout; timeout ${learntSeconds}s`,
   },
-  /** UDP flows in which the owner has sent within the idle time. */
+  /** The UDP flows of the owner: it has sent in them within the idle time. */
   { name: "udp_sent", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
+  /** Untracked UDP flows in which the owner has got a datagram within the idle time. */
+  { name: "udp_heard", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
   /** Ports in the range of clients at which the owner has had UDP flows. Only the agent changes this set. */
   { name: "udp_served", key: ["inet_service"], options: `size ${portEntriesMax}` },
 ] as const;
@@ -128,6 +132,12 @@ export const addressSets = [
    * Ports that have a listener bound to exactly this address. For them, a matching socket does not prove a connection.
    */
   { name: "bound", key: ["inet_service"], options: `size ${portEntriesMax}` },
+  /** Ports at which a socket has lately got packets without connection tracking. */
+  {
+    name: "untracked",
+    key: ["inet_proto", "inet_service"],
+    options: `size ${portsPerAddressMax}; flags dynamic,timeout; timeout ${untrackedSeconds}s`,
+  },
   /** UDP peers that have sent to this address and may expect an answer from it. */
   { name: "contacted", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
 ] as const;
@@ -181,6 +191,7 @@ export const chainFor = {
   unknown: (address: IpAddress): string => `unknown_${addressKey(address)}`,
   errors: (address: IpAddress): string => `errors_${addressKey(address)}`,
   egress: (address: IpAddress): string => `egress_${addressKey(address)}`,
+  untracked: (address: IpAddress): string => `without_tracking_${addressKey(address)}`,
   resend: (address: IpAddress): string => `resend_${addressKey(address)}`,
   sent: (address: IpAddress): string => `sent_${addressKey(address)}`,
   staying: (address: IpAddress): string => `staying_${addressKey(address)}`,

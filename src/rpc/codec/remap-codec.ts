@@ -43,6 +43,7 @@ import {
 } from "./fields.ts";
 import { readMtu } from "./node-codec.ts";
 import { policyToProto, readPolicy } from "./policy-codec.ts";
+import { readPorts } from "./port-codec.ts";
 
 const refusalsMax = 100;
 const remarksMax = 100;
@@ -140,6 +141,7 @@ export function previewToProto(preview: RemapPreview): RemapPreviewMessage {
     refusals: preview.refusals.map(errorToProto),
     mtu: preview.mtu && { ...preview.mtu },
     remarks: [...(preview.remarks ?? [])],
+    untrackedPorts: [...(preview.untrackedPorts ?? [])],
   };
 }
 
@@ -155,6 +157,7 @@ export function previewFromProto(message: RemapPreviewMessage): Result<RemapPrev
     ...(message.medianAgeMs !== undefined && { medianAgeMs: readCount("median_age_ms", message.medianAgeMs) }),
     ...(message.oldestAgeMs !== undefined && { oldestAgeMs: readCount("oldest_age_ms", message.oldestAgeMs) }),
     refusals: readList("refusals", message.refusals, refusalsMax, (error, field) => readError(field, error)),
+    ...(message.untrackedPorts.length > 0 && { untrackedPorts: readPorts("untracked_ports", message.untrackedPorts) }),
     ...(message.mtu && { mtu: readVerdict(message.mtu) }),
     ...(message.remarks.length > 0 && { remarks: readRemarks(message.remarks) }),
   }));

@@ -49,6 +49,7 @@ import {
   readTroubles,
 } from "./fields.ts";
 import { fenceToProto, positionToProto, readFence, readLinkId, readMtu, readPosition, shardMax } from "./node-codec.ts";
+import { readPorts } from "./port-codec.ts";
 
 const bootBytes = 16;
 const kernelBytes = 24;
@@ -135,6 +136,7 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
     flowsUnpublished: status.flowsUnpublished ?? false,
     defaultHops: [...(status.defaultHops ?? [])],
     devices: (status.devices ?? []).map(deviceToProto),
+    untracked: (status.untracked ?? []).map(({ address, ports }) => ({ address, ports: [...ports] })),
     floating: (status.floating ?? []).map((report) => ({
       ...report,
       connectionsLeft: BigInt(report.connectionsLeft),
@@ -174,6 +176,12 @@ export function statusFromProto(message: NodeStatusMessage): Result<NodeStatus, 
       defaultHops: readList("default_hops", message.defaultHops, limits.addressesPerDeviceMax, (text, field) =>
         readAddress(field, text),
       ),
+    }),
+    ...(message.untracked.length > 0 && {
+      untracked: readList("untracked", message.untracked, limits.addressesMax, ({ address, ports }, field) => ({
+        address: readAddress(`${field}.address`, address),
+        ports: readPorts(`${field}.ports`, ports),
+      })),
     }),
     ...(message.floating.length > 0 && { floating: readList("floating", message.floating, max, readFloating) }),
   }));

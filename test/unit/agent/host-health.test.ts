@@ -13,6 +13,7 @@ function health(bus: { trouble: string | undefined }, ...privateAddresses: strin
     privateAddresses: privateAddresses.map(ip),
     devices: () => devices,
     defaultHops: () => [ip("10.77.0.1")],
+    untrackedPorts: () => [],
     bus,
   });
 }
@@ -21,24 +22,24 @@ describe("an agent's health", () => {
   test("covers the connection to NATS, without which the trackers miss its connections (B6)", () => {
     const bus: { trouble: string | undefined } = { trouble: "no connection to NATS at 10.77.0.21:4222: refused" };
     const watched = health(bus, "10.77.0.11");
-    expect(watched.check(fabric)).toBe(true);
+    expect(watched.check({ fabric, addresses: [] })).toBe(true);
     expect(watched.report).toMatchObject({ flowsUnpublished: true, defaultHops: ["10.77.0.1"] });
     expect(watched.report.troubles).toEqual([expect.stringContaining("no connection to NATS at 10.77.0.21:4222")]);
-    expect(watched.check(fabric)).toBe(false);
+    expect(watched.check({ fabric, addresses: [] })).toBe(false);
     bus.trouble = undefined;
-    expect(watched.check(fabric)).toBe(true);
+    expect(watched.check({ fabric, addresses: [] })).toBe(true);
     expect(watched.report).toMatchObject({ flowsUnpublished: false, troubles: [] });
   });
 
   test("names private addresses that no device has, as in a copied configuration", () => {
     const watched = health({ trouble: undefined }, "10.77.0.12");
-    watched.check([]);
+    watched.check({ fabric: [], addresses: [] });
     expect(watched.report.troubles).toEqual([expect.stringContaining("no device of this host has 10.77.0.12")]);
   });
 
   test("names a fabric that does not contain its private addresses", () => {
     const watched = health({ trouble: undefined }, "10.77.0.11");
-    watched.check([prefix("10.78.0.0/24")]);
+    watched.check({ fabric: [prefix("10.78.0.0/24")], addresses: [] });
     expect(watched.report.troubles).toEqual([expect.stringContaining("the fabric 10.78.0.0/24 does not contain")]);
   });
 });

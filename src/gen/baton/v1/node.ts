@@ -449,6 +449,16 @@ export interface NodeStatus {
   floating: FloatingReport[];
   /** Replaces the devices of the hello. Empty: they have not changed. Devices without addresses may be left out. */
   devices: Device[];
+  /** Addresses with traffic that the agent can't see. Agents only. */
+  untracked: UntrackedReport[];
+}
+
+/** Traffic that another program of the host exempts from connection tracking. */
+export interface UntrackedReport {
+  /** Public address. */
+  address: string;
+  /** Ports that have had such traffic in the last five minutes, as in "udp/53". */
+  ports: string[];
 }
 
 /** What a host has of an address that other software moves. */
@@ -3070,6 +3080,7 @@ function createBaseNodeStatus(): NodeStatus {
     defaultHops: [],
     floating: [],
     devices: [],
+    untracked: [],
   };
 }
 
@@ -3119,6 +3130,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.devices) {
       Device.encode(v!, writer.uint32(162).fork()).join();
+    }
+    for (const v of message.untracked) {
+      UntrackedReport.encode(v!, writer.uint32(122).fork()).join();
     }
     return writer;
   },
@@ -3256,6 +3270,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.devices.push(Device.decode(reader, reader.uint32()));
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.untracked.push(UntrackedReport.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3292,6 +3314,74 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.defaultHops = object.defaultHops?.map((e) => e) || [];
     message.floating = object.floating?.map((e) => FloatingReport.fromPartial(e)) || [];
     message.devices = object.devices?.map((e) => Device.fromPartial(e)) || [];
+    message.untracked = object.untracked?.map((e) => UntrackedReport.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseUntrackedReport(): UntrackedReport {
+  return { address: "", ports: [] };
+}
+
+export const UntrackedReport: MessageFns<UntrackedReport> = {
+  encode(message: UntrackedReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    for (const v of message.ports) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UntrackedReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUntrackedReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.ports.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<UntrackedReport>, I>>(base?: I): UntrackedReport {
+    return UntrackedReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<UntrackedReport>, I>>(object: I): UntrackedReport {
+    const message = createBaseUntrackedReport();
+    message.address = object.address ?? "";
+    message.ports = object.ports?.map((e) => e) || [];
     return message;
   },
 };

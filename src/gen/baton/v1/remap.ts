@@ -601,6 +601,8 @@ export interface RemapPreview {
     | undefined;
   /** Further notes for the operator. Programs should not rely on their wording. */
   remarks: string[];
+  /** Ports whose flows are missing in `flows`, because the source exempts them from connection tracking, as in "udp/53". */
+  untrackedPorts: string[];
 }
 
 /** Whether the packets of existing connections fit through the channel. */
@@ -3055,6 +3057,7 @@ function createBaseRemapPreview(): RemapPreview {
     refusals: [],
     mtu: undefined,
     remarks: [],
+    untrackedPorts: [],
   };
 }
 
@@ -3104,6 +3107,9 @@ export const RemapPreview: MessageFns<RemapPreview> = {
     }
     for (const v of message.remarks) {
       writer.uint32(98).string(v!);
+    }
+    for (const v of message.untrackedPorts) {
+      writer.uint32(106).string(v!);
     }
     return writer;
   },
@@ -3217,6 +3223,14 @@ export const RemapPreview: MessageFns<RemapPreview> = {
             message.remarks.push(reader.string());
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.untrackedPorts.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3254,6 +3268,7 @@ export const RemapPreview: MessageFns<RemapPreview> = {
     message.refusals = object.refusals?.map((e) => RemapError.fromPartial(e)) || [];
     message.mtu = (object.mtu !== undefined && object.mtu !== null) ? MtuVerdict.fromPartial(object.mtu) : undefined;
     message.remarks = object.remarks?.map((e) => e) || [];
+    message.untrackedPorts = object.untrackedPorts?.map((e) => e) || [];
     return message;
   },
 };
