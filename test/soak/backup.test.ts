@@ -14,7 +14,7 @@ import { repositoryRoot } from "../check/files.ts";
 import { unpackCheckout } from "../support/checkout.ts";
 import { killed } from "../support/killed.ts";
 import { newNatsServer } from "../support/nats-server.ts";
-import { endDrain, expectCopies, expectHistory, remap, streamsAt } from "../system/secure/grown-cluster.ts";
+import { endDrain, expectCopies, expectHistory, remap, storedAt } from "../system/secure/grown-cluster.ts";
 import {
   backUp,
   expectWorking,
@@ -175,7 +175,7 @@ describe("a restore", { timeout: 900_000 }, () => {
     for (const to of ["vm-b", "vm-a"])
       await cluster.eventually("c2", ["remap", publicAddress, "--to", to, "--linger", "200ms", "--wait", "completed"]);
     await cluster.connect("second", publicAddress);
-    const history = await streamsAt(cluster, "c2");
+    const history = await storedAt(cluster, "c2");
     const file = await backUp(cluster, "c2");
     for (const host of ["c2", "c3"]) await cluster.replace(host);
     expect(await cluster.run("c3", ["restore", file, "--directory", cluster.at("c3")])).toMatchObject({

@@ -10,6 +10,7 @@ import {
   expectCopies,
   expectHistory,
   remap,
+  storedAt,
   streamsAt,
 } from "../system/secure/grown-cluster.ts";
 import { TypedCluster, waitMs } from "../system/secure/typed-cluster.ts";
@@ -37,7 +38,7 @@ describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
     await cluster.done("c1", ["users", "revoke", "bob"]);
     await remap(cluster, "c1", "vm-b");
     await cluster.connect("at-b", address);
-    const before = await streamsAt(cluster, "c1");
+    const before = await storedAt(cluster, "c1");
     const addresses = await cluster.done<{ address: string; instance: string }[]>("c1", ["addresses"]);
 
     cluster.defaults = {};
@@ -108,11 +109,11 @@ describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
     await cluster.eventually("c1", ["nodes", "require-certificates"]);
     const doctor = async () => (await cluster.run("c1", ["doctor"])).stdout;
     await expect.poll(doctor, { timeout: waitMs }).toContain("members can write to the coordinators' streams");
-    const before = await streamsAt(cluster, "c1");
+    const before = await storedAt(cluster, "c1");
 
     for (const host of ["c2", "c3"]) await cluster.add("c1", host, "control");
     await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
-    expect((await streamsAt(cluster, "c3"))["BATON_AUDIT"]?.messages).toEqual(
+    expect((await storedAt(cluster, "c3"))["BATON_AUDIT"]?.messages).toEqual(
       expect.arrayContaining([...(before["BATON_AUDIT"]?.messages ?? ["none"])]),
     );
     await expect.poll(doctor, { timeout: waitMs }).toMatch(/every connection needs a certificate\n/);
@@ -123,7 +124,7 @@ describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
     await using cluster = await TypedCluster.create({ name: "baton-t-grown", controlHosts: 3 });
     await beginCluster(cluster);
     await remap(cluster, "c1", "vm-b");
-    const before = await streamsAt(cluster, "c1");
+    const before = await storedAt(cluster, "c1");
     for (const host of ["c2", "c3"]) await cluster.add("c1", host, "control");
     for (const step of ["moving the store", "restarting nats-server", "restoring the store"]) {
       await logged(cluster, "c1", step);
@@ -142,7 +143,7 @@ describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
     await using cluster = await TypedCluster.create({ name: "baton-t-grown", controlHosts: 4 });
     await beginCluster(cluster);
     await remap(cluster, "c1", "vm-b");
-    const before = await streamsAt(cluster, "c1");
+    const before = await storedAt(cluster, "c1");
     for (const host of ["c2", "c3"]) await cluster.add("c1", host, "control");
     await logged(cluster, "c1", "moving the store");
     await cluster.destroy("c3");
@@ -160,7 +161,7 @@ describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
     await using cluster = await TypedCluster.create({ name: "baton-t-grown", controlHosts: 4 });
     await beginCluster(cluster);
     await remap(cluster, "c1", "vm-b");
-    const before = await streamsAt(cluster, "c1");
+    const before = await storedAt(cluster, "c1");
     for (const host of ["c2", "c3"]) await cluster.add("c1", host, "control");
     await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
 

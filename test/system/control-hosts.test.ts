@@ -12,7 +12,7 @@ import {
   expectHistory,
   remap,
   type Stream,
-  streamsAt,
+  storedAt,
 } from "./secure/grown-cluster.ts";
 import { TypedCluster, waitMs } from "./secure/typed-cluster.ts";
 
@@ -25,7 +25,7 @@ describe.skipIf(!newNatsServer)("a cluster that grows to three control hosts", {
     await beginCluster(cluster);
     await remap(cluster, "c1", "vm-b");
     await cluster.connect("at-b", address);
-    before = await streamsAt(cluster, "c1");
+    before = await storedAt(cluster, "c1");
   }, 600_000);
 
   afterAll(async () => await cluster[Symbol.asyncDispose]());

@@ -31,6 +31,17 @@ export async function streamsAt(cluster: TypedCluster, host: string): Promise<Re
   return code === 0 ? (JSON.parse(stdout) as Record<string, Stream>) : {};
 }
 
+/** As `streamsAt`, but waits until the server answers. */
+export async function storedAt(cluster: TypedCluster, host: string): Promise<Record<string, Stream>> {
+  let streams: Record<string, Stream> = {};
+  const answers = async (): Promise<boolean> => {
+    streams = await streamsAt(cluster, host);
+    return "BATON_AUDIT" in streams;
+  };
+  await expect.poll(answers, { timeout: waitMs, interval: 1_000 }).toBe(true);
+  return streams;
+}
+
 /** Waits until every stream and bucket has a current copy at these servers. `[]`: one copy, at `host`. */
 export async function expectCopies(cluster: TypedCluster, host: string, holders: readonly string[]): Promise<void> {
   const copies = async () =>
@@ -50,12 +61,7 @@ export async function expectHistory(
   host: string,
   before: Record<string, Stream>,
 ): Promise<void> {
-  let now: Record<string, Stream> = {};
-  const answers = async (): Promise<boolean> => {
-    now = await streamsAt(cluster, host);
-    return "BATON_AUDIT" in now;
-  };
-  await expect.poll(answers, { timeout: waitMs, interval: 1_000 }).toBe(true);
+  const now = await storedAt(cluster, host);
   for (const name of ["BATON_REMAPS", "BATON_AUDIT"]) {
     const earlier = before[name]?.messages ?? [];
     expect(earlier.length, name).toBeGreaterThan(0);
@@ -88,5 +94,10 @@ export async function remap(cluster: TypedCluster, host: string, target: string)
 /** Closes the connections that keep a drain open, and waits for its end. */
 export async function endDrain(cluster: TypedCluster, host: string, group: string): Promise<void> {
   await cluster.client.close(group);
-  await expect.poll(() => cluster.eventually(host, ["remaps", "--open"]), { timeout: waitMs }).toEqual([]);
+  await expect
+    .poll(() => cluster.eventually(host, ["remaps", "--open"]), { timeout: waitMs })
+    .toEqual([])
+    .catch((error: unknown) => {
+      throw new Error(cluster.logEnds(), { cause: error });
+    });
 }
