@@ -85,6 +85,7 @@ const unmeasured = [
   "remap-lost",
   "remap-ports",
   "remap-steer",
+  "remap-translated",
   "saved-rules",
   "secure-cluster",
   "standard-clients",

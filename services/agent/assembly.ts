@@ -13,10 +13,12 @@ import { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
 import { OfflineHook } from "../../src/agent/drain/offline-hook.ts";
 import { SilenceWatch } from "../../src/agent/drain/silence-watch.ts";
 import { SupersededSockets } from "../../src/agent/drain/superseded-sockets.ts";
+import { TranslatedResets } from "../../src/agent/drain/translated-resets.ts";
 import { Barriers } from "../../src/agent/flows/barriers.ts";
 import { type FlowEvents, openFlowEvents } from "../../src/agent/flows/flow-events.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import { HostListings } from "../../src/agent/flows/host-listings.ts";
+import { IpvsEntries } from "../../src/agent/flows/ipvs-entries.ts";
 import { externalActivity, KernelConnections } from "../../src/agent/flows/open-connections.ts";
 import { FollowSets } from "../../src/agent/follow/follow-sets.ts";
 import { RelayClients } from "../../src/agent/follow/relay-clients.ts";
@@ -29,7 +31,13 @@ import type { ChannelKind } from "../../src/api/policy.ts";
 import { muteSockets } from "../../src/dataplane/agent/flow-sets.ts";
 import { logGroups } from "../../src/dataplane/nft/names.ts";
 import type { FlowKey } from "../../src/flow/flow.ts";
-import { ConntrackEvents, conntrackUsage } from "../../src/kernel/conntrack/conntrack.ts";
+import {
+  ConntrackEvents,
+  closeConntrack,
+  conntrackUsage,
+  openConntrack,
+  setConntrackMark,
+} from "../../src/kernel/conntrack/conntrack.ts";
 import { networkIdentity } from "../../src/kernel/network-identity.ts";
 import { NflogSubscription } from "../../src/kernel/nftables/nflog.ts";
 import type { LoggedPacket } from "../../src/kernel/nftables/nflog-source.ts";
@@ -78,6 +86,7 @@ export interface Parts {
   readonly eventBufferBytes: number;
   readonly unknownPackets: UnknownPackets;
   readonly datagrams: DatagramFlows;
+  readonly translatedResets: TranslatedResets;
   readonly log: Logger;
 }
 
@@ -107,7 +116,8 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   });
   const followSets = followSetsOf(surroundings, trackers, () => agent.loaded());
   let client: NodeClient<"agent"> | undefined;
-  const sources = { trackers, listings, observer, resets, datagrams };
+  const translatedResets = translatedResetsOf(surroundings, resources);
+  const sources = { trackers, listings, observer, resets, datagrams, translatedResets };
   const agent = new Agent({
     kernel,
     health: healthOf(surroundings, flowEvents),
@@ -119,6 +129,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
       new Barriers({ publish: observer.mark.bind(observer), onPublished: () => agent.report(), log }),
     ),
     drainWatch: watchDrains(surroundings, sources, () => agent.report(), resources),
+    ipvsEntries: resources.use(new IpvsEntries(kernel, systemClock, log)),
     offlineHook: offlineHookOf(surroundings, () => agent.report()),
     hosting: surroundings.hosting,
     linkProbes: new LinkProbes({
@@ -148,7 +159,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     agent.report();
     return client;
   };
-  return { ...config.conntrack, agent, connect, observer, flowEvents, trackers, unknownPackets, datagrams, log };
+  return { ...config.conntrack, ...sources, agent, connect, flowEvents, unknownPackets, log };
 }
 
 function openSshTunnels({ config, log }: Surroundings, resources: AsyncDisposableStack): SshTunnels | undefined {
@@ -256,11 +267,12 @@ interface DrainSources {
   readonly observer: FlowObserver;
   readonly resets: boolean;
   readonly datagrams: DatagramFlows;
+  readonly translatedResets: TranslatedResets;
 }
 
 function watchDrains(
   { config, kernel, log }: Surroundings,
-  { trackers, listings, observer, resets, datagrams }: DrainSources,
+  { trackers, listings, observer, resets, datagrams, translatedResets }: DrainSources,
   onCounted: () => void,
   resources: AsyncDisposableStack,
 ): DrainWatch {
@@ -280,12 +292,28 @@ function watchDrains(
     opened: (address) => observer.opened(address),
     mute: (link, sockets) => kernel.changeSets([muteSockets(link, sockets)]),
     destroy: (socket) => listings.destroy(socket),
+    translatedResets,
     resets,
     onCounted,
     onEmpty: (address) => observer.onEmpty(address),
     clock: systemClock,
     log,
   });
+}
+
+function translatedResetsOf({ kernel: { marks } }: Surroundings, resources: AsyncDisposableStack): TranslatedResets {
+  const conntrack = resources.use(openConntrack());
+  const raw = resources.use(new RawIpSocket());
+  return resources.use(
+    new TranslatedResets({
+      marks,
+      mark: (record, mark) => setConntrackMark(conntrack, record, mark, marks.mask) === "done",
+      close: (record) => closeConntrack(conntrack, record),
+      // A segment that the host refuses leaves its connection unanswered, which the report shows.
+      send: (packet, destination, mark) => raw.send(packet, destination, mark),
+      clock: systemClock,
+    }),
+  );
 }
 
 function canReset(): boolean {
@@ -316,10 +344,12 @@ export async function subscribe(
     for (const packet of packets) unknownPackets.onPacket(packet.payload);
   };
   resources.use(await NflogSubscription.open({ ...unknownPacketLog, handle: unknown, fail }));
-  const refusals = (packets: readonly LoggedPacket[]) => {
-    for (const packet of packets) parts.datagrams.onRefusal(packet.payload, agent.state);
+  const endings = (packets: readonly LoggedPacket[]) => {
+    for (const { group, payload } of packets)
+      if (group === logGroups.cut) parts.translatedResets.onPacket(payload);
+      else parts.datagrams.onRefusal(payload, agent.state);
   };
-  resources.use(await NflogSubscription.open({ groups: [logGroups.refused], handle: refusals, fail }));
+  resources.use(await NflogSubscription.open({ groups: [logGroups.refused, logGroups.cut], handle: endings, fail }));
   resources.use(await resendFirstPackets(raw, fail));
   const proofs = (packets: readonly LoggedPacket[]) => echo(packets, agent, raw, log);
   const groups = [logGroups.proofAtOwner];

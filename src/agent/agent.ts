@@ -25,6 +25,7 @@ import type { DrainWatch } from "./drain/drain-watch.ts";
 import type { OfflineHook } from "./drain/offline-hook.ts";
 import type { Barriers } from "./flows/barriers.ts";
 import type { FlowObserver } from "./flows/flow-observer.ts";
+import type { IpvsEntries } from "./flows/ipvs-entries.ts";
 import { EmptiedSets } from "./follow/emptied-sets.ts";
 import type { FollowSets } from "./follow/follow-sets.ts";
 import { OwnConnections, type OwnConnectionsParts } from "./follow/own-connections.ts";
@@ -44,6 +45,7 @@ export interface AgentParts extends OwnConnectionsParts {
   readonly relayClients: Pick<RelayClients, "sync" | "forget">;
   readonly unknownPackets: UnknownPackets;
   readonly drainWatch: DrainWatch;
+  readonly ipvsEntries: Pick<IpvsEntries, "tick">;
   readonly barriers: Barriers;
   readonly offlineHook: OfflineHook;
   /** Undefined if this agent does not host a tracker. */
@@ -187,6 +189,7 @@ export class Agent {
     if (this.#ticks % healthTicks === 0 && this.#parts.health.check(state ?? { fabric: [], addresses: [] }))
       this.report();
     if (state === undefined) return;
+    this.#parts.ipvsEntries.tick(state);
     try {
       this.#own.syncBoundPorts(state);
       const drained = this.#parts.drainWatch.count(state);

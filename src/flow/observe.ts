@@ -75,6 +75,8 @@ export interface SocketSighting {
 
 /** IPS_SEEN_REPLY: there were packets in both directions. A UDP entry without it is no flow. */
 const seenReply = 2;
+/** IPS_DST_NAT */
+const destinationNat = 0x20;
 
 /** Who sent the first packet: the peer (`in`) or this instance (`out`). */
 export type FlowDirection = "in" | "out";
@@ -156,6 +158,8 @@ export function observeConntrack(record: ConntrackRecord, vantage: Vantage): Obs
   }
   const outbound = vantage.owned.get(reply.destination);
   if (outbound === undefined || isOpenedSince(record, outbound)) return undefined;
+  // The host has masqueraded a connection to another of its addresses on the way to a backend.
+  if (!isExternal(original.destination, vantage)) return undefined;
   const { destinationPort: port, source: peer, sourcePort: peerPort } = reply;
   if (!isExternal(peer, vantage) || !isSelected(outbound.ports, protocol, port)) return undefined;
   const key = { address: outbound.address, protocol, peer, peerPort, port };
@@ -236,7 +240,7 @@ export class ListingObserver {
 }
 
 /** Returns the ends of the local socket that would serve the translated connection. */
-function innerEnds({ original, reply }: ConntrackRecord, direction: FlowDirection | undefined): string {
+export function innerEnds({ original, reply }: ConntrackRecord, direction: FlowDirection | undefined): string {
   if (direction === "in") return endsText(reply.source, reply.sourcePort, reply.destination, reply.destinationPort);
   return openerEnds({ original });
 }
@@ -255,13 +259,27 @@ function endsText(local: IpAddress, localPort: number, remote: IpAddress, remote
 }
 
 /** True if this host translates an address or a port of the connection. */
-export function isTranslated({ original, reply }: ConntrackRecord): boolean {
+export function isTranslated({ original, reply }: Pick<ConntrackRecord, "original" | "reply">): boolean {
   return (
     original.source !== reply.destination ||
     original.destination !== reply.source ||
     original.sourcePort !== reply.destinationPort ||
     original.destinationPort !== reply.sourcePort
   );
+}
+
+/** True if IPVS translates the destination, and not the host's NAT. */
+export function isBalanced({ original, reply, status }: ConntrackRecord): boolean {
+  const translated = original.destination !== reply.source || original.destinationPort !== reply.sourcePort;
+  return translated && (status & destinationNat) === 0;
+}
+
+export function isUnanswered({ status }: ConntrackRecord): boolean {
+  return (status & seenReply) === 0;
+}
+
+export function reversed({ source, sourcePort, destination, destinationPort }: Tuple): Tuple {
+  return { source: destination, sourcePort: destinationPort, destination: source, destinationPort: sourcePort };
 }
 
 function isExternal(peer: IpAddress, vantage: Vantage): boolean {

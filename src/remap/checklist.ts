@@ -137,7 +137,7 @@ function resetWaits(state: RemapState, view: View): Wait[] {
     return [];
   return agentWait(view, record.source, "to reset its connections", ({ applied, status }) => {
     if (addressOf(applied, record)?.cut !== true) return false;
-    return status.drains.some((drain) => drain.address === record.address && drain.open === 0);
+    return status.drains.some((drain) => drain.address === record.address && drain.open === (drain.unresettable ?? 0));
   });
 }
 

@@ -93,7 +93,7 @@ function observeRetiring(state: Draining, context: Context): Step {
   return waiting.live.waits.length > 0 ? stay(waiting) : finish(waiting, context);
 }
 
-/** Counts connections that the source's kernel can't reset as cut, and adds a remark about them. */
+/** Counts connections that the source could not reset as cut, and adds a remark about them. */
 function finish(state: RemapState, context: Context): Step {
   const phase = { kind: "finalizing", outcome: endOutcome(state) } as const;
   const left = drainReportOf(state, context)?.open ?? 0;
@@ -101,7 +101,7 @@ function finish(state: RemapState, context: Context): Step {
   const { flows } = state.live;
   const cut = amend(state, { flows: withClosed({ ...flows, cut: flows.cut + left, remaining: 0 }) });
   const { source, target } = state.record;
-  const remark = `the kernel of ${source} can't reset ${left} connections: ${target} resets them at their next packet`;
+  const remark = `${source} could not reset ${left} connections: ${target} resets them at their next packet`;
   return enter(cut, phase, context, { remarks: [...(state.record.remarks ?? []), remark] });
 }
 

@@ -1,6 +1,7 @@
 /** A lab whose service has an IPv4 and an IPv6 address, with an actor for sockets on the client and on each instance. */
 import { expect, vi } from "vitest";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
+import type { LabOptions } from "../../services/lab/options.ts";
 import { Actor } from "./kernel/actor.ts";
 import type { PeerCalls } from "./kernel/peer.script.ts";
 import { addressesOf, LabFixture } from "./lab-fixture.ts";
@@ -30,9 +31,9 @@ export class DualLab implements AsyncDisposable {
     this.#resources = resources;
   }
 
-  static async start(theme: string): Promise<DualLab> {
+  static async start(theme: string, options: Partial<LabOptions> = {}): Promise<DualLab> {
     await using resources = new AsyncDisposableStack();
-    const fixture = resources.use(await LabFixture.start(theme, { family: "dual" }));
+    const fixture = resources.use(await LabFixture.start(theme, { ...options, family: "dual" }));
     const peer = async (host: string) =>
       resources.use(await Actor.start<PeerCalls>({ name: fixture.namespace(host) }, "peer.script.ts"));
     const peers = { client1: await peer("client1"), "vm-a": await peer("vm-a"), "vm-b": await peer("vm-b") };

@@ -14,7 +14,7 @@ import type { MarkLayout } from "../../dataplane/nft/mark.ts";
 import { parseRefusal } from "../../dataplane/packets/port-unreachable.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type { FlowKey } from "../../flow/flow.ts";
-import { type ConntrackRecord, observeConntrack, type Tuple } from "../../flow/observe.ts";
+import { type ConntrackRecord, observeConntrack, reversed } from "../../flow/observe.ts";
 import { isSelected } from "../../flow/port.ts";
 import { deleteConntrack, openConntrack, streamConntrack } from "../../kernel/conntrack/conntrack.ts";
 import type { ConntrackRows } from "../../kernel/conntrack/conntrack-row.ts";
@@ -210,9 +210,4 @@ function isMoved({ port }: FlowKey, policy: UdpPolicy): boolean {
 
 function idOf({ peer, peerPort, port }: FlowKey): string {
   return `${peer} ${peerPort} ${port}`;
-}
-
-function reversed(tuple: Tuple): Tuple {
-  const { source, sourcePort, destination, destinationPort } = tuple;
-  return { source: destination, sourcePort: destinationPort, destination: source, destinationPort: sourcePort };
 }

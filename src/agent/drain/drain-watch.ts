@@ -6,6 +6,7 @@
  * their tracking entries count, as do those of UDP. Listings run in slices, and a report shows the result of the last complete one.
  */
 import type { IpAddress } from "../../flow/address.ts";
+import type { ConntrackRecord } from "../../flow/observe.ts";
 import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
 import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../node/state.ts";
 import type { DrainReport } from "../../node/status.ts";
@@ -15,6 +16,7 @@ import type { OpenConnections } from "../flows/open-connections.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
 import type { SilenceWatch } from "./silence-watch.ts";
 import type { SupersededSockets } from "./superseded-sockets.ts";
+import type { TranslatedResets } from "./translated-resets.ts";
 
 export interface DrainWatchParts {
   readonly connections: OpenConnections;
@@ -27,7 +29,8 @@ export interface DrainWatchParts {
   mute(link: LinkId, sockets: readonly TcpSocket[]): void;
   /** Resets a connection. False if it no longer existed. */
   destroy(socket: TcpSocket): boolean;
-  /** Whether this kernel can reset connections. */
+  readonly translatedResets: Pick<TranslatedResets, "cut" | "keepOnly">;
+  /** Whether this kernel can reset sockets. */
   readonly resets: boolean;
   /** Called when a listing is complete. */
   readonly onCounted: () => void;
@@ -50,6 +53,9 @@ interface Drain {
   /** Result of the last complete listing; absent before the first one. */
   sockets?: number;
   translated: number;
+  /** Translated connections that were reset, and those of the open ones whose ends don't answer. */
+  translatedCut: number;
+  unanswered: number;
   datagrams: number;
   socketsDueMs: number;
   translatedDueMs: number;
@@ -98,14 +104,14 @@ export class DrainWatch {
     if (address.watchDrain && drain.sockets === undefined) return [];
     const longestSilenceMs = this.#parts.silence.longestMs(address.address);
     const unresettable = address.cut
-      ? drain.translated + (this.#parts.resets ? drain.survivors : (drain.sockets ?? 0))
+      ? drain.unanswered + (this.#parts.resets ? drain.survivors : (drain.sockets ?? 0))
       : 0;
     const report = {
       address: address.address,
       generation: drain.generation,
       open: (drain.sockets ?? 0) + drain.translated + drain.datagrams,
       opened: this.#parts.opened(address.address),
-      cut: drain.cut,
+      cut: drain.cut + drain.translatedCut,
       superseded: drain.superseded,
       unresettable,
       ...(drain.atSwitch !== undefined && { atSwitch: drain.atSwitch }),
@@ -122,6 +128,8 @@ export class DrainWatch {
       cut: 0,
       superseded: 0,
       translated: 0,
+      translatedCut: 0,
+      unanswered: 0,
       datagrams: 0,
       socketsDueMs: 0,
       translatedDueMs: 0,
@@ -135,6 +143,8 @@ export class DrainWatch {
 
   #listDue(watched: readonly AgentAddress[], state: AgentState): Promise<void> | undefined {
     const nowMs = this.#parts.clock.monotonicMs();
+    const cutting = watched.filter(({ cut }) => cut).map((address) => address.private);
+    this.#parts.translatedResets.keepOnly([...cutting, ...(state.discards ?? [])]);
     const due = watched.filter((address) => address.watchDrain && isDue(this.#drainOf(address), address, nowMs));
     const discarded = (state.discards ?? []).filter((own) => !this.#discarded.includes(own));
     this.#discarded = state.discards ?? [];
@@ -164,9 +174,12 @@ export class DrainWatch {
     drain.sockets = sockets.length;
     drain.socketsDueMs = startMs + (clock.monotonicMs() - startMs) / listingShare;
     if (beginsCut || startMs >= drain.translatedDueMs) {
-      drain.translated = await connections.translated(address, state);
+      const translated = await connections.translated(address, state, sockets);
+      if (address.cut) await this.#cutTranslated(address.private, translated, drain);
+      else drain.translated = translated.length;
       drain.datagrams = await this.#parts.datagrams.count(address, state);
-      drain.translatedDueMs = startMs + Math.max(translatedIntervalMs, (clock.monotonicMs() - startMs) / listingShare);
+      const intervalMs = address.cut && drain.translated > 0 ? 0 : translatedIntervalMs;
+      drain.translatedDueMs = startMs + Math.max(intervalMs, (clock.monotonicMs() - startMs) / listingShare);
     }
     // A cut drops the owner's datagrams, so nothing is left to wait for.
     if (beginsCut) drain.cut += drain.datagrams;
@@ -191,12 +204,22 @@ export class DrainWatch {
     return ended.length - returned;
   }
 
+  async #cutTranslated(own: IpAddress, records: readonly ConntrackRecord[], drain: Drain): Promise<void> {
+    const { open, reset, unanswered } = await this.#parts.translatedResets.cut(own, records);
+    drain.translated = open;
+    drain.translatedCut = reset;
+    drain.unanswered = unanswered;
+  }
+
   /** Resets connections of a private address that the gateways no longer translate. Their packets are dropped there. */
   async #discard(own: IpAddress, state: AgentState): Promise<void> {
     const sockets = await this.#parts.connections.socketsAt(own, state);
     const ended = this.#parts.resets ? this.#reset(sockets).length : 0;
+    const everything = { private: own, address: own, generation: 0n };
+    const translated = await this.#parts.connections.translated(everything, state, sockets);
+    await this.#parts.translatedResets.cut(own, translated);
     this.#parts.log.info(
-      { private: own, ended, left: sockets.length - ended },
+      { private: own, ended, left: sockets.length - ended, translated: translated.length },
       "reset the released connections of a private address",
     );
   }

@@ -4,6 +4,7 @@ import type { IpAddress } from "../../flow/address.ts";
 import {
   type ConntrackRecord,
   createVantage,
+  innerEnds,
   isOpenedSince,
   isTranslated,
   observeConntrack,
@@ -20,6 +21,8 @@ import type { TcpActivity, TcpSocket } from "../../kernel/sockets/sock-diag-code
 import { type AgentAddress, type AgentState, hasSwitched } from "../../node/state.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 
+export type AddressPart = Pick<AgentAddress, "private" | "address" | "generation" | "moving">;
+
 /** Open connections with external peers. Only one call may run at a time. */
 export interface OpenConnections {
   /**
@@ -29,8 +32,12 @@ export interface OpenConnections {
   sockets(address: AgentAddress, state: AgentState): Promise<readonly TcpSocket[]>;
   /** Sockets at this private address, even if the state does not name it. */
   socketsAt(own: IpAddress, state: AgentState): Promise<readonly TcpSocket[]>;
-  /** Number of TCP connections whose addresses this host translates. They have no socket here. */
-  translated(address: AgentAddress, state: AgentState): Promise<number>;
+  /** TCP connections whose addresses this host translates, except those that end at one of the sockets. */
+  translated(
+    address: AddressPart,
+    state: AgentState,
+    sockets: readonly TcpSocket[],
+  ): Promise<readonly ConntrackRecord[]>;
 }
 
 const sliceMs = 4;
@@ -84,19 +91,24 @@ export class KernelConnections implements OpenConnections, Disposable {
     return ends;
   }
 
-  async translated(address: AgentAddress, state: AgentState): Promise<number> {
+  async translated(
+    address: AddressPart,
+    state: AgentState,
+    sockets: readonly TcpSocket[],
+  ): Promise<readonly ConntrackRecord[]> {
     const vantage = vantageOf(address, state, this.#marks);
-    const { signal } = this.#closed;
-    let live = 0;
+    const live: ConntrackRecord[] = [];
+    let counted: ReadonlySet<string> | undefined;
+    const take = (records: Iterable<ConntrackRecord>) => {
+      for (const record of records) {
+        const change = isTranslated(record) ? observeConntrack(record, vantage) : undefined;
+        if (change === undefined || change.state === "closed") continue;
+        counted ??= new Set(sockets.map(socketEnds));
+        if (!counted.has(innerEnds(record, change.direction))) live.push(record);
+      }
+    };
     const tables = streamConntrack(this.#conntrack, { protocol: "tcp", localAddress: address.private });
-    await eachInSlices(
-      tables,
-      (records) => {
-        for (const record of records)
-          if (isTranslated(record) && (observeConntrack(record, vantage)?.state ?? "closed") !== "closed") live++;
-      },
-      { sliceMs, signal },
-    );
+    await eachInSlices(tables, take, { sliceMs, signal: this.#closed.signal });
     return live;
   }
 
@@ -136,11 +148,7 @@ export function isOpen(socket: TcpSocket, vantage: Vantage): boolean {
 }
 
 /** Sees the connections of the part of the address that moves. */
-export function vantageOf(
-  address: Pick<AgentAddress, "private" | "address" | "generation" | "moving">,
-  state: AgentState,
-  marks?: MarkLayout,
-): Vantage {
+export function vantageOf(address: AddressPart, state: AgentState, marks?: MarkLayout): Vantage {
   const part = { ...publicAddressOf(address, marks), ...(address.moving && { ports: address.moving }) };
   const owned = new Map([[address.private, part]]);
   return createVantage(owned, [...state.fabric, { address: state.probeSource, length: 32 }]);

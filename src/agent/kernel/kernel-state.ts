@@ -6,6 +6,7 @@
  * the next apply completes an interrupted one.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import type { ChannelKind } from "../../api/policy.ts";
 import { renderAgentRuleset } from "../../dataplane/agent/agent-ruleset.ts";
 import { fastTableName } from "../../dataplane/agent/fast-path.ts";
@@ -37,6 +38,7 @@ import type { Fence } from "../../node/fence.ts";
 import type { AgentState, LinkId } from "../../node/state.ts";
 import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
 import { HostNetwork } from "./host-network.ts";
+import { PassingFacts } from "./passing-facts.ts";
 import { supportedTunnels } from "./routing-kernel.ts";
 import { type CheckDepth, RoutingState } from "./routing-state.ts";
 
@@ -73,6 +75,7 @@ export class KernelState implements Disposable {
   readonly #tableWatch: TableWatch;
   readonly #network: HostNetwork;
   readonly #routing: RoutingState;
+  readonly #passing: PassingFacts;
   readonly #fastPath: FastPathKernel;
   #objects: TableObjects;
   /** What the rules written last were rendered from. */
@@ -101,8 +104,10 @@ export class KernelState implements Disposable {
     this.#guard = this.#resources.use(new Guard());
     this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, [tableName, fastTableName]));
     this.#network = this.#resources.use(new HostNetwork(this.#routes));
+    this.#passing = this.#resources.use(new PassingFacts(this.#routes, this.#network));
+    const balances = (): boolean => this.#passing.balanced.length > 0;
     this.#routing = this.#resources.use(
-      new RoutingState({ marks: options.marks, sockets, network: this.#network, sysctls }),
+      new RoutingState({ marks: options.marks, sockets, network: this.#network, sysctls, balances }),
     );
     this.#objects = this.#listObjects(tableName) ?? noObjects;
     const canForward = options.fastPath && this.#tableWatch.during(() => canForwardAtIngress(this.#nftables));
@@ -166,6 +171,7 @@ export class KernelState implements Disposable {
   followRoutes(depth: CheckDepth): void {
     if (this.#tableWatch.wasDisturbed || depth === "everything") this.#followFirewall();
     if (depth === "everything") this.#followDefaultSource();
+    if (depth === "everything") this.#followPassing();
     if (
       this.#scope === undefined ||
       !this.#fastPath.isOutdated(this.#scope, depth === "everything" ? depth : "notified")
@@ -203,6 +209,24 @@ export class KernelState implements Disposable {
     if (defaultSource === scope.host.defaultSource) return;
     const host = { ...scope.host, defaultSource, deviceOf: new Map([...scope.host.deviceOf, ...deviceOf]) };
     this.#write(scope.state, host, "");
+  }
+
+  /** Follows the routes to backends, and the services of IPVS. */
+  #followPassing(): void {
+    const [scope, state] = [this.#scope, this.#state];
+    if (this.#passing.refresh()) this.#routing.restore(state);
+    if (scope === undefined || state === undefined) return;
+    const passing = this.#passing.of(state);
+    if (!isDeepStrictEqual(passing, scope.host.passing)) this.#write(state, { ...scope.host, passing }, "");
+  }
+
+  /** The private addresses whose connections IPVS may translate. */
+  balancedAddresses(): readonly IpAddress[] {
+    return this.#passing.balanced;
+  }
+
+  ipvsWasUntracked(): boolean {
+    return this.#routing.ipvsWasUntracked();
   }
 
   #dropFastPath(scope: RuleScope): void {
@@ -278,9 +302,11 @@ export class KernelState implements Disposable {
   /** @throws KernelError, or Error with nft's message. The next apply repeats the steps that were done. */
   apply(state: AgentState, fence: Fence): void {
     const routing = this.#routing.render(state);
+    if (this.#passing.watch(state)) this.#routing.restore(undefined);
     this.#routing.apply(routing, () => {
       const host = { ...this.#host(this.#routing.guardedDevices(routing)), guardedIpv6: routing.guardedIpv6 };
-      this.#write(state, host, `${renderFence(fence)}${this.#gated ? removeGate : ""}`);
+      const passing = this.#passing.of(state);
+      this.#write(state, { ...host, passing }, `${renderFence(fence)}${this.#gated ? removeGate : ""}`);
       this.#gated = false;
       this.#written = fence;
       this.#state = state;

@@ -4,6 +4,7 @@ import type { ChannelKind } from "../../api/policy.ts";
 import { reservedPortsPath, withChannelPorts } from "../../dataplane/agent/channel-ports.ts";
 import { type Routing, renderRouting } from "../../dataplane/agent/routing.ts";
 import type { MarkLayout } from "../../dataplane/nft/mark.ts";
+import { ipvsTrackingPath } from "../../kernel/ipvs.ts";
 import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
 import { readSysctl, type SavedSysctls, type Sysctl } from "../../kernel/sysctl.ts";
 import type { AgentState } from "../../node/state.ts";
@@ -21,10 +22,13 @@ export interface RoutingStateParts {
   readonly sockets: RoutingSockets;
   readonly network: HostNetwork;
   readonly sysctls: SavedSysctls;
+  /** Whether IPVS translates connections of a private address. */
+  balances(): boolean;
 }
 
 /** Without this setting, connections that were opened while no agent was listening would never cause an event. */
 const connectionEvents: Sysctl = { path: "net/netfilter/nf_conntrack_events", value: "1" };
+const ipvsTracking: Sysctl = { path: ipvsTrackingPath, value: "1" };
 
 export class RoutingState implements Disposable {
   readonly #parts: RoutingStateParts;
@@ -72,6 +76,11 @@ export class RoutingState implements Disposable {
     removeRouting(sockets.routes, routing);
     this.#written = routing;
     this.#completeIn = network.current();
+  }
+
+  /** Whether IPVS would bypass connection tracking without baton. */
+  ipvsWasUntracked(): boolean {
+    return this.#parts.sysctls.originalValue(ipvsTrackingPath) === "0";
   }
 
   /** Devices that forward IPv4 only because of this routing. */
@@ -131,8 +140,9 @@ export class RoutingState implements Disposable {
   /** Those that an agent needs with every state. The ports that others have reserved stay reserved. */
   #standingSysctls(): readonly Sysctl[] {
     const reserved = this.#reserving.length === 0 ? undefined : readSysctl(reservedPortsPath);
-    if (reserved === undefined) return [connectionEvents];
-    return [connectionEvents, { path: reservedPortsPath, value: withChannelPorts(reserved, this.#reserving) }];
+    const tracking = [connectionEvents, ...(this.#parts.balances() ? [ipvsTracking] : [])];
+    if (reserved === undefined) return tracking;
+    return [...tracking, { path: reservedPortsPath, value: withChannelPorts(reserved, this.#reserving) }];
   }
 
   #isWritten(routing: Routing): boolean {

@@ -34,7 +34,8 @@ import { guardHosted, guardSshServers } from "./hosted-rules.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { isDrainingRelay } from "./new-flows.ts";
 import { learnTranslated, resendChains, tagOpened, translatedOpens, translateKnown } from "./own-opens.ts";
-import { catchProofs, countSuperseded, egress, forwardedEgress, neverOpen } from "./owner-rules.ts";
+import { catchProofs, countSuperseded, egress, neverOpen } from "./owner-rules.ts";
+import { acceptAttached, acceptPassedOn } from "./passing-host.ts";
 import {
   changePorts,
   clashChains,
@@ -46,6 +47,14 @@ import {
 } from "./port-clashes.ts";
 import { relayOthers } from "./relay-rules.ts";
 import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
+import {
+  afterTranslation,
+  catchCut,
+  handOver,
+  routeSegments,
+  translatedEgress,
+  untrackSegments,
+} from "./translated-rules.ts";
 import {
   answerAsAsked,
   datagramChains,
@@ -138,6 +147,7 @@ function baseChains(scope: RuleScope): Chain[] {
       hook: "type nat hook prerouting priority dstnat + 10",
       rules: scope.state.addresses.flatMap((address) => newFlowRules(scope, address, "translated")),
     },
+    ...afterTranslation(scope),
     ...translatedOpens(scope),
     {
       name: "postrouting_own",
@@ -171,7 +181,7 @@ function outputRaw(scope: RuleScope): string[] {
   const probes = links.some((link) => !link.ownerEnd) ? [`${saddr} ${probeSource} notrack`] : [];
   // The holder sends packets out of the device on which they arrived. No sysctl keeps IPv6 from redirecting their senders.
   const redirects = scope.family === 6 && probes.length > 0 ? [`${icmp} type nd-redirect drop`] : [];
-  return [...redirects, ...proofs, ...probes, ...trackScope(scope)];
+  return [...redirects, ...proofs, ...probes, ...untrackSegments(scope), ...trackScope(scope)];
 }
 
 function prerouting(scope: RuleScope): string[] {
@@ -189,6 +199,8 @@ function prerouting(scope: RuleScope): string[] {
     ...state.links
       .filter((link) => !link.ownerEnd)
       .flatMap((link) => [
+        // The owner may pass connections to containers of this host. Those packets are no return traffic.
+        ...(link.kind === "direct" ? acceptAttached(scope, `${saddr} ${link.peerPrivate} `) : []),
         `${scope.fromPeer(link)} ${saddr} ${link.peerPrivate} ${daddr} != ${scope.fabric} goto ${chainFor.returned(link.id)}`,
         `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
       ]),
@@ -235,6 +247,7 @@ function linkChains(scope: RuleScope, link: Link): Chain[] {
   }
   return [
     { name: chainFor.follow(link.id), rules: toOwner(scope, link) },
+    ...(scope.follows(link) ? [{ name: chainFor.handOver(link.id), rules: handOver(scope, link) }] : []),
     { name: chainFor.returned(link.id), rules: fromOwner(scope, link) },
   ];
 }
@@ -277,12 +290,14 @@ function sentChains(scope: RuleScope, address: AgentAddress): Chain[] {
   ];
   // Nearly all packets. None of the other rules concerns them.
   const served = "meta l4proto tcp ct direction reply accept";
-  return rules.length === 0 ? [] : [{ name: chainFor.sent(address.private), rules: [served, ...rules] }];
+  return rules.length === 0
+    ? []
+    : [{ name: chainFor.sent(address.private), rules: [served, ...acceptPassedOn(scope), ...rules] }];
 }
 
 function egressChains(scope: RuleScope, address: AgentAddress): Chain[] {
   const staying = stayingEgress(address);
-  const rules = [...staying.map(({ name }) => `jump ${name}`), ...egress(scope, address)];
+  const rules = [...acceptAttached(scope), ...staying.map(({ name }) => `jump ${name}`), ...egress(scope, address)];
   return [...staying, { name: chainFor.egress(address.private), rules }];
 }
 
@@ -293,6 +308,7 @@ function tracked(scope: RuleScope): string[] {
   const noOpen = owners.map((link) => link.localPrivate).filter((address, i, all) => all.indexOf(address) === i);
   const arrived = scope.hasMark(arrivedMark(scope.host.marks));
   return [
+    ...catchCut(scope),
     // Nearly all packets from a channel. None of the other rules concerns them.
     ...(owners.length === 0
       ? []
@@ -311,7 +327,6 @@ function tracked(scope: RuleScope): string[] {
             `${daddr} ${address.private} ${saddr} != ${scope.fabric} meta l4proto udp goto ${chainFor.unknownDatagram(address.private)}`,
           ]),
       ...relayOthers(scope, address),
-      ...forwardedEgress(scope, address),
     ]),
   ];
 }
@@ -322,6 +337,8 @@ function outputRoute(scope: RuleScope): string[] {
   const external = ({ private: own }: AgentAddress) => `${saddr} ${own} ${daddr} != ${scope.fabric}`;
   const toEgress = ({ private: own }: AgentAddress) => `goto ${chainFor.egress(own)}`;
   return [
+    ...catchCut(scope),
+    ...routeSegments(scope),
     // Nearly all packets of old connections. None of the next rules concerns them.
     ...state.addresses
       .filter(({ egress, holdOpens }) => egress.kind !== "normal" && !holdOpens)
@@ -341,6 +358,7 @@ function outputRoute(scope: RuleScope): string[] {
     ...state.addresses.flatMap((address) => [
       ...(address.holdOpens ? [`${external(address)}${scope.exceptControl} ${pureSyn} drop`] : []),
       ...(address.egress.kind === "normal" ? [] : [`${external(address)} ${toEgress(address)}`]),
+      ...translatedEgress(scope, address),
     ]),
   ];
 }

@@ -12,7 +12,7 @@ import { holderBehind, isDrainingRelay } from "./new-flows.ts";
 import { learnOpened, learnQuestion } from "./own-opens.ts";
 import { freeResetPorts } from "./port-clashes.ts";
 import { fromHolder, relaySegments } from "./relay-rules.ts";
-import { type Chain, openSeconds, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
+import { type Chain, isTracked, openSeconds, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
 import { datagramsFromOwner } from "./udp-rules.ts";
 
 /** Unknown packets above this rate are dropped. Real connections retransmit theirs, and those of scans don't matter. */
@@ -21,13 +21,15 @@ const lookupLimit = "limit rate 2000/second burst 2000 packets";
 
 /**
  * Sends a packet into the channel, translated statelessly and without connection tracking. The rules that lead here
- * count the packet if it has to be counted.
+ * count the packet if it has to be counted. A packet that is tracked already only gets its mark here: translated-rules.ts
+ * sends it after the host's NAT.
  */
 export function toOwner(scope: RuleScope, link: Link): string[] {
   const { daddr } = scope.words;
   return [
     "notrack",
     scope.setMark(packetMark(scope.host.marks, "followed", link.id)),
+    `${isTracked} accept`,
     `counter name ${counterName("entered", link.id)}`,
     `${daddr} set ${link.peerPrivate} accept`,
   ];

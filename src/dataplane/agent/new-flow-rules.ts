@@ -3,14 +3,16 @@
  *
  * Most entries are rules in the chain `new_*` for TCP, or at the end of the chain `udp_unknown_*`. Two kinds need another
  * place, where the order of the list still holds. Ports that stay come before everything, because the owners' sets have
- * flows of all ports. A TCP port counts as unserved only after the host's own NAT, which may lead to a container.
+ * flows of all ports. A port counts as unserved only after the host's own NAT, which may lead to a backend.
  */
+import type { IpAddress } from "../../flow/address.ts";
 import type { Protocol } from "../../flow/flow.ts";
 import type { AgentAddress, LinkId } from "../../node/state.ts";
 import { connectionMark, packetMark, relayedMark } from "../nft/mark.ts";
 import { chainFor, counterName, setName } from "../nft/names.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { isDrainingRelay, type NewFlowEntry, newFlowList } from "./new-flows.ts";
+import { forVirtualServices } from "./passing-host.ts";
 import { openingTtl, pureSyn, type RuleScope } from "./rule-scope.ts";
 
 /**
@@ -18,8 +20,9 @@ import { openingTtl, pureSyn, type RuleScope } from "./rule-scope.ts";
  * - `tcp`: a SYN that belongs to no known connection
  * - `udp`: a datagram that belongs to no known flow
  * - `translated`: the first packet of a connection that the host's NAT has not translated
+ * - `afterNat`: every packet, when the host's NAT has translated its destination or has not
  */
-export type NewFlowPlace = "first" | Protocol | "translated";
+export type NewFlowPlace = "first" | Protocol | "translated" | "afterNat";
 
 type Renderer<Entry> = (scope: RuleScope, address: AgentAddress, entry: Entry) => string[];
 type Renderers = {
@@ -59,16 +62,23 @@ const renderers: Renderers = {
     },
   },
   "refused-ports": {
-    tcp: ({ keep }, { private: own }) => [
-      `tcp dport @${setName.ofAddress("refused", own)} ${hasSocket} ${keep}`,
-      `${hasSocket} update @${setName.ofAddress("listening", own)} { tcp dport timeout ${refusedSeconds}s }`,
-    ],
+    tcp: (scope, { private: own }) =>
+      listeners(scope, own).flatMap((listens) => keepRefused(scope, own, listens, "tcp dport")),
+    afterNat: (scope, { private: own }, { to: { link } }) => {
+      const passed = scope.hasMark(packetMark(scope.host.marks, "followed", link));
+      return keepRefused(scope, own, `${passed} ${pureSyn} ct status dnat`, "ct original proto-dst");
+    },
   },
   "unserved-ports": {
-    udp: (_scope, _address, { to: { link } }) => [
-      "socket wildcard <= 1 accept",
-      `${unheardLimit} counter name ${counterName("unknown", link)} goto ${chainFor.follow(link)}`,
-    ],
+    afterNat: (scope, address, { protocol, to: { link } }) => {
+      if (protocol !== "udp") return [];
+      const unknown = `meta l4proto udp ct status ! seen-reply,dnat ${external(scope, address)} ${scope.hasMark(0)}`;
+      const served = ["socket wildcard <= 1", ...forVirtualServices(scope, address.private, "udp")];
+      return [
+        ...served.map((listens) => `${unknown} ${listens} accept`),
+        `${unknown} ${unheardLimit} counter name ${counterName("unknown", link)} goto ${chainFor.handOver(link)}`,
+      ];
+    },
     translated: (scope, address, { to: { link, ownerPrivate } }) => {
       const { daddr, ttl, inbound } = scope.words;
       const { marks } = scope.host;
@@ -78,7 +88,7 @@ const renderers: Renderers = {
       const elsewhere = scope.setConnectionMark(connectionMark(marks, "new", address.generation));
       const mark = `${elsewhere} ${scope.setMark(packetMark(marks, "followed", link))}`;
       return [
-        `${opening} ${hasSocket} accept`,
+        ...listeners(scope, address.private).map((listens) => `${opening} ${listens} accept`),
         `${opening} ${unservedLimit} accept`,
         `${opening} ${forget} ${mark} ${ttl} set ${openingTtl} ${daddr} set ${ownerPrivate} accept`,
       ];
@@ -101,13 +111,26 @@ const renderers: Renderers = {
 };
 
 export function newFlowRules(scope: RuleScope, address: AgentAddress, place: NewFlowPlace): string[] {
-  const list = newFlowList(address, place === "udp" ? "udp" : "tcp");
+  const protocols: Protocol[] = place === "afterNat" ? ["tcp", "udp"] : [place === "udp" ? "udp" : "tcp"];
+  const list = protocols.flatMap((protocol) => newFlowList(address, protocol));
   // The rules of `staying-ports` only protect those of later entries there.
   if (place === "translated" && !list.some(({ kind }) => kind === "unserved-ports")) return [];
   return list.flatMap((entry) => {
     const render = renderers[entry.kind][place] as Renderer<NewFlowEntry> | undefined;
     return render?.(scope, address, entry) ?? [];
   });
+}
+
+/** Matches for a SYN that the host's NAT leaves alone, and that a socket or IPVS would take. */
+function listeners(scope: RuleScope, own: IpAddress): string[] {
+  return [hasSocket, ...forVirtualServices(scope, own, "tcp")];
+}
+
+function keepRefused({ keep }: RuleScope, own: IpAddress, listens: string, port: string): string[] {
+  return [
+    `${listens} ${port} @${setName.ofAddress("refused", own)} ${keep}`,
+    `${listens} update @${setName.ofAddress("listening", own)} { ${port} timeout ${refusedSeconds}s }`,
+  ];
 }
 
 /**

@@ -13,9 +13,9 @@ export type NewFlowEntry =
   /** Affinity: clients that have connections at an owner go there. */
   | { readonly kind: "clients"; readonly to: Follow }
   /** Ports at which this relay listens, and at which its holder has refused a connection, stay here. */
-  | { readonly kind: "refused-ports" }
+  | { readonly kind: "refused-ports"; readonly to: Follow }
   /** Ports at which nothing listens here go to an owner. */
-  | { readonly kind: "unserved-ports"; readonly to: Follow }
+  | { readonly kind: "unserved-ports"; readonly to: Follow; readonly protocol: Protocol }
   /** Everything goes to the holder behind this relay. */
   | { readonly kind: "all"; readonly to: Follow };
 
@@ -29,8 +29,8 @@ export function newFlowList(address: AgentAddress, protocol: Protocol): NewFlowE
     address.moving !== undefined && { kind: "staying-ports" },
     isTcp && ownAffinityMs(address) !== undefined && { kind: "own-clients" },
     ...withAffinity.map((to) => isTcp && ({ kind: "clients", to } as const)),
-    isTcp && isDrainingRelay(address) && { kind: "refused-ports" },
-    listener && { kind: "unserved-ports", to: listener },
+    isTcp && isDrainingRelay(address) && holder && { kind: "refused-ports", to: holder },
+    listener && { kind: "unserved-ports", to: listener, protocol },
     holder && { kind: "all", to: holder },
   ];
   return entries.filter((entry) => entry !== false && entry !== undefined);

@@ -52,18 +52,6 @@ export function countSuperseded(scope: RuleScope, address: AgentAddress): string
   ];
 }
 
-/** Connections of containers behind this host's NAT also belong to the host. Their packets arrive on other devices. */
-export function forwardedEgress(scope: RuleScope, address: AgentAddress): string[] {
-  const { daddr } = scope.words;
-  if (address.egress.kind === "normal") return [];
-  const elsewhere = `iifname != "${scope.deviceOf(address.private)}"`;
-  const target = `${daddr} != ${scope.fabric} goto ${chainFor.egress(address.private)}`;
-  return [
-    `${elsewhere} ct direction reply ct original ${daddr} ${address.private} ${target}`,
-    `${elsewhere} ct direction original ct reply ${daddr} ${address.private} ${target}`,
-  ];
-}
-
 /** Catches proof packets, which arrive and are routed like followed packets. The agent gets a copy and answers it. */
 export function catchProofs(scope: RuleScope): string[] {
   const { saddr, daddr } = scope.words;

@@ -7,8 +7,10 @@ import {
   isIpv4Prefix,
   isLinkScoped,
   linkScopes,
+  type Prefix,
   prefixesOf,
 } from "../../flow/address.ts";
+import type { Protocol } from "../../flow/flow.ts";
 import type { AgentState, Link, LinkId } from "../../node/state.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
 import { formatMark, keptMark, type MarkLayout } from "../nft/mark.ts";
@@ -17,6 +19,23 @@ import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
 
 export type { Chain } from "../nft/table-update.ts";
+
+/** Networks outside the fabric that the host reaches without a gateway. */
+export interface NearbyNetworks {
+  /** On devices of their own, such as the bridge of containers. No client can be there. */
+  readonly attached: readonly Prefix[];
+  /** Behind other next hops than the default route's, such as the pods of other machines. Undefined: too many to list. */
+  readonly routed: readonly Prefix[] | undefined;
+}
+
+/** A service of IPVS that has real servers. It takes the packets for an address and port (0: all ports), or with a mark. */
+export type VirtualService =
+  | { readonly protocol: Protocol; readonly address: IpAddress; readonly port: number }
+  | { readonly mark: number };
+
+export interface PassingHost extends NearbyNetworks {
+  readonly virtualServices: readonly VirtualService[];
+}
 
 /** A port that the agent or its tracker listens on. */
 export interface HostedPort {
@@ -45,6 +64,8 @@ export interface AgentHost {
   readonly controlPeers?: readonly IpAddress[];
   /** Ports of the agent and its tracker that only the fabric may reach. */
   readonly hostedPorts: readonly HostedPort[];
+  /** By default the host has only its default route, and no IPVS. */
+  readonly passing?: PassingHost | undefined;
 }
 
 /** A host that sends first from a UDP port from here on counts as a client, unless it has served a flow there. */
@@ -67,6 +88,8 @@ export const openingTtl = 255;
 
 /** Matches the first packet of a connection, whatever other flags it has. */
 export const pureSyn = "tcp flags & (fin | syn | rst | ack) == syn";
+/** Matches packets that have an entry in connection tracking. The host's NAT applies only to them. */
+export const isTracked = "ct state new,established,related";
 /** Matches the answer to a SYN. */
 export const synAck = "tcp flags & (syn | ack) == (syn | ack)";
 

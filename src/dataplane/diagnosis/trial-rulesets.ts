@@ -21,7 +21,7 @@ const device = "lo";
 
 export function trialRulesets(marks: MarkLayout): readonly TrialRuleset[] {
   const deviceOf = new Map(links.map(({ localPrivate }) => [localPrivate, device]));
-  const host = { marks, deviceOf, guardedDevices: [device], trackExternalOnly: true, hostedPorts };
+  const host = { marks, deviceOf, guardedDevices: [device], trackExternalOnly: true, hostedPorts, passing };
   const devices = { publicDevice: device, fabricDevice: device, guardedDevices: [device] };
   return [
     { service: "agent", text: inTrialTable(renderAgentRuleset(agentState, host, noObjects).text) },
@@ -44,6 +44,12 @@ const probeSource = known(parseIpAddress("192.0.2.1"));
 
 const ports = ["tcp/443", "udp/443"] as const;
 const hostedPorts = [{ protocol: "tcp", address: undefined, port: 7400 } as const];
+
+const passing = {
+  attached: ["192.0.2.64/26", "2001:db8:3::/64"].map((text) => known(parsePrefix(text))),
+  routed: ["192.0.2.0/24", "2001:db8:4::/64"].map((text) => known(parsePrefix(text))),
+  virtualServices: [{ mark: 1 }, { protocol: "udp", address: privateAddress(1), port: 443 } as const],
+};
 
 /** Links 1 to 4 and 9 lead to owners, the others to holders. */
 const links: readonly Link[] = bases.flatMap((base) => [
@@ -78,6 +84,7 @@ const agentState: AgentState = {
   ]),
   links,
   barriers: [],
+  discards: [privateAddress(10)],
 };
 
 const gatewayState = {

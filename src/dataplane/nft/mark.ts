@@ -41,6 +41,8 @@ export const packetRoles = {
 
 /** Whether a connection that the owner has opened is from before the switch (`old`) or after it (`new`). */
 const connectionRoles = { old: 1, new: 2 } as const;
+/** The role of connection marks that have no generation. */
+const translatedRole = 3;
 
 export function packetMark(layout: MarkLayout, role: keyof typeof packetRoles, link: LinkId): number {
   return compose(layout, packetRoles[role], link);
@@ -79,6 +81,21 @@ export function connectionMark(layout: MarkLayout, role: keyof typeof connection
 /** Connection mark of flows that a relay has passed on. It has no generation, because their entries outlive a remap. */
 export function relayedMark(layout: MarkLayout): number {
   return layout.mask;
+}
+
+/** Connection mark of entries that the agent has added for connections of IPVS. */
+export function adoptedMark(layout: MarkLayout): number {
+  return compose(layout, translatedRole, 0);
+}
+
+/** Connection mark of translated connections that the agent is resetting. */
+export function cutMark(layout: MarkLayout): number {
+  return compose(layout, translatedRole, 1);
+}
+
+/** Marks of the segments that the agent sends to the ends of such a connection. No routing rule matches them. */
+export function segmentMark(layout: MarkLayout, end: "peer" | "backend"): number {
+  return compose(layout, end === "peer" ? packetRoles.egress : packetRoles.followed, 0);
 }
 
 export function formatMark(mark: number): string {

@@ -13,6 +13,7 @@ export const logGroups = {
   proofAtGateway: 7703,
   refused: 7704,
   resend: 7706,
+  cut: 7709,
 } as const;
 
 /** Maximum sizes of the sets, elements. */
@@ -182,6 +183,7 @@ export const setName = {
 
 export const chainFor = {
   follow: (link: LinkId): string => `follow_link_${link}`,
+  handOver: (link: LinkId): string => `hand_over_link_${link}`,
   returned: (link: LinkId): string => `return_link_${link}`,
   arrival: (link: LinkId): string => `arrival_link_${link}`,
   clash: (link: LinkId): string => `clash_link_${link}`,

@@ -36,7 +36,7 @@ export const protocolNumber = { tcp: 6, udp: 17 } as const satisfies Record<Prot
 export const noTcpState = 0xff;
 
 const events = ["new", "update", "destroy"] as const satisfies readonly (keyof typeof eventNumber)[];
-const tcpStates: readonly ConntrackTcpState[] = [
+export const tcpStates: readonly ConntrackTcpState[] = [
   "NONE",
   "SYN_SENT",
   "SYN_RECV",

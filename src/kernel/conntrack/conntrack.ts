@@ -6,14 +6,17 @@
  */
 import { readFileSync } from "node:fs";
 import { siblingModule } from "../../runtime/installation.ts";
-import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
+import { messageFlags, NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import { EventWorker } from "../netlink/worker-stream.ts";
 import { ConntrackRowWriter, conntrackMessage } from "./conntrack-codec.ts";
 import {
   type ConntrackFilter,
   type ConntrackKey,
+  closeRequest,
+  createRequest,
   deleteRequest,
   listRequest,
+  type NewEntry,
   rowFilter,
   setMarkRequest,
 } from "./conntrack-request.ts";
@@ -126,6 +129,19 @@ export function setConntrackMark(
   mask: number,
 ): ConntrackOutcome {
   return change(netlink, conntrackMessage.new, setMarkRequest(key, mark, mask), "set the mark of a conntrack entry");
+}
+
+/** Gives a TCP entry the state and the timeout that a reset would give it. */
+export function closeConntrack(netlink: NetlinkSocket, key: ConntrackKey): ConntrackOutcome {
+  return change(netlink, conntrackMessage.new, closeRequest(key), "close a conntrack entry");
+}
+
+/** Returns false if an entry has one of the tuples already. */
+export function createConntrack(netlink: NetlinkSocket, entry: NewEntry): boolean {
+  const flags = messageFlags.create | messageFlags.exclusive;
+  const outcome = netlink.tryRequest(conntrackMessage.new, flags, createRequest(entry), "create a conntrack entry");
+  if (outcome.ok || outcome.error.errno === "EEXIST") return outcome.ok;
+  throw outcome.error;
 }
 
 export function deleteConntrack(netlink: NetlinkSocket, key: ConntrackKey): ConntrackOutcome {

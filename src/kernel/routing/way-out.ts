@@ -30,7 +30,7 @@ interface Hop {
   readonly gateway: IpAddress | undefined;
 }
 
-interface MainRoute {
+export interface MainRoute {
   /** Undefined for a default route. */
   readonly destination: Prefix | undefined;
   readonly metric: number;
@@ -63,7 +63,7 @@ export function readWayOut(socket: NetlinkSocket, family: AddressFamily): WayOut
 }
 
 /** Includes routes that drop or refuse packets. They have no gateway. */
-function* mainRoutes(socket: NetlinkSocket, family: AddressFamily): Generator<MainRoute> {
+export function* mainRoutes(socket: NetlinkSocket, family: AddressFamily): Generator<MainRoute> {
   const header = new Uint8Array(routeHeaderBytes);
   header[0] = familyNumber[family];
   const request = concatBytes([header, u32Attribute(field.table, mainTable)]);

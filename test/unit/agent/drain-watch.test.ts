@@ -27,6 +27,8 @@ const cutting = agentState([{ ...drained, cut: true }], [sourceLink]);
 class Rig {
   sockets: TcpSocket[] = [];
   translated = 0;
+  /** Those of them whose ends don't answer. */
+  silent = 0;
   datagrams = 0;
   resets = true;
   /** For each peer's port that has a connection at the new holder: the address's generation there. */
@@ -66,7 +68,11 @@ class Rig {
           return this.sockets;
         },
         socketsAt: async () => this.sockets,
-        translated: async () => this.translated,
+        translated: async () => new Array(this.translated),
+      },
+      translatedResets: {
+        cut: async (_own, { length }) => ({ reset: length - this.silent, open: this.silent, unanswered: this.silent }),
+        keepOnly: () => undefined,
       },
       superseded: new SupersededSockets({ ...this, instance: "vm-a" }),
       datagrams: { count: async () => this.datagrams },
@@ -165,12 +171,13 @@ describe("the drain watch", () => {
     expect(await rig.look(cutting)).toMatchObject({ open: 0, cut: 2, unresettable: 0 });
   });
 
-  test("reports the connections that it can't reset: those of containers, and all if the kernel does not support resets", async () => {
+  test("reports the connections that it can't reset: translated ones that don't answer, and sockets if the kernel does not support resets", async () => {
     rig.withoutResets();
     rig.sockets = [socket(1), socket(2)];
-    rig.translated = 1;
-    expect(await rig.look()).toMatchObject({ open: 3, unresettable: 0 });
-    expect(await rig.look(cutting)).toMatchObject({ open: 3, cut: 0, unresettable: 3 });
+    rig.translated = 5;
+    rig.silent = 1;
+    expect(await rig.look()).toMatchObject({ open: 7, unresettable: 0 });
+    expect(await rig.look(cutting)).toMatchObject({ open: 3, cut: 4, unresettable: 3 });
     expect(rig.destroyed).toEqual([]);
   });
 

@@ -1,0 +1,82 @@
+/** Finds out how this host passes traffic on. The listings are kept, so that a switch does not wait for them. */
+import type { NearbyNetworks, PassingHost } from "../../dataplane/agent/rule-scope.ts";
+import { type IpAddress, prefixContains } from "../../flow/address.ts";
+import { type IpvsService, listIpvsServices } from "../../kernel/ipvs.ts";
+import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
+import { readNearbyRoutes } from "../../kernel/routing/nearby-networks.ts";
+import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
+import type { AgentState } from "../../node/state.ts";
+import type { HostNetwork } from "./host-network.ts";
+
+export class PassingFacts implements Disposable {
+  readonly #routes: NetlinkSocket;
+  readonly #network: HostNetwork;
+  readonly #events = new RoutingEvents("main");
+  #nearby: ReturnType<typeof readNearbyRoutes> | undefined;
+  #services: readonly IpvsService[] = listIpvsServices();
+  #state: AgentState | undefined;
+  #balanced: readonly IpAddress[] = [];
+
+  constructor(routes: NetlinkSocket, network: HostNetwork) {
+    this.#routes = routes;
+    this.#network = network;
+  }
+
+  /** The private addresses whose connections IPVS may translate. */
+  get balanced(): readonly IpAddress[] {
+    return this.#balanced;
+  }
+
+  /** Takes the addresses of a new state. Returns whether {@link balanced} has changed. */
+  watch(state: AgentState | undefined): boolean {
+    const before = this.#balanced;
+    const translating = this.#services.filter(({ translates }) => translates);
+    this.#state = state;
+    this.#balanced = (state?.addresses ?? [])
+      .map((address) => address.private)
+      .filter((own) => translating.some(({ service }) => "mark" in service || service.address === own));
+    return before.join() !== this.#balanced.join();
+  }
+
+  /**
+   * Takes note of changed routes and services, and returns whether {@link balanced} has changed. A very large routing
+   * table is not read again during a remap.
+   */
+  refresh(): boolean {
+    const mayRead = this.#nearby?.complete !== false || this.#state?.links.length === 0;
+    if (mayRead && this.#events.take()) this.#nearby = undefined;
+    this.#services = listIpvsServices();
+    return this.watch(this.#state);
+  }
+
+  /** Undefined without a channel, because no rule needs the facts then. @throws KernelError */
+  of(state: AgentState): PassingHost | undefined {
+    if (state.links.length === 0) return undefined;
+    const virtualServices = this.#services.flatMap(({ service }) =>
+      "mark" in service || state.addresses.some((own) => own.private === service.address) ? [service] : [],
+    );
+    return { ...this.#networks(state), virtualServices };
+  }
+
+  [Symbol.dispose](): void {
+    this.#events[Symbol.dispose]();
+  }
+
+  /** If a routing rule selects another table for a private address, clients may also be in an attached network. */
+  #networks({ fabric, addresses }: AgentState): NearbyNetworks {
+    this.#nearby ??= readNearbyRoutes(this.#routes);
+    const { devices, rules } = this.#network.current();
+    const inFabric = (address: IpAddress): boolean => fabric.some((prefix) => prefixContains(prefix, address));
+    const hasOwnTable = rules.some(
+      ({ source }) => source !== undefined && addresses.some((own) => prefixContains(source, own.private)),
+    );
+    const inner = devices.filter(
+      (device) => !hasOwnTable && !device.addresses.some(({ address }) => inFabric(address)),
+    );
+    const indexes = new Set<number | undefined>(inner.map(({ index }) => index));
+    const outside = this.#nearby.routes.filter(({ destination }) => !inFabric(destination.address));
+    const prefixes = (attached: boolean) =>
+      outside.filter(({ onDevice }) => indexes.has(onDevice) === attached).map(({ destination }) => destination);
+    return { attached: prefixes(true), routed: this.#nearby.complete ? prefixes(false) : undefined };
+  }
+}

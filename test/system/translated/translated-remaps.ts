@@ -1,0 +1,78 @@
+/** A remap between hosts that pass their connections on (SPEC D33 to D35). Each test continues the one before. */
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { families, soon } from "../dual-lab.ts";
+import { addressesOf } from "../lab-fixture.ts";
+import { Conversations, cutAll, expectServerReset, protocols, untilUdpSettled } from "./conversations.ts";
+import { kinds, outside, PassingLab, serverOf, servers, sourceOnly } from "./passing-lab.ts";
+
+export const setUpMs = 180_000;
+
+export function translatedRemaps(theme: string, options: readonly string[]): void {
+  // The backend's end of a connection through the gateway has a port that stays.
+  const served = [...Object.values(kinds), ...(options.includes("--port") ? [] : [outside])];
+  const oldFlows = protocols.length * served.length;
+  let lab: PassingLab;
+  let old: Conversations;
+  let logs: Conversations;
+
+  beforeAll(async () => {
+    lab = await PassingLab.start(theme);
+    old = await Conversations.open(lab.client, servers("vm-a", served));
+    await old.expectAnswers("before");
+    logs = await Conversations.open(lab.client, servers("vm-a"), { over: ["udp"] });
+    await logs.say("log before");
+  }, setUpMs);
+
+  afterAll(() => lab?.[Symbol.asyncDispose]());
+
+  it("counts translated connections in the preview (D33)", async () => {
+    for (const family of families) {
+      const preview = () =>
+        lab.dual.fixture.baton("remap", addressesOf[family].publicAddress, "--to=vm-b", "--dry-run");
+      await expect
+        .poll(async () => (await preview()).json, soon)
+        .toMatchObject([{ flows: protocols.length * (Object.keys(kinds).length + 1) }]);
+    }
+  });
+
+  it("keeps them at their backends, also if the backend sends first (D33)", async () => {
+    await lab.dual.remap("vm-b", ...options);
+    await logs.say("log during the switch");
+    for (const backend of new Set(served.map((kind) => lab.backend("vm-a", kind)))) await backend.call("push", "news");
+    await old.expectHeard("news");
+    await old.expectAnswers("after");
+    for (const id of lab.dual.remaps)
+      expect((await lab.dual.fixture.show(id)).flows).toMatchObject({ atSwitch: oldFlows });
+  });
+
+  it("gives new ones to the target's backends, and senders that get no answer too (D34, U2)", async () => {
+    await untilUdpSettled(() => lab.dual.fixture.nft("vm-b", "list sets inet"));
+    const fresh = await Conversations.open(lab.client, servers("vm-b"));
+    await fresh.expectAnswers("hello");
+    await fresh.close();
+    await logs.say("log after");
+    for (const kind of Object.values(kinds)) {
+      const heard = () => lab.backend("vm-b", kind).call("heardBy", serverOf("vm-b", kind));
+      await expect.poll(async () => (await heard()).filter((text) => text === "udp log after"), soon).toHaveLength(2);
+    }
+  });
+
+  it("gives the source new connections to a port that only it publishes (D22, D34)", async () => {
+    // A relay keeps only TCP connections that its holder refuses.
+    const over = options.includes("--steer") ? (["tcp"] as const) : protocols;
+    const late = await Conversations.open(lab.client, servers("vm-a", [sourceOnly]), { over });
+    await late.expectAnswers("hello");
+    await late.close();
+  });
+
+  it("resets both ends at a cut, although neither sends, and counts the connections as cut (D35)", async () => {
+    const reports = await cutAll(lab.dual.fixture, lab.dual.remaps);
+    await old.expectReset();
+    for (const kind of served) await expectServerReset(lab.backend("vm-a", kind), serverOf("vm-a", kind));
+    const lateFlows = options.includes("--steer") ? 0 : 1;
+    for (const report of reports) {
+      expect(report).toMatchObject({ outcome: "cut", flows: { cut: oldFlows + lateFlows, remaining: 0, lost: 0 } });
+      expect(JSON.stringify(report)).not.toContain("could not reset");
+    }
+  });
+}
