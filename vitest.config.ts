@@ -81,6 +81,7 @@ const unmeasured = [
   "power-cut",
   "refusals",
   "remap-abort",
+  "remap-affinity",
   "remap-combined",
   "remap-lost",
   "remap-ports",

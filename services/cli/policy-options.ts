@@ -89,7 +89,7 @@ function portsArgument(text: string, earlier: readonly Port[] = []): readonly Po
 
 function affinityOption(): Option {
   const what =
-    "while a client has connections at the source, its new ones go to the target (none, the default) or to the source, too (client)";
+    "while a client has connections or UDP flows at the source, its new traffic goes to the target (none, the default) or to the source, too (client)";
   return choice("--affinity <what>", what, ["none", "client"]);
 }
 

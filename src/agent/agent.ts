@@ -264,7 +264,7 @@ export class Agent {
     if (held !== undefined && lost) {
       for (const address of held.state.addresses) this.#own.keep(address);
       this.#own.syncBoundPorts(held.state);
-      followSets.refill(held.state.addresses);
+      followSets.refill(held.state.addresses, held.state.links);
     }
     // Without the tracking rules, connection events were lost.
     observer.onOverflow();
@@ -328,7 +328,7 @@ export class Agent {
       for (const link of this.#nowSettled(state)) this.#parts.kernel.run(beginSettling(link));
       this.#parts.kernel.apply(this.#emptied.spare(state), fence);
       for (const address of newlyFollowing) this.#own.keep(address);
-      this.#parts.relayClients.sync(state.addresses);
+      this.#parts.relayClients.sync(state.addresses, state.links);
       return undefined;
     } catch (error) {
       this.#parts.log.error({ error, generation: fence.generation }, "could not apply the state");
@@ -343,7 +343,7 @@ export class Agent {
     this.#own.syncBoundPorts(state);
     observer.watch(state);
     unknownPackets.watch(state);
-    followSets.sync(state.addresses);
+    followSets.sync(state.addresses, state.links);
     barriers.sync(state.barriers);
     drainWatch.count(state);
     sshTunnels?.sync(state.links);

@@ -20,6 +20,11 @@ export const udpPortsMax = 64;
 
 type Choice = Pick<UdpPolicy, "flows" | "exceptPorts">;
 
+/** Whether the flows at a port stay with their owner. */
+export function staysWithOwner({ flows, exceptPorts }: Choice, port: number): boolean {
+  return exceptPorts.includes(port) !== (flows === "follow");
+}
+
 export function udpText({ flows, exceptPorts }: Choice): string {
   const other = flows === "follow" ? "move" : "follow";
   return [flows, ...exceptPorts.map((port) => `${other}:${port}`)].join(",");

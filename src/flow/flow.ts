@@ -1,7 +1,8 @@
 /** A flow: its identity, state and owner. */
 import type { IpAddress } from "./address.ts";
 
-export type Protocol = "tcp" | "udp";
+export const protocols = ["tcp", "udp"] as const;
+export type Protocol = (typeof protocols)[number];
 
 /** Identifies a flow by the addresses and ports that its peer sees. Ports are 0 to 65535. */
 export interface FlowKey {

@@ -81,7 +81,7 @@ export interface Follow {
   readonly loadAtLeast: readonly ShardPosition[];
   /** This owner held the address directly before. UDP datagrams of unknown flows may belong to it. */
   readonly heldBefore?: true;
-  /** New connections of the owner's clients go to it, too, until this long after the client's last one has ended. */
+  /** New traffic of the owner's clients goes to it, too, until this long after the client's last flow has ended. */
   readonly clientAffinityMs?: number;
 }
 

@@ -1,6 +1,7 @@
 /** Remaps between two hosts with real Docker engines. It needs what test/containers/engine/check names. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { defaultMarkMask, formatMark } from "../../src/dataplane/nft/mark.ts";
+import { protocols } from "../../src/flow/flow.ts";
 import { DualLab, instances } from "../system/dual-lab.ts";
 import {
   Conversations,
@@ -8,7 +9,6 @@ import {
   type Ends,
   everywhere,
   expectServerReset,
-  protocols,
   startEnds,
   untilUdpSettled,
 } from "../system/translated/conversations.ts";

@@ -1,8 +1,9 @@
 /** Hosts that pass connections on, with the options of a remap that `npm test` leaves out. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { protocols } from "../../src/flow/flow.ts";
 import { families } from "../system/dual-lab.ts";
 import { addressesOf } from "../system/lab-fixture.ts";
-import { Conversations, cutAll, expectServerReset, protocols } from "../system/translated/conversations.ts";
+import { Conversations, cutAll, expectServerReset } from "../system/translated/conversations.ts";
 import { kinds, PassingLab, serverOf, servers, sourceOnly } from "../system/translated/passing-lab.ts";
 import { setUpMs, translatedRemaps } from "../system/translated/translated-remaps.ts";
 

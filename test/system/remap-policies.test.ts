@@ -108,7 +108,7 @@ describe("the policy of a remap", () => {
     await client.close("fresh");
   });
 
-  it("affinity leads a client's new connections to the source as long as it has others there, and for the time of grace (D22)", async () => {
+  it("affinity leads a client's new connections to the source as long as it has others there, and for the time of grace (D29)", async () => {
     await client.open({ group: "session", kind: "echo", to: publicAddress, count });
     const remap = await move("draining", "--affinity", "client", "--affinity-grace", "3s", "--linger", "1s");
     expect(remap).toMatchObject({ policy: { affinity: "client", affinityGrace: 3_000 } });

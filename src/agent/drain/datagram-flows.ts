@@ -6,7 +6,7 @@
  * an entry as long as anybody sends, also a client whose server has died.
  */
 
-import { defaultUdpPolicy, type UdpPolicy } from "../../api/udp-policy.ts";
+import { defaultUdpPolicy, staysWithOwner, type UdpPolicy } from "../../api/udp-policy.ts";
 import { addServedPorts } from "../../dataplane/agent/elements.ts";
 import { type SetChange, sentFlows } from "../../dataplane/agent/flow-sets.ts";
 import { clientPortMin } from "../../dataplane/agent/rule-scope.ts";
@@ -205,7 +205,7 @@ function isQuestion({ original, status }: ConntrackRecord, { private: own }: Age
 
 /** Whether the policy gives the flow's datagrams to the holder. */
 function isMoved({ port }: FlowKey, policy: UdpPolicy): boolean {
-  return policy.exceptPorts.includes(port) === (policy.flows === "follow");
+  return !staysWithOwner(policy, port);
 }
 
 function idOf({ peer, peerPort, port }: FlowKey): string {

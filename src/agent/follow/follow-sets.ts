@@ -12,7 +12,7 @@ import { setName } from "../../dataplane/nft/names.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type { FlowAnswer } from "../../flow/answer.ts";
 import type { Flow, FlowKey } from "../../flow/flow.ts";
-import type { AgentAddress, Follow, LinkId, ShardPosition } from "../../node/state.ts";
+import type { AgentAddress, Follow, Link, LinkId, ShardPosition } from "../../node/state.ts";
 import type { LoadReport } from "../../node/status.ts";
 import type { WatchEvent } from "../../rpc/client/tracker-queries.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
@@ -50,7 +50,7 @@ interface Watched {
   readonly address: IpAddress;
   readonly follow: Follow;
   readonly stop: AbortController;
-  /** Present if new connections of the owner's clients go to it. */
+  /** Present if new flows of the owner's clients go to it. */
   readonly clients?: FollowedClients;
   /** Whether the sets may hold flows that the next snapshot leaves out. */
   filled: boolean;
@@ -77,7 +77,7 @@ export class FollowSets implements Disposable {
   /**
    * Starts watches for newly followed owners and ends those of owners no longer followed. The kernel's sets must exist.
    */
-  sync(addresses: readonly AgentAddress[]): void {
+  sync(addresses: readonly AgentAddress[], links: readonly Link[] = []): void {
     const wanted = addresses.flatMap((address) => address.follows.map((follow) => ({ address, follow })));
     // A link of a relay outlives a remap, and its sets keep their flows.
     const filled = new Set(this.#watched.keys());
@@ -87,13 +87,13 @@ export class FollowSets implements Disposable {
       this.#watched.delete(link);
     }
     for (const { address, follow } of wanted)
-      if (!this.#watched.has(follow.link)) this.#begin(address.address, follow, filled.has(follow.link));
+      if (!this.#watched.has(follow.link)) this.#begin(address, follow, links, filled.has(follow.link));
   }
 
   /** Fills the kernel's sets from new snapshots, after they were lost. */
-  refill(addresses: readonly AgentAddress[]): void {
+  refill(addresses: readonly AgentAddress[], links: readonly Link[] = []): void {
     this[Symbol.dispose]();
-    this.sync(addresses);
+    this.sync(addresses, links);
   }
 
   loads(): LoadReport[] {
@@ -107,14 +107,15 @@ export class FollowSets implements Disposable {
     this.#watched.clear();
   }
 
-  #begin(address: IpAddress, follow: Follow, wasWatched: boolean): void {
+  #begin({ address, moving }: AgentAddress, follow: Follow, links: readonly Link[], wasWatched: boolean): void {
     const filled = wasWatched || this.#parts.kernel.hasInherited(follow.link);
-    const { clientAffinityMs } = follow;
+    const graceMs = follow.clientAffinityMs;
+    const udp = links.find(({ id }) => id === follow.link)?.udp;
     const watched: Watched = {
       address,
       follow,
-      ...(clientAffinityMs !== undefined && {
-        clients: new FollowedClients(setName.ofLink("clients", follow.link), clientAffinityMs),
+      ...(graceMs !== undefined && {
+        clients: new FollowedClients(setName.ofLink("clients", follow.link), { graceMs, moving, udp }),
       }),
       stop: new AbortController(),
       filled,
@@ -196,7 +197,7 @@ export class FollowSets implements Disposable {
     for (const some of chunksOf(flows, stepMax)) {
       stop.signal.throwIfAborted();
       this.#writer.write(follow.link, some);
-      const affinity = clients?.change(some.filter(({ key }) => key.protocol === "tcp")) ?? "";
+      const affinity = clients?.change(some) ?? "";
       if (affinity !== "") kernel.run(affinity);
       await nextTurn();
     }

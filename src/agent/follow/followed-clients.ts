@@ -1,47 +1,65 @@
 /**
- * Knows which clients have connections at an owner, for remaps with affinity: new connections of these clients go to the
- * owner, too, until some time after their last one has ended. Keeps the kernel's set of clients up to date.
+ * Knows which clients have TCP connections or UDP flows at an owner, for remaps with affinity: new traffic of these clients
+ * goes to the owner, too, until some time after their last flow has ended. Keeps the kernel's set of clients up to date.
  */
+import { defaultUdpPolicy, staysWithOwner, type UdpPolicy } from "../../api/udp-policy.ts";
 import { addClients, expireClients } from "../../dataplane/agent/elements.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type { Flow, FlowKey } from "../../flow/flow.ts";
+import { isSelected, type PortSelection } from "../../flow/port.ts";
 
-const portBits = 65_536;
+export interface Affinity {
+  readonly graceMs: number;
+  /** The part of the address that moves; undefined: all of it. */
+  readonly moving?: PortSelection | undefined;
+  readonly udp?: UdpPolicy | undefined;
+}
+
+const portValues = 65_536;
+
+/** Only flows for which the drain waits give their client affinity. */
+function givesAffinity(
+  { moving, udp = defaultUdpPolicy }: Affinity,
+  { protocol, port }: Pick<FlowKey, "protocol" | "port">,
+): boolean {
+  return isSelected(moving, protocol, port) && (protocol === "tcp" || staysWithOwner(udp, port));
+}
 
 export class FollowedClients {
   readonly #set: string;
-  readonly #graceSeconds: number;
-  /** Both ports of each connection, by client. */
-  readonly #connections = new Map<IpAddress, Set<number>>();
+  readonly #affinity: Affinity;
+  /** Protocol and ports of each flow as one number, by client. */
+  readonly #flows = new Map<IpAddress, Set<number>>();
 
   /** `set`: name of the kernel's set. */
-  constructor(set: string, graceMs: number) {
+  constructor(set: string, affinity: Affinity) {
     this.#set = set;
-    this.#graceSeconds = Math.ceil(graceMs / 1_000);
+    this.#affinity = affinity;
   }
 
   /** Takes changes of the owner's flows, and returns the commands that update the kernel's set. */
   change(flows: readonly Pick<Flow, "key" | "state">[]): string {
     const changed = new Set<IpAddress>();
-    for (const { key, state } of flows) if (this.#note(key, state !== "closed")) changed.add(key.peer);
-    const isPresent = (client: IpAddress) => this.#connections.has(client);
+    for (const { key, state } of flows)
+      if (givesAffinity(this.#affinity, key) && this.#note(key, state !== "closed")) changed.add(key.peer);
+    const isPresent = (client: IpAddress) => this.#flows.has(client);
     const present = [...changed].filter(isPresent);
     const gone = [...changed].filter((client) => !isPresent(client));
-    return addClients(this.#set, present) + expireClients(this.#set, gone, this.#graceSeconds);
+    return addClients(this.#set, present) + expireClients(this.#set, gone, Math.ceil(this.#affinity.graceMs / 1_000));
   }
 
-  /** Returns whether the client's first connection has appeared or its last one has ended. */
-  #note({ peer, peerPort, port }: FlowKey, isOpen: boolean): boolean {
-    const ports = peerPort * portBits + port;
-    const connections = this.#connections.get(peer);
+  /** Returns whether the client's first flow has appeared or its last one has ended. */
+  #note({ protocol, peer, peerPort, port }: FlowKey, isOpen: boolean): boolean {
+    const flow = ((protocol === "udp" ? portValues : 0) + peerPort) * portValues + port;
+    const flows = this.#flows.get(peer);
     if (isOpen) {
-      if (connections === undefined) this.#connections.set(peer, new Set([ports]));
-      else connections.add(ports);
-      return connections === undefined;
+      if (flows === undefined) this.#flows.set(peer, new Set([flow]));
+      else flows.add(flow);
+      return flows === undefined;
     }
     // An earlier run of the agent may have added a client that this one does not know.
-    if (connections !== undefined && (!connections.delete(ports) || connections.size > 0)) return false;
-    this.#connections.delete(peer);
+    if (flows !== undefined && (!flows.delete(flow) || flows.size > 0)) return false;
+    this.#flows.delete(peer);
     return true;
   }
 }

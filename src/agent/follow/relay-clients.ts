@@ -1,16 +1,16 @@
 /**
- * Affinity at a relay: keeps the kernel's set of clients that have connections at this host.
+ * Affinity at a relay: keeps the kernel's set of clients that have flows at this host.
  *
- * The set is filled from this host's sockets at the flip, so that the flip waits for no tracker. A watch of this host's flows
- * then adds the clients of containers, and removes clients that have left.
+ * The set is filled from this host's TCP sockets at the flip, so that the flip waits for no tracker. A watch of this host's
+ * flows then adds the clients of containers and of UDP, and removes clients that have left.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { addClients, expireClients } from "../../dataplane/agent/elements.ts";
-import { ownAffinityMs } from "../../dataplane/agent/new-flows.ts";
+import { holderBehind, ownAffinityMs } from "../../dataplane/agent/new-flows.ts";
 import { setName } from "../../dataplane/nft/names.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { isSelected } from "../../flow/port.ts";
-import type { AgentAddress } from "../../node/state.ts";
+import type { AgentAddress, Link } from "../../node/state.ts";
 import type { WatchEvent } from "../../rpc/client/tracker-queries.ts";
 import { type FlowWatcher, keepWatching } from "./flow-watch.ts";
 import { FollowedClients } from "./followed-clients.ts";
@@ -33,26 +33,26 @@ export class RelayClients implements Disposable {
   }
 
   /** The kernel's sets must exist. */
-  sync(addresses: readonly AgentAddress[]): void {
+  sync(addresses: readonly AgentAddress[], links: readonly Link[]): void {
     const wanted = addresses.filter((address) => ownAffinityMs(address) !== undefined);
     for (const [own, stop] of this.#watches) {
       if (wanted.some((address) => address.private === own)) continue;
       stop.abort();
       this.#watches.delete(own);
     }
-    for (const address of wanted) if (!this.#watches.has(address.private)) this.#begin(address);
+    for (const address of wanted) if (!this.#watches.has(address.private)) this.#begin(address, links);
   }
 
   /** Called when the kernel has lost the sets. */
   forget(): void {
-    this.sync([]);
+    this.sync([], []);
   }
 
   [Symbol.dispose](): void {
     this.forget();
   }
 
-  #begin(address: AgentAddress): void {
+  #begin(address: AgentAddress, links: readonly Link[]): void {
     const { kernel, sockets, instance } = this.#parts;
     const graceMs = ownAffinityMs(address) ?? 0;
     const set = setName.ofAddress("own_clients", address.private);
@@ -61,12 +61,13 @@ export class RelayClients implements Disposable {
     const present = [...new Set(open.map(({ remote }) => remote))];
     const seconds = Math.ceil(Math.max(graceMs, unconfirmedMs) / 1_000);
     kernel.run(expireClients(set, present, seconds) + addClients(set, [address.private]));
-    const clients = new FollowedClients(set, graceMs);
+    const udp = links.find(({ id }) => id === holderBehind(address)?.link)?.udp;
+    const clients = new FollowedClients(set, { graceMs, moving: address.moving, udp });
     const stop = new AbortController();
     this.#watches.set(address.private, stop);
     const take = async ({ flows }: WatchEvent): Promise<void> => {
       stop.signal.throwIfAborted();
-      const commands = clients.change(flows.filter(({ key }) => key.protocol === "tcp" && moves(key.port)));
+      const commands = clients.change(flows);
       if (commands !== "") kernel.run(commands);
       await nextTurn();
     };

@@ -11,6 +11,7 @@ import { decideErrors, errorsToClients, errorsToOwners, smallerPaths } from "../
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import {
   addressSets,
+  affinityAddressSets,
   affinitySets,
   answeringOwnerSets,
   chainFor,
@@ -20,6 +21,7 @@ import {
   definitionOf,
   drainingRelaySets,
   followSets,
+  offerSets,
   ownerSets,
   setName,
   sharedAddressSets,
@@ -31,8 +33,10 @@ import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.
 import { vxlanPort } from "./channel-ports.ts";
 import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
-import { newFlowRules } from "./new-flow-rules.ts";
-import { isDrainingRelay } from "./new-flows.ts";
+import { newFlowRules, offerChains } from "./new-flow-rules.ts";
+import { candidatesOf, isDrainingRelay } from "./new-flows.ts";
+import { catchRefusals, offerSetName } from "./offer-rules.ts";
+import { decidesOthers, noteHolderProtocols, otherProtocolChains, toOtherProtocols } from "./other-protocols.ts";
 import { learnTranslated, resendChains, tagOpened, translatedOpens, translateKnown } from "./own-opens.ts";
 import { catchProofs, countSuperseded, egress, neverOpen } from "./owner-rules.ts";
 import { acceptAttached, acceptPassedOn } from "./passing-host.ts";
@@ -105,6 +109,10 @@ function setsOf({ state, words }: RuleScope): Map<string, string> {
     for (const follow of address.follows)
       if (follow.clientAffinityMs !== undefined)
         for (const kind of affinitySets) sets.set(setName.ofLink(kind.name, follow.link), definitionOf(kind, words));
+    for (const kind of decidesOthers(address) ? affinityAddressSets : [])
+      sets.set(setName.ofAddress(kind.name, address.private), definitionOf(kind, words));
+    for (const candidate of candidatesOf(address))
+      for (const kind of offerSets) sets.set(offerSetName(kind.name, address, candidate), definitionOf(kind, words));
     if (hasSwitched(address.egress) || address.egress.kind === "relayed")
       for (const kind of ownerSets) sets.set(setName.ofLink(kind.name, address.egress.link), definitionOf(kind, words));
   }
@@ -153,6 +161,11 @@ function baseChains(scope: RuleScope): Chain[] {
       name: "postrouting_own",
       hook: "type filter hook postrouting priority srcnat + 15",
       rules: toSent(scope),
+    },
+    {
+      name: "postrouting_affinity",
+      hook: "type filter hook postrouting priority srcnat + 16",
+      rules: [...catchRefusals(scope), ...noteHolderProtocols(scope)],
     },
     // After all other rules, which distinguish packets by their marks.
     {
@@ -210,6 +223,7 @@ function prerouting(scope: RuleScope): string[] {
     ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`),
     ...deciding.flatMap(decideErrors),
     ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto udp goto ${chainFor.datagram(a.private)}`),
+    ...deciding.flatMap((address) => toOtherProtocols(scope, address)),
   ];
 }
 
@@ -259,6 +273,8 @@ function addressChains(scope: RuleScope): Chain[] {
     ...sentChains(scope, address),
     ...resendChains(scope, address),
     untrackedChain(scope, address, noteHeardDatagrams(scope, address)),
+    ...offerChains(scope, address),
+    ...otherProtocolChains(scope, address),
     ...datagramChains(scope, address),
     ...ownerDatagramChains(scope, address),
     ...(address.egress.kind === "normal" ? [] : egressChains(scope, address)),

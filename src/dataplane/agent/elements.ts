@@ -15,12 +15,12 @@ export function beginSettling(link: LinkId): string {
   return `flush set ${set}\nadd element ${set} { udp timeout ${settlingMs}ms }\n`;
 }
 
-/** Adds clients to a set of clients with affinity, for as long as they have connections there. */
+/** Adds clients to a set of clients with affinity, for as long as they have flows there. */
 export function addClients(name: string, clients: readonly IpAddress[]): string {
   return replaceClients(name, clients, "");
 }
 
-/** Lets the clients' new connections go to the owner for some more time. */
+/** Lets the clients' new flows go to the owner for some more time. */
 export function expireClients(name: string, clients: readonly IpAddress[], seconds: number): string {
   return replaceClients(name, clients, ` timeout ${Math.max(1, seconds)}s`);
 }

@@ -61,9 +61,8 @@ export function fromOwner(scope: RuleScope, link: Link): string[] {
     "meta l4proto != tcp accept",
     `${pureSyn} jump ${chainFor.clash(link.id)}`,
   ];
-  const relayed = scope.state.addresses.find((address) => holderBehind(address)?.link === link.id);
-  const holder = relayed && holderBehind(relayed);
-  if (relayed !== undefined && holder !== undefined) return [...known, ...fromHolder(scope, relayed, holder)];
+  const holder = scope.state.addresses.map(holderBehind).find((follow) => follow?.link === link.id);
+  if (holder !== undefined) return [...known, ...fromHolder(scope, holder)];
   return [
     ...known,
     `${outbound} ${set("own_syn")} counter name ${counterName("refused", link.id)} drop`,

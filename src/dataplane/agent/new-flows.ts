@@ -1,6 +1,7 @@
 /**
- * Decides which instance gets a new connection or UDP flow: one ordered list for each address, in which the first entry
- * that matches applies. A flow that matches none stays at this host. new-flow-rules.ts renders the list.
+ * Decides which instance gets a new connection, a new UDP flow, or a packet of another protocol: one ordered list for each
+ * address, in which the first entry that matches applies. A flow that matches none stays at this host. An entry for clients
+ * does not match a flow that its instance refuses. new-flow-rules.ts renders the list.
  */
 import type { Protocol } from "../../flow/flow.ts";
 import type { AgentAddress, Follow } from "../../node/state.ts";
@@ -8,32 +9,51 @@ import type { AgentAddress, Follow } from "../../node/state.ts";
 export type NewFlowEntry =
   /** Ports with a mapping of their own, or the rest of the address if only ports move. They stay here. */
   | { readonly kind: "staying-ports" }
-  /** Affinity: clients that have connections at this relay stay here. */
+  /** Affinity: clients that have flows at this relay stay here. */
   | { readonly kind: "own-clients" }
-  /** Affinity: clients that have connections at an owner go there. */
+  /** Affinity: clients that have flows at an owner go there. */
   | { readonly kind: "clients"; readonly to: Follow }
-  /** Ports at which this relay listens, and at which its holder has refused a connection, stay here. */
+  /** Ports at which this relay listens, and at which its holder has refused a flow, stay here. */
   | { readonly kind: "refused-ports"; readonly to: Follow }
   /** Ports at which nothing listens here go to an owner. */
-  | { readonly kind: "unserved-ports"; readonly to: Follow; readonly protocol: Protocol }
+  | { readonly kind: "unserved-ports"; readonly to: Follow }
   /** Everything goes to the holder behind this relay. */
   | { readonly kind: "all"; readonly to: Follow };
 
-export function newFlowList(address: AgentAddress, protocol: Protocol): NewFlowEntry[] {
+/** An instance that may refuse a new flow, which then goes elsewhere: an owner, or this relay itself. */
+export type Candidate = Follow | "relay";
+
+export function newFlowList(address: AgentAddress, protocol: Protocol | "other"): NewFlowEntry[] {
   if (address.follows.length === 0) return [];
+  const clients: NewFlowEntry[] = [
+    ...(ownAffinityMs(address) === undefined ? [] : [{ kind: "own-clients" } as const]),
+    ...ownersWithAffinity(address).map((to) => ({ kind: "clients", to }) as const),
+  ];
+  // Other protocols have no ports, and belong to the rest of the address.
+  if (protocol === "other") return address.moving?.kind === "only" ? [] : clients;
   const holder = holderBehind(address);
-  const isTcp = protocol === "tcp";
-  const withAffinity = address.follows.filter((follow) => follow !== holder && follow.clientAffinityMs !== undefined);
   const listener = holder === undefined ? otherListener(address, protocol) : undefined;
   const entries: (NewFlowEntry | false | undefined)[] = [
     address.moving !== undefined && { kind: "staying-ports" },
-    isTcp && ownAffinityMs(address) !== undefined && { kind: "own-clients" },
-    ...withAffinity.map((to) => isTcp && ({ kind: "clients", to } as const)),
-    isTcp && isDrainingRelay(address) && holder && { kind: "refused-ports", to: holder },
-    listener && { kind: "unserved-ports", to: listener, protocol },
+    ...clients,
+    holder && isDrainingRelay(address) && { kind: "refused-ports", to: holder },
+    listener && { kind: "unserved-ports", to: listener },
     holder && { kind: "all", to: holder },
   ];
   return entries.filter((entry) => entry !== false && entry !== undefined);
+}
+
+/** The relay comes last, because no mark distinguishes its refusals from those of the others. */
+export function candidatesOf(address: AgentAddress): Candidate[] {
+  const holder = isDrainingRelay(address) ? holderBehind(address) : undefined;
+  const relay = ownAffinityMs(address) === undefined ? [] : (["relay"] as const);
+  return [...ownersWithAffinity(address), ...(holder ? [holder] : []), ...relay];
+}
+
+/** The earlier holders whose clients stay with them. */
+export function ownersWithAffinity(address: AgentAddress): Follow[] {
+  const holder = holderBehind(address);
+  return address.follows.filter((follow) => follow !== holder && follow.clientAffinityMs !== undefined);
 }
 
 /** The owner that gets new connections; undefined if this host is no relay of the address. */
@@ -46,7 +66,7 @@ export function isDrainingRelay({ egress, watchDrain, cut }: AgentAddress): bool
   return egress.kind === "relay" && watchDrain && !cut;
 }
 
-/** How long a client stays at this relay after its last connection here; undefined if clients don't stay. */
+/** How long a client stays at this relay after its last flow here; undefined if clients don't stay. */
 export function ownAffinityMs(address: AgentAddress): number | undefined {
   return isDrainingRelay(address) ? holderBehind(address)?.clientAffinityMs : undefined;
 }

@@ -1,8 +1,10 @@
 /** The owner's rules for packets that arrive through a channel, and for the replies to them. */
 import type { IpAddress } from "../../flow/address.ts";
 import { type AgentAddress, hasSwitched, type LinkId } from "../../node/state.ts";
+import { isPortUnreachable } from "../nft/icmp-errors.ts";
 import { arrivedMark, connectionMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
+import { synRefusal } from "./offer-rules.ts";
 import { opens, ownOpens } from "./own-opens.ts";
 import { openingTtl, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
 
@@ -106,14 +108,16 @@ export function egress(scope: RuleScope, address: AgentAddress): string[] {
 /**
  * Rules for direct return: the host sends its replies to the clients itself.
  *
- * Only SYN-ACKs go through the channel: around the flip both hosts may have received the same SYN, and the holder lets
- * only one of them answer. Resets are not counted, because they don't prove an open connection: the host also sends
- * them in response to strangers.
+ * SYN-ACKs go through the channel: around the flip both hosts may have received the same SYN, and the holder lets only
+ * one of them answer. So do refusals, because the holder may then take the flow (offer-rules.ts). Resets are not counted,
+ * because they don't prove an open connection: the host also sends them in response to strangers.
  */
 function ownAnswers(scope: RuleScope, link: LinkId): string[] {
   const returned = counterName("returned", link);
+  const toChannel = scope.setMark(packetMark(scope.host.marks, "egress", link));
   return [
-    `${synAck} ${scope.setMark(packetMark(scope.host.marks, "egress", link))} counter name ${returned} accept`,
+    `${synAck} ${toChannel} counter name ${returned} accept`,
+    ...[synRefusal, isPortUnreachable(scope.family)].map((refusal) => `${refusal} ${toChannel} accept`),
     "tcp flags & rst == rst accept",
     `meta l4proto tcp counter name ${returned} accept`,
   ];

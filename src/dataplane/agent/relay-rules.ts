@@ -7,7 +7,7 @@
 import { type AgentAddress, type Follow, hasSwitched } from "../../node/state.ts";
 import { formatMark } from "../nft/mark.ts";
 import { chainFor, counterName, setName } from "../nft/names.ts";
-import { newFlowRules, noteRefusals, passOn } from "./new-flow-rules.ts";
+import { newFlowRules, passOn } from "./new-flow-rules.ts";
 import { isDrainingRelay } from "./new-flows.ts";
 import { pureSyn, type RuleScope } from "./rule-scope.ts";
 
@@ -55,11 +55,10 @@ export function relayOthers(scope: RuleScope, { private: own, egress, moving }: 
  *
  * Until the switch has settled, the holder may get packets of other owners. Its resets for them are dropped.
  */
-export function fromHolder(scope: RuleScope, address: AgentAddress, { link, settled }: Follow): string[] {
+export function fromHolder(scope: RuleScope, { link, settled }: Follow): string[] {
   const { outbound } = scope.words;
   return [
     ...(settled ? [] : [`tcp flags & (rst | ack) == rst counter name ${counterName("refused", link)} drop`]),
-    ...noteRefusals(scope, address),
     "tcp flags & rst == rst accept",
     `update @${setName.ofLink("half", link)} { ${outbound} timeout ${unreportedSeconds}s }`,
   ];

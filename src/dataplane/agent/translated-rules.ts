@@ -2,6 +2,7 @@
  * Rules for connections whose addresses the host itself translates, with NAT or IPVS. Their backend is a container, a pod
  * on another machine or another host, so only connection tracking shows that they belong to a private address.
  */
+import { protocols } from "../../flow/flow.ts";
 import type { AgentAddress, Link } from "../../node/state.ts";
 import { cutMark, packetMark, segmentMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups } from "../nft/names.ts";
@@ -16,7 +17,7 @@ export function afterTranslation(scope: RuleScope): Chain[] {
   const followed = (link: Link): string => scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
   const prerouting = [
     ...addresses.flatMap((address) => translatedEgress(scope, address)),
-    ...addresses.flatMap((address) => newFlowRules(scope, address, "afterNat")),
+    ...addresses.flatMap((address) => protocols.flatMap((name) => newFlowRules(scope, address, `${name}AfterNat`))),
     ...held.map((link) => `${followed(link)} ${isTracked} goto ${chainFor.handOver(link.id)}`),
   ];
   const { saddr } = scope.words;
@@ -45,7 +46,7 @@ export function handOver(scope: RuleScope, link: Link): string[] {
 
 function restorePort(match: string, port: "sport" | "dport"): string[] {
   const original = `ct original ${port === "sport" ? "proto-src" : "proto-dst"}`;
-  return (["tcp", "udp"] as const).flatMap((protocol) => {
+  return protocols.flatMap((protocol) => {
     const [packet, restore] = [`${match} meta l4proto ${protocol}`, `${protocol} ${port} set ${original}`];
     if (protocol === "tcp") return [`${packet} ${restore}`];
     // nft would adjust the checksum 0, which means that the datagram has none.

@@ -10,6 +10,7 @@
 import { defaultUdpPolicy } from "../../api/udp-policy.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { type AgentAddress, hasSwitched, type Link, type LinkId } from "../../node/state.ts";
+import { isPortUnreachable } from "../nft/icmp-errors.ts";
 import { connectionMark, formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
 import { followedPorts } from "./followed-ports.ts";
@@ -156,10 +157,10 @@ export function ownerDatagramChains(scope: RuleScope, address: AgentAddress): Ch
  * socket has the port any more.
  */
 export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): string[] {
-  const { icmp, outboundDatagram } = scope.words;
+  const { outboundDatagram } = scope.words;
   if (!hasSwitched(address.egress)) return [];
   const { link } = address.egress;
-  const refused = `${icmp} type destination-unreachable ${icmp} code port-unreachable ${refusalLimit} log group ${logGroups.refused} snaplen 128`;
+  const refused = `${isPortUnreachable(scope.family)} ${refusalLimit} log group ${logGroups.refused} snaplen 128`;
   const ports = followedPorts(scope, link, "sport");
   if (ports === undefined) return [refused];
   const sent = `@${setName.ofLink("udp_sent", link)}`;

@@ -18,6 +18,7 @@
  */
 import { type AddressFamily, familyOf, type IpAddress, ipAddressToBytes } from "../../flow/address.ts";
 import type { AgentAddress, LinkId } from "../../node/state.ts";
+import { ownersWithAffinity } from "../agent/new-flows.ts";
 import type { Chain, RuleScope } from "../agent/rule-scope.ts";
 import { packetMark } from "./mark.ts";
 import { chainFor, type FollowSet, setName } from "./names.ts";
@@ -25,7 +26,7 @@ import type { PortTranslation } from "./port-rules.ts";
 import { familyWords, wordsOf } from "./rule-family.ts";
 
 /** Fields as nft's raw payload expressions: base, offset and length in bits. Writes to them correct no checksum. */
-const icmpStart = "@th,0,32";
+const [icmpStart, icmpUnused] = ["@th,0,32", "@th,32,32"];
 const [outerChecksum, quotedChecksum, spareHalf] = ["@nh,80,16", "@th,144,16", "@nh,128,16"];
 const formats = {
   4: {
@@ -59,6 +60,27 @@ const protocolNumbers = { tcp: 6, udp: 17 } as const;
 
 export function isIcmpError(family: AddressFamily): string {
   return formats[family].isError;
+}
+
+/** Matches the error with which a host says that nothing listens at a port. */
+export function isPortUnreachable(family: AddressFamily): string {
+  const { icmp } = familyWords[family];
+  return `${icmp} type destination-unreachable ${icmp} code port-unreachable`;
+}
+
+/**
+ * Parts of rules that look up the quoted flow of a "port unreachable" about a packet to `own`. The sets have typed keys, so
+ * `exposePorts` copies the quoted ports to where an ordinary packet has them. The unused field keeps what was there.
+ */
+export function portUnreachable(own: IpAddress) {
+  const { quoted } = formats[familyOf(own)];
+  const isAboutOwn = `${quoted.hasPlainHeader} ${quoted.destination} ${rawAddress(own)} ${quoted.ports} != 0`;
+  return {
+    matches: `${isPortUnreachable(familyOf(own))} ${icmpUnused} 0 ${isAboutOwn}`,
+    quotes: (protocol: keyof typeof protocolNumbers) => `${quoted.protocol} ${protocolNumbers[protocol]}`,
+    exposePorts: `${icmpUnused} set ${icmpStart} ${icmpStart} set ${quoted.ports}`,
+    restoreHeader: `${icmpStart} set ${icmpUnused} ${icmpUnused} set 0`,
+  };
 }
 
 /**
@@ -148,6 +170,9 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
       ({ link }) =>
         `${quoted.protocol} ${protocolNumbers[protocol]} ${saddr} . th dport . th sport @${setName.ofLink(kind, link)} ${scope.setMark(markOf(link))}`,
     );
+  const quotesOtherProtocol = Object.values(protocolNumbers)
+    .map((number) => `${quoted.protocol} != ${number}`)
+    .join(" ");
   const rules = [
     [
       scope.setMark(0),
@@ -166,6 +191,10 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
     ...mark("udp", "asked", ofOwner),
     ...mark("udp", "udp_learnt", ofOwner),
     ...mark("udp", "udp", ofOwner),
+    ...ownersWithAffinity(address).map(
+      ({ link }) =>
+        `${quotesOtherProtocol} ${saddr} @${setName.ofLink("clients", link)} ${scope.setMark(ofOwner(link))}`,
+    ),
     [
       `${icmpStart} set ${outer.destinationStart}`,
       `${outer.source} set ${quoted.source}`,

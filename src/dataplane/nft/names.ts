@@ -1,5 +1,6 @@
 /** Names of everything that baton creates in the kernel. baton finds and removes its objects by these names. */
 import type { IpAddress } from "../../flow/address.ts";
+import type { Protocol } from "../../flow/flow.ts";
 import { portsPerAddressMax } from "../../flow/port.ts";
 import type { Link, LinkId } from "../../node/state.ts";
 import type { FamilyWords } from "./rule-family.ts";
@@ -36,6 +37,12 @@ export const halfSeconds = 64;
  * connection with the same tuple, and must not answer for it.
  */
 export const ownSynSeconds = 128;
+/** An instance refuses a flow within this time. */
+const offeredSeconds = 2;
+/** After this time, an instance that has refused a flow gets the next one to that port, and may listen again. */
+const refusedSeconds = 3;
+/** Longer than a client waits before it repeats its SYN for the first or second time. */
+const repeatedSynSeconds = 8;
 
 /** Fields of a set's key. `address` has the type of the set's family. */
 type KeyField = "address" | "inet_service" | "inet_proto";
@@ -122,9 +129,9 @@ export const answeringOwnerSets = [
   { name: "muted", key: tuple, options: `size ${handshakeEntriesMax}; flags dynamic,timeout` },
 ] as const;
 
-/** Further sets at the holder for owners whose clients' new connections go to the owner, too. */
+/** Further sets at the holder for owners whose clients' new flows go to the owner, too. */
 export const affinitySets = [
-  /** Clients that have connections at the owner. */
+  /** Clients that have flows at the owner. */
   { name: "clients", key: ["address"], options: `size ${clientEntriesMax}; flags timeout` },
 ] as const;
 
@@ -157,13 +164,9 @@ export const sharedAddressSets = [
 
 /** Further sets of an address at a relay that still serves connections of its own. */
 export const drainingRelaySets = [
-  /** Clients that have connections at the relay, if they stay there. */
+  /** Clients that have flows at the relay, if they stay there. */
   { name: "own_clients", key: ["address"], options: `size ${clientEntriesMax}; flags timeout` },
-  /** Ports at which the relay listens, and for which it has just passed a SYN to the holder. */
-  { name: "listening", key: ["inet_service"], options: `size ${portEntriesMax}; flags dynamic,timeout` },
-  /** Those of them at which the holder has refused the connection. */
-  { name: "refused", key: ["inet_service"], options: `size ${portEntriesMax}; flags dynamic,timeout` },
-  /** The refused connections. They stay at the relay, although the trackers report them as the holder's for a while. */
+  /** Connections that the holder has refused. They stay at the relay, although the trackers report them as the holder's. */
   {
     name: "taken",
     key: tuple,
@@ -171,14 +174,45 @@ export const drainingRelaySets = [
   },
 ] as const;
 
+/** Sets for each instance to which a host offers new flows (offer-rules.ts). */
+export const offerSets = [
+  /** Flows whose first packets the instance has just got. */
+  { name: "offered_tcp", key: tuple, options: expiring(handshakeEntriesMax, offeredSeconds) },
+  { name: "offered_udp", key: tuple, options: expiring(handshakeEntriesMax, offeredSeconds) },
+  /** Ports at which it has just refused a flow. */
+  { name: "refused_tcp", key: ["inet_service"], options: expiring(portEntriesMax, refusedSeconds) },
+  { name: "refused_udp", key: ["inet_service"], options: expiring(portEntriesMax, refusedSeconds) },
+  /** Flows that it has refused, or that began while their port was refused. It gets no later packet of them. */
+  { name: "declined_tcp", key: tuple, options: expiring(handshakeEntriesMax, repeatedSynSeconds) },
+  { name: "declined_udp", key: tuple, options: expiring(handshakeEntriesMax, askedSeconds) },
+  /** Clients whose datagram to a port it has refused. Their next one is declined, whichever port it comes from. */
+  { name: "retrying", key: ["address", "inet_service"], options: expiring(handshakeEntriesMax, askedSeconds) },
+] as const;
+
+/** Further sets of an address whose clients have affinity. */
+export const affinityAddressSets = [
+  /** Peers and protocols other than TCP and UDP in which the holder has sent. Affinity does not apply to them. */
+  { name: "holder_protocols", key: ["address", "inet_proto"], options: expiring(clientEntriesMax, askedSeconds) },
+] as const;
+
+function expiring(entries: number, seconds: number): string {
+  return `size ${entries}; flags dynamic,timeout; timeout ${seconds}s`;
+}
+
+export type OfferSet = (typeof offerSets)[number]["name"];
 export type FollowSet = (typeof followSets)[number]["name"];
 export type OwnerSet = (typeof ownerSets | typeof answeringOwnerSets)[number]["name"];
 export type AffinitySet = (typeof affinitySets)[number]["name"];
-export type AddressSet = (typeof addressSets | typeof sharedAddressSets | typeof drainingRelaySets)[number]["name"];
+export type AddressSet = (
+  | typeof addressSets
+  | typeof sharedAddressSets
+  | typeof drainingRelaySets
+  | typeof affinityAddressSets
+)[number]["name"];
 
 export const setName = {
-  ofLink: (kind: FollowSet | OwnerSet | AffinitySet, link: LinkId): string => `${kind}_${link}`,
-  ofAddress: (kind: AddressSet, address: IpAddress): string => `${kind}_${addressKey(address)}`,
+  ofLink: (kind: FollowSet | OwnerSet | AffinitySet | OfferSet, link: LinkId): string => `${kind}_${link}`,
+  ofAddress: (kind: AddressSet | OfferSet, address: IpAddress): string => `${kind}_${addressKey(address)}`,
 };
 
 export const chainFor = {
@@ -190,6 +224,13 @@ export const chainFor = {
   decide: (address: IpAddress): string => `decide_${addressKey(address)}`,
   syn: (address: IpAddress): string => `syn_${addressKey(address)}`,
   newConnection: (address: IpAddress): string => `new_${addressKey(address)}`,
+  offer: (protocol: Protocol, to: LinkId | IpAddress): string =>
+    `offer_${protocol}_${typeof to === "number" ? to : addressKey(to)}`,
+  translatedOffer: (protocol: Protocol, link: LinkId): string => `offer_translated_${protocol}_${link}`,
+  resets: (address: IpAddress): string => `resets_${addressKey(address)}`,
+  unreachable: (address: IpAddress): string => `unreachable_${addressKey(address)}`,
+  refused: (address: IpAddress): string => `refusal_${addressKey(address)}`,
+  otherProtocols: (address: IpAddress): string => `other_${addressKey(address)}`,
   unknown: (address: IpAddress): string => `unknown_${addressKey(address)}`,
   errors: (address: IpAddress): string => `errors_${addressKey(address)}`,
   egress: (address: IpAddress): string => `egress_${addressKey(address)}`,

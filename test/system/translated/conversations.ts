@@ -1,14 +1,13 @@
 /** A client's TCP connections and UDP flows to published ports of the lab's public addresses, in both families. */
 import { expect, vi } from "vitest";
 import type { RemapJson } from "../../../services/lab/demo/baton.ts";
-import type { Protocol } from "../../../src/flow/flow.ts";
+import { type Protocol, protocols } from "../../../src/flow/flow.ts";
 import { families } from "../dual-lab.ts";
 import { Actor } from "../kernel/actor.ts";
 import { addressesOf, type LabFixture } from "../lab-fixture.ts";
 import type { EndCalls } from "./ends.script.ts";
 
 export type Ends = Actor<EndCalls>;
-export const protocols = ["tcp", "udp"] as const;
 export const everywhere = ["0.0.0.0", "::"] as const;
 
 export function startEnds(namespace: string): Promise<Ends> {
@@ -55,8 +54,12 @@ export class Conversations {
     await this.expectHeard(text);
   }
 
+  repeatUntilAnswered(text: string): Promise<void> {
+    return this.#expect(this.#answersTo(text), () => this.say(text));
+  }
+
   expectHeard(text: string): Promise<void> {
-    return this.#expect([...this.#servers].map(([key, server]) => [key, `${server} ${text}`]));
+    return this.#expect(this.#answersTo(text));
   }
 
   /** Sends nothing, like a client that only listens. */
@@ -73,9 +76,16 @@ export class Conversations {
     return [...this.#servers.keys()].filter((key) => key.startsWith("tcp"));
   }
 
-  #expect(wanted: readonly (readonly [string, string])[]): Promise<void> {
+  #answersTo(text: string): [string, string][] {
+    return [...this.#servers].map(([key, server]) => [key, `${server} ${text}`]);
+  }
+
+  #expect(wanted: readonly (readonly [string, string])[], beforeEach?: () => Promise<void>): Promise<void> {
     const keys = wanted.map(([key]) => key);
-    const check = async () => expect(await this.#client.call("heard", keys)).toEqual(Object.fromEntries(wanted));
+    const check = async () => {
+      await beforeEach?.();
+      expect(await this.#client.call("heard", keys)).toEqual(Object.fromEntries(wanted));
+    };
     return vi.waitFor(check, this.#patience);
   }
 }

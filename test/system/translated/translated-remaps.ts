@@ -1,8 +1,9 @@
 /** A remap between hosts that pass their connections on (SPEC D33 to D35). Each test continues the one before. */
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { protocols } from "../../../src/flow/flow.ts";
 import { families, soon } from "../dual-lab.ts";
 import { addressesOf } from "../lab-fixture.ts";
-import { Conversations, cutAll, expectServerReset, protocols, untilUdpSettled } from "./conversations.ts";
+import { Conversations, cutAll, expectServerReset, untilUdpSettled } from "./conversations.ts";
 import { kinds, outside, PassingLab, serverOf, servers, sourceOnly } from "./passing-lab.ts";
 
 export const setUpMs = 180_000;
@@ -58,10 +59,9 @@ export function translatedRemaps(theme: string, options: readonly string[]): voi
   });
 
   it("gives the source new connections to a port that only it publishes (D22, D34)", async () => {
-    // A relay keeps only TCP connections that its holder refuses.
-    const over = options.includes("--steer") ? (["tcp"] as const) : protocols;
-    const late = await Conversations.open(lab.client, servers("vm-a", [sourceOnly]), { over });
-    await late.expectAnswers("hello");
+    const late = await Conversations.open(lab.client, servers("vm-a", [sourceOnly]));
+    // A relay learns from the refusal of the first datagram that its holder does not listen.
+    await (options.includes("--steer") ? late.repeatUntilAnswered("hello") : late.expectAnswers("hello"));
     await late.close();
   });
 
@@ -69,9 +69,9 @@ export function translatedRemaps(theme: string, options: readonly string[]): voi
     const reports = await cutAll(lab.dual.fixture, lab.dual.remaps);
     await old.expectReset();
     for (const kind of served) await expectServerReset(lab.backend("vm-a", kind), serverOf("vm-a", kind));
-    const lateFlows = options.includes("--steer") ? 0 : 1;
+    // The UDP flow of the previous test is still open.
     for (const report of reports) {
-      expect(report).toMatchObject({ outcome: "cut", flows: { cut: oldFlows + lateFlows, remaining: 0, lost: 0 } });
+      expect(report).toMatchObject({ outcome: "cut", flows: { cut: oldFlows + 1, remaining: 0, lost: 0 } });
       expect(JSON.stringify(report)).not.toContain("could not reset");
     }
   });

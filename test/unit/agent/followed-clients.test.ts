@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
-import { FollowedClients } from "../../../src/agent/follow/followed-clients.ts";
+import { type Affinity, FollowedClients } from "../../../src/agent/follow/followed-clients.ts";
 import type { FlowState } from "../../../src/flow/flow.ts";
+import type { Port } from "../../../src/flow/port.ts";
 import { ip } from "../dataplane/agent-states.ts";
 
 const client = ip("198.51.100.2");
@@ -10,7 +11,7 @@ const flow = (peerPort: number, state: FlowState) => ({
 });
 
 test("a client stays in the set as long as it has a connection, and for the time of grace after the last one", () => {
-  const clients = new FollowedClients("clients_5", 30_000);
+  const clients = new FollowedClients("clients_5", { graceMs: 30_000 });
   expect(clients.change([flow(1, "open"), flow(2, "half-open")])).toMatch(
     /add element .* clients_5 \{ 198.51.100.2 \}\n$/,
   );
@@ -20,5 +21,28 @@ test("a client stays in the set as long as it has a connection, and for the time
 });
 
 test("a client that only an earlier run of the agent knew expires, too", () => {
-  expect(new FollowedClients("clients_5", 30_000).change([flow(1, "closed")])).toMatch(/timeout 30s \}\n$/);
+  expect(new FollowedClients("clients_5", { graceMs: 30_000 }).change([flow(1, "closed")])).toMatch(
+    /timeout 30s \}\n$/,
+  );
+});
+
+const datagrams = (port: number, state: FlowState) => ({
+  key: { ...flow(1, state).key, protocol: "udp" as const, port },
+  state,
+});
+
+test("a UDP flow keeps its client in the set after a TCP connection with the same ports has ended", () => {
+  const clients = new FollowedClients("clients_5", { graceMs: 30_000 });
+  expect(clients.change([datagrams(21, "open")])).toMatch(/\{ 198.51.100.2 \}\n$/);
+  expect(clients.change([flow(1, "open"), flow(1, "closed")])).toBe("");
+  expect(clients.change([datagrams(21, "closed")])).toMatch(/timeout 30s \}\n$/);
+});
+
+test("a flow gives no affinity if its UDP port moves at once, or if its port is no part of the remap", () => {
+  const change = (affinity: Omit<Affinity, "graceMs">, port: number) =>
+    new FollowedClients("clients_5", { graceMs: 30_000, ...affinity }).change([datagrams(port, "open")]);
+  const udp = { flows: "move", exceptPorts: [5_060], idleMs: 1_000 } as const;
+  const moving = { kind: "only", ports: ["udp/5060" as Port] } as const;
+  expect([change({}, 53), change({ udp }, 123), change({ moving }, 123)]).toEqual(["", "", ""]);
+  for (const affinity of [{}, { udp }, { moving }]) expect(change(affinity, 5_060)).toContain(client);
 });

@@ -180,14 +180,16 @@ describe("the agent's ruleset", () => {
     expect(armed).toBe(`${syn} ct mark set ct mark & 0xf000ffff | 0x04070000`);
   });
 
-  test("with direct return, sends of old connections only SYN-ACKs into the channel", () => {
+  test("with direct return, sends of old connections only SYN-ACKs and refusals into the channel", () => {
     for (const state of [states.sourceAnswering, states.sourceAnsweringByVxlan]) {
       const { text } = renderAgentRuleset(state, host, noObjects);
       const marking = text.split("\n").filter((line) => /^(?!.* udp_egress_).*\| 0x0c050000/.test(line));
-      expect(marking).toHaveLength(3);
+      expect(marking).toHaveLength(5);
       expect(marking[0]).toContain("icmp type echo-reply icmp id 5 meta mark set");
       expect(marking[1]).toContain("egress_10_77_0_11 ct mark & 0x0fff0000 == 0x08070000 meta mark set");
       expect(marking[2]).toContain("egress_10_77_0_11 tcp flags & (syn | ack) == (syn | ack) meta mark set");
+      expect(marking[3]).toContain("tcp sequence 0 meta mark set");
+      expect(marking[4]).toContain("icmp code port-unreachable meta mark set");
     }
   });
 
@@ -195,8 +197,8 @@ describe("the agent's ruleset", () => {
     const rules = rulesOf(renderAgentRuleset(states.sourceAnswering, host, noObjects).text, "egress_10_77_0_11");
     const reset = rules.indexOf("tcp flags & rst == rst accept");
     const counting = rules.flatMap((rule, index) => (rule.includes("returned_packets_5") ? [index] : []));
-    expect(counting).toEqual([reset - 1, reset + 1]);
-    expect(rules[reset - 1]).toMatch(/^tcp flags & \(syn \| ack\)/);
+    expect(counting).toEqual([reset - 3, reset + 1]);
+    expect(rules[reset - 3]).toMatch(/^tcp flags & \(syn \| ack\)/);
   });
 
   test("is the same at the target for both return paths", () => {

@@ -298,8 +298,8 @@ export interface Follow {
    */
   heldBefore: boolean;
   /**
-   * New connections of the owner's clients go to it, too, until this long after the client's last one has ended.
-   * Absent: they stay here.
+   * New traffic of the owner's clients goes to it, too, until this long after the client's last flow has ended.
+   * Absent: it stays here.
    */
   clientAffinityMs?: bigint | undefined;
 }

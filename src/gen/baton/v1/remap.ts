@@ -354,8 +354,8 @@ export interface RemapPolicy {
     | UdpPolicy
     | undefined;
   /**
-   * New connections of a client go to the source as long as it has one there, and this long after its last one has
-   * ended, milliseconds. Absent: all new connections go to the target.
+   * New connections, new UDP flows and other packets of a client go to the source as long as it has a connection or UDP
+   * flow there, and this long after its last one has ended, milliseconds. Absent: they go to the target.
    */
   clientAffinityMs?: bigint | undefined;
   steer: Steering;
