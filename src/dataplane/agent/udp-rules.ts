@@ -157,17 +157,19 @@ export function ownerDatagramChains(scope: RuleScope, address: AgentAddress): Ch
  * socket has the port any more.
  */
 export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): string[] {
-  const { outboundDatagram } = scope.words;
+  const { daddr, outboundDatagram } = scope.words;
   if (!hasSwitched(address.egress)) return [];
   const { link } = address.egress;
   const refused = `${isPortUnreachable(scope.family)} ${refusalLimit} log group ${logGroups.refused} snaplen 128`;
   const ports = followedPorts(scope, link, "sport");
   if (ports === undefined) return [refused];
   const sent = `@${setName.ofLink("udp_sent", link)}`;
+  const isOld = scope.connectionHas("!=", connectionMark(scope.host.marks, "new", address.generation));
   const inFlow = [
     `${outboundDatagram} ${sent}`,
     "ct direction reply",
-    `ct status assured ${scope.connectionHas("!=", connectionMark(scope.host.marks, "new", address.generation))}`,
+    // A client's flow that this host passes on to a backend behind a gateway must count only once.
+    `ct status assured ${isOld} ct original ${daddr} != ${scope.fabric}`,
     `${outboundDatagram} @${setName.ofLink("udp_heard", link)}`,
   ];
   const renew = `update ${sent} { ${outboundDatagram} timeout ${idleOf(scope.linkOf(link))} }`;
