@@ -139,7 +139,7 @@ function isCutting({ record }: RemapState): boolean {
   return record.phase.kind === "draining" && record.phase.cut;
 }
 
-/** Number of connections that still have to end. A cut does not wait for those that the kernel can't reset. */
+/** Number of connections that still have to end. A cut does not wait for those that the source can't reset. */
 function openOf(drain: DrainReport | undefined, cut: boolean): number | undefined {
   return drain === undefined ? undefined : drain.open - (cut ? (drain.unresettable ?? 0) : 0);
 }

@@ -539,7 +539,7 @@ export interface DrainReport {
   /** Connections that were reset because the holder has a newer one between the same addresses and ports. */
   superseded: bigint;
   /**
-   * Connections that a cut left open, because this kernel can't reset them. The holder resets them at their next
+   * Connections that a cut left open, because this host could not reset them. The holder resets them at their next
    * packet.
    */
   unresettable: bigint;
