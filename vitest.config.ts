@@ -85,6 +85,7 @@ const unmeasured = [
   "remap-combined",
   "remap-lost",
   "remap-ports",
+  "remap-stall",
   "remap-steer",
   "remap-translated",
   "saved-rules",

@@ -59,6 +59,12 @@ groups:
         annotations:
           summary: "{{ $value }} nodes get no orders"
           description: "The store was lost, or a node belongs to another cluster. See \"The store was lost\" in the runbook."
+      - alert: BatonOldConnectionsStalled
+        expr: baton_remap_stalled > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Old connections of {{ $labels.address }} don't work: packets are lost at {{ $labels.place }}"
+          description: "Begin at {{ $labels.node }}. See \"Old connections stall\" in the runbook. They time out unless you repair it or move the address back to {{ $labels.source }}."
       - alert: BatonRulesRemoved
         expr: increase(baton_agent_rules_rewritten[10m]) > 0 or increase(baton_gateway_rules_rewritten[10m]) > 0
         labels: { severity: warning }

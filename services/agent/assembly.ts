@@ -2,7 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import { Agent, type AgentDesired } from "../../src/agent/agent.ts";
+import { Agent, type AgentDesired, type AgentParts } from "../../src/agent/agent.ts";
 import { resendFirstPackets } from "../../src/agent/channels/first-packets.ts";
 import { LinkProbes } from "../../src/agent/channels/link-probes.ts";
 import { answerProof } from "../../src/agent/channels/proof-echo.ts";
@@ -10,7 +10,9 @@ import { SshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
 import { DatagramFlows } from "../../src/agent/drain/datagram-flows.ts";
 import { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
+import { eachEntry, sampleEntries, sampleSockets } from "../../src/agent/drain/kernel-samples.ts";
 import { OfflineHook } from "../../src/agent/drain/offline-hook.ts";
+import { ProgressWatch } from "../../src/agent/drain/progress-watch.ts";
 import { SilenceWatch } from "../../src/agent/drain/silence-watch.ts";
 import { SupersededSockets } from "../../src/agent/drain/superseded-sockets.ts";
 import { TranslatedResets } from "../../src/agent/drain/translated-resets.ts";
@@ -35,6 +37,7 @@ import {
   ConntrackEvents,
   closeConntrack,
   conntrackUsage,
+  entryTimeouts,
   openConntrack,
   setConntrackMark,
 } from "../../src/kernel/conntrack/conntrack.ts";
@@ -128,7 +131,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     barriers: resources.use(
       new Barriers({ publish: observer.mark.bind(observer), onPublished: () => agent.report(), log }),
     ),
-    drainWatch: watchDrains(surroundings, sources, () => agent.report(), resources),
+    ...watchDrains(surroundings, sources, () => agent.report(), resources),
     ipvsEntries: resources.use(new IpvsEntries(kernel, systemClock, log)),
     offlineHook: offlineHookOf(surroundings, () => agent.report()),
     hosting: surroundings.hosting,
@@ -275,7 +278,7 @@ function watchDrains(
   { trackers, listings, observer, resets, datagrams, translatedResets }: DrainSources,
   onCounted: () => void,
   resources: AsyncDisposableStack,
-): DrainWatch {
+): Pick<AgentParts, "drainWatch" | "progressWatch"> {
   const lookup = (keys: readonly FlowKey[], signal: AbortSignal) => trackers.lookup(keys, [], { signal });
   const diag = resources.use(openSockDiag());
   const silence = new SilenceWatch({
@@ -284,11 +287,13 @@ function watchDrains(
     clock: systemClock,
     log,
   });
-  return new DrainWatch({
+  const closed = resources.adopt(new AbortController(), (end) => end.abort(new Error("the agent is stopping")));
+  const drainWatch = new DrainWatch({
     connections: resources.use(new KernelConnections(kernel.marks)),
     datagrams,
     superseded: new SupersededSockets({ instance: config.name, lookup, clock: systemClock, log }),
     silence: resources.use(silence),
+    timeouts: { eachEntry: (own, visit) => eachEntry(own, visit, closed.signal), entryTimeouts },
     opened: (address) => observer.opened(address),
     mute: (link, sockets) => kernel.changeSets([muteSockets(link, sockets)]),
     destroy: (socket) => listings.destroy(socket),
@@ -299,6 +304,15 @@ function watchDrains(
     clock: systemClock,
     log,
   });
+  const progressWatch = new ProgressWatch({
+    sockets: sampleSockets,
+    entries: sampleEntries,
+    entryTimeouts,
+    translates: (address) => drainWatch.translates(address),
+    clock: systemClock,
+    log,
+  });
+  return { drainWatch, progressWatch: resources.use(progressWatch) };
 }
 
 function translatedResetsOf({ kernel: { marks } }: Surroundings, resources: AsyncDisposableStack): TranslatedResets {

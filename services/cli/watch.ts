@@ -1,6 +1,6 @@
 /**
  * Watches a remap until it reaches a phase. A terminal shows a live view, --json prints one object per change, and
- * other output gets one line per phase.
+ * other output gets one line per phase, and one when a stall begins or ends.
  */
 
 import { hasReached, type RemapGoal } from "../../src/api/goal.ts";
@@ -101,8 +101,9 @@ function lineSink({ terminal }: Shell): Sink {
   let last: string | undefined;
   return {
     show: (remap) => {
-      if (remap.phase !== last) terminal.lines([phaseChangeLine(remap)]);
-      last = remap.phase;
+      const state = `${remap.phase} ${remap.stall?.place}`;
+      if (state !== last) terminal.lines([phaseChangeLine(remap)]);
+      last = state;
     },
     [Symbol.dispose]: () => {},
   };

@@ -3,6 +3,7 @@ import { Counter, Gauge, Histogram, Registry } from "prom-client";
 import { type Remap, remapPhases } from "../../src/api/remap.ts";
 import type { Leader } from "../../src/coordinator/leader.ts";
 import type { Move } from "../../src/placement/move.ts";
+import { stallOf } from "../../src/remap/stall-watch.ts";
 
 const switchBucketsMs = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000];
 const storeBucketsMs = [1, 2, 5, 10, 20, 50, 100, 500, 1_000];
@@ -91,6 +92,19 @@ function gauges({ leader, epoch }: CoordinatorGauges, registers: Registry[]): vo
       const remaps = [...(leader()?.cluster.remaps.values() ?? [])];
       for (const phase of remapPhases)
         this.set({ phase }, remaps.filter(({ record }) => record.phase.kind === phase).length);
+    },
+  });
+  new Gauge({
+    name: "baton_remap_stalled",
+    help: "1 for each drain whose old connections don't work, with the place at which their packets are lost",
+    labelNames: ["address", "source", "place", "node"],
+    registers,
+    collect() {
+      this.reset();
+      for (const state of leader()?.cluster.openRemaps() ?? []) {
+        const [{ address, source }, stall] = [state.record, stallOf(state)];
+        if (stall !== undefined) this.set({ address, source, place: stall.place, node: stall.node }, 1);
+      }
     },
   });
   new Gauge({

@@ -23,6 +23,7 @@ import type { LinkProbes } from "./channels/link-probes.ts";
 import type { SshTunnels } from "./channels/ssh-tunnels.ts";
 import type { DrainWatch } from "./drain/drain-watch.ts";
 import type { OfflineHook } from "./drain/offline-hook.ts";
+import type { ProgressWatch } from "./drain/progress-watch.ts";
 import type { Barriers } from "./flows/barriers.ts";
 import type { FlowObserver } from "./flows/flow-observer.ts";
 import type { IpvsEntries } from "./flows/ipvs-entries.ts";
@@ -45,6 +46,7 @@ export interface AgentParts extends OwnConnectionsParts {
   readonly relayClients: Pick<RelayClients, "sync" | "forget">;
   readonly unknownPackets: UnknownPackets;
   readonly drainWatch: DrainWatch;
+  readonly progressWatch: Pick<ProgressWatch, "count" | "reports">;
   readonly ipvsEntries: Pick<IpvsEntries, "tick">;
   readonly barriers: Barriers;
   readonly offlineHook: OfflineHook;
@@ -193,7 +195,8 @@ export class Agent {
     try {
       this.#own.syncBoundPorts(state);
       const drained = this.#parts.drainWatch.count(state);
-      if (this.#links.count(state) || drained) this.report();
+      const sampled = this.#parts.progressWatch.count(state);
+      if (this.#links.count(state) || drained || sampled) this.report();
     } catch (error) {
       // Another program may have removed the rules since the last check.
       if (!this.restore("everything")) throw error;
@@ -217,6 +220,7 @@ export class Agent {
       loads: followSets.loads(),
       proofs: [],
       drains: drainWatch.reports(),
+      progress: this.#parts.progressWatch.reports(),
       links: this.#links.reports(),
       retired: [],
       hooks: offlineHook.reports(),

@@ -56,6 +56,10 @@ export const remapMessage = z
     switchMs: z.number().optional(),
     longestSilenceMs: z.number().optional(),
     waitingFor: z.array(z.object({ node: z.string(), since: time, what: z.string() })),
+    stall: z
+      .object({ place: z.string().describe("where the packets are lost"), message: z.string() })
+      .optional()
+      .describe("present while the old connections of a drain don't work"),
     error: z
       .object({ code: z.enum(errorCodes), message: z.string() })
       .optional()
@@ -95,6 +99,7 @@ export function remapToJson(remap: Remap): JsonObject {
     ...(remap.switchMs !== undefined && { switchMs: remap.switchMs }),
     ...(remap.longestSilenceMs !== undefined && { longestSilenceMs: remap.longestSilenceMs }),
     waitingFor: remap.waitingFor.map(({ node, sinceMs, what }) => ({ node, since: timeText(sinceMs), what })),
+    ...(remap.stall && { stall: { place: remap.stall.place, message: remap.stall.message } }),
     ...(error && { error: { code: error.code, message: error.message } }),
     ...(remap.offline && { offline: { outcome: remap.offline.outcome, message: remap.offline.message } }),
     ...(remap.remarks !== undefined && remap.remarks.length > 0 && { remarks: remap.remarks }),
@@ -151,6 +156,7 @@ export function remapOfMessage(
     }),
     ...(message.switchMs !== undefined && { switchMs: message.switchMs }),
     ...(message.longestSilenceMs !== undefined && { longestSilenceMs: message.longestSilenceMs }),
+    ...(message.stall !== undefined && { stall: message.stall }),
     ...(error !== undefined && { error }),
     ...(offline !== undefined && { offline }),
     ...(remarks !== undefined && { remarks }),

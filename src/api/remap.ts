@@ -52,6 +52,13 @@ export interface WaitingFor {
   readonly what: string;
 }
 
+/** The old connections of a drain don't work. */
+export interface RemapStall {
+  /** Where their packets are lost. docs/remaps.md lists the places; later versions may add some. */
+  readonly place: string;
+  readonly message: string;
+}
+
 export const hookOutcomes = ["done", "failed", "timed-out", "unheard", "not-run"] as const;
 
 /**
@@ -84,6 +91,7 @@ export interface Remap {
   readonly switchMs?: number;
   readonly longestSilenceMs?: number;
   readonly waitingFor: readonly WaitingFor[];
+  readonly stall?: RemapStall;
   readonly error?: BatonError;
   readonly offline?: OfflineReport;
   /** Further information for the operator. */

@@ -37,6 +37,7 @@ export type MemberMessage = z.infer<typeof member>;
 const led = { at: time, term: count, by: z.string().describe("coordinator that published the event") };
 const shard = { at: time, shard: count, epoch: count };
 const buckets = { at: time, address: z.string(), buckets: count, generation: count, epoch: count, by: z.string() };
+const drain = { at: time, remap: z.string(), address: z.string(), source: z.string(), target: z.string() };
 
 const clusterEvents = [
   z.object({
@@ -71,12 +72,19 @@ const clusterEvents = [
     from: z.string().optional().describe("instance that held it before, if its name is known"),
     fromAddress: z.string().optional().describe("own address of the host that held it before, if one is known"),
   }),
+  z.object({
+    event: z.literal("remap-stalled"),
+    ...drain,
+    place: z.string().describe("where the packets of old connections are lost"),
+    message: z.string(),
+  }),
+  z.object({ event: z.literal("remap-stall-ended"), ...drain }),
 ] as const;
 
 /** One message on `baton.cluster.EVENT`, in the stream BATON_CLUSTER. */
 export const clusterMessage = z
   .discriminatedUnion("event", clusterEvents)
-  .describe("A change of members, shards, buckets or floating addresses; later versions add events");
+  .describe("A change of members, shards, buckets, floating addresses or stalls; later versions add events");
 export type ClusterMessage = z.infer<typeof clusterMessage>;
 
 /** Whether {@link clusterMessage} accepts events of this name. */

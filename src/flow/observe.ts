@@ -49,6 +49,8 @@ export interface ConntrackRecord {
   readonly id: number;
   /** Time until the kernel removes the entry; absent if the kernel does not report it. */
   readonly timeoutSeconds?: number | undefined;
+  /** The direction whose TCP data the other end has not acknowledged yet; absent: none. */
+  readonly unacknowledged?: "original" | "reply" | "both" | undefined;
 }
 
 export type TcpSocketState =

@@ -8,6 +8,7 @@ import type { ChannelKind } from "../api/policy.ts";
 import type { OfflineReport } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
+import type { ProgressCounts } from "../flow/progress.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { Fence } from "./fence.ts";
 import type { LinkId, ShardPosition } from "./state.ts";
@@ -74,6 +75,7 @@ export interface NodeStatus {
   readonly defaultHops?: readonly IpAddress[];
   readonly untracked?: readonly UntrackedReport[];
   readonly floating?: readonly FloatingReport[];
+  readonly progress?: readonly ProgressReport[];
   /** Replaces the devices of the hello; absent if they have not changed. */
   readonly devices?: readonly Device[];
 }
@@ -139,6 +141,13 @@ export interface DrainReport {
   readonly superseded?: number;
   readonly unresettable?: number;
   readonly longestSilenceMs?: number;
+  readonly timedOut?: number;
+}
+
+export interface ProgressReport extends ProgressCounts {
+  readonly address: IpAddress;
+  readonly generation: bigint;
+  readonly sequence: number;
 }
 
 export interface LinkReport {
@@ -152,6 +161,9 @@ export interface LinkReport {
   readonly superseded: bigint;
   readonly probesSent: bigint;
   readonly probesAnswered: bigint;
+  /** Absent from agents of version 0.2.0 and older. */
+  readonly passedOnBytes?: bigint;
+  readonly passedBackBytes?: bigint;
   /**
    * Why packets of followed flows don't take the fast path at this holder; "" if they do. Absent at the owner's end, and
    * from agents without a fast path.

@@ -16,6 +16,7 @@ import { drainReportOf, followingLink, linkReportOf, measure, ownerReportOf, wit
 import type { RemapState, Wait } from "./record.ts";
 import { answersDirectly } from "./return-path.ts";
 import { absenceText, lossOf, noteSilence } from "./source-loss.ts";
+import { stallRemarks, stallWaits, watchStall } from "./stall-watch.ts";
 import { noteTrouble } from "./switching.ts";
 import {
   amend,
@@ -52,8 +53,8 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
   const measured = noteTrouble(measure(watched, context), context);
   if (isDue(state, context) && state.record.policy.onDeadline === "cut" && !state.record.phase.cut)
     return enter(measured, { kind: "draining", cut: true }, context);
-  const looked = lookForQuiet(measured, context);
-  const waits = withInterruption(drainWaits(looked, state.record.phase.cut, context), state, context);
+  const looked = lookForQuiet(watchStall(measured, context), context);
+  const waits = withInterruption(drainWaits(looked, state.record.phase.cut, context), looked, context);
   if (waits.length === 0)
     return answersDirectly(state.record)
       ? beginRetiring(looked, state.record.phase.cut, context)
@@ -97,12 +98,13 @@ function observeRetiring(state: Draining, context: Context): Step {
 function finish(state: RemapState, context: Context): Step {
   const phase = { kind: "finalizing", outcome: endOutcome(state) } as const;
   const left = drainReportOf(state, context)?.open ?? 0;
-  if (left === 0) return enter(state, phase, context);
+  const remarks = [...(state.record.remarks ?? []), ...stallRemarks(state)];
+  if (left === 0) return enter(state, phase, context, remarks.length === 0 ? {} : { remarks });
   const { flows } = state.live;
   const cut = amend(state, { flows: withClosed({ ...flows, cut: flows.cut + left, remaining: 0 }) });
   const { source, target } = state.record;
   const remark = `${source} could not reset ${left} connections: ${target} resets them at their next packet`;
-  return enter(cut, phase, context, { remarks: [...(state.record.remarks ?? []), remark] });
+  return enter(cut, phase, context, { remarks: [...remarks, remark] });
 }
 
 function endOutcome(state: RemapState): "cut" | "completed" {
@@ -170,12 +172,13 @@ function drainWaits(state: RemapState, cut: boolean, context: Context): readonly
   return [{ node, what: `to have no open connections for ${record.policy.lingerMs / 1000} s`, kind: "node" }];
 }
 
-/** Names the cause if the holder's host drops packets of old connections. This does not delay the end of the drain. */
+/** Says where packets of old connections are lost, and the cause if it is known. This does not delay the end of the drain. */
 function withInterruption(waits: readonly Wait[], state: RemapState, { view }: Context): readonly Wait[] {
   const interruption = linkReportOf(state, view)?.interruption;
-  if (waits.length === 0 || interruption === undefined) return waits;
+  if (waits.length === 0) return waits;
+  if (interruption === undefined) return [...stallWaits(state), ...waits];
   const what = `to forward packets of old connections: ${interruption}`;
-  return [{ node: view.later.holder, what, kind: "proof" }, ...waits];
+  return [{ node: view.later.holder, what, kind: "proof" }, ...stallWaits(state), ...waits];
 }
 
 function openConnections(state: RemapState, open: number, cut: boolean, context: Context): string {

@@ -6,7 +6,7 @@
 import type { RemapFlows } from "../api/remap.ts";
 import type { LinkId } from "../node/state.ts";
 import type { DrainReport, LinkReport } from "../node/status.ts";
-import type { LinkTraffic, RemapState, RunCounts } from "./record.ts";
+import type { LinkTraffic, RemapLive, RemapState, RunCounts } from "./record.ts";
 import type { Context } from "./transition.ts";
 
 /** Maximum number of agent runs whose counters are kept; the oldest are dropped. */
@@ -27,7 +27,12 @@ export function measure<S extends RemapState>(state: S, { view }: Pick<Context, 
   const counts = countsOf(state, drain, view);
   const sum = (kind: "cut" | "superseded" | "opened") => counts.reduce((total, count) => total + count[kind], 0);
   const superseded = sum("superseded") + traffic.reduce((total, link) => total + link.superseded, 0);
-  const [cut, lost] = [sum("cut"), live.flows.lost];
+  const cut = sum("cut");
+  const lostBefore = lostBeforeRun(state, view);
+  // The source can't tell a superseded connection from one that has timed out.
+  const ended = live.flows.atSwitch - superseded - cut - (drain?.open ?? live.flows.remaining);
+  const timedOut = Math.min((lostBefore?.count ?? 0) + (drain?.timedOut ?? 0), ended);
+  const lost = Math.max(live.flows.lost, timedOut);
   // A restarted agent reports the connections that are open then as the count at the switch, so the highest count is
   // the right one. A handshake from before the switch that completes later raises the count, even if its connection
   // ended before a listing could see it.
@@ -38,7 +43,15 @@ export function measure<S extends RemapState>(state: S, { view }: Pick<Context, 
   const figures = { atSwitch, remaining, superseded, cut, lost, newAtTarget: sum("opened") };
   const fastPathObstacle = linkReportOf(state, view)?.fastPathObstacle;
   const path = fastPathObstacle === undefined ? {} : { fastPathObstacle };
-  return withSilence({ ...state, live: { ...live, ...path, traffic, counts, flows: withClosed(figures) } }, drain);
+  const measured = { ...path, ...(lostBefore && { lostBefore }), traffic, counts, flows: withClosed(figures) };
+  return withSilence({ ...state, live: { ...live, ...measured } }, drain);
+}
+
+/** Agents count timeouts from their start. A new leader assumes that the present run has counted the stored ones. */
+function lostBeforeRun({ record, live }: RemapState, { world }: Context["view"]): RemapLive["lostBefore"] {
+  const boot = world.agents.get(record.source)?.hello?.boot;
+  if (boot === undefined || boot === live.lostBefore?.boot) return live.lostBefore;
+  return { boot, count: live.lostBefore === undefined ? 0 : live.flows.lost };
 }
 
 function withSilence<S extends RemapState>(state: S, drain: DrainReport | undefined): S {

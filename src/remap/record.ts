@@ -8,10 +8,11 @@
 
 import type { BatonError } from "../api/error.ts";
 import type { ChannelKind, RemapPolicy } from "../api/policy.ts";
-import type { OfflineReport, RemapFlows, RemapOutcome, RemapPhase } from "../api/remap.ts";
+import type { OfflineReport, RemapFlows, RemapOutcome, RemapPhase, RemapStall } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Holder } from "../inventory/inventory.ts";
 import type { LinkId, ShardPosition } from "../node/state.ts";
+import type { StallState } from "./stall.ts";
 
 /**
  * An instance whose flows the entry forwards (see entry.ts), and the channel between the two. Fields named after the target
@@ -132,8 +133,8 @@ export interface RunCounts {
 export interface Wait {
   readonly node: string;
   readonly what: string;
-  /** What is missing: an action of the node, any proof, a proof of full size, or the trackers' progress. */
-  readonly kind: "node" | "proof" | "size" | "tracker";
+  /** What is missing: an action of the node, any proof, one of full size, the trackers' progress, or packets. */
+  readonly kind: "node" | "proof" | "size" | "tracker" | "packets";
 }
 
 export interface RemapLive {
@@ -162,6 +163,17 @@ export interface RemapLive {
   readonly ownershipPublished: boolean;
   /** Since when nothing has arrived from the source, and the holder's counters at that time; see source-loss.ts. */
   readonly silence?: { readonly sinceMs: number; readonly counters: string; readonly probesSent: bigint };
+  /** Whether the old connections work; see stall-watch.ts. `sequences` identify the agents' reports that were read last. */
+  readonly stallWatch?: {
+    readonly link: LinkId;
+    readonly sequences: readonly number[];
+    readonly judged: StallState;
+    readonly verdict?: RemapStall & { readonly node: string };
+  };
+  /** The message of the last stall, which stays after its end. */
+  readonly lastStall?: string;
+  /** The present run of the source's agent, and the connections that were lost before it. */
+  readonly lostBefore?: { readonly boot: string; readonly count: number };
   /** Since when the source's agent has been disconnected, monotonic milliseconds; absent while it is connected. */
   readonly disconnectedSinceMs?: number;
   /** `sinceMs`: wall clock, milliseconds since the Unix epoch. */

@@ -6,11 +6,13 @@ import { comparePorts } from "../flow/port.ts";
 import { type AddressRemaps, holderOf, placementOf, relayOf } from "./address-remaps.ts";
 import { relayLinkOf } from "./entry.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
+import { stallOf } from "./stall-watch.ts";
 
 export function remapOf(state: RemapState): Remap {
   const { record, live } = state;
   const own = relayLinkOf(record) ?? record.owners.find(({ owner }) => owner === record.source);
   const outcome = outcomeOf(record);
+  const stall = stallOf(state);
   const path = live.fastPathObstacle === undefined ? {} : { fastPathObstacle: live.fastPathObstacle };
   const error = record.phase.kind === "aborting" || record.phase.kind === "aborted" ? record.phase.why : live.trouble;
   return {
@@ -43,6 +45,7 @@ export function remapOf(state: RemapState): Remap {
     ...(record.switchMs !== undefined && { switchMs: toMicroseconds(record.switchMs) }),
     ...(record.longestSilenceMs !== undefined && { longestSilenceMs: record.longestSilenceMs }),
     waitingFor: live.waits.map(({ node, what, sinceMs }) => ({ node, what, sinceMs })),
+    ...(stall !== undefined && { stall: { place: stall.place, message: stall.message } }),
     ...(error !== undefined && { error }),
     ...(record.offline !== undefined && { offline: record.offline }),
     ...(record.remarks !== undefined && { remarks: record.remarks }),

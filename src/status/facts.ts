@@ -6,7 +6,7 @@ import type { GatewayView, InstanceView } from "../api/views.ts";
 export interface NodeFacts {
   readonly instances: readonly InstanceView[];
   readonly gateways: readonly GatewayView[];
-  readonly openRemaps: readonly Pick<Remap, "id" | "phase" | "waitingFor">[];
+  readonly openRemaps: readonly Pick<Remap, "id" | "phase" | "waitingFor" | "stall">[];
 }
 
 export interface CertificateFact {

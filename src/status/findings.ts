@@ -37,6 +37,7 @@ const checks: readonly Check[] = [
   ["held-back", "failure", ({ nodes }) => nodes && heldBack(nodes)],
   ["no-gateway-connected", "failure", noGatewayConnected],
   ["shards-without-copy", "failure", shardsWithoutCopy],
+  ["remaps-stalled", "failure", remapsStalled],
   ["control-hosts-change", "warning", controlHostsChange],
   ["store-empty", "warning", storeEmpty],
   ["services-down", "warning", servicesDown],
@@ -276,6 +277,16 @@ function nodeTroubles({ nodes }: Facts): Observation | undefined {
   return {
     text: `${first.name}: ${first.troubles?.[0]}.${more}`,
     next: "baton instances  and  baton gateways  list all troubles",
+  };
+}
+
+function remapsStalled({ nodes }: Facts): Observation | undefined {
+  const stalled = (nodes?.openRemaps ?? []).filter(({ stall }) => stall !== undefined);
+  const [first] = stalled;
+  if (first === undefined) return undefined;
+  return {
+    text: `The old connections of ${count(stalled.length, "remap")} don't work: ${first.stall?.message}.`,
+    next: `baton remaps show ${first.id}  and "Old connections stall" in docs/runbook.md`,
   };
 }
 

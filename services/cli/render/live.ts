@@ -50,7 +50,8 @@ export function liveFrame(view: LiveView, nowMs: number): Line[] {
 export function phaseChangeLine(remap: Remap): Line {
   const { flows } = remap;
   const open = flows.atSwitch > 0 ? `, ${formatCount(flows.remaining)} of ${formatCount(flows.atSwitch)} open` : "";
-  const cause = remap.error === undefined ? "" : `: ${remap.error.message}`;
+  const trouble = remap.stall ?? remap.error;
+  const cause = trouble === undefined ? "" : `: ${trouble.message}`;
   return [`${remap.address} ${remap.source} → ${remap.target}: `, phasePiece(remap), open, cause];
 }
 

@@ -166,6 +166,8 @@ export function remapHindrances(remap: Remap, nowMs: number): Line[] {
   );
   const hidden = remap.waitingFor.length - shown.length;
   if (hidden > 0) waiting.push(labelled("", `and ${formatCount(hidden)} more`));
+  // A line of its own, because a terminal cuts off the end of the wait that has the same text.
+  if (remap.stall !== undefined) waiting.unshift(labelled("stalled", paint(remap.stall.message, "red")));
   if (remap.error === undefined) return waiting;
   return [...waiting, labelled("error", [paint(remap.error.code, "red"), `: ${remap.error.message}`])];
 }

@@ -38,6 +38,8 @@ export interface RemapJson {
   readonly switchMs?: number;
   readonly longestSilenceMs?: number;
   readonly waitingFor: readonly { readonly node: string; readonly since: string; readonly what: string }[];
+  readonly remarks?: readonly string[];
+  readonly stall?: { readonly place: string; readonly message: string };
   readonly error?: { readonly code: string; readonly message: string };
   readonly offline?: { readonly outcome: string; readonly message: string };
 }

@@ -1,5 +1,5 @@
 /** Builds a link's report for the coordinator from the kernel's counters. */
-import { counterName } from "../../dataplane/nft/names.ts";
+import { counterName, fastShareOf } from "../../dataplane/nft/names.ts";
 import type { Link } from "../../node/state.ts";
 import type { LinkReport } from "../../node/status.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
@@ -15,6 +15,10 @@ export function linkReport(
     counters.get(counterName(kind, link.id)) ?? { packets: 0n, bytes: 0n };
   const followed = read("followed");
   const returned = read("returned");
+  const fastBytes = (kind: "followed" | "returned") =>
+    counters.get(fastShareOf(counterName(kind, link.id)))?.bytes ?? 0n;
+  // The holder drops these on purpose.
+  const refusedBytes = link.ownerEnd ? 0n : read("refused").bytes;
   return {
     id: link.id,
     followedPackets: followed.packets,
@@ -26,6 +30,8 @@ export function linkReport(
     superseded: read("superseded").packets,
     probesSent,
     probesAnswered: read("answered").packets,
+    passedOnBytes: read("passed_on").bytes + fastBytes("followed"),
+    passedBackBytes: read("passed_back").bytes + fastBytes("returned") + refusedBytes,
     ...(fastPathObstacle !== undefined && { fastPathObstacle }),
   };
 }

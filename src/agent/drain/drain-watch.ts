@@ -16,6 +16,7 @@ import type { OpenConnections } from "../flows/open-connections.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
 import type { SilenceWatch } from "./silence-watch.ts";
 import type { SupersededSockets } from "./superseded-sockets.ts";
+import { Timeouts, type TimeoutsParts } from "./timeouts.ts";
 import type { TranslatedResets } from "./translated-resets.ts";
 
 export interface DrainWatchParts {
@@ -23,6 +24,7 @@ export interface DrainWatchParts {
   readonly superseded: SupersededSockets;
   readonly datagrams: Pick<DatagramFlows, "count">;
   readonly silence: Pick<SilenceWatch, "watch" | "longestMs">;
+  readonly timeouts: TimeoutsParts;
   /** Connections opened here since the address has had its current generation. */
   opened(address: IpAddress): number;
   /** Drops all further packets that this host sends on these connections. Throws if the kernel refuses. */
@@ -47,6 +49,7 @@ const translatedIntervalMs = 2_000;
 
 interface Drain {
   readonly generation: bigint;
+  readonly timeouts: Timeouts;
   atSwitch?: number;
   cut: number;
   superseded: number;
@@ -99,6 +102,11 @@ export class DrainWatch {
     return this.#reports;
   }
 
+  /** Whether the last listing of the address had translated connections. */
+  translates(address: IpAddress): boolean {
+    return (this.#drains.get(address)?.translated ?? 0) > 0;
+  }
+
   #report(address: AgentAddress): DrainReport[] {
     const drain = this.#drainOf(address);
     if (address.watchDrain && drain.sockets === undefined) return [];
@@ -114,6 +122,7 @@ export class DrainWatch {
       cut: drain.cut + drain.translatedCut,
       superseded: drain.superseded,
       unresettable,
+      ...(drain.timeouts.count > 0 && { timedOut: drain.timeouts.count }),
       ...(drain.atSwitch !== undefined && { atSwitch: drain.atSwitch }),
       ...(longestSilenceMs !== undefined && { longestSilenceMs }),
     };
@@ -125,6 +134,7 @@ export class DrainWatch {
     if (known?.generation === address.generation) return known;
     const drain = {
       generation: address.generation,
+      timeouts: new Timeouts(address.private, this.#parts.timeouts),
       cut: 0,
       superseded: 0,
       translated: 0,
@@ -167,8 +177,11 @@ export class DrainWatch {
     const startMs = clock.monotonicMs();
     const sockets = await connections.sockets(address, state);
     if (address.cut && this.#parts.resets) drain.cut += this.#cut(sockets, drain);
-    else if (hasSwitched(address.egress))
-      drain.superseded += this.#resetSuperseded(await this.#parts.superseded.among(sockets, address), address);
+    else if (hasSwitched(address.egress)) {
+      const superseded = await this.#parts.superseded.among(sockets, address);
+      drain.superseded += this.#resetSuperseded(superseded, address);
+      await drain.timeouts.noteSockets(sockets, superseded);
+    }
     const beginsCut = address.cut && !drain.cutting;
     drain.cutting = address.cut;
     drain.sockets = sockets.length;
@@ -176,7 +189,10 @@ export class DrainWatch {
     if (beginsCut || startMs >= drain.translatedDueMs) {
       const translated = await connections.translated(address, state, sockets);
       if (address.cut) await this.#cutTranslated(address.private, translated, drain);
-      else drain.translated = translated.length;
+      else {
+        if (hasSwitched(address.egress)) await drain.timeouts.noteTranslated(translated);
+        drain.translated = translated.length;
+      }
       drain.datagrams = await this.#parts.datagrams.count(address, state);
       const intervalMs = address.cut && drain.translated > 0 ? 0 : translatedIntervalMs;
       drain.translatedDueMs = startMs + Math.max(intervalMs, (clock.monotonicMs() - startMs) / listingShare);
@@ -262,6 +278,7 @@ function isSame(left: DrainReport, right: DrainReport | undefined): boolean {
     left.cut === right.cut &&
     left.superseded === right.superseded &&
     left.unresettable === right.unresettable &&
+    left.timedOut === right.timedOut &&
     left.longestSilenceMs === right.longestSilenceMs
   );
 }

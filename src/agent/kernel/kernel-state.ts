@@ -17,7 +17,7 @@ import { gateTableName, removeGate } from "../../dataplane/nft/boot-gate.ts";
 import { removeFence, renderFence } from "../../dataplane/nft/fence-table.ts";
 import { agentGuard } from "../../dataplane/nft/guard-table.ts";
 import { connectionMark, type MarkLayout } from "../../dataplane/nft/mark.ts";
-import { setName, tableName } from "../../dataplane/nft/names.ts";
+import { fastShareOf, setName, tableName } from "../../dataplane/nft/names.ts";
 import { noObjects, type TableObjects } from "../../dataplane/nft/table-update.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { dumpConntrack, openConntrack, setConntrackMark } from "../../kernel/conntrack/conntrack.ts";
@@ -335,6 +335,7 @@ export class KernelState implements Disposable {
     for (const [name, fast] of readCounters(this.#netfilter, fastTableName)) {
       const { packets = 0n, bytes = 0n } = counters.get(name) ?? {};
       counters.set(name, { packets: packets + fast.packets, bytes: bytes + fast.bytes });
+      counters.set(fastShareOf(name), fast);
     }
     return counters;
   }

@@ -22,6 +22,7 @@ import { isAbort, retry } from "../../runtime/retry.ts";
 import type { CoordinatorConfig } from "../config.ts";
 import type { EndedRemap, EventPublisher, StoredAudit } from "../dependencies.ts";
 import { auditStreamName, RemapFeed, remapStreamName } from "./remap-feed.ts";
+import { StallEvents } from "./stall-events.ts";
 import { unpublishedAudits, unpublishedEnds } from "./unpublished.ts";
 
 const retryInitialMs = 100;
@@ -51,6 +52,7 @@ export class Publishing {
   readonly feed: RemapFeed;
   readonly #options: PublishingOptions;
   readonly #outbox: Outbox;
+  readonly #stalls: StallEvents;
   readonly #end = new AbortController();
 
   constructor(options: PublishingOptions) {
@@ -58,6 +60,7 @@ export class Publishing {
     this.#options = options;
     this.#outbox = new Outbox({ bus, onDrop: metrics.noteDrop, clock, log });
     this.feed = new RemapFeed(this.#outbox, processId, clock);
+    this.#stalls = new StallEvents(this.#outbox, clock, log);
   }
 
   get port(): EventPublisher {
@@ -73,10 +76,12 @@ export class Publishing {
       remapChanged: (remap, step) => {
         metrics.noteRemap(remap);
         this.feed.changed(remap, step);
+        this.#stalls.changed(remap);
       },
       audit: (audit) => this.feed.audit(audit),
       takenOver: (ended, audits, signal) => {
         signal.addEventListener("abort", () => this.feed.endTerm(), { once: true });
+        signal.addEventListener("abort", () => this.#stalls.endTerm(), { once: true });
         void this.#catchUp(ended, audits, signal);
       },
     };

@@ -39,6 +39,7 @@ import { catchRefusals, offerSetName } from "./offer-rules.ts";
 import { decidesOthers, noteHolderProtocols, otherProtocolChains, toOtherProtocols } from "./other-protocols.ts";
 import { learnTranslated, resendChains, tagOpened, translatedOpens, translateKnown } from "./own-opens.ts";
 import { catchProofs, countSuperseded, egress, neverOpen } from "./owner-rules.ts";
+import { passedChains } from "./passed-rules.ts";
 import { acceptAttached, acceptPassedOn } from "./passing-host.ts";
 import {
   changePorts,
@@ -173,6 +174,7 @@ function baseChains(scope: RuleScope): Chain[] {
       hook: "type filter hook postrouting priority srcnat + 20",
       rules: tunnelsUnmarked(scope),
     },
+    ...passedChains(scope),
   ];
   return chains.filter(({ rules }) => rules.length > 0);
 }

@@ -252,6 +252,8 @@ export const chainFor = {
  *
  * `entered` and `left` count the same packets towards the owner, before and after the hooks of the host's firewall.
  *
+ * `passed_on` and `passed_back` count at both ends what has passed the host, towards the server and towards the client.
+ *
  * At the owner, `followed` counts packets from the channel, `returned` the replies, `superseded` connections that ended
  * because their client has reused the ports, and `refused`, with direct return, attempts to open a connection.
  */
@@ -264,11 +266,18 @@ export const counterKinds = [
   "answered",
   "entered",
   "left",
+  "passed_on",
+  "passed_back",
 ] as const;
 export type CounterKind = (typeof counterKinds)[number];
 
 export function counterName(kind: CounterKind, link: LinkId): string {
   return `${kind}_packets_${link}`;
+}
+
+/** The name under which the fast path's share of a counter is read. */
+export function fastShareOf(counter: string): string {
+  return `fast ${counter}`;
 }
 
 export function addressKey(address: IpAddress): string {

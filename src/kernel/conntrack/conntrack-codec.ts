@@ -40,6 +40,8 @@ export const ipAttribute = { ipv4Source: 1, ipv4Destination: 2, ipv6Source: 3, i
 export const portAttribute = { protocol: 1, source: 2, destination: 3 } as const;
 const protocolInfoTcp = 1;
 const protocolInfoTcpState = 1;
+/** Each is a struct nf_ct_tcp_flags: the flags, and a mask. */
+const tcpFlagsAttribute = { original: 4, reply: 5 } as const;
 
 const netlinkHeaderBytes = 16;
 /** struct nfgenmsg */
@@ -203,6 +205,8 @@ export class ConntrackRowWriter {
 
   readonly #visitTcpInfo = (type: number, start: number, end: number): void => {
     if (type === protocolInfoTcpState) this.#copy(this.#row + rowField.tcpState, start, end, 1);
+    else if (type === tcpFlagsAttribute.original) this.#copy(this.#row + rowField.originalFlags, start, start + 1, 1);
+    else if (type === tcpFlagsAttribute.reply) this.#copy(this.#row + rowField.replyFlags, start, start + 1, 1);
   };
 
   #walk(start: number, end: number, visit: (type: number, start: number, end: number) => void): void {

@@ -24,17 +24,21 @@ export const rowField = {
   timeoutSeconds: 16,
   original: 20,
   reply: 56,
+  /** One byte for each direction: IP_CT_TCP_FLAG_* */
+  originalFlags: 92,
+  replyFlags: 93,
 } as const;
 
 /** Offsets within `original` and `reply`. */
 export const tupleField = { source: 0, destination: 16, sourcePort: 32, destinationPort: 34 } as const;
 
-export const conntrackRowBytes = 92;
+export const conntrackRowBytes = 96;
 export const eventNumber = { new: 0, update: 1, destroy: 2 } as const;
 export const protocolNumber = { tcp: 6, udp: 17 } as const satisfies Record<Protocol, number>;
 /** Value of `tcpState` in a row without a TCP state. */
 export const noTcpState = 0xff;
 
+const dataUnacknowledged = 0x10;
 const events = ["new", "update", "destroy"] as const satisfies readonly (keyof typeof eventNumber)[];
 export const tcpStates: readonly ConntrackTcpState[] = [
   "NONE",
@@ -130,6 +134,12 @@ class RowRecord implements ConntrackRecord {
   get timeoutSeconds(): number | undefined {
     if (this.#bytes[this.#start + rowField.timed] !== 1) return undefined;
     return this.#view.getUint32(this.#start + rowField.timeoutSeconds, true);
+  }
+
+  get unacknowledged(): ConntrackRecord["unacknowledged"] {
+    const waits = (field: number) => (this.#view.getUint8(this.#start + field) & dataUnacknowledged) !== 0;
+    if (waits(rowField.originalFlags)) return waits(rowField.replyFlags) ? "both" : "original";
+    return waits(rowField.replyFlags) ? "reply" : undefined;
   }
 }
 

@@ -5,6 +5,7 @@
  * a change of its TCP state; the `destroy` event comes seconds to minutes later.
  */
 import { readFileSync } from "node:fs";
+import type { EntryTimeouts } from "../../flow/progress.ts";
 import { siblingModule } from "../../runtime/installation.ts";
 import { messageFlags, NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import { EventWorker } from "../netlink/worker-stream.ts";
@@ -162,6 +163,13 @@ export function conntrackUsage(): ConntrackUsage | undefined {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
     throw error;
   }
+}
+
+/** The kernel uses the shortest timeout that applies. */
+export function entryTimeouts(): EntryTimeouts {
+  const read = (name: string) => readNumber(`nf_conntrack_tcp_timeout_${name}`);
+  const established = read("established");
+  return { established, unacknowledged: Math.min(established, read("unacknowledged"), read("max_retrans")) };
 }
 
 function readNumber(name: string): number {

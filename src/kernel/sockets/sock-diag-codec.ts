@@ -12,7 +12,8 @@ import {
   ipAddressToBytes,
 } from "../../flow/address.ts";
 import type { SocketSighting, TcpSocketState } from "../../flow/observe.ts";
-import { decodeAttributes, viewOf } from "../netlink/attributes.ts";
+import type { SocketProgress } from "../../flow/progress.ts";
+import { attribute, decodeAttributes, viewOf } from "../netlink/attributes.ts";
 
 export const sockDiagMessage = { byFamily: 20, destroy: 21 } as const;
 
@@ -29,6 +30,8 @@ export interface TcpSocket extends SocketSighting {
   readonly cookie: bigint;
   /** Whether an AF_INET6 listener does not accept IPv4. */
   readonly ipv6Only: boolean;
+  /** Retransmissions or probes in a row that the peer has not answered; absent: none. */
+  readonly unanswered?: number;
 }
 
 /** By the kernel's number. Request sockets (12) are reported as SYN_RECV. */
@@ -56,6 +59,7 @@ export const answerBytes = 72;
 const attributeNumber = { tcpInfo: 2, ipv6Only: 11, mark: 15 } as const;
 /** Offsets in struct tcp_info (linux/tcp.h): milliseconds since data and since an acknowledgement last arrived. */
 const tcpInfoField = { lastDataReceived: 52, lastAckReceived: 56, end: 60 } as const;
+const progressField = { bytesAcked: 120, bytesReceived: 128, segments: 140, dataSegments: 152, end: 156 } as const;
 /** Offsets in struct inet_diag_sockid, which starts at byte 8 of a request and at byte 4 of an answer. */
 const endsField = {
   sourcePort: 0,
@@ -66,7 +70,7 @@ const endsField = {
   cookie: 40,
 } as const;
 const requestField = { family: 0, protocol: 1, extensions: 2, states: 4, ends: 8 } as const;
-const answerField = { family: 0, state: 1, ends: 4, uid: 64, inode: 68 } as const;
+const answerField = { family: 0, state: 1, unanswered: 3, ends: 4, unread: 56, uid: 64, inode: 68 } as const;
 
 /** Requests all sockets of one socket family in these states. */
 export function listRequest(socketFamily: AddressFamily, states: Iterable<TcpSocketState>): Uint8Array {
@@ -143,6 +147,7 @@ export function decodeSocket(payload: Uint8Array): TcpSocket | undefined {
   if (attributes === undefined) return undefined;
   const socketFamily = family === familyNumber[6] ? 6 : 4;
   const mark = attributes.u32(attributeNumber.mark);
+  const unanswered = view.getUint8(answerField.unanswered);
   const ends = answerField.ends;
   return {
     socketFamily,
@@ -157,7 +162,43 @@ export function decodeSocket(payload: Uint8Array): TcpSocket | undefined {
     inode: view.getUint32(answerField.inode, true),
     ...(mark !== undefined && { mark }),
     ipv6Only: attributes.u8(attributeNumber.ipv6Only) === 1,
+    ...(unanswered > 0 && { unanswered }),
   };
+}
+
+/** Decodes an answer to {@link activityRequest}. Undefined if it is malformed or has no tcp_info. */
+export function decodeProgress(payload: Uint8Array): (TcpSocket & SocketProgress) | undefined {
+  const socket = decodeSocket(payload);
+  const info = socket && decodeAttributes(payload.subarray(answerBytes))?.bytes(attributeNumber.tcpInfo);
+  if (socket === undefined || info === undefined || info.length < progressField.end) return undefined;
+  const view = viewOf(info);
+  return Object.assign(socket, {
+    unanswered: socket.unanswered ?? 0,
+    bytes: view.getBigUint64(progressField.bytesAcked, true) + view.getBigUint64(progressField.bytesReceived, true),
+    segments: view.getUint32(progressField.segments, true),
+    dataSegments: view.getUint32(progressField.dataSegments, true),
+    unreadBytes: viewOf(payload).getUint32(answerField.unread, true),
+  });
+}
+
+/** INET_DIAG_REQ_BYTECODE, and offsets in its one instruction INET_DIAG_BC_S_COND. */
+const filter = { attribute: 1, localAddress: 7 } as const;
+const filterField = { code: 0, yes: 1, no: 2, family: 4, prefixLength: 5, port: 8, address: 12 } as const;
+
+/** An attribute for a request, with which the kernel lists only the sockets of this local address. */
+export function localAddressFilter(local: IpAddress): Uint8Array {
+  const address = addressBytes(local, familyOf(local));
+  const bytes = new Uint8Array(filterField.address + address.length);
+  const view = viewOf(bytes);
+  bytes[filterField.code] = filter.localAddress;
+  // A jump to the end accepts the socket, and a jump beyond it leaves the socket out.
+  bytes[filterField.yes] = bytes.length;
+  view.setUint16(filterField.no, bytes.length + 4, true);
+  bytes[filterField.family] = familyNumber[familyOf(local)];
+  bytes[filterField.prefixLength] = 8 * address.length;
+  view.setInt32(filterField.port, -1, true);
+  bytes.set(address, filterField.address);
+  return attribute(filter.attribute, bytes);
 }
 
 /** Returns a function that compares an answer's local address without decoding the rest of the answer. */

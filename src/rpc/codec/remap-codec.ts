@@ -81,6 +81,7 @@ export function remapToProto(remap: Remap): RemapMessage {
     error: remap.error && errorToProto(remap.error),
     offline: remap.offline && { ...remap.offline, outcome: hookOutcomeNumbers[remap.offline.outcome] },
     remarks: [...(remap.remarks ?? [])],
+    stall: remap.stall,
   };
 }
 
@@ -124,6 +125,12 @@ export function readRemap(message: RemapMessage): Remap {
     ...(message.error && { error: readError("error", message.error) }),
     ...(message.offline && { offline: readOffline("offline", message.offline) }),
     ...(message.remarks.length > 0 && { remarks: readRemarks(message.remarks) }),
+    ...(message.stall && {
+      stall: {
+        place: readText("stall.place", message.stall.place),
+        message: readText("stall.message", message.stall.message),
+      },
+    }),
   };
 }
 

@@ -142,6 +142,7 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
       connectionsLeft: BigInt(report.connectionsLeft),
       peers: [...report.peers],
     })),
+    progress: (status.progress ?? []).map((report) => ({ ...report, sequence: BigInt(report.sequence) })),
   };
 }
 
@@ -184,6 +185,13 @@ export function statusFromProto(message: NodeStatusMessage): Result<NodeStatus, 
       })),
     }),
     ...(message.floating.length > 0 && { floating: readList("floating", message.floating, max, readFloating) }),
+    ...(message.progress.length > 0 && {
+      progress: readList("progress", message.progress, limits.addressesMax, (report, field) => ({
+        ...report,
+        address: readAddress(`${field}.address`, report.address),
+        sequence: readCount(`${field}.sequence`, report.sequence),
+      })),
+    }),
   }));
 }
 
@@ -272,6 +280,7 @@ function drainToProto(drain: DrainReport): DrainReportMessage {
     superseded: BigInt(drain.superseded ?? 0),
     unresettable: BigInt(drain.unresettable ?? 0),
     longestSilenceMs: drain.longestSilenceMs,
+    timedOut: BigInt(drain.timedOut ?? 0),
   };
 }
 
@@ -285,6 +294,7 @@ function readDrain(message: DrainReportMessage, field: string): DrainReport {
     cut: readCount(`${field}.cut`, message.cut),
     ...(message.superseded > 0n && { superseded: readCount(`${field}.superseded`, message.superseded) }),
     ...(message.unresettable > 0n && { unresettable: readCount(`${field}.unresettable`, message.unresettable) }),
+    ...(message.timedOut > 0n && { timedOut: readCount(`${field}.timed_out`, message.timedOut) }),
     ...(message.longestSilenceMs !== undefined && {
       longestSilenceMs: readDecimal(`${field}.longest_silence_ms`, message.longestSilenceMs),
     }),
@@ -292,10 +302,11 @@ function readDrain(message: DrainReportMessage, field: string): DrainReport {
 }
 
 function readLinkReport(message: LinkReportMessage, field: string): LinkReport {
-  const { fastPathObstacle, interruption, ...counters } = message;
+  const { fastPathObstacle, interruption, passedOnBytes, passedBackBytes, ...counters } = message;
   return {
     ...counters,
     id: readLinkId(`${field}.id`, message.id),
+    ...(passedOnBytes !== undefined && passedBackBytes !== undefined && { passedOnBytes, passedBackBytes }),
     ...(fastPathObstacle !== undefined && {
       fastPathObstacle: readText(`${field}.fast_path_obstacle`, fastPathObstacle),
     }),

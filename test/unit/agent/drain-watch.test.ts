@@ -77,6 +77,7 @@ class Rig {
       superseded: new SupersededSockets({ ...this, instance: "vm-a" }),
       datagrams: { count: async () => this.datagrams },
       silence: { watch: () => undefined, longestMs: () => undefined },
+      timeouts: { eachEntry: async () => undefined, entryTimeouts: () => ({ established: 600, unacknowledged: 300 }) },
       opened: () => 0,
       mute: (link, muted) => {
         this.muted.push(`${link}: ${muted.map(({ remotePort }) => remotePort).join(", ")}`);

@@ -26,6 +26,12 @@ describe("the live view", () => {
     `);
   });
 
+  it("says where the packets of a stalled drain are lost (R20)", () => {
+    const stalled = { ...drainingRemap, stall: { place: "in-source", message: "answers are lost in vm-a" } };
+    expect(frame(stalled, startMs)).toContain("\nstalled       answers are lost in vm-a\n");
+    expect(text([phaseChangeLine(stalled)])).toContain("57 of 200 open: answers are lost in vm-a");
+  });
+
   it("shows the progress of a drain, its measurements and the next phases", () => {
     expect(frame(drainingRemap, startMs + 12_843)).toMatchInlineSnapshot(`
       "

@@ -161,6 +161,14 @@ describe("the health", () => {
     ["degraded gateways-down", { nodes: { gateways: [gateway("gw1"), gateway("gw2", { connected: false })] } }],
     ["degraded agents-down", { nodes: { instances: [instance("vm-a", { connected: false })] } }],
     ["degraded node-troubles", { nodes: { instances: [instance("vm-a", { troubles: ["a firewall"] })] } }],
+    [
+      "down remaps-stalled",
+      {
+        nodes: {
+          openRemaps: [{ id: "r1", phase: "draining", waitingFor, stall: { place: "in-target", message: "" } }],
+        },
+      },
+    ],
     ["degraded remaps-waiting", { nodes: { openRemaps: [{ id: "r1", phase: "arming", waitingFor }] } }],
     ["healthy", { nodes: { openRemaps: [{ id: "r1", phase: "draining", waitingFor }] } }],
     ["degraded certificates-expire", { certificates: [certificate("agent", "vm-a", 3)] }],

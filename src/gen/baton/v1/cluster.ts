@@ -80,6 +80,14 @@ import { BucketLayout } from "./flow.ts";
  * - The agent repeats an event until NATS has stored it, so events of different hosts may be late and out of order.
  *   "at" is the time of the move by the clock of "to". A move to a host whose agent does not run has no event.
  *
+ * The leader publishes an event when the old connections of a drain stop working, and when the place of the loss changes:
+ *
+ *   {"event": "remap-stalled", "at": "2026-01-31T12:00:00.000Z", "remap": "r1", "address": "203.0.113.10",
+ *     "source": "vm-a", "target": "vm-b", "place": "to-source", "message": "clients' packets are lost between vm-b and vm-a"}
+ *
+ * - "remap-stall-ended" follows, without "place" and "message", when the remap no longer has a stall.
+ * - A new leader judges anew. It repeats "remap-stalled" if it finds the stall, and publishes nothing otherwise.
+ *
  * Subscribers should ignore events and fields that they don't know.
  */
 

@@ -447,6 +447,8 @@ export interface NodeStatus {
   defaultHops: string[];
   /** The floating addresses in the agent's configuration. Agents only. */
   floating: FloatingReport[];
+  /** One for each address whose old connections this agent still serves. */
+  progress: ProgressReport[];
   /** Replaces the devices of the hello. Empty: they have not changed. Devices without addresses may be left out. */
   devices: Device[];
   /** Addresses with traffic that the agent can't see. Agents only. */
@@ -544,7 +546,28 @@ export interface DrainReport {
    */
   unresettable: bigint;
   /** See longest_silence_ms of Remap. */
-  longestSilenceMs?: number | undefined;
+  longestSilenceMs?:
+    | number
+    | undefined;
+  /** Connections that ended while their packets were not answered, since the agent started. */
+  timedOut: bigint;
+}
+
+/** A sample of a source's old TCP connections: up to about 1,000 sockets and 1,000 translated connections. */
+export interface ProgressReport {
+  address: string;
+  generation: bigint;
+  /** Grows about once a second, and shows that the counters in the same status are current. */
+  sequence: bigint;
+  sampled: number;
+  /** Connections that have just transferred data. */
+  working: number;
+  /** Connections on which one end retransmits in vain. */
+  stalled: number;
+  /** Of the stalled ones: sockets at which no packet has arrived since. */
+  unheard: number;
+  /** Of the stalled ones: translated connections whose backend does not acknowledge the client's data. */
+  unserved: number;
 }
 
 /**
@@ -572,7 +595,12 @@ export interface LinkReport {
     | string
     | undefined;
   /** Why this target does not forward packets to the source, and the remedy. Absent if it does. */
-  interruption?: string | undefined;
+  interruption?:
+    | string
+    | undefined;
+  /** Bytes that have passed this host and its firewall, towards the server and towards the client. */
+  passedOnBytes?: bigint | undefined;
+  passedBackBytes?: bigint | undefined;
 }
 
 function createBaseNodeReport(): NodeReport {
@@ -3079,6 +3107,7 @@ function createBaseNodeStatus(): NodeStatus {
     flowsUnpublished: false,
     defaultHops: [],
     floating: [],
+    progress: [],
     devices: [],
     untracked: [],
   };
@@ -3127,6 +3156,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.floating) {
       FloatingReport.encode(v!, writer.uint32(114).fork()).join();
+    }
+    for (const v of message.progress) {
+      ProgressReport.encode(v!, writer.uint32(170).fork()).join();
     }
     for (const v of message.devices) {
       Device.encode(v!, writer.uint32(162).fork()).join();
@@ -3262,6 +3294,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.floating.push(FloatingReport.decode(reader, reader.uint32()));
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.progress.push(ProgressReport.decode(reader, reader.uint32()));
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -3313,6 +3353,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.flowsUnpublished = object.flowsUnpublished ?? false;
     message.defaultHops = object.defaultHops?.map((e) => e) || [];
     message.floating = object.floating?.map((e) => FloatingReport.fromPartial(e)) || [];
+    message.progress = object.progress?.map((e) => ProgressReport.fromPartial(e)) || [];
     message.devices = object.devices?.map((e) => Device.fromPartial(e)) || [];
     message.untracked = object.untracked?.map((e) => UntrackedReport.fromPartial(e)) || [];
     return message;
@@ -3999,6 +4040,7 @@ function createBaseDrainReport(): DrainReport {
     superseded: 0n,
     unresettable: 0n,
     longestSilenceMs: undefined,
+    timedOut: 0n,
   };
 }
 
@@ -4051,6 +4093,12 @@ export const DrainReport: MessageFns<DrainReport> = {
     }
     if (message.longestSilenceMs !== undefined) {
       writer.uint32(73).double(message.longestSilenceMs);
+    }
+    if (message.timedOut !== 0n) {
+      if (BigInt.asUintN(64, message.timedOut) !== message.timedOut) {
+        throw new globalThis.Error("value provided for field message.timedOut of type uint64 too large");
+      }
+      writer.uint32(80).uint64(message.timedOut);
     }
     return writer;
   },
@@ -4140,6 +4188,14 @@ export const DrainReport: MessageFns<DrainReport> = {
             message.longestSilenceMs = reader.double();
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.timedOut = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4174,6 +4230,154 @@ export const DrainReport: MessageFns<DrainReport> = {
       ? BigInt(object.unresettable)
       : 0n;
     message.longestSilenceMs = object.longestSilenceMs ?? undefined;
+    message.timedOut = (object.timedOut !== undefined && object.timedOut !== null) ? BigInt(object.timedOut) : 0n;
+    return message;
+  },
+};
+
+function createBaseProgressReport(): ProgressReport {
+  return { address: "", generation: 0n, sequence: 0n, sampled: 0, working: 0, stalled: 0, unheard: 0, unserved: 0 };
+}
+
+export const ProgressReport: MessageFns<ProgressReport> = {
+  encode(message: ProgressReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.generation !== 0n) {
+      if (BigInt.asUintN(64, message.generation) !== message.generation) {
+        throw new globalThis.Error("value provided for field message.generation of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.generation);
+    }
+    if (message.sequence !== 0n) {
+      if (BigInt.asUintN(64, message.sequence) !== message.sequence) {
+        throw new globalThis.Error("value provided for field message.sequence of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.sequence);
+    }
+    if (message.sampled !== 0) {
+      writer.uint32(32).uint32(message.sampled);
+    }
+    if (message.working !== 0) {
+      writer.uint32(40).uint32(message.working);
+    }
+    if (message.stalled !== 0) {
+      writer.uint32(48).uint32(message.stalled);
+    }
+    if (message.unheard !== 0) {
+      writer.uint32(56).uint32(message.unheard);
+    }
+    if (message.unserved !== 0) {
+      writer.uint32(64).uint32(message.unserved);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProgressReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProgressReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.generation = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.sequence = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.sampled = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.working = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.stalled = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.unheard = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.unserved = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ProgressReport>, I>>(base?: I): ProgressReport {
+    return ProgressReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ProgressReport>, I>>(object: I): ProgressReport {
+    const message = createBaseProgressReport();
+    message.address = object.address ?? "";
+    message.generation = (object.generation !== undefined && object.generation !== null)
+      ? BigInt(object.generation)
+      : 0n;
+    message.sequence = (object.sequence !== undefined && object.sequence !== null) ? BigInt(object.sequence) : 0n;
+    message.sampled = object.sampled ?? 0;
+    message.working = object.working ?? 0;
+    message.stalled = object.stalled ?? 0;
+    message.unheard = object.unheard ?? 0;
+    message.unserved = object.unserved ?? 0;
     return message;
   },
 };
@@ -4192,6 +4396,8 @@ function createBaseLinkReport(): LinkReport {
     probesAnswered: 0n,
     fastPathObstacle: undefined,
     interruption: undefined,
+    passedOnBytes: undefined,
+    passedBackBytes: undefined,
   };
 }
 
@@ -4259,6 +4465,18 @@ export const LinkReport: MessageFns<LinkReport> = {
     }
     if (message.interruption !== undefined) {
       writer.uint32(98).string(message.interruption);
+    }
+    if (message.passedOnBytes !== undefined) {
+      if (BigInt.asUintN(64, message.passedOnBytes) !== message.passedOnBytes) {
+        throw new globalThis.Error("value provided for field message.passedOnBytes of type uint64 too large");
+      }
+      writer.uint32(160).uint64(message.passedOnBytes);
+    }
+    if (message.passedBackBytes !== undefined) {
+      if (BigInt.asUintN(64, message.passedBackBytes) !== message.passedBackBytes) {
+        throw new globalThis.Error("value provided for field message.passedBackBytes of type uint64 too large");
+      }
+      writer.uint32(168).uint64(message.passedBackBytes);
     }
     return writer;
   },
@@ -4372,6 +4590,22 @@ export const LinkReport: MessageFns<LinkReport> = {
             message.interruption = reader.string();
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.passedOnBytes = reader.uint64() as bigint;
+            continue;
+          }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.passedBackBytes = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4419,6 +4653,12 @@ export const LinkReport: MessageFns<LinkReport> = {
       : 0n;
     message.fastPathObstacle = object.fastPathObstacle ?? undefined;
     message.interruption = object.interruption ?? undefined;
+    message.passedOnBytes = (object.passedOnBytes !== undefined && object.passedOnBytes !== null)
+      ? BigInt(object.passedOnBytes)
+      : undefined;
+    message.passedBackBytes = (object.passedBackBytes !== undefined && object.passedBackBytes !== null)
+      ? BigInt(object.passedBackBytes)
+      : undefined;
     return message;
   },
 };

@@ -464,6 +464,18 @@ export interface Remap {
     | undefined;
   /** Further notes for the operator. Programs should not rely on their wording. */
   remarks: string[];
+  /** Present while the old connections of a drain don't work. */
+  stall: RemapStall | undefined;
+}
+
+export interface RemapStall {
+  /**
+   * Where the packets are lost: "from-clients", "in-target", "to-source", "in-source", "behind-source",
+   * "back-in-source", "back-to-target", "back-in-target", "back-to-clients" or "unlocated". Later versions may add places.
+   */
+  place: string;
+  /** The same in words, with the hosts' names. Programs should not rely on its wording. */
+  message: string;
 }
 
 export interface OfflineReport {
@@ -499,6 +511,7 @@ export interface RemapFlows {
   /** Flows that ended because their client opened a new connection from the same port. */
   superseded: bigint;
   cut: bigint;
+  /** Flows that timed out, were released, or ended with their source. */
   lost: bigint;
   newAtTarget: bigint;
 }
@@ -1484,6 +1497,7 @@ function createBaseRemap(): Remap {
     error: undefined,
     offline: undefined,
     remarks: [],
+    stall: undefined,
   };
 }
 
@@ -1554,6 +1568,9 @@ export const Remap: MessageFns<Remap> = {
     }
     for (const v of message.remarks) {
       writer.uint32(170).string(v!);
+    }
+    if (message.stall !== undefined) {
+      RemapStall.encode(message.stall, writer.uint32(178).fork()).join();
     }
     return writer;
   },
@@ -1739,6 +1756,14 @@ export const Remap: MessageFns<Remap> = {
             message.remarks.push(reader.string());
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.stall = RemapStall.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1791,6 +1816,76 @@ export const Remap: MessageFns<Remap> = {
       ? OfflineReport.fromPartial(object.offline)
       : undefined;
     message.remarks = object.remarks?.map((e) => e) || [];
+    message.stall = (object.stall !== undefined && object.stall !== null)
+      ? RemapStall.fromPartial(object.stall)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseRemapStall(): RemapStall {
+  return { place: "", message: "" };
+}
+
+export const RemapStall: MessageFns<RemapStall> = {
+  encode(message: RemapStall, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.place !== "") {
+      writer.uint32(10).string(message.place);
+    }
+    if (message.message !== "") {
+      writer.uint32(18).string(message.message);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RemapStall {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRemapStall();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.place = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.message = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RemapStall>, I>>(base?: I): RemapStall {
+    return RemapStall.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RemapStall>, I>>(object: I): RemapStall {
+    const message = createBaseRemapStall();
+    message.place = object.place ?? "";
+    message.message = object.message ?? "";
     return message;
   },
 };
