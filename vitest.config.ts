@@ -83,6 +83,7 @@ const unmeasured = [
   "remap-abort",
   "remap-affinity",
   "remap-combined",
+  "remap-links",
   "remap-lost",
   "remap-ports",
   "remap-stall",

@@ -8,6 +8,7 @@ import { LinkProbes } from "../../src/agent/channels/link-probes.ts";
 import { answerProof } from "../../src/agent/channels/proof-echo.ts";
 import { SshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
+import { DeviceReport } from "../../src/agent/device-report.ts";
 import { DatagramFlows } from "../../src/agent/drain/datagram-flows.ts";
 import { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
 import { eachEntry, sampleEntries, sampleSockets } from "../../src/agent/drain/kernel-samples.ts";
@@ -121,8 +122,10 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   let client: NodeClient<"agent"> | undefined;
   const translatedResets = translatedResetsOf(surroundings, resources);
   const sources = { trackers, listings, observer, resets, datagrams, translatedResets };
+  const devices = new DeviceReport(() => kernel.devices(), config);
   const agent = new Agent({
     kernel,
+    devices,
     health: healthOf(surroundings, flowEvents),
     observer,
     followSets: resources.use(followSets),
@@ -154,7 +157,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   });
   if (surroundings.hosting !== undefined) surroundings.hosting.onChange = () => agent.report();
   const hello = (held: Fence | undefined = agent.standing): NodeHello =>
-    helloOf(surroundings, { boot, channels, resets, sshTunnels }, held);
+    helloOf(surroundings, { boot, channels, resets, sshTunnels, devices }, held);
   const onEvent = (event: NodeClientEvent): void => log.info(event, "coordinator connection event");
   const connect = (): NodeClient<"agent"> => {
     const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
@@ -176,14 +179,14 @@ interface HelloParts {
   readonly channels: readonly ChannelKind[];
   readonly resets: boolean;
   readonly sshTunnels: SshTunnels | undefined;
+  readonly devices: DeviceReport;
 }
 
 function helloOf(
   { config, kernel }: Surroundings,
-  { boot, channels, resets, sshTunnels }: HelloParts,
+  { boot, channels, resets, sshTunnels, devices }: HelloParts,
   held: Fence | undefined,
 ): NodeHello {
-  const floating = new Set(config.floating?.map(({ address }) => address));
   return {
     name: config.name,
     kind: "agent",
@@ -191,10 +194,7 @@ function helloOf(
     version,
     kernel: networkIdentity(),
     ...(held !== undefined && { held }),
-    devices: kernel.devices().map((device) => ({
-      ...device,
-      addresses: device.addresses.filter(({ address }) => !floating.has(address)),
-    })),
+    devices: devices.forHello(),
     privateAddresses: config.privateAddresses,
     channels,
     wireguardKey: kernel.wireguardKey,

@@ -4,8 +4,10 @@
  * Owns the applied state with its fence, and the order in which the agent's parts receive a new state.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import type { BatonError } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
+import { addressFaults, withinFabric } from "../dataplane/agent/address-faults.ts";
 import { checkAgentState } from "../dataplane/agent/agent-check.ts";
 import { portOf } from "../dataplane/agent/channel-ports.ts";
 import { beginSettling } from "../dataplane/agent/elements.ts";
@@ -14,13 +16,14 @@ import type { Removals } from "../kernel/removals.ts";
 import { PortTaken } from "../kernel/sockets/taken-port.ts";
 import { type Fence, type FenceVerdict, judgeFence, withUnknownState } from "../node/fence.ts";
 import type { AgentAddress, AgentState, LinkId } from "../node/state.ts";
-import type { NodeFault, NodeStatus } from "../node/status.ts";
+import { faultText, type NodeFault, type NodeStatus } from "../node/status.ts";
 import type { DesiredStateOf } from "../rpc/codec/desired-state.ts";
 import type { KeptState } from "../runtime/kept-state.ts";
 import type { Logger } from "../runtime/log.ts";
 import { LinkCounters } from "./channels/link-counters.ts";
 import type { LinkProbes } from "./channels/link-probes.ts";
 import type { SshTunnels } from "./channels/ssh-tunnels.ts";
+import type { DeviceReport } from "./device-report.ts";
 import type { DrainWatch } from "./drain/drain-watch.ts";
 import type { OfflineHook } from "./drain/offline-hook.ts";
 import type { ProgressWatch } from "./drain/progress-watch.ts";
@@ -57,6 +60,7 @@ export interface AgentParts extends OwnConnectionsParts {
   readonly sshTunnels: Pick<SshTunnels, "sync" | "requirePorts"> | undefined;
   readonly removals: Pick<Removals, "note">;
   readonly health: Pick<HostHealth, "report" | "check">;
+  readonly devices: Pick<DeviceReport, "changed" | "check">;
   readonly channels: readonly ChannelKind[];
   /** Saves the applied state to disk. */
   readonly kept: KeptState<AgentDesired>;
@@ -81,11 +85,16 @@ const resumeRetryTicks = 20;
 export class Agent {
   readonly #parts: AgentParts;
   #held: AgentDesired | undefined;
+  /** The part of the held state that the kernel has. */
+  #state: AgentState | undefined;
   /** The saved state, until it is applied to the kernel. */
   #pending: AgentDesired | undefined;
   #ticks = 0;
   #emptied = new EmptiedSets();
+  /** Why the newest state was refused. */
   #fault: NodeFault | undefined;
+  /** Addresses of the held state that this host can't serve. */
+  #addressFaults: readonly NodeFault[] = [];
   #unrestored: string | undefined;
   readonly #links: LinkCounters;
   readonly #own: OwnConnections;
@@ -131,7 +140,7 @@ export class Agent {
 
   /** Conditions of this host and its surroundings that an operator should mend. */
   get troubles(): readonly string[] {
-    return this.#parts.health.report.troubles;
+    return [...this.#addressFaults.map(faultText), ...this.#parts.health.report.troubles];
   }
 
   /** Why connections that this host should forward are interrupted; empty if they are not. */
@@ -140,12 +149,12 @@ export class Agent {
   }
 
   get state(): AgentState | undefined {
-    return this.#held?.state;
+    return this.#state;
   }
 
   /**
    * Applies the saved state at process start. If the kernel has a newer state than the disk, the kernel keeps it until
-   * a coordinator sends that state again. If the host is not ready yet, for example because a device is still missing,
+   * a coordinator sends that state again. If the host is not ready yet, for example because it has none of its addresses,
    * {@link tick} retries.
    */
   resume(stored: AgentDesired): void {
@@ -176,7 +185,7 @@ export class Agent {
     this.report();
     if (!applied) return;
     await nextTurn();
-    this.#distribute(desired.state);
+    this.#distribute(withinFabric(desired.state));
     this.report();
     this.#parts.kept.keep(desired);
   }
@@ -190,6 +199,7 @@ export class Agent {
     const state = this.state;
     if (this.#ticks % healthTicks === 0 && this.#parts.health.check(state ?? { fabric: [], addresses: [] }))
       this.report();
+    if ([this.#parts.devices.check(), this.#findFaults()].includes(true)) this.report();
     if (state === undefined) return;
     this.#parts.ipvsEntries.tick(state);
     try {
@@ -211,11 +221,12 @@ export class Agent {
   }
 
   report(): void {
-    const { barriers, followSets, drainWatch, offlineHook, hosting, health } = this.#parts;
+    const { barriers, followSets, drainWatch, offlineHook, hosting, health, devices } = this.#parts;
     this.#parts.report({
       ...health.report,
       ...(this.fence !== undefined && { applied: this.fence }),
-      faults: this.#fault === undefined ? [] : [this.#fault],
+      faults: [...(this.#fault === undefined ? [] : [this.#fault]), ...this.#addressFaults],
+      ...(devices.changed !== undefined && { devices: devices.changed }),
       barriers: barriers.reports(),
       loads: followSets.loads(),
       proofs: [],
@@ -265,20 +276,30 @@ export class Agent {
     if (held === undefined) kernel.begin();
     else if (!this.#apply(held)) throw new Error(this.#fault?.message);
     kernel.restored();
-    if (held !== undefined && lost) {
-      for (const address of held.state.addresses) this.#own.keep(address);
-      this.#own.syncBoundPorts(held.state);
-      followSets.refill(held.state.addresses, held.state.links);
+    const state = this.#state;
+    if (state !== undefined && lost) {
+      for (const address of state.addresses) this.#own.keep(address);
+      this.#own.syncBoundPorts(state);
+      followSets.refill(state.addresses, state.links);
     }
     // Without the tracking rules, connection events were lost.
     observer.onOverflow();
     this.report();
   }
 
+  /** A host that has none of its addresses is still setting up its network. The boot gate stays until then. */
   #resumePending(): void {
     const stored = this.#pending;
-    if (stored === undefined || !this.#apply(stored)) return;
-    this.#distribute(stored.state);
+    if (stored === undefined) return;
+    const { addresses } = stored.state;
+    const isUnready = addresses.length > 0 && !addresses.some((each) => this.#parts.kernel.deviceOf.has(each.private));
+    const [fault] = isUnready ? this.#faultsIn(stored.state) : [];
+    if (fault !== undefined) {
+      this.#refuse(fault, stored.fence);
+      return;
+    }
+    if (!this.#apply(stored)) return;
+    this.#distribute(withinFabric(stored.state));
     this.report();
   }
 
@@ -294,35 +315,53 @@ export class Agent {
 
   /** Returns whether the kernel has the state. */
   #apply(desired: AgentDesired): boolean {
-    const { state, fence } = desired;
-    const fault = this.#refusal(state) ?? this.#write(state, fence);
+    const { fence } = desired;
+    const state = withinFabric(desired.state);
+    const fault = checkAgentState(desired.state) ?? this.#tableFault(state) ?? this.#write(state, fence);
     if (fault !== undefined) {
       this.#refuse(fault, fence);
       return false;
     }
     this.#held = desired;
+    this.#state = state;
     this.#pending = undefined;
     this.#fault = undefined;
     this.#parts.log.info(
       { generation: fence.generation, term: fence.term, links: state.links.length },
       "state applied",
     );
+    this.#findFaults();
     return true;
   }
 
-  /** Why the state must not be applied; undefined if it may be. */
-  #refusal(state: AgentState): BatonError | undefined {
+  /** Returns whether the faults have changed. */
+  #findFaults(): boolean {
+    const [held, before, { log }] = [this.#held, this.#addressFaults, this.#parts];
+    if (held === undefined) return false;
+    const faults = this.#faultsIn(held.state);
+    const [known, found] = [new Set(before.map(faultText)), new Set(faults.map(faultText))];
+    for (const fault of found) if (!known.has(fault)) log.error({ fault }, "this host can't serve an address");
+    for (const fault of known) if (!found.has(fault)) log.info({ fault }, "the fault of an address has ended");
+    this.#addressFaults = faults.map((fault) => ({ ...fault, fence: held.fence }));
+    return !isDeepStrictEqual(before, this.#addressFaults);
+  }
+
+  #faultsIn(state: AgentState): readonly NodeFault[] {
     const { kernel, channels } = this.#parts;
-    const addresses = new Set(kernel.devices().flatMap((device) => device.addresses.map(({ address }) => address)));
+    return addressFaults(state, { deviceOf: kernel.deviceOf, channels, failureOf: (link) => kernel.failureOf(link) });
+  }
+
+  /** Names an address that would begin to follow, so that the remaps of other addresses wait and don't abort. */
+  #tableFault(state: AgentState): NodeFault | undefined {
     // After a restart, the rules of the previous run already follow these owners.
     const isInherited = (address: AgentAddress): boolean =>
-      address.follows.every(({ link }) => kernel.hasInherited(link));
+      address.follows.every(({ link }) => this.#parts.kernel.hasInherited(link));
     // A relay gets no more connections than before.
-    const begins = state.addresses.some(
+    const begins = state.addresses.find(
       (address) => address.egress.kind !== "relay" && this.#isNewlyFollowing(address) && !isInherited(address),
     );
-    const tableFault = begins ? checkConnectionTable(this.#parts.trackedConnections()) : undefined;
-    return checkAgentState(state, { addresses, channels }) ?? tableFault;
+    const fault = begins && checkConnectionTable(this.#parts.trackedConnections());
+    return begins && fault && { ...fault, address: begins.address };
   }
 
   #write(state: AgentState, fence: Fence): NodeFault | undefined {
@@ -375,11 +414,11 @@ export class Agent {
   }
 }
 
-/** Names an address whose channel needs the port, so that the remaps of other addresses wait and don't abort. */
+/** Names the address or link that needs the port, so that the remaps of other addresses wait and don't abort. */
 function portFault({ links, addresses }: AgentState, { port, message }: PortTaken): NodeFault {
   const link = links.find((each) => portOf(each) === port);
   const address = addresses.find((each) => each.private === link?.localPrivate)?.address;
-  return { code: "CHANNEL_UNAVAILABLE", message, ...(address !== undefined && { address }) };
+  return { code: "CHANNEL_UNAVAILABLE", message, ...(address === undefined ? link && { link: link.id } : { address }) };
 }
 
 function checkConnectionTable(usage: ConntrackUsage | undefined): BatonError | undefined {

@@ -31,6 +31,8 @@ export interface ProverParts {
 const sendersMax = 64;
 /** Time between repetitions of a proof. */
 const repeatMs = 2_000;
+/** Repetitions show only that the target forwards. They must still pass if an MTU is lowered during a drain. */
+const repeatedBytesMax = 1_280;
 
 interface Proving {
   readonly request: ProofRequest;
@@ -53,7 +55,8 @@ export class Prover {
 
   /** Takes over the complete list of requested proofs. Those that were already requested keep their progress. */
   want(state: Pick<GatewayState, "proofs" | "probeSource">): void {
-    const possible = state.proofs.flatMap((request) => {
+    const possible = state.proofs.flatMap((wanted) => {
+      const request = wanted.repeat ? { ...wanted, mtu: Math.min(wanted.mtu, repeatedBytesMax) } : wanted;
       const source = probeSourceFor(request.targetPrivate, state.probeSource);
       if (source === undefined || checkProofRequest(request) !== undefined) return [];
       return [[request.id, this.#held(request) ?? this.#begin(request, source)] as const];
@@ -107,7 +110,7 @@ export class Prover {
 
   faults(): readonly NodeFault[] {
     return [...this.#proving.values()].flatMap(({ request, errno }) =>
-      errno === undefined ? [] : [sendFault(request, errno)],
+      errno === undefined ? [] : [{ ...sendFault(request, errno), link: request.link }],
     );
   }
 

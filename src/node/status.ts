@@ -112,6 +112,13 @@ export interface NodeFault {
   readonly message: string;
   readonly address?: IpAddress;
   readonly fence?: Fence;
+  /** The link concerned, if the node does not know its public address. */
+  readonly link?: LinkId;
+}
+
+/** For lists of troubles. */
+export function faultText({ address, message }: NodeFault): string {
+  return address === undefined ? message : `${address}: ${message}`;
 }
 
 export interface BarrierReport {

@@ -77,7 +77,8 @@ export function kindsAfter(kind: ChannelKind): readonly ChannelKind[] {
 export function chooseChannel(wanted: ChannelKind | "auto", owner: End, target: End, clientMtu: number): ChannelChoice {
   const ownerDevice = deviceOf(owner);
   const targetDevice = deviceOf(target);
-  if (ownerDevice === undefined) return unavailable(noDevice(owner));
+  if (ownerDevice === undefined)
+    return unavailable(`${noDevice(owner)}: add it to a device, or give up its connections with policy.follow=false`);
   if (targetDevice === undefined) return unavailable(noDevice(target));
   const packetSize = Math.min(ownerDevice.mtu, clientMtu);
   const room = Math.min(ownerDevice.mtu, targetDevice.mtu);
@@ -132,6 +133,21 @@ function carriedBy(kind: ChannelKind, room: number, packetSize: number, family: 
   return dividing.includes(kind) ? Math.max(mtu, packetSize) : mtu;
 }
 
+/** Below these sizes a kernel refuses the family, or path MTU discovery gives up. */
+const mtuMin: Readonly<Record<AddressFamily, number>> = { 4: 576, 6: 1_280 };
+
+/**
+ * Size of the largest packet that fits through an existing channel with the devices that its ends have now. Undefined if the
+ * devices set no limit. WireGuard's fragments fit the sender's device, so they fail only at a neighbour with a smaller one.
+ */
+export function carriedNow(kind: ChannelKind, one: End, other: End): number | undefined {
+  const [near, far] = [deviceOf(one), deviceOf(other)];
+  if (near === undefined || far === undefined || kind === "ssh") return undefined;
+  if (kind === "wireguard" && (near.mtu === far.mtu || !sees(near, one.private, other.private))) return undefined;
+  const family = familyOf(one.private);
+  return Math.max(mtuMin[family], carriedBy(kind, Math.min(near.mtu, far.mtu), 0, family));
+}
+
 function supports({ hello }: End, kind: Tunnel): boolean {
   return hello.channels.includes(kind) && (!dividing.includes(kind) || keyOf(hello, kind) !== undefined);
 }
@@ -170,7 +186,7 @@ export function freeLinks(count: number, used: ReadonlySet<LinkId>, recent: read
   return [...fresh, ...again].slice(0, count);
 }
 
-function deviceOf(end: End): Device | undefined {
+export function deviceOf(end: End): Device | undefined {
   return end.hello.devices.find((device) => device.addresses.some(({ address }) => address === end.private));
 }
 

@@ -237,12 +237,19 @@ function proofOf(senders: readonly NodeFacts<unknown>[], id: string, sender: str
   return Math.max(0, ...reports.filter((proof) => proof.id === id && proof.sender === sender).map(({ mtu }) => mtu));
 }
 
-/** Returns the first fault that a participating node reports for the whole node or for this address. */
+/**
+ * Returns the first fault that a participating node reports for the whole node, this address or this remap's links. A
+ * source whose connections are given up need not be able to serve the address.
+ */
 export function faultOf({ record }: RemapState, { world }: View): BatonError | undefined {
-  const agents = [record.target, ...record.owners.map(({ owner }) => owner), record.source, entryOf(record).instance];
-  const nodes = [...new Set(agents)].flatMap((name) => world.agents.get(name) ?? []);
+  const serving = [record.target, ...record.owners.map(({ owner }) => owner), entryOf(record).instance];
+  const nodes = [...new Set([...serving, record.source])].flatMap((name) => world.agents.get(name) ?? []);
   for (const { name, faults } of [...nodes, ...edgeOf(record).nodes(world)]) {
-    const fault = faults.find(({ address }) => address === undefined || address === record.address);
+    const serves = name !== record.source || serving.includes(name);
+    const fault = faults.find(({ address, link }) => {
+      if (link !== undefined) return record.owners.some((owner) => owner.link === link);
+      return address === undefined || (serves && address === record.address);
+    });
     if (fault !== undefined) return { code: fault.code, message: `${name}: ${fault.message}` };
   }
   return undefined;

@@ -10,7 +10,7 @@ import type { RemapPolicy } from "../api/policy.ts";
 import type { MtuVerdict } from "../api/remap.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { Port, PortSelection } from "../flow/port.ts";
-import { choosePrivate, type Inventory } from "../inventory/inventory.ts";
+import { choosePrivate, type Inventory, type NodeRecord } from "../inventory/inventory.ts";
 import type { LinkId } from "../node/state.ts";
 import { holderOf, movingAt, remapsOfPart } from "./address-remaps.ts";
 import type { ChosenChannel } from "./channel.ts";
@@ -77,7 +77,7 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   const proposal = { address, source, target, policy, remaps, relay, entry, world, holdings };
   const refusals = [...first, ...refusalsOf(proposal, edge)];
   const remarks = remarksOf(proposal, edge);
-  const chosen = choosePrivate(node, address, holdings.reservedAt(target));
+  const chosen = choosePrivate(presentFirst(node, world), address, holdings.reservedAt(target));
   if (!chosen.ok) return { source, refusals: [...refusals, chosen.error], remarks };
   const route = { ...proposal, targetPrivate: chosen.value, clientMtu: edge.clientMtu(world, input.fabric) };
   const { owners, channels, mtu, refusals: ofChannels } = planOwners(route, input.recentLinks);
@@ -95,6 +95,14 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
     remarks,
   };
   return plan.refusals.length > 0 ? plan : { ...plan, draft: draftOf(request, route, owners) };
+}
+
+/** A private address that its host has lost is chosen only if no other one is free. */
+function presentFirst(node: NodeRecord, { agents }: World): NodeRecord {
+  const hello = agents.get(node.name)?.hello;
+  const present = new Set(hello?.devices.flatMap(({ addresses }) => addresses.map(({ address }) => address)));
+  const all = node.privateAddresses;
+  return { ...node, privateAddresses: [...new Set([...all.filter((own) => present.has(own)), ...all])] };
 }
 
 function draftOf(request: RemapRequest, route: Route, owners: readonly PlannedOwner[]): RemapDraft {

@@ -44,6 +44,8 @@ export class FakeNode {
   gatewayState: GatewayState | undefined;
   features: readonly NodeFeature[] = nodeFeatures;
   faults: readonly NodeFault[] = [];
+  /** Set if they differ from those of its hello. */
+  devices: NodeStatus["devices"];
   /** Called after each state that was applied. */
   onApply: (() => void) | undefined;
   /** Open flows by public address. */
@@ -198,6 +200,7 @@ export class FakeNode {
       ...emptyStatus,
       ...(this.held && { applied: this.held }),
       faults: this.faults,
+      ...(this.devices && { devices: this.devices }),
       barriers: (agent?.barriers ?? []).map(({ id }) => ({ id, positions: this.positions, flows: 0 })),
       loads: (agent?.addresses ?? []).flatMap(({ follows }) =>
         follows.map((follow) => ({ id: follow.loadId, entries: 0 })),

@@ -12,7 +12,7 @@ import type { Logger } from "../../runtime/log.ts";
 import { busyPeers } from "./busy-peers.ts";
 import { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
-import { preparePeers } from "./peers.ts";
+import { hasNewLinkAddress, preparePeers } from "./peers.ts";
 import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
 import { applyRouting, floatingSysctls } from "./routing.ts";
@@ -21,8 +21,8 @@ import { FloatingTables } from "./tables.ts";
 
 /** Time between two calls of {@link FloatingAgent.tick}. */
 export const tickMs = 50;
-/** Ticks between reports, between counts of a drain, and between complete checks of the kernel. */
-const every = { report: 10, count: 20, check: 40 } as const;
+/** Ticks between looks at the peers' link-layer addresses, reports, counts of a drain, and complete checks of the kernel. */
+const every = { neighbours: 4, report: 10, count: 20, check: 40 } as const;
 
 export interface FloatingSettings extends Pick<FloatingConfig, "floating" | "udpIdleMs" | "markMask"> {
   /** The caller fills each peer's set of owned flows. */
@@ -86,7 +86,9 @@ export class FloatingAgent implements Disposable {
       const isUrgent = this.#fault === undefined && (tables !== "quiet" || isRerouted);
       const lacksPeer =
         ticks % every.report === 0 && this.#layout?.peers.length !== peersOf(this.#config.floating).length;
-      if (isCheck || isUrgent || lacksPeer) this.#reconcile(tables === "damaged");
+      const isReaddressed =
+        ticks % every.neighbours === 0 && hasNewLinkAddress(this.census.routes, this.#layout?.peers ?? []);
+      if (isCheck || isUrgent || lacksPeer || isReaddressed) this.#reconcile(tables === "damaged");
       if (isRerouted || ticks % every.count === 0) this.#updateRoles(isRerouted);
       if (ticks % every.count === 0) this.#updateFastPath();
       if (isCheck) this.#logTroubles();

@@ -1,6 +1,6 @@
 /** Prepares the way to each peer: finds its link-layer address, or creates its tunnel. */
 import { type FloatingAddress, type Peer, peersOf, type Way } from "../../dataplane/floating/layout.ts";
-import { listDevices } from "../../kernel/devices/device.ts";
+import { findDevice, listDevices } from "../../kernel/devices/device.ts";
 import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
 import { findNeighbour, resolveNeighbour } from "../../kernel/routing/neighbour.ts";
 import { pathTowards } from "../../kernel/routing/route.ts";
@@ -42,6 +42,14 @@ export function preparePeers(
   });
   removeTunnels(routes, readHostNetwork(routes).devices, peers);
   return { peers, faults };
+}
+
+/** Whether the kernel has found another link-layer address for one of the peers, as after the failover of a bond. */
+export function hasNewLinkAddress(routes: NetlinkSocket, peers: readonly Peer[]): boolean {
+  return peers.some((peer) => {
+    if (peer.linkAddress === undefined || findDevice(routes, peer.device) === undefined) return false;
+    return (findNeighbour(routes, peer)?.linkAddress || peer.linkAddress) !== peer.linkAddress;
+  });
 }
 
 function neighbourOf(routes: NetlinkSocket, way: Way, known: Peer | undefined): Peer[] {

@@ -4,8 +4,9 @@
  */
 
 import type { HostRule } from "../../dataplane/agent/routing.ts";
+import type { FilteringBridge } from "../../dataplane/agent/rule-scope.ts";
 import { isChannelDevice } from "../../dataplane/nft/names.ts";
-import type { IpAddress } from "../../flow/address.ts";
+import { type IpAddress, isLinkScoped } from "../../flow/address.ts";
 import { listDevices, type NetworkDevice } from "../../kernel/devices/device.ts";
 import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
 import { sourceTowards } from "../../kernel/routing/route.ts";
@@ -13,11 +14,14 @@ import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
 import { batonProtocol } from "../../kernel/routing/rtnetlink.ts";
 import { listAllRules } from "../../kernel/routing/rule.ts";
 import { isFloatingDevice } from "../floating/routing.ts";
+import { readBridges } from "./bridges.ts";
 
 export interface NetworkListing {
   readonly devices: readonly NetworkDevice[];
-  /** Device of each address. */
+  /** Device of each address that can be a private one. Devices that are down are left out. */
   readonly deviceOf: ReadonlyMap<IpAddress, string>;
+  /** As {@link readBridges} returns them. */
+  readonly bridges: readonly FilteringBridge[];
   readonly rules: readonly HostRule[];
   /** Source address of the IPv4 default route. A change of that route alone causes no notification here. */
   readonly defaultSource: IpAddress | undefined;
@@ -55,13 +59,18 @@ export class HostNetwork implements Disposable {
     const devices = listDevices(this.#routes).filter(
       (device) => !isChannelDevice(device.name) && !isFloatingDevice(device.name),
     );
-    const deviceOf = new Map(devices.flatMap(({ name, addresses }) => addresses.map(({ address }) => [address, name])));
+    const deviceOf = new Map(
+      devices.flatMap(({ name, addresses, up }) =>
+        addresses.filter(({ address }) => up && !isLinkScoped(address)).map(({ address }) => [address, name]),
+      ),
+    );
+    const bridges = readBridges(this.#routes, devices);
     const rules = listAllRules(this.#routes)
       .filter(({ protocol }) => protocol !== batonProtocol)
       .map(({ preference, table, from, to, mark, incomingDevice, selective }): HostRule => {
         const bySource = [to, mark, incomingDevice, selective].every((selector) => selector === undefined);
         return { preference, table, ...(bySource && from !== undefined && { source: from }) };
       });
-    return { devices, deviceOf, rules, defaultSource: sourceTowards(this.#routes, outside) };
+    return { devices, deviceOf, bridges, rules, defaultSource: sourceTowards(this.#routes, outside) };
   }
 }

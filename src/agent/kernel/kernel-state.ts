@@ -7,11 +7,13 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
+import type { BatonError } from "../../api/error.ts";
 import type { ChannelKind } from "../../api/policy.ts";
 import { renderAgentRuleset } from "../../dataplane/agent/agent-ruleset.ts";
 import { fastTableName } from "../../dataplane/agent/fast-path.ts";
 import type { SetChange } from "../../dataplane/agent/flow-sets.ts";
-import { type AgentHost, type HostedPort, RuleScope } from "../../dataplane/agent/rule-scope.ts";
+import type { Routing } from "../../dataplane/agent/routing.ts";
+import { type AgentHost, absentDevice, type HostedPort, RuleScope } from "../../dataplane/agent/rule-scope.ts";
 import { firewallText } from "../../dataplane/diagnosis/host-conflicts.ts";
 import { gateTableName, removeGate } from "../../dataplane/nft/boot-gate.ts";
 import { removeFence, renderFence } from "../../dataplane/nft/fence-table.ts";
@@ -35,10 +37,12 @@ import { openRouteSocket } from "../../kernel/routing/rtnetlink.ts";
 import { separateLocalTable } from "../../kernel/routing/rule.ts";
 import { SavedSysctls } from "../../kernel/sysctl.ts";
 import type { Fence } from "../../node/fence.ts";
-import type { AgentState, LinkId } from "../../node/state.ts";
+import type { AgentState, Link, LinkId } from "../../node/state.ts";
+import { filteringBridges } from "./bridges.ts";
 import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
-import { HostNetwork } from "./host-network.ts";
+import { HostNetwork, type NetworkListing } from "./host-network.ts";
 import { PassingFacts } from "./passing-facts.ts";
+import { PeerNeighbours } from "./peer-neighbours.ts";
 import { supportedTunnels } from "./routing-kernel.ts";
 import { type CheckDepth, RoutingState } from "./routing-state.ts";
 
@@ -74,6 +78,9 @@ export class KernelState implements Disposable {
   readonly #guard: Guard;
   readonly #tableWatch: TableWatch;
   readonly #network: HostNetwork;
+  readonly #neighbours: PeerNeighbours;
+  /** The host's network as it was when the rules were last compared with it. */
+  #followed: NetworkListing | undefined;
   readonly #routing: RoutingState;
   readonly #passing: PassingFacts;
   readonly #fastPath: FastPathKernel;
@@ -106,6 +113,7 @@ export class KernelState implements Disposable {
     this.#network = this.#resources.use(new HostNetwork(this.#routes));
     this.#passing = this.#resources.use(new PassingFacts(this.#routes, this.#network));
     const balances = (): boolean => this.#passing.balanced.length > 0;
+    this.#neighbours = new PeerNeighbours(this.#routes);
     this.#routing = this.#resources.use(
       new RoutingState({ marks: options.marks, sockets, network: this.#network, sysctls, balances }),
     );
@@ -167,11 +175,11 @@ export class KernelState implements Disposable {
     return firewallText(what, listing.ok ? listing.objects : [], forwarded);
   }
 
-  /** Adapts the rules if the host's routes have changed, and connection tracking if its firewall has. */
+  /** Adapts the rules if the host's devices, neighbours or routes have changed, and connection tracking if its firewall has. */
   followRoutes(depth: CheckDepth): void {
     if (this.#tableWatch.wasDisturbed || depth === "everything") this.#followFirewall();
-    if (depth === "everything") this.#followDefaultSource();
-    if (depth === "everything") this.#followPassing();
+    if (depth === "everything" && this.#passing.refresh()) this.#routing.restore(this.#state);
+    this.#followHost(depth);
     if (
       this.#scope === undefined ||
       !this.#fastPath.isOutdated(this.#scope, depth === "everything" ? depth : "notified")
@@ -202,22 +210,17 @@ export class KernelState implements Disposable {
     this.#trackExternalOnly = false;
   }
 
-  /** Servers that listen on all addresses answer from that address, unless the rules correct it. */
-  #followDefaultSource(): void {
-    const [scope, { deviceOf, defaultSource }] = [this.#scope, this.#network.current()];
-    if (this.#state === undefined || scope === undefined || defaultSource === undefined) return;
-    if (defaultSource === scope.host.defaultSource) return;
-    const host = { ...scope.host, defaultSource, deviceOf: new Map([...scope.host.deviceOf, ...deviceOf]) };
-    this.#write(scope.state, host, "");
-  }
-
-  /** Follows the routes to backends, and the services of IPVS. */
-  #followPassing(): void {
-    const [scope, state] = [this.#scope, this.#state];
-    if (this.#passing.refresh()) this.#routing.restore(state);
-    if (scope === undefined || state === undefined) return;
-    const passing = this.#passing.of(state);
-    if (!isDeepStrictEqual(passing, scope.host.passing)) this.#write(state, { ...scope.host, passing }, "");
+  /** The kernel does not notify this process of neighbours and of the bridges' sysctls. */
+  #followHost(depth: CheckDepth): void {
+    const [state, before, network] = [this.#state, this.#followed, this.#network.current()];
+    if (state === undefined || (depth === "notified" && network === before)) return;
+    this.#neighbours.read(network);
+    const host = this.#host(state, this.#routing.written);
+    const isRecreated = hasRecreatedDevice(before, network);
+    // Hooks and `fwd` keep the index of a device, so they must be written again although their text is the same.
+    if (isRecreated) this.reread();
+    if (isRecreated || !isDeepStrictEqual(host, this.#scope?.host)) this.#write(state, host, "");
+    this.#followed = network;
   }
 
   /** The private addresses whose connections IPVS may translate. */
@@ -238,13 +241,13 @@ export class KernelState implements Disposable {
 
   /**
    * Compares the kernel with the applied state.
-   * @throws KernelError, RangeError if the host lacks what the state needs
+   * @throws KernelError
    */
   damage(depth: CheckDepth): KernelDamage {
     return { rules: this.#damagedRules(depth === "everything"), routing: this.#routing.damage(this.#state, depth) };
   }
 
-  /** Restores routing and sysctls. @throws KernelError, RangeError */
+  /** Restores routing and sysctls. @throws KernelError */
   restoreRouting(): void {
     this.#routing.restore(this.#state);
   }
@@ -266,6 +269,16 @@ export class KernelState implements Disposable {
   /** The host's network devices, without those of baton. */
   devices(): readonly NetworkDevice[] {
     return this.#network.current().devices;
+  }
+
+  /** The device of each address, if that device is up. */
+  get deviceOf(): ReadonlyMap<IpAddress, string> {
+    return this.#network.current().deviceOf;
+  }
+
+  /** Why the kernel has refused the link's device or route; undefined if it has not. */
+  failureOf(link: Link): BatonError | undefined {
+    return this.#routing.failureOf(link);
   }
 
   /** The kinds of channels that this kernel supports, found by trying. */
@@ -290,7 +303,7 @@ export class KernelState implements Disposable {
 
   #writeEmpty(): void {
     const empty = { fabric: [], probeSource: "0.0.0.0" as IpAddress, addresses: [], links: [], barriers: [] };
-    this.#write(empty, this.#host([]), "");
+    this.#write(empty, this.#host(empty, undefined), "");
   }
 
   /** Removes the boot gate. Call it if this host forwards no connections, so that it may reject unknown packets. */
@@ -301,12 +314,11 @@ export class KernelState implements Disposable {
 
   /** @throws KernelError, or Error with nft's message. The next apply repeats the steps that were done. */
   apply(state: AgentState, fence: Fence): void {
-    const routing = this.#routing.render(state);
     if (this.#passing.watch(state)) this.#routing.restore(undefined);
-    this.#routing.apply(routing, () => {
-      const host = { ...this.#host(this.#routing.guardedDevices(routing)), guardedIpv6: routing.guardedIpv6 };
-      const passing = this.#passing.of(state);
-      this.#write(state, { ...host, passing }, `${renderFence(fence)}${this.#gated ? removeGate : ""}`);
+    this.#neighbours.watch(state.links, this.#network.current());
+    this.#routing.apply(state, (routing) => {
+      const host = this.#host(state, routing);
+      this.#write(state, host, `${renderFence(fence)}${this.#gated ? removeGate : ""}`);
       this.#gated = false;
       this.#written = fence;
       this.#state = state;
@@ -401,11 +413,23 @@ export class KernelState implements Disposable {
     this.#inherited = this.#inherited.intersection(new Set(ruleset.objects.sets));
   }
 
-  #host(guardedDevices: readonly string[]): AgentHost {
+  #host(state: AgentState, routing: Routing | undefined): AgentHost {
+    const { addresses, links } = state;
     const { marks, hostedPorts, controlPeers = () => [] } = this.#options;
     const rulesOf = { marks, trackExternalOnly: this.#trackExternalOnly, hostedPorts, controlPeers: controlPeers() };
-    const { deviceOf, defaultSource } = this.#network.current();
-    return { ...rulesOf, guardedDevices, deviceOf, defaultSource };
+    const { deviceOf, bridges, defaultSource } = this.#network.current();
+    const needed = [...addresses.map((address) => address.private), ...links.map((link) => link.localPrivate)];
+    const lost = needed.filter((own) => !deviceOf.has(own)).map((own) => [own, absentDevice] as const);
+    return {
+      ...rulesOf,
+      deviceOf: lost.length === 0 ? deviceOf : new Map([...deviceOf, ...lost]),
+      defaultSource,
+      passing: this.#passing.of(state),
+      neighbours: this.#neighbours.found,
+      filteringBridges: links.length === 0 ? [] : filteringBridges(bridges),
+      guardedDevices: routing === undefined ? [] : this.#routing.guardedDevices(routing),
+      guardedIpv6: routing?.guardedIpv6 ?? [],
+    };
   }
 
   /**
@@ -433,4 +457,12 @@ export class KernelState implements Disposable {
   #listObjects(table: string): TableObjects | undefined {
     return hasTable(this.#nftables, table) ? listObjects(this.#netfilter, table) : undefined;
   }
+}
+
+/** Whether a device with addresses has the name of an earlier one. */
+function hasRecreatedDevice(before: NetworkListing | undefined, now: NetworkListing): boolean {
+  const indexes = new Map(before?.devices.map(({ name, index }) => [name, index]));
+  return now.devices.some(
+    ({ name, index, addresses }) => addresses.length > 0 && (indexes.get(name) ?? index) !== index,
+  );
 }

@@ -1,13 +1,17 @@
 /** Keeps the devices, routes, routing rules and sysctls of the applied state in this host's kernel. */
 
+import { isDeepStrictEqual } from "node:util";
+import type { BatonError } from "../../api/error.ts";
 import type { ChannelKind } from "../../api/policy.ts";
 import { reservedPortsPath, withChannelPorts } from "../../dataplane/agent/channel-ports.ts";
 import { type Routing, renderRouting } from "../../dataplane/agent/routing.ts";
 import type { MarkLayout } from "../../dataplane/nft/mark.ts";
 import { ipvsTrackingPath } from "../../kernel/ipvs.ts";
+import { KernelError } from "../../kernel/kernel-error.ts";
 import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
+import { PortTaken } from "../../kernel/sockets/taken-port.ts";
 import { readSysctl, type SavedSysctls, type Sysctl } from "../../kernel/sysctl.ts";
-import type { AgentState } from "../../node/state.ts";
+import type { AgentState, Link } from "../../node/state.ts";
 import type { HostNetwork, NetworkListing } from "./host-network.ts";
 import { addRouting, missingRouting, type RoutingSockets, removeRouting } from "./routing-kernel.ts";
 
@@ -38,6 +42,8 @@ export class RoutingState implements Disposable {
   #reserving: readonly ChannelKind[] = [];
   /** The host's network as it was when the written routing was last known to be complete. */
   #completeIn: NetworkListing | undefined;
+  /** Links whose device or route the kernel has refused. They are left out, and tried again at every complete check. */
+  #failures: readonly { readonly link: Link; readonly error: BatonError }[] = [];
 
   constructor(parts: RoutingStateParts) {
     this.#parts = parts;
@@ -49,11 +55,13 @@ export class RoutingState implements Disposable {
     this.#parts.sysctls.add(this.#standingSysctls());
   }
 
-  /** @throws RangeError if the host lacks what the state needs */
-  render(state: AgentState): Routing {
-    const { marks, network, sysctls } = this.#parts;
-    const { deviceOf, rules } = network.current();
-    return renderRouting(state, { marks, deviceOf, rules, originalSysctl: (path) => sysctls.originalValue(path) });
+  /** The routing that was applied last. */
+  get written(): Routing | undefined {
+    return this.#written;
+  }
+
+  failureOf(link: Link): BatonError | undefined {
+    return this.#failures.find((failure) => isDeepStrictEqual(failure.link, link))?.error;
   }
 
   /**
@@ -62,16 +70,17 @@ export class RoutingState implements Disposable {
    * only the rules are written.
    * @throws KernelError
    */
-  apply(routing: Routing, writeRules: () => void): void {
+  apply(state: AgentState, writeRules: (routing: Routing) => void): void {
     const { sockets, network, sysctls } = this.#parts;
-    if (this.#completeIn === network.current() && this.#isWritten(routing)) {
-      writeRules();
+    const known = this.#render(state);
+    if (this.#completeIn === network.current() && this.#isWritten(known)) {
+      writeRules(known);
       return;
     }
     this.#completeIn = undefined;
-    addRouting(sockets, routing);
+    const routing = this.#add(state);
     sysctls.add([...this.#standingSysctls(), ...routing.sysctls.filter(({ path }) => !path.endsWith("forwarding"))]);
-    writeRules();
+    writeRules(routing);
     sysctls.apply([...this.#standingSysctls(), ...routing.sysctls]);
     removeRouting(sockets.routes, routing);
     this.#written = routing;
@@ -91,23 +100,23 @@ export class RoutingState implements Disposable {
 
   /**
    * Describes the missing parts of the routing, and sysctls with other values.
-   * @throws KernelError, RangeError
+   * @throws KernelError
    */
   damage(state: AgentState | undefined, depth: CheckDepth): readonly string[] {
     const disturbed = this.#events.take();
     if (depth === "everything") this.#parts.network.forget();
     if (depth === "notified" && !disturbed) return [];
-    const missing = state !== undefined && (disturbed || depth === "everything") ? this.#missing(state) : [];
+    const missing = state !== undefined && (disturbed || depth === "everything") ? this.#missing(state, depth) : [];
     const sysctls = [...this.#standingSysctls(), ...(this.#written?.sysctls ?? [])];
     const changed = sysctls.filter(({ path, value }) => readSysctl(path) !== value);
     return [...missing, ...changed.map(({ path }) => `sysctl ${path}`)];
   }
 
-  /** Without a state, only sets the sysctls that an agent always needs. @throws KernelError, RangeError */
+  /** Without a state, only sets the sysctls that an agent always needs. @throws KernelError */
   restore(state: AgentState | undefined): void {
     this.#completeIn = undefined;
     if (state === undefined) this.#parts.sysctls.add(this.#standingSysctls());
-    else this.apply(this.render(state), () => undefined);
+    else this.apply(state, () => undefined);
   }
 
   /** Removes all routing of baton, and restores the sysctls. */
@@ -121,14 +130,45 @@ export class RoutingState implements Disposable {
     this.#events[Symbol.dispose]();
   }
 
+  #render(state: AgentState): Routing {
+    const { marks, network, sysctls } = this.#parts;
+    const { deviceOf, rules } = network.current();
+    const links = state.links.filter((link) => this.failureOf(link) === undefined);
+    const originalSysctl = (path: string) => sysctls.originalValue(path);
+    return renderRouting({ ...state, links }, { marks, deviceOf, rules, originalSysctl });
+  }
+
+  /** Adds the routing of all links that the kernel accepts, and returns it. */
+  #add(state: AgentState): Routing {
+    this.#failures = [];
+    const all = this.#render(state);
+    if (this.#attempt(all) === undefined) return all;
+    this.#failures = state.links.flatMap((link) => {
+      const error = this.#attempt(this.#render({ ...state, links: [link] }));
+      return error === undefined ? [] : { link, error };
+    });
+    return this.#render(state);
+  }
+
+  #attempt(routing: Routing): BatonError | undefined {
+    try {
+      addRouting(this.#parts.sockets, routing);
+      return undefined;
+    } catch (error) {
+      if (error instanceof PortTaken) return { code: "CHANNEL_UNAVAILABLE", message: error.message };
+      if (error instanceof KernelError) return { code: "NODE_FAILED", message: error.message };
+      throw error;
+    }
+  }
+
   /**
    * If other programs have changed what the routing depends on, for example their own rules, it is applied anew and does
    * not count as damaged.
    */
-  #missing(state: AgentState): readonly string[] {
+  #missing(state: AgentState, depth: CheckDepth): readonly string[] {
     const network = this.#parts.network.current();
-    const routing = this.render(state);
-    if (!this.#isWritten(routing)) {
+    const routing = this.#render(state);
+    if (!this.#isWritten(routing) || (depth === "everything" && this.#failures.length > 0)) {
       this.restore(state);
       return [];
     }

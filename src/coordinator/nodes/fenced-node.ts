@@ -9,6 +9,7 @@
  *   F7). The same holds while it has receipts that are newer than the store, until the leader has heard them (SPEC F12).
  */
 
+import { isDeepStrictEqual } from "node:util";
 import type { DetailedError } from "../../api/error.ts";
 import type { Fence } from "../../node/fence.ts";
 import type { DueReceipts, Receipts } from "../../node/receipts.ts";
@@ -70,6 +71,9 @@ export class FencedNode {
   readonly #leadership: Leadership;
   readonly #sent = new Map<bigint, Content>();
   #session: NodeSession | undefined;
+  /** As the node has sent it. */
+  #greeting: NodeHello | undefined;
+  /** With the devices of the newest status. */
   #hello: NodeHello | undefined;
   #held: Fence | undefined;
   #desired: { readonly fence: Fence; readonly content: Content } | undefined;
@@ -147,6 +151,7 @@ export class FencedNode {
       message: `${this.name} has opened a newer stream, which replaces this one`,
     });
     this.#session = session;
+    this.#greeting = hello;
     this.#hello = hello;
     this.#held = hello.held;
     this.#cover = this.#leadership.receipts?.coverOf(hello);
@@ -180,6 +185,8 @@ export class FencedNode {
   /** Takes a status of the node. Returns the node's fence if it shows that this leader is outdated. */
   report(session: NodeSession, status: NodeStatus, nowMs: number): Fence | undefined {
     if (this.#session !== session) return undefined;
+    if (this.#greeting !== undefined && !isDeepStrictEqual(status.devices, this.#status.devices))
+      this.#hello = { ...this.#greeting, devices: status.devices ?? this.#greeting.devices };
     this.#status = status;
     this.#lastSeenMs = nowMs;
     const { applied } = status;

@@ -59,6 +59,7 @@ export class NodeStreams {
     this.#noteHeldBack(node, undefined);
     this.#register(hello);
     cluster.projectNode(hello.name);
+    cluster.projectChannelsOf(hello.name);
     node.pace(paceOf(cluster.nodes.size));
     log.info({ node: hello.name, kind: hello.kind, version: hello.version }, "node connected");
     return true;
@@ -69,7 +70,7 @@ export class NodeStreams {
     const { cluster, leadership, clock } = this.#options;
     const node = cluster.nodes.get(name);
     if (leadership.isOver() || node === undefined) return undefined;
-    const before = node.unexplained;
+    const { unexplained: before, hello } = node;
     const newer = node.report(session, status, clock.nowMs());
     if (newer !== undefined) {
       leadership.lose(`${name} holds a state from ${newer.leader} in term ${newer.term}`, newer.term);
@@ -77,6 +78,7 @@ export class NodeStreams {
     }
     this.#noteHeldBack(node, before);
     cluster.noteFacts(node);
+    if (node.hello !== hello) cluster.projectChannelsOf(name);
     return node;
   }
 

@@ -16,6 +16,7 @@ import { entriesAfter, mappingKey } from "../../node/gateway-change.ts";
 import type { LinkId } from "../../node/state.ts";
 import type { NodeKind } from "../../node/status.ts";
 import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../../remap/address-remaps.ts";
+import { withCurrentLinks } from "../../remap/current-links.ts";
 import { type ProjectionConfig, projectAgent } from "../../remap/projection.ts";
 import type { Holdings } from "../../remap/proposal.ts";
 import type { RemapRecord, RemapState } from "../../remap/record.ts";
@@ -305,8 +306,18 @@ export class ClusterState implements Holdings {
     else {
       const addresses = this.#addresses.addressesAt(name);
       if (addresses.some((addressRemaps) => isHeldBack(name, addressRemaps))) return;
-      this.#want(node, { kind: "agent", state: projectAgent(name, addresses, this.config) });
+      const state = withCurrentLinks(name, projectAgent(name, addresses, this.config), this.world);
+      this.#want(node, { kind: "agent", state });
     }
+  }
+
+  /** Updates the desired states at both ends of an agent's channels, which depend on its devices. */
+  projectChannelsOf(name: string): void {
+    const ends = this.#addresses
+      .addressesAt(name)
+      .filter(({ flipped, pending }) => flipped.length > 0 || pending !== undefined)
+      .flatMap(instancesOf);
+    for (const end of new Set(ends)) if (this.#nodes.get(end)?.connected === true) this.projectNode(end);
   }
 
   #want(node: FencedNode, content: Content): void {

@@ -5,6 +5,7 @@
 
 import type { BatonError } from "../../api/error.ts";
 import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../../flow/address.ts";
+import { faultText } from "../../node/status.ts";
 import type { World } from "../../remap/world.ts";
 import { addressesOf, type HostIndex } from "./host-index.ts";
 
@@ -27,8 +28,7 @@ export class HostClaims {
     const own = addressesOf(this.#world.agents.get(instance)?.hello);
     if (own.length > 0 && !own.includes(address)) {
       const found = `the host of ${instance} does not have the address ${address}`;
-      const remedy =
-        "correct privateAddresses in its agent's configuration, or add the address to a device and restart the agent";
+      const remedy = "correct privateAddresses in its agent's configuration, or add the address to a device";
       return { code: "UNKNOWN_PRIVATE", message: `${found}: ${remedy}` };
     }
     const other = this.#holdersOf(address).find((name) => name !== instance);
@@ -47,9 +47,9 @@ export class HostClaims {
     if (agent?.connected !== true || agent.hello === undefined) return [];
     const claims = agent.hello.privateAddresses.flatMap((own) => this.fault(instance, own)?.message ?? []);
     const { troubles = [], defaultHops = [] } = agent.status;
-    const faults = agent.faults.map(({ message }) => message);
+    const faults = agent.faults.map(faultText);
     const needsNoGateway = agent.status.floating !== undefined && (agent.applied?.addresses.length ?? 0) === 0;
-    return [...new Set([...troubles, ...claims, ...faults, ...(needsNoGateway ? [] : this.#strayHops(defaultHops))])];
+    return [...new Set([...faults, ...troubles, ...claims, ...(needsNoGateway ? [] : this.#strayHops(defaultHops))])];
   }
 
   #holdersOf(address: IpAddress): readonly string[] {

@@ -30,6 +30,7 @@ import {
 import { stayingEgress } from "../nft/port-rules.ts";
 import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
+import { acceptBridged, bridgeChains } from "./bridge-rules.ts";
 import { vxlanPort } from "./channel-ports.ts";
 import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
@@ -158,6 +159,7 @@ function baseChains(scope: RuleScope): Chain[] {
     },
     ...afterTranslation(scope),
     ...translatedOpens(scope),
+    ...bridgeChains(scope),
     {
       name: "postrouting_own",
       hook: "type filter hook postrouting priority srcnat + 15",
@@ -386,6 +388,7 @@ function forward(scope: RuleScope): string[] {
   const { family, host } = scope;
   const guarded = family === 4 ? host.guardedDevices : (host.guardedIpv6 ?? []);
   const foreign = `${isFamily} meta mark & ${formatMark(host.marks.mask)} == 0 drop`;
-  if (guarded === "all") return [foreign];
-  return guarded.length === 0 ? [] : [`iifname { ${guarded.map((device) => `"${device}"`).join(", ")} } ${foreign}`];
+  if (guarded === "all") return [...acceptBridged(scope), foreign];
+  if (guarded.length === 0) return [];
+  return [...acceptBridged(scope), `iifname { ${guarded.map((device) => `"${device}"`).join(", ")} } ${foreign}`];
 }

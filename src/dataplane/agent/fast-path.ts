@@ -24,7 +24,7 @@ import { forStayingPorts } from "../nft/port-rules.ts";
 import { type FamilyWords, wordsOf } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
 import { followedPorts } from "./followed-ports.ts";
-import type { RuleScope } from "./rule-scope.ts";
+import { absentDevice, type RuleScope } from "./rule-scope.ts";
 
 export const fastTableName = "netdev baton";
 /** More exceptions would cost each packet more than the fast path saves. */
@@ -87,6 +87,10 @@ function obstacleOf(scope: RuleScope, link: Link, host: FastPathHost): string {
   if (host.use === "off") return "fastPath is false in the target's configuration";
   if (host.use === "unsupported") return "the target's kernel does not support it (module nft_fwd_netdev)";
   if (link.kind !== "direct") return `the channel is a tunnel (${link.kind})`;
+  if (scope.deviceOf(link.localPrivate) === absentDevice) return "the target has lost its private address";
+  if (scope.isOnFilteringBridge(link.localPrivate))
+    return "the target's bridge passes packets to the firewall first (module br_netfilter)";
+  if (link.pathMtu !== undefined) return `the channel carries only ${link.pathMtu} bytes now`;
   const way = wayOutOf(scope, link, host);
   return typeof way === "string" && link.returnPath !== "direct" ? way : "";
 }
@@ -169,7 +173,7 @@ function toOwner(scope: RuleScope, link: Link, protocol: Protocol, ports: string
 
 /** The cheapest comparisons come first, because all other packets of the host pass this rule, too. */
 function fromOwner(scope: RuleScope, link: Link, protocol: Protocol, { device, gateways, exceptions }: WayOut): string {
-  const { id, localPrivate, peerPrivate, peerLinkAddress } = link;
+  const { id, localPrivate, peerPrivate } = link;
   const words = wordsOf(localPrivate);
   const { family, ip, saddr, daddr } = words;
   const { carries, isSimple } = families[family];
@@ -177,7 +181,7 @@ function fromOwner(scope: RuleScope, link: Link, protocol: Protocol, { device, g
   const fabric = prefixesOf(family, scope.state.fabric);
   const inside = outermost([...fabric, ...exceptions]).map(formatPrefix);
   return [
-    `${saddr} ${peerPrivate} ${carries} ${protocol} ${isSimple}${isWithinFlow} ether saddr ${peerLinkAddress}`,
+    `${saddr} ${peerPrivate} ${carries} ${protocol} ${isSimple}${isWithinFlow} ${scope.hasPeerSource(link)}`,
     `${daddr} != ${inside.length === 1 ? inside[0] : `{ ${inside.join(", ")} }`}`,
     `${words[key]} @${setName.ofLink(set, id)} counter name ${counterName("returned", id)}`,
     `${saddr} set ${localPrivate} fwd ${ip} to ${nextHop(words, gateways, protocol)} device "${device}"`,

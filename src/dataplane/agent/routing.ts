@@ -68,6 +68,7 @@ export interface Route {
   readonly kind: "unicast";
   readonly device: string;
   readonly via?: IpAddress;
+  readonly mtu?: number;
 }
 
 export interface Rule {
@@ -109,10 +110,11 @@ export interface RoutingHost extends ForwardingHost {
   readonly rules: readonly HostRule[];
 }
 
+/** A direct link whose private address the host has lost gets no route. Everything else of it stays. */
 export function renderRouting(state: AgentState, host: RoutingHost): Routing {
   const vxlan = state.links.filter((link) => link.kind === "vxlan");
   const neighbours = vxlan.map((link) => ({
-    device: deviceName(link, host),
+    device: channelDeviceName(link),
     address: nextHop(link),
     linkAddress: tunnelLinkAddress(link.id, !link.ownerEnd),
   }));
@@ -125,9 +127,9 @@ export function renderRouting(state: AgentState, host: RoutingHost): Routing {
   return {
     devices: state.links.flatMap((link) => channelDevice(link) ?? []),
     neighbours,
-    routes: state.links.map((link) => linkRoute(link, host)),
+    routes: state.links.flatMap((link) => linkRoute(link, host) ?? []),
     rules: state.links.flatMap((link) => linkRules(link, host)),
-    sysctls: [...sysctls(state, forwarding, host), ...ipv6.sysctls],
+    sysctls: [...sysctls(state, forwarding), ...ipv6.sysctls],
     forwarding,
     guardedIpv6: ipv6.guarded,
   };
@@ -172,25 +174,25 @@ function channelDevice(link: Link): ChannelDevice | undefined {
 }
 
 function forwardingDevices(link: Link, host: RoutingHost): string[] {
-  const fabric = fabricDevice(link, host);
-  return link.kind === "direct" ? [fabric] : [fabric, deviceName(link, host)];
+  return [host.deviceOf.get(link.localPrivate), deviceName(link, host)].filter((device) => device !== undefined);
 }
 
-function linkRoute(link: Link, host: RoutingHost): Route {
+/** With an MTU in the route, the kernel tells the senders of larger packets: the clients, or this host's own sockets. */
+function linkRoute(link: Link, host: RoutingHost): Route | undefined {
   const device = deviceName(link, host);
-  const table = tableBase + link.id;
+  if (device === undefined) return undefined;
   const family = familyOf(link.peerPrivate);
-  if (!link.ownerEnd)
-    return { family, table, destination: `${link.peerPrivate}/${family === 4 ? 32 : 128}`, kind: "unicast", device };
+  const destination = link.ownerEnd ? "default" : `${link.peerPrivate}/${family === 4 ? 32 : 128}`;
   // Tunnels of IP packets have no link-layer addresses to find, and only one other end.
   const hasNeighbours = link.kind === "direct" || link.kind === "vxlan";
   return {
     family,
-    table,
-    destination: "default",
+    table: tableBase + link.id,
+    destination,
     kind: "unicast",
     device,
-    ...(hasNeighbours && { via: nextHop(link) }),
+    ...(link.ownerEnd && hasNeighbours && { via: nextHop(link) }),
+    ...(link.pathMtu !== undefined && { mtu: link.pathMtu }),
   };
 }
 
@@ -239,7 +241,7 @@ const udpTimeouts = [
  * - `fwmark_reflect` 1: see `smallerPaths` in icmp-errors.ts.
  * - `rp_filter` 2 on a tunnel: the route to the inner source uses another device.
  */
-function sysctls(state: AgentState, forwarding: readonly string[], host: RoutingHost): Sysctl[] {
+function sysctls(state: AgentState, forwarding: readonly string[]): Sysctl[] {
   const wanted: Sysctl[] = [];
   const perDevice = (device: string, key: string, value: string) =>
     wanted.push({ path: `net/ipv4/conf/${device}/${key}`, value });
@@ -260,18 +262,12 @@ function sysctls(state: AgentState, forwarding: readonly string[], host: Routing
   );
   for (const [key, defaultMs] of udpTimeouts)
     if (idleMs > defaultMs) wanted.push({ path: `net/netfilter/${key}`, value: String(Math.ceil(idleMs / 1_000)) });
-  for (const link of state.links) if (link.kind !== "direct") perDevice(deviceName(link, host), "rp_filter", "2");
+  for (const link of state.links) if (link.kind !== "direct") perDevice(channelDeviceName(link), "rp_filter", "2");
   return wanted;
 }
 
-function deviceName(link: Link, host: RoutingHost): string {
-  return link.kind === "direct" ? fabricDevice(link, host) : channelDeviceName(link);
-}
-
-function fabricDevice(link: Link, host: RoutingHost): string {
-  const device = host.deviceOf.get(link.localPrivate);
-  if (device === undefined) throw new RangeError(`no device of this host has the address ${link.localPrivate}`);
-  return device;
+function deviceName(link: Link, host: RoutingHost): string | undefined {
+  return link.kind === "direct" ? host.deviceOf.get(link.localPrivate) : channelDeviceName(link);
 }
 
 /**

@@ -11,7 +11,7 @@ import {
   prefixesOf,
 } from "../../flow/address.ts";
 import type { Protocol } from "../../flow/flow.ts";
-import type { AgentState, Link, LinkId } from "../../node/state.ts";
+import type { AgentAddress, AgentState, Link, LinkId } from "../../node/state.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
 import { formatMark, keptMark, type MarkLayout } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
@@ -45,11 +45,25 @@ export interface HostedPort {
   readonly port: number;
 }
 
+/** A bridge that passes frames to the hooks of IP: see bridge-rules.ts. */
+export interface FilteringBridge {
+  readonly name: string;
+  readonly linkAddress: string;
+  /** Of the frames that it passes there. */
+  readonly families: readonly AddressFamily[];
+}
+
+/** Stands for the device of a private address that the host has lost. Its rules and sets stay until the address is back. */
+export const absentDevice = "baton/absent";
+
 /** Properties of the host that the rules depend on. */
 export interface AgentHost {
   readonly marks: MarkLayout;
   /** Device of each private address. */
   readonly deviceOf: ReadonlyMap<IpAddress, string>;
+  /** Link-layer addresses that the kernel has found for the other ends of direct channels. */
+  readonly neighbours?: ReadonlyMap<IpAddress, string>;
+  readonly filteringBridges?: readonly FilteringBridge[];
   /** Source address of the IPv4 default route, if it is known. */
   readonly defaultSource?: IpAddress | undefined;
   /** Devices on which baton has enabled forwarding. Only baton's own packets may be forwarded there. */
@@ -182,7 +196,26 @@ export class RuleScope {
   /** Matches packets from the link's peer, identified by the tunnel device or the link-layer source address. */
   fromPeer(link: Link): string {
     if (link.kind !== "direct") return `iifname "${channelDeviceName(link)}"`;
-    return `iifname "${this.deviceOf(link.localPrivate)}" ether saddr ${link.peerLinkAddress}`;
+    return `iifname "${this.deviceOf(link.localPrivate)}" ${this.hasPeerSource(link)}`;
+  }
+
+  /**
+   * Matches the link-layer address that the state names for the peer, and the one that the kernel has found. The latter
+   * counts only once the link is in use. Until its proof has passed, a router may have answered in the peer's place.
+   */
+  hasPeerSource(link: Link): string {
+    const { id, peerPrivate, peerLinkAddress: named } = link;
+    const found = this.host.neighbours?.get(peerPrivate) ?? named;
+    const sendsThrough = ({ egress }: AgentAddress) =>
+      egress.kind !== "normal" && egress.kind !== "armed" && egress.link === id;
+    const hasChanged = found !== named && (this.follows(link) || this.state.addresses.some(sendsThrough));
+    return `ether saddr ${hasChanged ? `{ ${named}, ${found} }` : named}`;
+  }
+
+  isOnFilteringBridge(own: IpAddress): boolean {
+    const device = this.deviceOf(own);
+    const bridge = this.host.filteringBridges?.find(({ name }) => name === device);
+    return bridge?.families.includes(familyOf(own)) === true;
   }
 
   deviceOf(address: IpAddress): string {

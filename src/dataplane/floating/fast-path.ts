@@ -7,7 +7,7 @@
  */
 
 import { keptMark } from "../nft/mark.ts";
-import { addressKey } from "../nft/names.ts";
+import { addressKey, deviceKey } from "../nft/names.ts";
 import { wordsOf } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
 import { type FloatingLayout, type Peer, sharedWith } from "./layout.ts";
@@ -60,8 +60,8 @@ const named = (kind: "flows" | "forward" | "learn", { address }: Peer): string =
 const keyOf = ({ address }: Peer): string => flowKey(wordsOf(address), "inbound");
 
 function hooked(hook: "ingress" | "egress", device: string, rules: readonly string[]): Chain {
-  const name = device.replaceAll(/[^A-Za-z0-9]/g, (character) => `_${character.charCodeAt(0)}_`);
-  return { name: `${hook}_${name}`, hook: `type filter hook ${hook} device "${device}" priority ${priority}`, rules };
+  const name = `${hook}_${deviceKey(device)}`;
+  return { name, hook: `type filter hook ${hook} device "${device}" priority ${priority}`, rules };
 }
 
 function findFlow({ addresses }: FloatingLayout, peer: Peer): string {

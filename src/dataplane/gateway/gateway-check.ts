@@ -165,7 +165,8 @@ function faultsOf(state: GatewayState): readonly NodeFault[] {
       probeSourceFor(request.targetPrivate, state.probeSource) === undefined
         ? "probeSource of the coordinators must be an IPv4 address, which serves both families"
         : checkProofRequest(request);
-    if (fault !== undefined) faults.push({ code: "UNSUPPORTED", message: `proof ${request.id}: ${fault}` });
+    if (fault !== undefined)
+      faults.push({ code: "UNSUPPORTED", message: `proof ${request.id}: ${fault}`, link: request.link });
   }
   return faults;
 }

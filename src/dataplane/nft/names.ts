@@ -284,6 +284,11 @@ export function addressKey(address: IpAddress): string {
   return address.replaceAll(/[.:]/g, "_");
 }
 
+/** A device's name as a part of a chain's name. */
+export function deviceKey(device: string): string {
+  return device.replaceAll(/[^A-Za-z0-9]/g, (character) => `_${character.charCodeAt(0)}_`);
+}
+
 /** OpenSSH accepts only a number for the name of its device, so the number is one that nobody else uses. */
 const sshDeviceBase = 7_000_000;
 const sshPortBase = 46_000;

@@ -4,7 +4,14 @@ import { familyOf, type IpAddress } from "../../flow/address.ts";
 import { findDevice, requireDevice } from "../devices/device.ts";
 import { attribute, concatBytes, decodeAttributes, u8Attribute, viewOf } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
-import { batonProtocol, familyNumber, formatLinkAddress, parseLinkAddress, rawAddress } from "./rtnetlink.ts";
+import {
+  addressFromRaw,
+  batonProtocol,
+  familyNumber,
+  formatLinkAddress,
+  parseLinkAddress,
+  rawAddress,
+} from "./rtnetlink.ts";
 
 export interface NeighbourKey {
   readonly device: string;
@@ -26,7 +33,7 @@ export interface FoundNeighbour extends Neighbour {
   readonly state: NeighbourState;
 }
 
-const message = { create: 28, get: 30 } as const;
+const message = { create: 28, remove: 29, get: 30 } as const;
 const field = { address: 1, linkAddress: 2, protocol: 12 } as const;
 const state = {
   none: 0,
@@ -49,6 +56,30 @@ export function findNeighbour(socket: NetlinkSocket, key: NeighbourKey): FoundNe
   if (outcome.ok) return outcome.messages.map(({ payload }) => decodeNeighbour(payload, key))[0];
   if (outcome.error.errno === "ENOENT") return undefined;
   throw outcome.error;
+}
+
+export interface ListedNeighbour extends Omit<Neighbour, "device"> {
+  /** Index of the device. */
+  readonly device: number;
+}
+
+/** The neighbours of all devices, in both families. */
+export function listNeighbours(socket: NetlinkSocket): readonly ListedNeighbour[] {
+  return socket.dump(message.get, new Uint8Array(neighbourHeaderBytes), "list neighbours").flatMap(({ payload }) => {
+    const attributes = decodeAttributes(payload.subarray(neighbourHeaderBytes));
+    const address = addressFromRaw(attributes?.bytes(field.address));
+    if (address === undefined) return [];
+    const linkAddress = formatLinkAddress(attributes?.bytes(field.linkAddress));
+    return { device: viewOf(payload).getInt32(4, true), address, linkAddress };
+  });
+}
+
+/** Makes the kernel ask for the link-layer address again when it next needs it. A permanent entry stays. */
+export function forgetNeighbour(socket: NetlinkSocket, key: NeighbourKey): void {
+  const payload = concatBytes([header(socket, key, state.none), attribute(field.address, rawAddress(key.address))]);
+  const found = socket.tryRequest(message.get, 0, payload, `find neighbour ${key.address}`);
+  if (found.ok && found.messages.every((entry) => (viewOf(entry.payload).getUint16(8, true) & permanent) === 0))
+    socket.tryRequest(message.remove, 0, payload, `forget neighbour ${key.address}`);
 }
 
 /** Whether the kernel has the neighbour's link-layer address. If not, the kernel asks the network for it. */

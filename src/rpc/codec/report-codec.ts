@@ -249,6 +249,7 @@ function faultToProto(fault: NodeFault): NodeFaultMessage {
     message: fault.message,
     address: fault.address ?? "",
     fence: fault.fence && fenceToProto(fault.fence),
+    link: fault.link ?? 0,
   };
 }
 
@@ -258,6 +259,7 @@ function readFault(message: NodeFaultMessage, field: string): NodeFault {
     message: readText(`${field}.message`, message.message),
     ...(message.address !== "" && { address: readAddress(`${field}.address`, message.address) }),
     ...(message.fence && { fence: readFence(`${field}.fence`, message.fence) }),
+    ...(message.link > 0 && { link: readLinkId(`${field}.link`, message.link) }),
   };
 }
 

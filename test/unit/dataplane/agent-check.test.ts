@@ -2,30 +2,14 @@ import { describe, expect, test } from "vitest";
 import { checkAgentState } from "../../../src/dataplane/agent/agent-check.ts";
 import { agentState, follow, ip, plain, sourceLink, states, targetLink } from "./agent-states.ts";
 
-const abilities = {
-  addresses: new Set([ip("10.77.0.11"), ip("10.77.0.12")]),
-  channels: ["direct", "vxlan"] as const,
-};
-
 describe("checkAgentState", () => {
   test.each(Object.entries(states))("accepts the state %s", (_name, state) => {
-    expect(checkAgentState(state, abilities)).toBeUndefined();
-  });
-
-  test("rejects an address that no device has", () => {
-    const state = agentState([{ ...plain, private: ip("10.77.0.99") }], []);
-    expect(checkAgentState(state, abilities)).toMatchObject({ code: "UNKNOWN_PRIVATE" });
-  });
-
-  test("rejects a channel kind that the kernel does not support", () => {
-    const fault = checkAgentState(states.targetArmedByVxlan, { ...abilities, channels: ["direct"] });
-    expect(fault?.code).toBe("CHANNEL_UNAVAILABLE");
-    expect(fault?.message).toContain("vxlan");
+    expect(checkAgentState(state)).toBeUndefined();
   });
 
   test("rejects a direct link without the peer's link-layer address", () => {
     const state = agentState([], [{ ...targetLink, peerLinkAddress: "" }]);
-    expect(checkAgentState(state, abilities)).toMatchObject({ code: "CHANNEL_UNAVAILABLE" });
+    expect(checkAgentState(state)).toMatchObject({ code: "CHANNEL_UNAVAILABLE" });
   });
 
   test.each([
@@ -59,6 +43,6 @@ describe("checkAgentState", () => {
     ["addresses without fabric prefixes", { ...states.steady, fabric: [] }],
     ["a probe source within the fabric", { ...states.steady, probeSource: ip("10.77.0.200") }],
   ])("rejects %s", (_what, state) => {
-    expect(checkAgentState(state, abilities)).toMatchObject({ code: "INVALID_ARGUMENT" });
+    expect(checkAgentState(state)).toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 });

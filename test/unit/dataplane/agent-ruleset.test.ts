@@ -257,6 +257,14 @@ describe("the agent's ruleset", () => {
     });
   });
 
+  test("recognises a peer by the link-layer address that the kernel has found only once its link is in use (D38)", () => {
+    const found = "02:00:00:00:00:99";
+    const neighbours = new Map([sourceLink, targetLink].map(({ peerPrivate }) => [peerPrivate, found]));
+    const names = ["targetPreparing", "sourceArmed", "targetDraining", "sourceSwitched"] as const;
+    const texts = names.map((name) => renderAgentRuleset(states[name], { ...host, neighbours }, noObjects).text);
+    expect(texts.map((text) => text.includes(found))).toEqual([false, false, true, true]);
+  });
+
   test("rejects a private address that no device has", () => {
     const state = agentState([], [{ ...targetLink, localPrivate: ip("10.77.0.99") }]);
     expect(() => renderAgentRuleset(state, host, noObjects)).toThrow(

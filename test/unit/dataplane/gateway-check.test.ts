@@ -101,7 +101,7 @@ describe("checkGatewayState", () => {
         message: "2001:db8:f::10: publicPrefixes of the coordinators has no IPv6 prefix",
         address: "2001:db8:f::10",
       },
-      { code: "UNSUPPORTED", message: "proof small: its size must be 263 to 65535 bytes, not 200" },
+      { code: "UNSUPPORTED", message: "proof small: its size must be 263 to 65535 bytes, not 200", link: proof.link },
     ]);
   });
 });

@@ -113,6 +113,11 @@ describe("a gateway that is asked for a proof", () => {
     expect(prover.reports()).toEqual([]);
   });
 
+  test("repeats a proof at a size that fits every MTU", () => {
+    prover.want({ proofs: [{ ...request, repeat: true }], probeSource });
+    expect(sentProof().mtu).toBe(1280);
+  });
+
   test("starts again if the same proof is requested at another size", () => {
     prover.want({ proofs: [request], probeSource });
     prover.receive(returned({ ...sentProof(), kind: "reply" }));
@@ -127,6 +132,7 @@ describe("a gateway that is asked for a proof", () => {
     expect(prover.faults()).toEqual([
       {
         code: "MTU_TOO_SMALL",
+        link: request.link,
         message:
           "proof r1/5 of 1500 bytes to 10.77.0.12 can't be sent: the MTU of the gateway's fabric device is too small; raise it to at least 1500",
       },

@@ -500,10 +500,14 @@ export interface HookReport {
 export interface NodeFault {
   code: ErrorCode;
   message: string;
-  /** Public address concerned; empty: the whole node. */
+  /** Public address concerned. Without it and without `link`, the fault concerns the whole node. */
   address: string;
-  /** Fence of the state that was refused or could not be applied. */
-  fence: Fence | undefined;
+  /** Fence of the state that was refused, or that was applied without this part. */
+  fence:
+    | Fence
+    | undefined;
+  /** Id of the link concerned, if the node does not know its public address; 0: none. */
+  link: number;
 }
 
 export interface MarkReport {
@@ -3708,7 +3712,7 @@ export const HookReport: MessageFns<HookReport> = {
 };
 
 function createBaseNodeFault(): NodeFault {
-  return { code: 0, message: "", address: "", fence: undefined };
+  return { code: 0, message: "", address: "", fence: undefined, link: 0 };
 }
 
 export const NodeFault: MessageFns<NodeFault> = {
@@ -3724,6 +3728,9 @@ export const NodeFault: MessageFns<NodeFault> = {
     }
     if (message.fence !== undefined) {
       Fence.encode(message.fence, writer.uint32(34).fork()).join();
+    }
+    if (message.link !== 0) {
+      writer.uint32(40).uint32(message.link);
     }
     return writer;
   },
@@ -3773,6 +3780,14 @@ export const NodeFault: MessageFns<NodeFault> = {
             message.fence = Fence.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.link = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3794,6 +3809,7 @@ export const NodeFault: MessageFns<NodeFault> = {
     message.message = object.message ?? "";
     message.address = object.address ?? "";
     message.fence = (object.fence !== undefined && object.fence !== null) ? Fence.fromPartial(object.fence) : undefined;
+    message.link = object.link ?? 0;
     return message;
   },
 };

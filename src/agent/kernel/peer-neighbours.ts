@@ -1,0 +1,56 @@
+/**
+ * The link-layer addresses that this host's kernel has found for the other ends of direct channels. By them the rules
+ * recognise a peer whose address has changed, as in the failover of a bond, without a coordinator.
+ */
+import type { IpAddress } from "../../flow/address.ts";
+import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
+import { forgetNeighbour, listNeighbours } from "../../kernel/routing/neighbour.ts";
+import type { Link } from "../../node/state.ts";
+import type { NetworkListing } from "./host-network.ts";
+
+export class PeerNeighbours {
+  readonly #routes: NetlinkSocket;
+  #links: readonly Link[] = [];
+  #found: ReadonlyMap<IpAddress, string> = new Map();
+
+  constructor(routes: NetlinkSocket) {
+    this.#routes = routes;
+  }
+
+  /** By the peer's private address. A peer keeps its last link-layer address while the kernel has none. */
+  get found(): ReadonlyMap<IpAddress, string> {
+    return this.#found;
+  }
+
+  /**
+   * Takes the links of a new state. If a coordinator names another link-layer address than before, the peer may not have
+   * announced it, so the kernel has to ask again, also for a tunnel. Unchanged links cause no request, so that a switch
+   * does not wait.
+   */
+  watch(links: readonly Link[], network: NetworkListing): void {
+    const before = new Map(this.#links.map(({ peerPrivate, peerLinkAddress }) => [peerPrivate, peerLinkAddress]));
+    this.#links = links;
+    const changed = links.filter((link) => before.get(link.peerPrivate) !== link.peerLinkAddress);
+    if (changed.length === 0) return;
+    this.read(network);
+    for (const { localPrivate, peerPrivate: address, peerLinkAddress } of changed) {
+      const device = network.deviceOf.get(localPrivate);
+      if (device !== undefined && before.has(address) && this.#found.get(address) !== peerLinkAddress)
+        forgetNeighbour(this.#routes, { device, address });
+    }
+  }
+
+  /** @throws KernelError */
+  read({ devices, deviceOf }: NetworkListing): void {
+    const names = new Map(devices.map(({ index, name }) => [index, name]));
+    const direct = this.#links.filter(({ kind }) => kind === "direct");
+    const listed = direct.length === 0 ? [] : listNeighbours(this.#routes);
+    const known = new Map(listed.map((entry) => [`${names.get(entry.device)} ${entry.address}`, entry.linkAddress]));
+    this.#found = new Map(
+      direct.flatMap(({ localPrivate, peerPrivate }) => {
+        const linkAddress = known.get(`${deviceOf.get(localPrivate)} ${peerPrivate}`) || this.#found.get(peerPrivate);
+        return linkAddress === undefined ? [] : [[peerPrivate, linkAddress]];
+      }),
+    );
+  }
+}
