@@ -4,10 +4,9 @@
  * Owns the applied state with its fence, and the order in which the agent's parts receive a new state.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { isDeepStrictEqual } from "node:util";
 import type { BatonError } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
-import { addressFaults, withinFabric } from "../dataplane/agent/address-faults.ts";
+import { withinFabric } from "../dataplane/agent/address-faults.ts";
 import { checkAgentState } from "../dataplane/agent/agent-check.ts";
 import { portOf } from "../dataplane/agent/channel-ports.ts";
 import { beginSettling } from "../dataplane/agent/elements.ts";
@@ -15,11 +14,12 @@ import type { ConntrackUsage } from "../kernel/conntrack/conntrack.ts";
 import type { Removals } from "../kernel/removals.ts";
 import { PortTaken } from "../kernel/sockets/taken-port.ts";
 import { type Fence, type FenceVerdict, judgeFence, withUnknownState } from "../node/fence.ts";
-import type { AgentAddress, AgentState, LinkId } from "../node/state.ts";
+import type { AgentAddress, AgentState, Link, LinkId } from "../node/state.ts";
 import { faultText, type NodeFault, type NodeStatus } from "../node/status.ts";
 import type { DesiredStateOf } from "../rpc/codec/desired-state.ts";
 import type { KeptState } from "../runtime/kept-state.ts";
 import type { Logger } from "../runtime/log.ts";
+import { AddressFaultReport } from "./address-fault-report.ts";
 import { LinkCounters } from "./channels/link-counters.ts";
 import type { LinkProbes } from "./channels/link-probes.ts";
 import type { SshTunnels } from "./channels/ssh-tunnels.ts";
@@ -93,14 +93,16 @@ export class Agent {
   #emptied = new EmptiedSets();
   /** Why the newest state was refused. */
   #fault: NodeFault | undefined;
-  /** Addresses of the held state that this host can't serve. */
-  #addressFaults: readonly NodeFault[] = [];
   #unrestored: string | undefined;
+  readonly #unserved: AddressFaultReport;
   readonly #links: LinkCounters;
   readonly #own: OwnConnections;
 
   constructor(parts: AgentParts) {
+    const { kernel, channels, log } = parts;
+    const failureOf = (link: Link) => kernel.failureOf(link);
     this.#parts = parts;
+    this.#unserved = new AddressFaultReport(() => ({ deviceOf: kernel.deviceOf, channels, failureOf }), log);
     this.#links = new LinkCounters(parts.kernel, parts.linkProbes, parts.log);
     this.#own = new OwnConnections(parts);
   }
@@ -140,7 +142,7 @@ export class Agent {
 
   /** Conditions of this host and its surroundings that an operator should mend. */
   get troubles(): readonly string[] {
-    return [...this.#addressFaults.map(faultText), ...this.#parts.health.report.troubles];
+    return [...this.#unserved.faults.map(faultText), ...this.#parts.health.report.troubles];
   }
 
   /** Why connections that this host should forward are interrupted; empty if they are not. */
@@ -199,7 +201,8 @@ export class Agent {
     const state = this.state;
     if (this.#ticks % healthTicks === 0 && this.#parts.health.check(state ?? { fabric: [], addresses: [] }))
       this.report();
-    if ([this.#parts.devices.check(), this.#findFaults()].includes(true)) this.report();
+    if (this.#parts.devices.check()) this.report();
+    if (this.#held !== undefined && this.#unserved.check(this.#held)) this.report();
     if (state === undefined) return;
     this.#parts.ipvsEntries.tick(state);
     try {
@@ -225,7 +228,7 @@ export class Agent {
     this.#parts.report({
       ...health.report,
       ...(this.fence !== undefined && { applied: this.fence }),
-      faults: [...(this.#fault === undefined ? [] : [this.#fault]), ...this.#addressFaults],
+      faults: [...(this.#fault === undefined ? [] : [this.#fault]), ...this.#unserved.faults],
       ...(devices.changed !== undefined && { devices: devices.changed }),
       barriers: barriers.reports(),
       loads: followSets.loads(),
@@ -287,13 +290,11 @@ export class Agent {
     this.report();
   }
 
-  /** A host that has none of its addresses is still setting up its network. The boot gate stays until then. */
+  /** The boot gate stays until the host is ready for the state. */
   #resumePending(): void {
     const stored = this.#pending;
     if (stored === undefined) return;
-    const { addresses } = stored.state;
-    const isUnready = addresses.length > 0 && !addresses.some((each) => this.#parts.kernel.deviceOf.has(each.private));
-    const [fault] = isUnready ? this.#faultsIn(stored.state) : [];
+    const fault = this.#unserved.unreadyFor(stored.state);
     if (fault !== undefined) {
       this.#refuse(fault, stored.fence);
       return;
@@ -330,25 +331,8 @@ export class Agent {
       { generation: fence.generation, term: fence.term, links: state.links.length },
       "state applied",
     );
-    this.#findFaults();
+    this.#unserved.check(desired);
     return true;
-  }
-
-  /** Returns whether the faults have changed. */
-  #findFaults(): boolean {
-    const [held, before, { log }] = [this.#held, this.#addressFaults, this.#parts];
-    if (held === undefined) return false;
-    const faults = this.#faultsIn(held.state);
-    const [known, found] = [new Set(before.map(faultText)), new Set(faults.map(faultText))];
-    for (const fault of found) if (!known.has(fault)) log.error({ fault }, "this host can't serve an address");
-    for (const fault of known) if (!found.has(fault)) log.info({ fault }, "the fault of an address has ended");
-    this.#addressFaults = faults.map((fault) => ({ ...fault, fence: held.fence }));
-    return !isDeepStrictEqual(before, this.#addressFaults);
-  }
-
-  #faultsIn(state: AgentState): readonly NodeFault[] {
-    const { kernel, channels } = this.#parts;
-    return addressFaults(state, { deviceOf: kernel.deviceOf, channels, failureOf: (link) => kernel.failureOf(link) });
   }
 
   /** Names an address that would begin to follow, so that the remaps of other addresses wait and don't abort. */

@@ -74,3 +74,11 @@ export class HostNetwork implements Disposable {
     return { devices, deviceOf, bridges, rules, defaultSource: sourceTowards(this.#routes, outside) };
   }
 }
+
+/** Whether a device with addresses has been deleted and created again under the same name. */
+export function hasRecreatedDevice(before: NetworkListing | undefined, now: NetworkListing): boolean {
+  const indexes = new Map(before?.devices.map(({ name, index }) => [name, index]));
+  return now.devices.some(
+    ({ name, index, addresses }) => addresses.length > 0 && (indexes.get(name) ?? index) !== index,
+  );
+}

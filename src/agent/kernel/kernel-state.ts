@@ -40,7 +40,7 @@ import type { Fence } from "../../node/fence.ts";
 import type { AgentState, Link, LinkId } from "../../node/state.ts";
 import { filteringBridges } from "./bridges.ts";
 import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
-import { HostNetwork, type NetworkListing } from "./host-network.ts";
+import { HostNetwork, hasRecreatedDevice, type NetworkListing } from "./host-network.ts";
 import { PassingFacts } from "./passing-facts.ts";
 import { PeerNeighbours } from "./peer-neighbours.ts";
 import { supportedTunnels } from "./routing-kernel.ts";
@@ -457,12 +457,4 @@ export class KernelState implements Disposable {
   #listObjects(table: string): TableObjects | undefined {
     return hasTable(this.#nftables, table) ? listObjects(this.#netfilter, table) : undefined;
   }
-}
-
-/** Whether a device with addresses has the name of an earlier one. */
-function hasRecreatedDevice(before: NetworkListing | undefined, now: NetworkListing): boolean {
-  const indexes = new Map(before?.devices.map(({ name, index }) => [name, index]));
-  return now.devices.some(
-    ({ name, index, addresses }) => addresses.length > 0 && (indexes.get(name) ?? index) !== index,
-  );
 }

@@ -1,4 +1,4 @@
-/** The agents, found by the addresses that their hosts had when they last connected. */
+/** The agents, found by the addresses that their hosts have last reported. */
 import type { IpAddress } from "../../flow/address.ts";
 import type { NodeHello } from "../../node/status.ts";
 
