@@ -21,7 +21,7 @@ export class Timeouts {
   readonly #own: IpAddress;
   readonly #parts: TimeoutsParts;
   /** Connections that were unanswered in the last listing, by their ends. */
-  #sockets: ReadonlySet<string> = new Set();
+  #sockets: Set<string> = new Set();
   #translated: ReadonlySet<string> = new Set();
   #count = 0;
 
@@ -37,7 +37,8 @@ export class Timeouts {
   /** `reset`: those of the sockets that this agent has just reset. */
   async noteSockets(sockets: readonly TcpSocket[], reset: readonly TcpSocket[]): Promise<void> {
     const before = this.#sockets;
-    this.#sockets = new Set(sockets.filter(isUnanswered).map(socketEnds)).difference(new Set(reset.map(socketEnds)));
+    this.#sockets = new Set(sockets.filter(isUnanswered).map(socketEnds));
+    for (const socket of reset) this.#sockets.delete(socketEnds(socket));
     if (before.size > 0) await this.#countEnded(before, sockets.map(socketEnds));
   }
 
