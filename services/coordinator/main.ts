@@ -133,7 +133,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     control?.keeper?.run(signal),
     keepIdentity({ log, known: () => [endpoint], places, isCutOff: () => !bus.connected }, signal),
   ];
-  const placing = place({ config, coordinator, calls, epochs, membership, peers, bus, metrics, log }, signal);
+  const placing = place({ ...sources, membership, peers, revoked: () => authority?.revokedNodes }, signal);
   await coordinator.run(signal);
   await publishing.end();
   await published;
@@ -159,6 +159,7 @@ interface PlaceParts {
   readonly epochs: KvEpochLog;
   readonly membership: ClusterMembership;
   readonly peers: TrackerPeers;
+  readonly revoked: () => ReadonlySet<string> | undefined;
   readonly bus: NatsBus;
   readonly metrics: CoordinatorMetrics;
   readonly log: Logger;
@@ -166,17 +167,18 @@ interface PlaceParts {
 
 /** Creates epochs: assigns shards to trackers, and ends changes of buckets. */
 async function place(parts: PlaceParts, signal: AbortSignal): Promise<void> {
-  const { config, coordinator, calls, epochs, membership, peers, bus, metrics, log } = parts;
+  const { config, coordinator, calls, epochs, membership, peers, revoked, bus, metrics, log } = parts;
   const { name, shards } = config;
   const onMove = metrics.noteMove;
   const leader = () => coordinator.leader;
   const begin = config.identity === undefined ? {} : { beginMs: secureBeginMs };
   const reports = (stop: AbortSignal) => calls.reports(stop);
   const assignmentAt = peers.assignment.bind(peers);
+  const trackers = { epochs, membership, peers, revoked };
   const dedicated = liveEndpoints("trackers", config.trackers);
   await Promise.all([
     adoptLostEpochs({ epochs, reports, assignmentAt, dedicated, clock, log }, signal),
-    placeShards({ name, shards, epochs, membership, peers, bus, log, clock, random, onMove, ...begin }, signal),
+    placeShards({ name, shards, ...trackers, bus, log, clock, random, onMove, ...begin }, signal),
     settleLayouts({ name, epochs, bus, leader, reports, clock, log }, signal),
   ]);
 }

@@ -116,6 +116,10 @@ export class ClusterAuthority implements AuthorityApi {
     return this.#records.natsUsers(this.#nowMs());
   }
 
+  get revokedNodes(): ReadonlySet<string> {
+    return this.#records.revokedNodes(this.#nowMs());
+  }
+
   /**
    * Replaces this coordinator's certificate if it expired while the host was off. The coordinator may be the only one, so
    * that nobody could give it a token.

@@ -144,6 +144,15 @@ export class AccessRecords {
     );
   }
 
+  /** The nodes that were revoked and have not joined again. */
+  revokedNodes(nowMs: number): ReadonlySet<string> {
+    const nodes = (records: readonly (RecordOf<"certificate"> | undefined)[]): Set<string> =>
+      new Set(records.flatMap((record) => (record !== undefined && isNodeRole(record.role) ? [record.name] : [])));
+    const valid = nodes(this.valid(nowMs).map(([, record]) => record));
+    const revoked = nodes(this.all("revoked").map(([serial]) => this.get("certificate", serial)));
+    return new Set([...revoked].filter((name) => !valid.has(name)));
+  }
+
   /** Tokens that a host can still use. */
   openTokens(nowMs: number): readonly (readonly [id: string, record: RecordOf<"token">])[] {
     return this.all("token").filter(([id, { expiresAtMs }]) => expiresAtMs > nowMs && !this.has(`used.${id}`));

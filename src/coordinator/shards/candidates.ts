@@ -3,6 +3,7 @@
  *
  * Gossip provides each member's state, zone, size and load. Trackers report by gRPC which of their copies are complete.
  * A tracker that gossip does not know, or considers dead, keeps its shards as long as it answers by gRPC.
+ * A revoked tracker counts as dead: it may never learn that it is revoked, and then it stays in the gossip.
  */
 
 import type { ClusterMember, Membership } from "../../cluster/membership.ts";
@@ -20,6 +21,8 @@ export interface TrackerCandidatesOptions {
   readonly epochs: EpochLog;
   readonly peers: Peers;
   readonly clock: Clock;
+  /** Names of the members that are revoked. */
+  readonly revoked?: () => ReadonlySet<string> | undefined;
 }
 
 /** Maximum number of trackers that an epoch record can name. */
@@ -40,8 +43,7 @@ export class TrackerCandidates implements Candidates {
   }
 
   now(): readonly Candidate[] {
-    const { membership, epochs } = this.#options;
-    return candidatesOf(membership.members(), epochs.current, this.#reports);
+    return candidatesOf(this.#members(), this.#options.epochs.current, this.#reports);
   }
 
   onChange(listener: () => void): Disposable {
@@ -64,9 +66,9 @@ export class TrackerCandidates implements Candidates {
   }
 
   async #queryTrackers(signal: AbortSignal): Promise<void> {
-    const { membership, epochs, peers, clock } = this.#options;
+    const { epochs, peers, clock } = this.#options;
     for (;;) {
-      const asked = trackersToAsk(membership.members(), epochs.current);
+      const asked = trackersToAsk(this.#members(), epochs.current);
       const reports = await Promise.all(asked.map(({ endpoint }) => peers.report(endpoint, [], signal)));
       const answered = new Map(
         reports.flatMap((report, index) =>
@@ -78,6 +80,11 @@ export class TrackerCandidates implements Candidates {
       if (hasChanged) this.#notify();
       await clock.sleep(askMs, signal);
     }
+  }
+
+  #members(): readonly ClusterMember[] {
+    const revoked = this.#options.revoked?.();
+    return this.#options.membership.members().filter(({ name }) => !revoked?.has(name));
   }
 
   #notify(): void {

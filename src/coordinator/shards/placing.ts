@@ -1,25 +1,18 @@
 /** Runs the placement of shards in a coordinator, and publishes the moves. */
 import type { Bus } from "../../bus/bus.ts";
 import { announceClusterEvent } from "../../bus/cluster-events.ts";
-import type { Membership } from "../../cluster/membership.ts";
 import type { EpochLog } from "../../placement/epoch-log.ts";
 import { type Move, moveText } from "../../placement/move.ts";
-import type { Peers } from "../../placement/peers.ts";
-import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";
-import { TrackerCandidates } from "./candidates.ts";
+import { TrackerCandidates, type TrackerCandidatesOptions } from "./candidates.ts";
 import { Placer } from "./placer.ts";
 
-export interface PlacingOptions {
+export interface PlacingOptions extends TrackerCandidatesOptions {
   /** Name of this coordinator. */
   readonly name: string;
   readonly shards: number;
-  readonly epochs: EpochLog;
-  readonly membership: Membership;
-  readonly peers: Peers;
   readonly bus: Pick<Bus, "announce">;
-  readonly clock: Clock;
   readonly log: Logger;
   readonly random: () => number;
   readonly onMove: (move: Move) => void;

@@ -30,6 +30,20 @@ describe("the access records", () => {
     expect(records.trust("tracker", false, nowMs + dayMs).revoked).toEqual([]);
   });
 
+  it("name a revoked node until it joins again", () => {
+    const revocation = { atMs: nowMs, by: "alice" };
+    const records = recordsOf({
+      "certificate.AA": certificate,
+      "certificate.BB": { ...certificate, name: "vm-b" },
+      "certificate.CC": { ...certificate, role: "operate", name: "vm-c" },
+      "revoked.AA": revocation,
+      "revoked.CC": revocation,
+    });
+    expect([...records.revokedNodes(nowMs)]).toEqual(["vm-a"]);
+    records.add("certificate.DD", JSON.stringify(certificate));
+    expect([...records.revokedNodes(nowMs)]).toEqual([]);
+  });
+
   it("let all members decrypt with a new gossip key before one encrypts with it, and then forget the old one", () => {
     const records = recordsOf({ "gossip.1": { key: "old", atMs: 0 }, "gossip.2": { key: "new", atMs: nowMs } });
     const keysAfter = (ms: number) => records.trust("tracker", false, nowMs + ms).gossip?.keys;

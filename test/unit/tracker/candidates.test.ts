@@ -39,6 +39,16 @@ describe("tracker candidates", () => {
     ]);
   });
 
+  test("leave out a revoked tracker that is alive in the gossip (A4)", () => {
+    const candidates = new TrackerCandidates({
+      membership: new Believed("c1", [member("t1"), member("t2")]),
+      epochs: new SharedEpochs().view(),
+      clock: new SimulatedClock(),
+      revoked: () => new Set(["t1"]),
+    });
+    expect(candidates.now().map(({ name }) => name)).toEqual(["t2"]);
+  });
+
   test("have the readiness for shards that they announce", () => {
     const known = (["ready", "closed", "draining"] as const).map((hosting) => ({ ...member(hosting), hosting }));
     const found = candidatesOf(known, undefined, new Map());
