@@ -44,6 +44,7 @@ describe("tracker candidates", () => {
       membership: new Believed("c1", [member("t1"), member("t2")]),
       epochs: new SharedEpochs().view(),
       clock: new SimulatedClock(),
+      peers: { report: async () => undefined, async *rows() {} },
       revoked: () => new Set(["t1"]),
     });
     expect(candidates.now().map(({ name }) => name)).toEqual(["t2"]);
