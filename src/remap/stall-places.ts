@@ -16,7 +16,9 @@ export interface WayCounts {
   readonly bytes: readonly [number, number, number, number];
 }
 
-export type Direction = "on" | "back";
+/** Towards the server, and towards the client. */
+export const directions = ["on", "back"] as const;
+export type Direction = (typeof directions)[number];
 
 /** The part of the way that follows the point with this index. */
 export interface Section {

@@ -8,7 +8,15 @@
  * Stalled connections send less and less often. So a verdict stays until packets pass and the connections work again.
  */
 import type { ProgressCounts } from "../flow/progress.ts";
-import { type Direction, isWithinHost, type Place, type Section, sections, type WayCounts } from "./stall-places.ts";
+import {
+  type Direction,
+  directions,
+  isWithinHost,
+  type Place,
+  type Section,
+  sections,
+  type WayCounts,
+} from "./stall-places.ts";
 
 export interface Reading {
   /** Monotonic. */
@@ -50,8 +58,10 @@ export interface StallState {
 
 export const noStall: StallState = { readings: [], leaks: {} };
 
-/** Evidence must last this long. */
-const confirmMs = 2_800;
+/** Evidence must last this long. The connections of a jam have been silent for more than a second before it. */
+const confirmMs = { leak: 2_800, jam: 1_800 } as const;
+/** Longer than the pause between retransmissions at the start of a jam, which is up to 3.2 s. */
+const retransmitsWithinMs = 3_800;
 /** A section leaks if less than this share of the bytes passes it. */
 const passingShare = 0.1;
 /** Packets that must have leaked: one for each open connection, within these limits. */
@@ -90,7 +100,7 @@ export function judge(state: StallState, now: Reading): StallState {
 
 /** Counters start from zero if another program has removed the rules. */
 function hasRestarted(last: Reading, now: Reading): boolean {
-  return (["on", "back"] as const).some((direction) => grown(direction, last, now).some((bytes) => bytes < 0));
+  return directions.some((direction) => grown(direction, last, now).some((bytes) => bytes < 0));
 }
 
 /** With direct return, most answers don't go to the target. */
@@ -137,7 +147,7 @@ function followLeak(
   const packets = (leak?.packets ?? 0) + grownPackets(section.direction, last, now);
   // The packets of this reading don't count yet, because the other host may report them with the next one.
   const readings = leak?.readings ?? 0;
-  const isEnough = readings >= 2 && packets >= within(leakedPackets, now.open) && now.atMs - sinceMs >= confirmMs;
+  const isEnough = readings >= 2 && packets >= within(leakedPackets, now.open) && now.atMs - sinceMs >= confirmMs.leak;
   return { sinceMs, lastMs, packets, readings: readings + Number(isNew), isProven: leak?.isProven || isEnough };
 }
 
@@ -174,26 +184,37 @@ function judgeJam(
   last: Reading,
   now: Reading,
 ): Pick<StallState, "jam" | "place"> {
-  const place = isJammed(now) && now.atMs - jam.first.atMs >= confirmMs ? locate(jam, leaks, last, now) : undefined;
+  const place = isJammed(now) && now.atMs - jam.first.atMs >= confirmMs.jam ? locate(jam, leaks, last, now) : undefined;
   if (verdict === undefined) return { jam, ...(place !== undefined && { place }) };
   const isDoubted = place !== undefined && place !== verdict && now.progress.stalled >= jam.stalledMax;
   const doubts = isDoubted ? jam.doubts + 1 : 0;
   return { jam: { ...jam, doubts }, place: place !== undefined && doubts >= doubtsMax ? place : verdict };
 }
 
-function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Reading): Place {
+/** Undefined while no packet has shown the place yet. */
+function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Reading): Place | undefined {
   const { stalled, unheard, unserved } = now.progress;
   const candidates = sectionsOf(now);
+  const ageMs = now.atMs - jam.first.atMs;
   const lossy =
     candidates.find(({ place }) => (leaks[place]?.sinceMs ?? last.atMs) < last.atMs) ??
     candidates.find((section) => losesSome(section, jam, last, now));
   if (lossy !== undefined) return lossy.place;
+  if (ageMs < confirmMs.leak && candidates.some((section) => mayLose(section, jam, now))) return undefined;
   if (2 * unserved > stalled) return "behind-source";
   if (now.way === undefined) return "unlocated";
-  if (grownPackets("back", jam.first, now) === 0) return "back-in-source";
-  return unheard < stalled * (1 - passingShare) && grownPackets("on", jam.first, now) > 0
-    ? "back-to-clients"
-    : "from-clients";
+  const [arrive, leave] = directions.map((direction) => grownPackets(direction, jam.first, now) > 0);
+  if (!leave) return arrive || ageMs >= retransmitsWithinMs ? "back-in-source" : undefined;
+  // The holder may report a packet later than the source reports its answer.
+  const isHeard = unheard < stalled * (1 - passingShare);
+  if (isHeard && !arrive && grownPackets("back", jam.first, last) === 0) return undefined;
+  return isHeard && arrive ? "back-to-clients" : "from-clients";
+}
+
+/** It takes another reading to tell a loss from a late report. */
+function mayLose(section: Section, { first }: Jam, now: Reading): boolean {
+  const { entered, passed } = through(section, first, now);
+  return entered - passed > entered * suspectShare;
 }
 
 /** Finds a loss while other packets pass, such as the small ones. */

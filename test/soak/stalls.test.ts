@@ -76,7 +76,7 @@ const ways: Readonly<Record<string, Way>> = {
     points: ["answers between the hosts"],
   },
   "of uploads": {
-    traffic: [{ kind: "upload", count, bytesPerSecond: 4_000 }],
+    traffic: [{ kind: "upload", count, bytesPerSecond: 20_000 }],
     fastPath: true,
     points: ["answers at the gateway"],
   },
@@ -111,6 +111,22 @@ describe.each(Object.entries(ways))("a drain %s", (_name, way) => {
   it.each(way.points)("reports the loss of %s (R20)", async (name) => {
     await lab.expectReported(points[name]);
     await lab.untilAllWork();
+  });
+});
+
+// Before the tests with UDP, whose flows stay at the source for two minutes.
+describe("the report of a drain", () => {
+  it("counts translated connections that time out as lost (R21)", async () => {
+    await lab.drain([{ ...translated, kind: "push" }]);
+    const timeouts = (seconds: number) =>
+      ["unacknowledged", "max_retrans"].map((name) => `net.netfilter.nf_conntrack_tcp_timeout_${name}=${seconds}`);
+    await lab.fixture.exec("vm-a", "sysctl", "-w", ...timeouts(5));
+    await using _fault = await lab.drop(points["requests at the gateway"]);
+    await lab.untilRemaining(0, 40_000);
+    await lab.fixture.exec("vm-a", "sysctl", "-w", ...timeouts(300));
+    for (const id of lab.dual.remaps) {
+      expect((await lab.fixture.show(id)).flows).toMatchObject({ atSwitch: count, lost: count, closed: 0 });
+    }
   });
 });
 
@@ -152,15 +168,17 @@ describe("a drain whose connections work", () => {
       { kind: "echo", count: 30 },
       { kind: "push", count: 5, intervalMs, fromPort: deadPort },
     ]);
+    await using readers = new AsyncDisposableStack();
     for (const family of families) {
       const { publicAddress: to, clientAddress } = addressesOf[family];
       await client.datagrams({ group: `logs ${family}`, to, port: logPort, count, intervalMs });
       for (let reader = 0; reader < count; reader++) {
         const fd = await dual.peers.client1.call("connect", [clientAddress, 0], [to, ports.http]);
+        readers.defer(async () => void (await dual.peers.client1.call("close", fd)));
         await dual.peers.client1.call(
           "send",
           fd,
-          "GET /content?rate=0 HTTP/1.1\r\nHost: lab\r\nRange: bytes=0-\r\n\r\n",
+          "GET /content?rate=0 HTTP/1.1\r\nHost: lab\r\nRange: bytes=0-999999999\r\n\r\n",
         );
       }
     }
@@ -189,21 +207,6 @@ describe("a drain whose connections work", () => {
     );
     await using _loss = await lab.drop({ host: "vm-b", hooks: ["forward priority 10"], packets });
     await lab.expectNoStall();
-  });
-});
-
-describe("the report of a drain", () => {
-  it("counts translated connections that time out as lost (R21)", async () => {
-    await lab.drain([{ ...translated, kind: "push" }]);
-    const timeouts = (seconds: number) =>
-      ["unacknowledged", "max_retrans"].map((name) => `net.netfilter.nf_conntrack_tcp_timeout_${name}=${seconds}`);
-    await lab.fixture.exec("vm-a", "sysctl", "-w", ...timeouts(5));
-    await using _fault = await lab.drop(points["requests at the gateway"]);
-    await lab.untilRemaining(0, 40_000);
-    await lab.fixture.exec("vm-a", "sysctl", "-w", ...timeouts(300));
-    for (const id of lab.dual.remaps) {
-      expect((await lab.fixture.show(id)).flows).toMatchObject({ atSwitch: count, lost: count, closed: 0 });
-    }
   });
 });
 

@@ -10,8 +10,8 @@ import { Namespace } from "./kernel/namespace.ts";
 import { addressesOf, type LabFixture } from "./lab-fixture.ts";
 
 /** The ports of the lab's servers. baton's test packets have others. */
-const requests = "tcp dport 7000-7002";
-const answers = "tcp sport 7000-7002";
+const requests = "tcp dport {7000-7002,8080}";
+const answers = "tcp sport {7000-7002,8080}";
 /** Matches the packets between the instances, which have the source's private address. */
 const inChannel = (end: "saddr" | "daddr", packets: string): string[] => [
   `ip ${end} ${addressesOf.ipv4.privateOf["vm-a"]} ${packets}`,
@@ -74,8 +74,9 @@ export class StallLab implements AsyncDisposable {
     this.client = dual.fixture.client();
   }
 
+  /** The fabric has room for a tunnel. */
   static async start(theme: string): Promise<StallLab> {
-    return new StallLab(await DualLab.start(theme));
+    return new StallLab(await DualLab.start(theme, { mtu: 1600 }));
   }
 
   /** The name of the connections of the present drain. */

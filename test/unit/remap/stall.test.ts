@@ -58,6 +58,15 @@ describe("the judgement of a drain (R20)", () => {
     expect(changes(all)).toEqual([undefined, place, undefined]);
   });
 
+  it.each<[string, readonly Second[]]>([
+    ["from-clients", [{ back: passing }]],
+    ["back-to-clients", [{ back: passing, on: [0, 0, 50, 50] }, { on: [50, 50, 0, 0] }]],
+    ["back-in-source", [{}, {}]],
+  ])("waits for the next retransmissions before it names %s", (place, seconds) => {
+    const all = [...times(3, {}), ...seconds, {}].map((second) => ({ ...second, stalled: 20 }));
+    expect(changes(verdicts(all))).toEqual([undefined, place]);
+  });
+
   const unheard = (stalled: number): Second => ({ back: passing, stalled, unheard: stalled });
 
   it.each<[string, readonly Second[]]>([
