@@ -162,7 +162,7 @@ describe("the health", () => {
     ["degraded agents-down", { nodes: { instances: [instance("vm-a", { connected: false })] } }],
     ["degraded node-troubles", { nodes: { instances: [instance("vm-a", { troubles: ["a firewall"] })] } }],
     [
-      "down remaps-stalled",
+      "failing remaps-stalled",
       {
         nodes: {
           openRemaps: [{ id: "r1", phase: "draining", waitingFor, stall: { place: "in-target", message: "" } }],
