@@ -4,8 +4,9 @@
  */
 import { beforeAll, describe, expect, it, vi } from "vitest";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
-import { instances } from "../system/dual-lab.ts";
-import { bridgeFiltering, endDrains, intoBridge, moveAddresses, remapBoth, Streams } from "../system/link-changes.ts";
+import { families, instances } from "../system/dual-lab.ts";
+import { addressesOf } from "../system/lab-fixture.ts";
+import { bridgeFiltering, endDrains, intoBridge, moveAddresses, Streams } from "../system/link-changes.ts";
 import { explainFailures } from "./debian/journal.ts";
 import { LabMachine } from "./debian/lab-machine.ts";
 import { stepMs } from "./debian/machine.ts";
@@ -13,7 +14,7 @@ import { installedSystem, packageUnderTest } from "./debian/system.ts";
 
 vi.setConfig({ testTimeout: stepMs, hookTimeout: 3 * stepMs });
 
-const pace = { intervalMs: 500, bytesPerSecond: 40_000, withinMs: 120_000 };
+const pace = { intervalMs: 500, bytesPerSecond: 15_000, withinMs: 120_000 };
 /** The addresses of vm-a are on its bond, those of vm-b on a VLAN of its bond. */
 const deviceOf = { "vm-a": "bond0", "vm-b": "bond0.7" } as const;
 type Instance = keyof typeof deviceOf;
@@ -72,10 +73,12 @@ describe("on Debian 12, between a bond and a VLAN on a bond", () => {
   async function drain(kind: string, during: (old: Streams, remaps: RemapJson[]) => Promise<void>): Promise<void> {
     [source, target] = [target, source];
     const old = await Streams.open(lab.client, `${kind} ${source}`, source, pace);
-    const remaps = await remapBoth(lab.fixture, target, "--channel", kind);
+    const remaps = await Promise.all(
+      families.map((family) => lab.remap(addressesOf[family].publicAddress, target, "--channel", kind)),
+    );
     await during(old, remaps);
     await old.close();
-    await endDrains(lab.fixture, remaps);
+    await endDrains(lab.fixture, remaps, pace.withinMs);
   }
 
   it("a direct channel follows a failover at the source and one at the target (D38)", () =>

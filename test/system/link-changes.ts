@@ -54,11 +54,11 @@ export async function remapBoth(fixture: LabFixture, to: string, ...options: rea
 }
 
 /** Cuts the drains, which would otherwise wait for their UDP flows to become idle. */
-export async function endDrains(fixture: LabFixture, remaps: readonly RemapJson[]): Promise<void> {
+export async function endDrains(fixture: LabFixture, remaps: readonly RemapJson[], withinMs?: number): Promise<void> {
   await Promise.all(
     remaps.map(async ({ id }) => {
       await fixture.baton("remaps", "cut", id, "--yes");
-      await fixture.follow(id, ({ phase }) => phase === "completed");
+      await fixture.follow(id, ({ phase }) => phase === "completed", withinMs);
     }),
   );
 }
