@@ -78,6 +78,7 @@ export async function openAuthority(parts: ControlParts): Promise<OpenAuthority 
     openBucket: async (signal) =>
       await NatsKvBucket.open(await bus.connection(signal), config.store.replicas, accessBucketName),
     settings: () => settingsOf(parts, authority.plans.plan),
+    isRemoved: () => identity.isRevoked || control.keeper?.hasLeft === true,
     audit,
     clock: systemClock,
     log,

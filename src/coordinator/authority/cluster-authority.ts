@@ -68,6 +68,8 @@ export interface ClusterAuthorityOptions {
   /** Whether the NATS server of this coordinator has the streams in an account of their own. */
   readonly natsHasAccounts: () => Promise<boolean>;
   readonly settings: () => ClusterSettings;
+  /** Whether this coordinator has left the cluster. Its records then no longer change. */
+  readonly isRemoved?: () => boolean;
   /** Publishes to the audit. */
   readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
   readonly clock: Clock;
@@ -208,6 +210,7 @@ export class ClusterAuthority implements AuthorityApi {
     // The caller would lose its gossip keys and its revocations. With this code it asks another coordinator.
     if (this.#records.changes === 0)
       return refuse("NOT_LEADER", "this coordinator has not read the members from NATS yet");
+    if (this.#options.isRemoved?.()) return refuse("NOT_LEADER", "this coordinator is removed from the cluster");
     return accept(this.#trust(role));
   }
 
