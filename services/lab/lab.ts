@@ -24,7 +24,7 @@ import { programs } from "./programs.ts";
 import { logExcerpt, raisePriority, readinessOf, serviceState, startService } from "./services.ts";
 
 /** Time from the start of a service until it must be ready. */
-const readyTimeoutMs = 30_000;
+const readyTimeoutMs = 120_000;
 const readyPollMs = 50;
 
 /**

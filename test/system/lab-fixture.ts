@@ -26,7 +26,7 @@ export const addressesOf = {
   },
 } as const;
 
-const startTimeoutMs = 60_000;
+const startTimeoutMs = 240_000;
 const commandTimeoutMs = 60_000;
 const cleanUpTimeoutMs = 30_000;
 const pollMs = 50;

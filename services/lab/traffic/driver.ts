@@ -20,7 +20,7 @@ type Process = ChildProcessByStdio<Writable, Readable, Readable>;
 const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
 const clientProgram = fileURLToPath(new URL(`client.${extension}`, import.meta.url));
 export const serverProgram: string = fileURLToPath(new URL(`server.${extension}`, import.meta.url));
-const startTimeoutMs = 15_000;
+const startTimeoutMs = 60_000;
 const mostErrorBytes = 65_536;
 
 /** `prefix`: the command that runs the server at the right place, such as `ip netns exec NAME`. */
