@@ -10,7 +10,15 @@ import { families, instances, soon } from "./dual-lab.ts";
 import { addressesOf } from "./lab-fixture.ts";
 import { untilUdpSettled } from "./translated/conversations.ts";
 
-const ports = { session: 6_200, service: 6_201, late: 6_202, nobody: 6_203, rare: 6_204, moved: 6_253 } as const;
+const ports = {
+  session: 6_200,
+  service: 6_201,
+  late: 6_202,
+  nobody: 6_203,
+  rare: 6_204,
+  rejected: 6_205,
+  moved: 6_253,
+} as const;
 const [gre, esp] = [47, 50];
 const ping = { ipv4: 1, ipv6: 58 } as const;
 
@@ -55,6 +63,13 @@ export function affinityRemap(theme: string, ...options: readonly string[]): voi
       const served = await Promise.all([lab.ask(client, ports.service), lab.ask(client, published.port)]);
       expect(served, client).toEqual([["vm-b"], ["container of vm-b"]]);
     }
+  });
+
+  it("sends nobody to a port that the source's firewall rejects, as kube-proxy does for a service without pods", async () => {
+    await lab.at("vm-b").call("serve", ports.rejected, "vm-b");
+    const reject = `meta l4proto { tcp, udp } th dport ${ports.rejected} reject`;
+    await lab.fixture.nft("vm-a", `table inet proxy { chain i { type filter hook input priority 0; ${reject}; }; }`);
+    expect(await lab.ask("client1", ports.rejected)).toEqual(["vm-b"]);
   });
 
   it("applies at once at a port that the source opens late, and again when it listens again", async () => {
