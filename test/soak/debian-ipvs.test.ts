@@ -45,8 +45,10 @@ const keepalivedConfig = families.flatMap((family) =>
   ),
 );
 
+/** Under emulation a remap takes longer than the 30 s for which connection tracking keeps a short UDP flow. */
 const directorScript = `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
 nft 'table inet proxy { chain s { type nat hook postrouting priority srcnat; th dport ${ports.masqueraded + realPortOffset} masquerade; }; }'
+sysctl -qw net.netfilter.nf_conntrack_udp_timeout=600 net.netfilter.nf_conntrack_udp_timeout_stream=600
 cat >/etc/keepalived/keepalived.conf <<END
 ${keepalivedConfig.join("\n")}
 END
@@ -69,7 +71,8 @@ describe("an instance with IPVS", () => {
     Conversations.open(client, new Map(services.map((name) => [ports[name], name])), patience);
   const remapBoth = async (to: string) => {
     remaps = [];
-    for (const family of families) remaps.push(await lab.remap(addressesOf[family].publicAddress, to));
+    for (const family of families)
+      remaps.push(await lab.remap(addressesOf[family].publicAddress, to, "--udp-idle=10m"));
   };
 
   beforeAll(async () => {

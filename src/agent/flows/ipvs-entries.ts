@@ -37,7 +37,7 @@ export class IpvsEntries implements Disposable {
   readonly #conntrack = this.#resources.use(openConntrack());
   readonly #closed = new AbortController();
   #running = false;
-  #last = { addresses: "", startMs: 0, tookMs: 0, added: 0 };
+  #last = { subject: "", startMs: 0, tookMs: 0, added: 0 };
 
   constructor(kernel: IpvsKernel, clock: Clock, log: Logger) {
     this.#kernel = kernel;
@@ -48,8 +48,11 @@ export class IpvsEntries implements Disposable {
   /** Starts a comparison if one is due. */
   tick(state: AgentState): void {
     const addresses = this.#kernel.balancedAddresses();
+    if (addresses.length === 0) return;
     const startMs = this.#clock.monotonicMs();
-    if (this.#running || !this.#isDue(addresses, state, startMs)) return;
+    // Each step of a remap gets a comparison, however long the last one has taken.
+    const subject = `${addresses} ${state.links.length} ${state.addresses.map(({ egress }) => egress.kind)}`;
+    if (this.#running || (subject === this.#last.subject && !this.#isDue(state, startMs))) return;
     this.#running = true;
     void this.#compareAll(addresses)
       .catch((error: unknown) => {
@@ -57,7 +60,7 @@ export class IpvsEntries implements Disposable {
         return 1;
       })
       .then((added) => {
-        this.#last = { addresses: addresses.join(), startMs, tookMs: this.#clock.monotonicMs() - startMs, added };
+        this.#last = { subject, startMs, tookMs: this.#clock.monotonicMs() - startMs, added };
         this.#running = false;
       });
   }
@@ -67,11 +70,10 @@ export class IpvsEntries implements Disposable {
     this.#resources.dispose();
   }
 
-  #isDue(addresses: readonly IpAddress[], state: AgentState, nowMs: number): boolean {
+  #isDue(state: AgentState, nowMs: number): boolean {
     const { startMs, tookMs, added } = this.#last;
-    if (addresses.join() !== this.#last.addresses) return true;
     const moving = state.links.length > 0;
-    if (addresses.length === 0 || (!moving && added === 0)) return false;
+    if (!moving && added === 0) return false;
     return nowMs - startMs >= Math.max(intervalMs[moving ? "moving" : "steady"], tookMs / comparingShare);
   }
 

@@ -9,6 +9,7 @@ import { chainFor, counterName, logGroups } from "../nft/names.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { throughGateway } from "./passing-host.ts";
 import { type Chain, isTracked, type RuleScope } from "./rule-scope.ts";
+import { noteAdoptedDatagrams } from "./udp-rules.ts";
 
 /** Base chains that run after the host's NAT has changed the destination or the source. */
 export function afterTranslation(scope: RuleScope): Chain[] {
@@ -16,6 +17,7 @@ export function afterTranslation(scope: RuleScope): Chain[] {
   const held = links.filter((link) => scope.follows(link));
   const followed = (link: Link): string => scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
   const prerouting = [
+    ...addresses.flatMap((address) => noteAdoptedDatagrams(scope, address)),
     ...addresses.flatMap((address) => translatedEgress(scope, address)),
     ...addresses.flatMap((address) => protocols.flatMap((name) => newFlowRules(scope, address, `${name}AfterNat`))),
     ...held.map((link) => `${followed(link)} ${isTracked} goto ${chainFor.handOver(link.id)}`),

@@ -11,11 +11,12 @@ import { defaultUdpPolicy } from "../../api/udp-policy.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { type AgentAddress, hasSwitched, type Link, type LinkId } from "../../node/state.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
-import { connectionMark, formatMark, packetMark } from "../nft/mark.ts";
+import { adoptedMark, connectionMark, formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
 import { followedPorts } from "./followed-ports.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { holderBehind, previousHolder } from "./new-flows.ts";
+import { forVirtualServices } from "./passing-host.ts";
 import { relayDatagrams } from "./relay-rules.ts";
 import { type Chain, questionPorts, type RuleScope } from "./rule-scope.ts";
 
@@ -181,6 +182,19 @@ export function noteHeardDatagrams(scope: RuleScope, { egress }: AgentAddress): 
   if (!hasSwitched(egress)) return [];
   const idle = idleOf(scope.linkOf(egress.link));
   return [`update @${setName.ofLink("udp_heard", egress.link)} { ${scope.words.inboundDatagram} timeout ${idle} }`];
+}
+
+/**
+ * Owner: notes the flow of a real server's datagram if the agent has added its tracking entry. IPVS detaches such a packet
+ * from the entry, so later rules see an untracked answer.
+ */
+export function noteAdoptedDatagrams(scope: RuleScope, { private: own, egress }: AgentAddress): string[] {
+  const { saddr, daddr } = scope.words;
+  if (!hasSwitched(egress) || forVirtualServices(scope, own, "udp").length === 0) return [];
+  const adopted = `${scope.connectionHas("==", adoptedMark(scope.host.marks))} ct original ${daddr} ${own}`;
+  const flow = `ct original ${saddr} . ct original proto-src . ct original proto-dst`;
+  const note = `update @${setName.ofLink("udp_heard", egress.link)} { ${flow} timeout ${idleOf(scope.linkOf(egress.link))} }`;
+  return [`meta l4proto udp ct direction reply ${adopted} ${note}`];
 }
 
 /**
