@@ -107,12 +107,19 @@ describe("an instance with IPVS", () => {
   });
 
   it("keeps and counts its connections as a source, also those that connection tracking did not know (D33)", async () => {
-    await lab.machine.run("systemctl kill --signal STOP baton-agent; sysctl -qw net.ipv4.vs.conntrack=0");
+    await lab.machine.run("systemctl stop baton-agent; sysctl -qw net.ipv4.vs.conntrack=0");
     old.push(await open("untracked"));
     await old[1]?.expectAnswers("hello");
-    expect(await lab.machine.run("conntrack -L; conntrack -L -f ipv6")).not.toContain(`dport=${ports.untracked}`);
-    await lab.machine.run("systemctl kill --signal CONT baton-agent");
+    const entries = async () => {
+      const lines = (await lab.machine.run("conntrack -L -f ipv4; conntrack -L -f ipv6")).split("\n");
+      return lines.filter((line) => line.includes(`dport=${ports.untracked} `));
+    };
+    expect(await entries()).toEqual([]);
+    await lab.machine.run("systemctl start baton-agent");
     await lab.untilReady();
+    await expect.poll(entries, eventually).toHaveLength(families.length * protocols.length);
+    // IPVS does not record whether a UDP flow was answered, so it counts from its next answer.
+    await old[1]?.expectAnswers("tracked");
     await remapBoth("vm-a");
     await backend.call("push", "news");
     for (const group of old) {
