@@ -17,7 +17,7 @@ export interface PreparedPeers {
   readonly faults: readonly string[];
 }
 
-/** A peer keeps its link-layer address while it does not answer, and its tunnel while no route leads to it. */
+/** A peer keeps its link-layer address while it does not answer, and its way while no route leads to it. */
 export function preparePeers(
   routes: NetlinkSocket,
   addresses: readonly FloatingAddress[],
@@ -29,7 +29,8 @@ export function preparePeers(
     const known = before.find((peer) => peer.address === address);
     const found = wayTo(address, addresses, host);
     const way = found.ok ? found.value : known?.tunnel && known;
-    if (way === undefined) return [];
+    // Without the peer's rules, this host would reset the peer's connections while its addresses move to another device.
+    if (way === undefined) return known && findDevice(routes, known.device) ? [known] : [];
     const { tunnel } = way;
     if (tunnel === undefined) return neighbourOf(routes, way, known);
     try {
