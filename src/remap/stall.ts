@@ -208,6 +208,8 @@ function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Readin
   // The holder may report a packet later than the source reports its answer.
   const isHeard = unheard < stalled * (1 - passingShare);
   if (isHeard && !arrive && grownPackets("back", jam.first, last) === 0) return undefined;
+  // Some sockets have heard their clients since they stalled, and the clients' next retransmissions are due.
+  if (isHeard && !arrive && unheard > 0 && ageMs < retransmitsWithinMs) return undefined;
   return isHeard && arrive ? "back-to-clients" : "from-clients";
 }
 

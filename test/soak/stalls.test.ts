@@ -109,8 +109,8 @@ describe.each(Object.entries(ways))("a drain %s", (_name, way) => {
   });
 
   it.each(way.points)("reports the loss of %s (R20)", async (name) => {
-    await lab.expectReported(points[name]);
-    await lab.untilAllWork();
+    // Otherwise the stall of a failed test would fail the following ones.
+    await lab.expectReported(points[name]).finally(() => lab.untilAllWork());
   });
 });
 

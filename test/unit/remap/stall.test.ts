@@ -67,6 +67,12 @@ describe("the judgement of a drain (R20)", () => {
     expect(changes(verdicts(all))).toEqual([undefined, place]);
   });
 
+  it("waits for late retransmissions of clients that some sockets have heard", () => {
+    const seconds = [...times(4, { back: passing }), { back: passing, on: passing }];
+    const all = seconds.map((second) => ({ ...second, stalled: 20, unheard: 10 }));
+    expect(changes(verdicts(all))).toEqual([undefined, "back-to-clients"]);
+  });
+
   const unheard = (stalled: number): Second => ({ back: passing, stalled, unheard: stalled });
 
   it.each<[string, readonly Second[]]>([
