@@ -30,9 +30,7 @@ export function translatedRemaps(theme: string, options: readonly string[]): voi
     for (const family of families) {
       const preview = () =>
         lab.dual.fixture.baton("remap", addressesOf[family].publicAddress, "--to=vm-b", "--dry-run");
-      await expect
-        .poll(async () => (await preview()).json, soon)
-        .toMatchObject([{ flows: protocols.length * (Object.keys(kinds).length + 1) }]);
+      await expect.poll(async () => (await preview()).json, soon).toMatchObject([{ flows: oldFlows }]);
     }
   });
 
