@@ -34,7 +34,8 @@ export function translatedOfferChains(scope: RuleScope, address: AgentAddress, t
   return protocols.map((protocol) => ({
     name: chainFor.translatedOffer(protocol, to.link),
     rules: [
-      ...noteOffer(scope, address, { to, protocol }, askedPort).map((rule) => `meta l4proto ${protocol} ${rule}`),
+      // nft 1.0 omits `meta l4proto` from its listing, and then can't load that listing.
+      ...noteOffer(scope, address, { to, protocol }, askedPort).map((rule) => `${protocol} sport != 0 ${rule}`),
       `goto ${chainFor.handOver(to.link)}`,
     ],
   }));
