@@ -1,6 +1,6 @@
 /** Steps that the tests of control hosts share. */
 import { join } from "node:path";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import { tryCommand } from "../../../services/lab/command.ts";
 import { type TypedCluster, waitMs } from "./typed-cluster.ts";
 
@@ -33,13 +33,12 @@ export async function streamsAt(cluster: TypedCluster, host: string): Promise<Re
 
 /** As `streamsAt`, but waits until the server answers. */
 export async function storedAt(cluster: TypedCluster, host: string): Promise<Record<string, Stream>> {
-  let streams: Record<string, Stream> = {};
-  const answers = async (): Promise<boolean> => {
-    streams = await streamsAt(cluster, host);
-    return "BATON_AUDIT" in streams;
+  const answered = async (): Promise<Record<string, Stream>> => {
+    const streams = await streamsAt(cluster, host);
+    expect(streams).toHaveProperty("BATON_AUDIT");
+    return streams;
   };
-  await expect.poll(answers, { timeout: waitMs, interval: 1_000 }).toBe(true);
-  return streams;
+  return await vi.waitFor(answered, { timeout: waitMs, interval: 1_000 });
 }
 
 /** Waits until every stream and bucket has a current copy at these servers. `[]`: one copy, at `host`. */
