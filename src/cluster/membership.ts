@@ -154,7 +154,7 @@ export class ClusterMembership implements Membership, AsyncDisposable {
     );
     const membership = new ClusterMembership(gossip, options);
     const change = identity?.onChange(() => {
-      // Nobody uses a revoked tracker. When it has left, the coordinators give its shards to others.
+      // The other members no longer accept calls from a revoked one.
       if (identity.isRevoked) void gossip.leave();
       else gossip.encrypt(envelopeOf(section, identity));
     });

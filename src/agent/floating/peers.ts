@@ -17,7 +17,7 @@ export interface PreparedPeers {
   readonly faults: readonly string[];
 }
 
-/** A peer keeps its link-layer address while it does not answer, and its way while no route leads to it. */
+/** A peer keeps its link-layer address while it does not answer, and its device or tunnel while no route leads to it. */
 export function preparePeers(
   routes: NetlinkSocket,
   addresses: readonly FloatingAddress[],

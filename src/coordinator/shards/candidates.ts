@@ -3,7 +3,7 @@
  *
  * Gossip provides each member's state, zone, size and load. Trackers report by gRPC which of their copies are complete.
  * A tracker that gossip does not know, or considers dead, keeps its shards as long as it answers by gRPC.
- * A revoked tracker counts as dead: it may never learn that it is revoked, and then it stays in the gossip.
+ * A revoked tracker is no candidate, even if it stays in the gossip because it has not learnt of its revocation.
  */
 
 import type { ClusterMember, Membership } from "../../cluster/membership.ts";
