@@ -61,6 +61,7 @@ const unmeasured = [
   "nats-servers",
   "status",
   "documented-subscriber",
+  "edge-two-machines",
   "events",
   "floating-cluster",
   "floating-commands",

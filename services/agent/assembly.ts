@@ -17,6 +17,7 @@ import { ProgressWatch } from "../../src/agent/drain/progress-watch.ts";
 import { SilenceWatch } from "../../src/agent/drain/silence-watch.ts";
 import { SupersededSockets } from "../../src/agent/drain/superseded-sockets.ts";
 import { TranslatedResets } from "../../src/agent/drain/translated-resets.ts";
+import { EdgeDuties } from "../../src/agent/edges/edge-duties.ts";
 import { Barriers } from "../../src/agent/flows/barriers.ts";
 import { type FlowEvents, openFlowEvents } from "../../src/agent/flows/flow-events.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
@@ -123,8 +124,11 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const translatedResets = translatedResetsOf(surroundings, resources);
   const sources = { trackers, listings, observer, resets, datagrams, translatedResets };
   const devices = new DeviceReport(() => kernel.devices(), config);
+  const duties = { instance: config.name, kernel, onProven: () => agent.report(), fail: surroundings.fail };
+  const edges: EdgeDuties = resources.use(new EdgeDuties({ ...duties, clock: systemClock, log }));
   const agent = new Agent({
     kernel,
+    edges,
     devices,
     health: healthOf(surroundings, flowEvents),
     observer,
@@ -158,7 +162,10 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   if (surroundings.hosting !== undefined) surroundings.hosting.onChange = () => agent.report();
   const hello = (held: Fence | undefined = agent.standing): NodeHello =>
     helloOf(surroundings, { boot, channels, resets, sshTunnels, devices }, held);
-  const onEvent = (event: NodeClientEvent): void => log.info(event, "coordinator connection event");
+  const onEvent = (event: NodeClientEvent): void => {
+    if (event.kind === "lost") edges.disconnected();
+    log.info(event, "coordinator connection event");
+  };
   const connect = (): NodeClient<"agent"> => {
     const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
     client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, onEvent }));

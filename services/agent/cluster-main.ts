@@ -19,6 +19,7 @@ import { findMarkConflict } from "../../src/kernel/marks-in-use.ts";
 import { Nftables } from "../../src/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../../src/kernel/routing/rtnetlink.ts";
 import { notifyReady } from "../../src/kernel/systemd-notify.ts";
+import { answerRehearsals } from "../../src/rehearsal/responder.ts";
 import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import type { NodeClient } from "../../src/rpc/client/node-client.ts";
 import { receiptFileIn } from "../../src/rpc/client/receipt-file.ts";
@@ -142,6 +143,7 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
   await resume(parts.agent, kernel, agentStateFile(config), log);
   // Fail only now: if the gossip port is taken or the identity can't be used, followed connections must still be forwarded (SPEC H14).
   if (fault !== undefined) throw fault;
+  if (config.rehearsalPort !== undefined) resources.use(await answerRehearsals(config.name, config.rehearsalPort));
   const client = parts.connect();
   flowEventMetrics(registry, parts.flowEvents);
   agentMetrics(registry, { ...parts, connected: () => client.endpoint !== undefined });

@@ -8,6 +8,7 @@ import { registerCluster } from "./commands/cluster.ts";
 import { registerCompletion } from "./commands/completion.ts";
 import { registerConfig } from "./commands/config.ts";
 import { registerDoctor } from "./commands/doctor.ts";
+import { registerEdges } from "./commands/edges.ts";
 import { registerEvacuate } from "./commands/evacuate.ts";
 import { registerEvacuations } from "./commands/evacuations.ts";
 import { registerFloating } from "./commands/floating.ts";
@@ -39,6 +40,7 @@ export function buildProgram(host: Host): Command {
   registerEvacuate(program, host);
   registerRemaps(program, host);
   registerEvacuations(program, host);
+  registerEdges(program, host);
   registerFloating(program, host);
   registerFlows(program, host);
   registerCluster(program, host);

@@ -7,6 +7,8 @@ import { ClusterEvents } from "../../src/cluster/events.ts";
 import { ClusterMembership } from "../../src/cluster/membership.ts";
 import { type CoordinatorConfig, coordinatorConfigSchema } from "../../src/coordinator/config.ts";
 import { Coordinator, type CoordinatorOptions } from "../../src/coordinator/coordinator.ts";
+import { driverSettings } from "../../src/coordinator/edges/config.ts";
+import { driverProgram } from "../../src/coordinator/edges/driver-program.ts";
 import { renewShare, stopShare } from "../../src/coordinator/election/election.ts";
 import { LeaseThread } from "../../src/coordinator/election/lease-thread.ts";
 import { Publishing } from "../../src/coordinator/events/publishing.ts";
@@ -213,6 +215,7 @@ function assemble(parts: CoreParts, sealKey: CoordinatorOptions["sealKey"]): Coo
       instance,
       ...(own && { private: own }),
     })),
+    drivers: new Map([...driverSettings(config.edges)].map(([name, settings]) => [name, driverProgram(settings)])),
     tracker: trackerQueries(trackers),
     events: publishing.port,
     feed: publishing.feed,

@@ -14,7 +14,6 @@ import { Forwarding } from "../../src/gateway/forwarding.ts";
 import { ForwardingCheck } from "../../src/gateway/forwarding-check.ts";
 import { Gateway } from "../../src/gateway/gateway.ts";
 import { KernelTable } from "../../src/gateway/kernel-table.ts";
-import { Prover } from "../../src/gateway/prover.ts";
 import { GatewayStateDisk } from "../../src/gateway/state-disk.ts";
 import { listDevices, requireDevice } from "../../src/kernel/devices/device.ts";
 import { claimHost, explainKernelError } from "../../src/kernel/host-claim.ts";
@@ -25,6 +24,7 @@ import { Removals } from "../../src/kernel/removals.ts";
 import { RawIpSocket } from "../../src/kernel/sockets/raw-socket.ts";
 import { SavedSysctls } from "../../src/kernel/sysctl.ts";
 import type { NodeHello } from "../../src/node/status.ts";
+import { Prover } from "../../src/proof/prover.ts";
 import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import { NodeClient, type NodeClientEvent } from "../../src/rpc/client/node-client.ts";
 import { ReceiptFile, receiptFileIn } from "../../src/rpc/client/receipt-file.ts";
@@ -90,7 +90,7 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   using table = new KernelTable(nftables);
   const removals = new Removals({ clock: systemClock, log });
   const prover = new Prover({
-    gateway: config.name,
+    sender: config.name,
     send: (packet, destination) => raw.send(packet, destination),
     nowMs: () => systemClock.monotonicMs(),
   });

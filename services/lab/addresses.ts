@@ -31,7 +31,7 @@ export function mappedAddresses(family: LabFamily, numbers: readonly Numbered[])
   return mappedFamilies[family].flatMap((key) => numbers.map((number) => number[key]));
 }
 
-const firstHost = { gateway: 1, instance: 11, nats: 21, tracker: 31, coordinator: 41 } as const;
+const firstHost = { gateway: 1, instance: 11, nats: 21, tracker: 31, coordinator: 41, neighbour: 51 } as const;
 export type FabricRole = keyof typeof firstHost;
 
 /** Difference between the second and the first private address of an instance. */

@@ -2,9 +2,12 @@
 
 import { basename } from "node:path";
 import { stringify } from "yaml";
+import { shippedDrivers } from "../../src/api/driver.ts";
 import { ports } from "../../src/api/ports.ts";
-import { fabricPrefixes, firstPublicAddresses, mappedAddresses, probeSource, publicPrefixes } from "./addresses.ts";
+import { fabricPrefixes, mappedAddresses, probeSource, publicPrefixes } from "./addresses.ts";
 import type { LabDirectory } from "./directory.ts";
+import { labAddresses } from "./foreign/addresses.ts";
+import { providerEnvironment } from "./foreign/provider.ts";
 import { type ClusterKind, fabricEndpoint, type Host, hostsOf, type LabPlan, type Service } from "./plan.ts";
 import type { HealthPort } from "./readiness.ts";
 
@@ -69,6 +72,7 @@ function agentConfig(plan: LabPlan, directory: LabDirectory, host: Host): object
     nats: natsClient(plan),
     privateAddresses: host.cables.flatMap((cable) => mappedAddresses(plan.options.family, cable.numbers)),
     stateDirectory: directory.data(host.name),
+    ...(!hasGateways(plan) && { rehearsalPort: ports.rehearsal }),
     ...(mayHost(plan, host) && { hosting: { stream: { replicas: replicasOf(plan) }, gossip: gossip(plan, host) } }),
     admin,
   };
@@ -107,26 +111,30 @@ function trackerConfig(plan: LabPlan, directory: LabDirectory, host: Host): obje
 }
 
 function coordinatorConfig(plan: LabPlan, directory: LabDirectory, host: Host): object {
-  const instances = hostsOf(plan, "instance");
   return {
     name: host.name,
     listen: [fabricEndpoint(host, ports.coordinator), `unix:${directory.socket(host.name)}`],
     trackers: endpointsOf(plan, "tracker", ports.tracker),
     nats: natsClient(plan),
     fabric: prefixesOf(plan, fabricPrefixes),
-    publicPrefixes: prefixesOf(plan, publicPrefixes),
+    ...(hasGateways(plan) && { publicPrefixes: prefixesOf(plan, publicPrefixes) }),
     probeSource,
-    addresses: firstPublicAddresses.slice(0, instances.length).flatMap((number, index) =>
-      mappedAddresses(plan.options.family, [number]).map((address) => ({
-        address,
-        instance: instances[index]?.name,
-      })),
-    ),
+    addresses: hasGateways(plan) ? labAddresses(plan).map(({ address, instance }) => ({ address, instance })) : [],
+    ...(plan.options.edge === "cloud" && { edges: shippedDrivers.map(driver) }),
     store: { replicas: replicasOf(plan) },
     gossip: gossip(plan, host),
     ...authorityOf(plan, directory, host),
     admin,
   };
+}
+
+function hasGateways({ options }: LabPlan): boolean {
+  return options.edge === "gateways";
+}
+
+function driver(name: string): object {
+  const environment = Object.entries(providerEnvironment).map((pair) => pair.join("="));
+  return { name, environment, timeoutMs: 20_000, pollMs: 10_000, callsPerMinute: 600 };
 }
 
 function prefixesOf({ options }: LabPlan, [ipv4, ipv6]: readonly [string, string]): readonly string[] {

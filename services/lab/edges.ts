@@ -1,5 +1,7 @@
 /** How labs with different edges differ, apart from their hosts and services, which plan.ts lists. */
 import type { OpenLab } from "./directory.ts";
+import { foreignAdvice } from "./foreign/advice.ts";
+import { providerEnvironment } from "./foreign/provider.ts";
 import type { LabEdge, LabOptions } from "./options.ts";
 import { pairAdvice } from "./pair/advice.ts";
 import { untilHeldBy } from "./pair/holder.ts";
@@ -25,6 +27,8 @@ const cluster: Edge = {
   advice: () => [],
 };
 
+const foreign: Edge = { ...cluster, unusedOptions: ["gateways"], advice: foreignAdvice };
+
 const pair: Edge = {
   unusedOptions: ["instances", "gateways", "trackers", "coordinators", "nats", "hosting", "clientMtu", "secure"],
   untilHealthy: (lab, timeoutMs, signal) => untilHeldBy(lab, pairHosts[0], timeoutMs, signal),
@@ -32,4 +36,12 @@ const pair: Edge = {
   advice: pairAdvice,
 };
 
-export const edges: Readonly<Record<LabEdge, Edge>> = { gateways: cluster, keepalived: pair, "keepalived-alone": pair };
+export const edges: Readonly<Record<LabEdge, Edge>> = {
+  gateways: cluster,
+  lan: foreign,
+  bgp: foreign,
+  ovn: foreign,
+  cloud: { ...foreign, environment: () => providerEnvironment },
+  keepalived: pair,
+  "keepalived-alone": pair,
+};

@@ -3,12 +3,13 @@
  * newest address table, and the first public addresses are mapped.
  */
 
+import { gatewaysEdge } from "../../src/api/edge.ts";
 import { BatonClient } from "../../src/rpc/client/baton-client.ts";
 import { CallFailed } from "../../src/rpc/client/failover.ts";
 import { sleep } from "../../src/runtime/retry.ts";
-import { firstPublicAddresses, mappedAddresses } from "./addresses.ts";
 import { outsideEndpoints } from "./config-files.ts";
 import type { OpenLab } from "./directory.ts";
+import { labAddresses } from "./foreign/addresses.ts";
 import { LabError } from "./lab-error.ts";
 import { hostsOf } from "./plan.ts";
 
@@ -31,6 +32,10 @@ async function faultsOf(lab: OpenLab, coordinators: BatonClient): Promise<readon
     const instances = new Map((await coordinators.listInstances()).map((instance) => [instance.name, instance]));
     const gateways = new Map((await coordinators.listGateways()).map((gateway) => [gateway.name, gateway]));
     const addresses = new Set<string>((await coordinators.listAddresses()).map(({ address }) => address));
+    const missing = labAddresses(lab.plan).filter(({ address }) => !addresses.has(address));
+    // The coordinators add the addresses of the gateways by themselves.
+    for (const { address, instance, ...edge } of missing)
+      if (edge.edge !== gatewaysEdge) await coordinators.addAddress(address, instance, undefined, edge);
     return [
       ...hostsOf(lab.plan, "instance").flatMap(({ name }) =>
         instances.get(name)?.connected === true ? [] : [`${name} is not connected`],
@@ -38,9 +43,7 @@ async function faultsOf(lab: OpenLab, coordinators: BatonClient): Promise<readon
       ...hostsOf(lab.plan, "gateway").flatMap(({ name }) =>
         gateways.get(name)?.current === true ? [] : [`${name} does not have the newest address table`],
       ),
-      ...mappedAddresses(lab.plan.options.family, firstPublicAddresses.slice(0, lab.plan.options.instances)).flatMap(
-        (address) => (addresses.has(address) ? [] : [`${address} is not mapped`]),
-      ),
+      ...missing.map(({ address }) => `${address} is not mapped`),
     ];
   } catch (error) {
     if (error instanceof CallFailed) return [error.message];

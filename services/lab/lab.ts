@@ -32,7 +32,8 @@ const readyPollMs = 50;
  * when baton's rules and the web server are there.
  */
 const startOrder: readonly (readonly ServiceKind[])[] = [
-  ["nats"],
+  ["ovn", "provider", "bird"],
+  ["nats", "provider-door"],
   ["coordinator", "tracker"],
   ["gateway", "agent"],
   ["floating-agent", "web"],

@@ -7,8 +7,11 @@
 export const labFamilies = ["ipv4", "dual", "ipv6"] as const;
 export type LabFamily = (typeof labFamilies)[number];
 
-/** What brings the clients' packets to a server: baton's gateways, or keepalived with or without baton's agents. */
-export const labEdges = ["gateways", "keepalived", "keepalived-alone"] as const;
+/**
+ * What brings the clients' packets to a server: baton's gateways; a LAN, BGP, OVN or a simulated cloud, where baton moves the
+ * address; or keepalived, with or without baton's agents.
+ */
+export const labEdges = ["gateways", "lan", "bgp", "ovn", "cloud", "keepalived", "keepalived-alone"] as const;
 export type LabEdge = (typeof labEdges)[number];
 
 export interface LabOptions {
@@ -79,6 +82,8 @@ export function checkOptions(options: LabOptions): CheckedOptions {
     const expected = "at most 32 lower-case letters, digits and hyphens, with a letter first and no hyphen last";
     return { ok: false, message: `--name ${options.name}: expected ${expected}` };
   }
+  if ((options.edge === "ovn" || options.edge === "cloud") && options.family !== "ipv4")
+    return { ok: false, message: `--family ${options.family}: a lab with --edge ${options.edge} has only ipv4` };
   for (const [key, { min, max }] of Object.entries(bounds)) {
     const value = options[key as Count];
     if (Number.isSafeInteger(value) && value >= min && value <= max) continue;

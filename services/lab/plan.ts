@@ -13,8 +13,8 @@ import {
 } from "./addresses.ts";
 import type { LabEdge, LabOptions } from "./options.ts";
 
-/** An `instance` has an agent, and a `server` has no part of baton. */
-export type HostRole = "client" | "gateway" | "instance" | "server" | "nats" | "tracker" | "coordinator";
+/** An `instance` has an agent, and a `server` and a `router` have no part of baton. */
+export type HostRole = "client" | "gateway" | "router" | "instance" | "server" | "nats" | "tracker" | "coordinator";
 export type NetworkName = "fabric" | "clients";
 
 /** A veth pair that connects a host to a network. */
@@ -45,7 +45,8 @@ export interface Host {
 }
 
 export type ClusterKind = "agent" | "gateway" | "tracker" | "coordinator" | "nats";
-export type ServiceKind = ClusterKind | "floating-agent" | "keepalived" | "web";
+export type ServiceKind = ClusterKind | "floating-agent" | "keepalived" | "web" | ForeignKind;
+type ForeignKind = "bird" | "ovn" | "provider" | "provider-door";
 
 export interface Service {
   /** Name that users give to commands, such as agent-vm-a. */
@@ -72,6 +73,10 @@ type Layout = Pick<LabPlan, "hosts" | "services">;
 
 const layouts: Readonly<Record<LabEdge, (options: LabOptions) => Layout>> = {
   gateways: clusterLayout,
+  lan: (options) => routerLayout(options, {}, [neighbourHost(options)]),
+  bgp: (options) => routerLayout(options, { router: "bird", instance: "bird" }),
+  ovn: ovnLayout,
+  cloud: (options) => routerLayout(options, { router: "provider", coordinator: "provider-door" }),
   keepalived: (options) => pairLayout(options, "instance", ["floating-agent", "keepalived", "web"]),
   "keepalived-alone": (options) => pairLayout(options, "server", ["keepalived", "web"]),
 };
@@ -93,6 +98,42 @@ function clusterLayout(options: LabOptions): Layout {
     ),
   ];
   return { hosts, services: hosts.flatMap((host) => servicesOf(host)) };
+}
+
+/** A cluster with a plain router in place of the gateways. `more`: a further service on each host of a role. */
+function routerLayout(
+  options: LabOptions,
+  more: Partial<Record<HostRole, ForeignKind>>,
+  others: readonly Host[] = [],
+): Layout {
+  const cluster = clusterLayout({ ...options, gateways: 1 }).hosts.map((host): Host => {
+    if (host.role === "gateway") return { ...gatewayHost(options, 0, "router1"), role: "router" };
+    // Only a cloud translates addresses, so the other instances need no second one.
+    if (host.role !== "instance" || options.edge === "cloud") return host;
+    return { ...host, cables: host.cables.map((cable) => ({ ...cable, numbers: cable.numbers.slice(0, 1) })) };
+  });
+  const hosts = [...cluster, ...others];
+  const further = hosts.flatMap(({ name, role }) => {
+    const kind = more[role];
+    return kind === undefined ? [] : { name: `${kind}-${name}`, kind, host: name };
+  });
+  return { hosts, services: [...hosts.flatMap(servicesOf), ...further] };
+}
+
+/** OVN has its own router. Its service belongs to a host in the fabric, which shows when that router answers. */
+function ovnLayout(options: LabOptions): Layout {
+  const { hosts, services } = routerLayout(options, { nats: "ovn" });
+  const [first] = services.filter(({ kind }) => kind === "ovn");
+  return {
+    hosts: hosts.filter(({ role }) => role !== "router"),
+    services: [...services.filter(({ kind }) => kind !== "ovn"), ...(first ? [{ ...first, name: "ovn" }] : [])],
+  };
+}
+
+/** A client on the instances' own network. */
+function neighbourHost(options: LabOptions): Host {
+  const cables = [fabricCable(options, "neighbour1", "eth0", fabricNumbers("neighbour", 0))];
+  return { ...named(options, "neighbour1"), role: "client", cables, defaultVia: [], forwards: false };
 }
 
 /** Two hosts with these services, and their clients on the same network. */
@@ -143,7 +184,9 @@ export function fabricEndpoint(host: Host, port: number): string {
 /** Reports whether a namespace can belong to the lab of that name, whatever the lab's options were. */
 export function isNamespaceOf(lab: string, namespace: string): boolean {
   if (!namespace.startsWith(`${lab}-`)) return false;
-  return /^(?:fabric|vm-[a-i]|(?:client|gw|lb|nats|tracker|coordinator)[1-9])$/.test(namespace.slice(lab.length + 1));
+  return /^(?:fabric|vm-[a-i]|(?:client|neighbour|gw|router|lb|nats|tracker|coordinator)[1-9])$/.test(
+    namespace.slice(lab.length + 1),
+  );
 }
 
 function clientHost(options: LabOptions, index: number, defaultVia: readonly Numbered[]): Host {
@@ -151,8 +194,7 @@ function clientHost(options: LabOptions, index: number, defaultVia: readonly Num
   return { ...named(options, `client${index + 1}`), role: "client", cables: [cable], defaultVia, forwards: false };
 }
 
-function gatewayHost(options: LabOptions, index: number): Host {
-  const name = `gw${index + 1}`;
+function gatewayHost(options: LabOptions, index: number, name = `gw${index + 1}`): Host {
   const cables: Cable[] = [
     clientsCable(options, name, gatewayPublicNumber(index)),
     fabricCable(options, name, "eth1", fabricNumbers("gateway", index)),
@@ -196,6 +238,7 @@ function servicesOf(host: Host): Service[] {
   switch (host.role) {
     case "client":
     case "server":
+    case "router":
       return [];
     case "instance":
       return [{ name: `agent-${host.name}`, kind: "agent", host: host.name }];

@@ -2,6 +2,9 @@
 import { writeFileSync } from "node:fs";
 import { natsProgram } from "../../src/bus/nats-program.ts";
 import { healthPortOf, renderConfig } from "./config-files.ts";
+import { bird } from "./foreign/bird.ts";
+import { ovn } from "./foreign/ovn.ts";
+import { provider, providerDoor } from "./foreign/provider.ts";
 import { floatingAgent, keepalived, webServer } from "./pair/programs.ts";
 import type { ClusterKind, ServiceKind } from "./plan.ts";
 import { batonService, type ProgramKind } from "./program-kind.ts";
@@ -19,6 +22,10 @@ export const programs: Readonly<Record<ServiceKind, ProgramKind>> = {
   "floating-agent": floatingAgent,
   keepalived,
   web: webServer,
+  bird,
+  ovn,
+  provider,
+  "provider-door": providerDoor,
 };
 
 /** The one on the PATH comes first, so that tests run with Debian's. The Debian package brings one that is not on the PATH. */

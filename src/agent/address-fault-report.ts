@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { type AgentAbilities, addressFaults } from "../dataplane/agent/address-faults.ts";
 import type { Fence } from "../node/fence.ts";
-import type { AgentState } from "../node/state.ts";
+import { type AgentState, hostAddressOf } from "../node/state.ts";
 import { faultText, type NodeFault } from "../node/status.ts";
 import type { Logger } from "../runtime/log.ts";
 
@@ -33,7 +33,7 @@ export class AddressFaultReport {
   /** Returns a fault if the host has none of the state's addresses, as while it is still setting up its network. */
   unreadyFor(state: AgentState): NodeFault | undefined {
     const abilities = this.#abilities();
-    const hasAny = state.addresses.some((address) => abilities.deviceOf.has(address.private));
+    const hasAny = state.addresses.some((address) => abilities.deviceOf.has(hostAddressOf(address)));
     return hasAny || state.addresses.length === 0 ? undefined : addressFaults(state, abilities)[0];
   }
 }

@@ -27,6 +27,7 @@ import type { DeviceReport } from "./device-report.ts";
 import type { DrainWatch } from "./drain/drain-watch.ts";
 import type { OfflineHook } from "./drain/offline-hook.ts";
 import type { ProgressWatch } from "./drain/progress-watch.ts";
+import type { EdgeDuties } from "./edges/edge-duties.ts";
 import type { Barriers } from "./flows/barriers.ts";
 import type { FlowObserver } from "./flows/flow-observer.ts";
 import type { IpvsEntries } from "./flows/ipvs-entries.ts";
@@ -56,6 +57,7 @@ export interface AgentParts extends OwnConnectionsParts {
   /** Undefined if this agent does not host a tracker. */
   readonly hosting: Pick<Hosting, "report" | "vacate"> | undefined;
   readonly linkProbes: LinkProbes;
+  readonly edges: Pick<EdgeDuties, "sync" | "tick" | "reports">;
   /** Undefined if this host does not support channels of kind `ssh`. */
   readonly sshTunnels: Pick<SshTunnels, "sync" | "requirePorts"> | undefined;
   readonly removals: Pick<Removals, "note">;
@@ -184,6 +186,7 @@ export class Agent {
     const verdict = this.#judge(desired.fence);
     if (verdict.kind === "refuse") this.#refuse({ code: "INVALID_ARGUMENT", message: verdict.reason }, desired.fence);
     const applied = verdict.kind !== "refuse" && this.#apply(desired);
+    if (applied) this.#parts.edges.sync(desired.state);
     this.report();
     if (!applied) return;
     await nextTurn();
@@ -195,6 +198,7 @@ export class Agent {
   /** Checks everything that changes without a new state: connections, counters, listeners and the rules themselves. */
   tick(): void {
     this.#parts.observer.tick();
+    this.#parts.edges.tick();
     this.#ticks++;
     this.restore(this.#ticks % repairTicks === 0 || this.#unrestored !== undefined ? "everything" : "sysctls");
     if (this.#pending !== undefined && this.#ticks % resumeRetryTicks === 0) this.#resumePending();
@@ -232,7 +236,7 @@ export class Agent {
       ...(devices.changed !== undefined && { devices: devices.changed }),
       barriers: barriers.reports(),
       loads: followSets.loads(),
-      proofs: [],
+      proofs: this.#parts.edges.reports(),
       drains: drainWatch.reports(),
       progress: this.#parts.progressWatch.reports(),
       links: this.#links.reports(),

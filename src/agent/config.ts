@@ -80,6 +80,8 @@ const settings = z.strictObject({
       timeoutMs: z.int().min(100).max(3_600_000).default(60_000),
     })
     .optional(),
+  /** TCP and UDP port at which the agent answers `baton rehearse`, on all addresses. */
+  rehearsalPort: z.int().min(1).max(65_535).optional(),
   ...floatingFields,
   floating: floatingFields.floating.optional(),
   /** Whether this agent hosts a tracker: true, false, closed, or a section of settings. */

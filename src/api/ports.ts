@@ -5,6 +5,8 @@ export const ports = {
   gossip: 7420,
   /** Of a tracker on a host that may have a coordinator too. */
   trackerGossip: 7421,
+  /** Of agents, if `rehearsalPort` follows the documentation. */
+  rehearsal: 7440,
   nats: 4222,
   /** Between NATS servers. */
   route: 6222,

@@ -87,4 +87,8 @@ export interface AddressRequest {
   readonly address: IpAddress;
   readonly instance: string;
   readonly private?: IpAddress;
+  /** Name of the edge. Absent: the gateways. */
+  readonly edge?: string;
+  /** The network checks source addresses. */
+  readonly tunnel?: true;
 }

@@ -4,6 +4,7 @@ import type { Layout } from "../flow/layout.ts";
 import type { Port } from "../flow/port.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { ReplicaPhase } from "../placement/replica-phase.ts";
+import type { AddressEdge } from "./edge.ts";
 
 export interface PortView {
   readonly port: Port;
@@ -22,6 +23,8 @@ export interface AddressView {
   readonly ports?: readonly PortView[];
   /** Instance to which the gateways send the address, and which passes it on. */
   readonly relay?: string;
+  /** Absent: the gateways. */
+  readonly edge?: AddressEdge;
   /** Id of the remap in progress. */
   readonly remap?: string;
 }

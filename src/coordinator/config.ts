@@ -13,6 +13,7 @@ import {
   prefixField,
 } from "../rpc/config-fields.ts";
 import { logLevels } from "../runtime/log.ts";
+import { edgesField } from "./edges/config.ts";
 
 const boundMsMax = 600_000;
 const trackersMsMax = 86_400_000;
@@ -31,7 +32,9 @@ export const coordinatorConfigSchema = z.strictObject({
   /**
    * Prefixes of the public addresses. Gateways translate packets to mapped addresses and drop those to other addresses.
    */
-  publicPrefixes: z.array(prefixField).min(1).max(64),
+  publicPrefixes: z.array(prefixField).max(64).default([]),
+  /** Drivers of edges. */
+  edges: edgesField,
   /** Source address of proof packets. No host may use it. */
   probeSource: addressField.prefault("192.0.2.1"),
   /** Initial address mappings. Each is added once, when its instance is first known. */

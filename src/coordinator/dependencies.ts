@@ -8,8 +8,9 @@ import type { EvacuationRecord } from "../evacuation/progress.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { InventoryEntry } from "../inventory/inventory.ts";
 import type { ShardPosition } from "../node/state.ts";
-import type { RemapRecord } from "../remap/record.ts";
+import type { RemapRecord, RemapState } from "../remap/record.ts";
 import type { Clock } from "../runtime/clock.ts";
+import type { Flipping } from "./edges/flip-driver.ts";
 
 /**
  * The store refused a write, or did not confirm it. The leader then no longer knows what the store holds, so it stops
@@ -82,6 +83,8 @@ export interface Dependencies {
   readonly store: RemapStore;
   readonly tracker: TrackerQueries;
   readonly events: EventPublisher;
+  /** Has the driver of the remap's edge move the address. Rejects when the leadership ends. */
+  readonly driveFlip: (state: RemapState, flipping: Flipping) => Promise<void>;
   readonly clock: Clock;
   /** Returns an id that is never used again: letters, digits and "-". */
   readonly newId: () => string;

@@ -20,6 +20,10 @@ import { Adoption } from "./adoption/adoption.ts";
 import { ReceiptIssuer } from "./adoption/receipt-issuer.ts";
 import { Seal } from "./adoption/seal.ts";
 import type { Dependencies, EndedRemap, EventPublisher, RemapStore, TrackerQueries } from "./dependencies.ts";
+import { DriftWatch } from "./edges/drift-watch.ts";
+import type { Drivers } from "./edges/driver.ts";
+import { DriverCalls } from "./edges/driver-calls.ts";
+import { driveFlip } from "./edges/flip-driver.ts";
 import type { Term } from "./election/election.ts";
 import { TermHistory } from "./election/term-history.ts";
 import { Evacuations } from "./evacuations/evacuations.ts";
@@ -44,6 +48,7 @@ export interface LeaderOptions {
   readonly projection: ProjectionConfig;
   readonly bounds: Bounds;
   readonly firstAddresses: readonly FirstAddress[];
+  readonly drivers?: Drivers;
   readonly bucket: KvBucket;
   readonly mirror: Mirror;
   readonly tracker: TrackerQueries;
@@ -69,6 +74,7 @@ export interface Leader {
   readonly inventory: InventoryRequests;
   readonly evacuations: Evacuations;
   readonly adoption: Adoption;
+  readonly drift: DriftWatch;
 }
 
 /**
@@ -98,8 +104,10 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   });
   const { cluster, states, ...adopting } = await loadCluster(term, recovered, store, options);
   const ended = await inSlices(endedOf(states), clock, signal);
+  const calls = new DriverCalls({ drivers: options.drivers ?? new Map(), clock, leads: term.held, signal });
   const dependencies: Dependencies = {
     store,
+    driveFlip: (state, flipping) => driveFlip(state, flipping, calls, clock, signal),
     tracker: options.tracker,
     events: alsoToEvacuations(events, () => evacuations),
     clock,
@@ -119,7 +127,7 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const turns = new SerialQueue();
   const requests = {
     remaps: new RemapRequests(cluster, reconciler, dependencies, turns),
-    inventory: new InventoryRequests(cluster, reconciler, turns),
+    inventory: new InventoryRequests(cluster, reconciler, turns, calls),
   };
   const parts = { ...requests, cluster, reconciler };
   const evacuations: Evacuations = new Evacuations(
@@ -128,7 +136,8 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   );
   const adoption = new Adoption({ ...adopting, cluster, reconciler, store, term, clock, log });
   log.info({ term: String(term.term), remaps: cluster.openRemaps().length }, "leading");
-  return { term: term.term, ...parts, evacuations, adoption };
+  const drift = new DriftWatch({ ...parts, calls, events, clock, log });
+  return { term: term.term, ...parts, evacuations, adoption, drift };
 }
 
 async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore, options: LeaderOptions) {
@@ -225,6 +234,7 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
       await addFirstAddresses(options.firstAddresses, leader.cluster, leader.inventory);
       leader.reconciler.observeAll();
       leader.evacuations.advanceAll();
+      leader.drift.advance();
       await options.clock.sleep(tickMs, signal);
     }
   } catch (error) {

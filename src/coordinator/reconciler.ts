@@ -122,12 +122,14 @@ export class Reconciler {
     if (this.#leadership.isOver()) return accept(entry);
     if (entry.kind === "node-removed") this.#nodes.endRemoved(entry.name);
     const before = entry.kind === "address-removed" ? this.#cluster.addressRemaps(entry.address) : undefined;
+    const { mayTranslate } = this.#cluster.edges;
     this.#cluster.apply(entry);
     // A node that registers changes no other node's desired state.
     if (entry.kind === "node-set") return accept(entry);
     const agents =
       entry.kind === "address-set" ? [entry.record.instance] : before === undefined ? [] : instancesOf(before);
-    this.#cluster.project(agents, true);
+    const changesSpares = this.#cluster.edges.mayTranslate !== mayTranslate;
+    this.#cluster.project(changesSpares ? this.#cluster.world.agents.keys() : agents, true);
     this.observeAll();
     return accept(entry);
   }

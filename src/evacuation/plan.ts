@@ -21,6 +21,8 @@ export interface PlanFacts {
   readonly evacuations: readonly Evacuation[];
   /** Private addresses of the instance that are taken. */
   reservedAt(instance: string): readonly Reservation[];
+  /** Instances have the address itself, so it takes no private address. */
+  isOnHost?(address: IpAddress): boolean;
 }
 
 /** Instances that one message names. */
@@ -30,7 +32,7 @@ interface Candidate {
   readonly name: string;
   readonly emptied: boolean;
   load: number;
-  /** Public addresses that have a private address here. One that moves here needs no second one. */
+  /** Public addresses that need no further private address here. */
   readonly placed: ReadonlySet<IpAddress>;
   /** Number of unused private addresses. */
   readonly free: Record<AddressFamily, number>;
@@ -60,7 +62,7 @@ export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result
   const candidates = targets
     .filter(({ name }) => !draining.has(name))
     .map((instance) => ({
-      ...roomOf(instance, facts.reservedAt(instance.name), coming.get(instance.name) ?? []),
+      ...roomOf(instance, facts, coming.get(instance.name) ?? [], held),
       emptied: isChosenHere && instance.addresses.length === 0 && facts.left.has(instance.name),
     }));
   const leftOut = targets.map(({ name }) => name).filter((name) => draining.has(name));
@@ -128,13 +130,18 @@ function arrivalAt(source: string, others: readonly Evacuation[]): Failure | und
 /** `coming`: moves to the instance that have not flipped. Those of other evacuations have no reservation yet. */
 function roomOf(
   { name, addresses, privateAddresses }: InstanceView,
-  reserved: readonly Reservation[],
+  facts: PlanFacts,
   coming: readonly Move[],
+  held: readonly IpAddress[],
 ): Omit<Candidate, "emptied"> {
-  const placed = new Set(reserved.map(({ address }) => address));
+  const reserved = facts.reservedAt(name);
+  const arriving = coming.map(({ address }) => address);
+  const sharing = [...held, ...arriving].filter(
+    (address) => facts.isOnHost?.(address) && countOf(privateAddresses, familyOf(address)) > 0,
+  );
+  const placed = new Set([...reserved.map(({ address }) => address), ...sharing]);
   const taken = new Set(reserved.map((reservation) => reservation.private));
   const unused = privateAddresses.filter((own) => !taken.has(own));
-  const arriving = coming.map(({ address }) => address);
   const promised = arriving.filter((address) => !placed.has(address));
   const free = (family: AddressFamily): number => countOf(unused, family) - countOf(promised, family);
   return { name, load: new Set([...addresses, ...arriving]).size, placed, free: { 4: free(4), 6: free(6) } };

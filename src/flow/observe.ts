@@ -120,6 +120,8 @@ export interface Vantage {
   /** Public addresses of this instance, by private address. */
   readonly owned: ReadonlyMap<IpAddress, PublicAddress>;
   readonly internal: PrefixSet;
+  /** The same for an address that the instance has itself. Its clients may be within the fabric. */
+  readonly neverClients: PrefixSet;
 }
 
 /** Addresses that cannot be behind a gateway: loopback, link-local, multicast, unspecified, broadcast. */
@@ -135,8 +137,14 @@ const neverExternal = [
   "ff00::/8",
 ].flatMap((text) => parsePrefix(text) ?? []);
 
-export function createVantage(owned: ReadonlyMap<IpAddress, PublicAddress>, fabric: readonly Prefix[]): Vantage {
-  return { owned, internal: new PrefixSet([...fabric, ...neverExternal]) };
+/** `tests`: the sources of baton's test packets. */
+export function createVantage(
+  owned: ReadonlyMap<IpAddress, PublicAddress>,
+  fabric: readonly Prefix[],
+  tests: readonly Prefix[] = [],
+): Vantage {
+  const never = [...tests, ...neverExternal];
+  return { owned, internal: new PrefixSet([...fabric, ...never]), neverClients: new PrefixSet(never) };
 }
 
 /**
@@ -153,7 +161,7 @@ export function observeConntrack(record: ConntrackRecord, vantage: Vantage): Obs
   if (inbound !== undefined) {
     if (isOpenedSince(record, inbound) || isRelayed(record, inbound)) return undefined;
     const { destinationPort: port, source: peer, sourcePort: peerPort } = original;
-    if (!isExternal(peer, vantage) || !isSelected(inbound.ports, protocol, port)) return undefined;
+    if (!isExternal(peer, inbound, vantage) || !isSelected(inbound.ports, protocol, port)) return undefined;
     const key = { address: inbound.address, protocol, peer, peerPort, port };
     const change = { key, state, direction: "in", generation: inbound.generation, forgotten } as const;
     return isPickedUp(record) ? { ...change, unproven: true } : change;
@@ -161,9 +169,9 @@ export function observeConntrack(record: ConntrackRecord, vantage: Vantage): Obs
   const outbound = vantage.owned.get(reply.destination);
   if (outbound === undefined || isOpenedSince(record, outbound)) return undefined;
   // The host has masqueraded a connection to another of its addresses on the way to a backend.
-  if (!isExternal(original.destination, vantage)) return undefined;
+  if (!isExternal(original.destination, outbound, vantage)) return undefined;
   const { destinationPort: port, source: peer, sourcePort: peerPort } = reply;
-  if (!isExternal(peer, vantage) || !isSelected(outbound.ports, protocol, port)) return undefined;
+  if (!isExternal(peer, outbound, vantage) || !isSelected(outbound.ports, protocol, port)) return undefined;
   const key = { address: outbound.address, protocol, peer, peerPort, port };
   return { key, state, direction: "out", generation: outbound.generation, forgotten };
 }
@@ -193,7 +201,7 @@ function isPickedUp(record: ConntrackRecord): boolean {
 export function observeSocket(socket: SocketSighting, vantage: Vantage): ObservedChange | undefined {
   const state = flowStateOfSocket(socket.state);
   const ours = vantage.owned.get(socket.local);
-  if (state === undefined || ours === undefined || !isExternal(socket.remote, vantage)) return undefined;
+  if (state === undefined || ours === undefined || !isExternal(socket.remote, ours, vantage)) return undefined;
   const { localPort: port, remote: peer, remotePort: peerPort } = socket;
   if (!isSelected(ours.ports, "tcp", port)) return undefined;
   const key: FlowKey = { address: ours.address, protocol: "tcp", peer, peerPort, port };
@@ -284,8 +292,9 @@ export function reversed({ source, sourcePort, destination, destinationPort }: T
   return { source: destination, sourcePort: destinationPort, destination: source, destinationPort: sourcePort };
 }
 
-function isExternal(peer: IpAddress, vantage: Vantage): boolean {
-  return !vantage.owned.has(peer) && !vantage.internal.contains(peer);
+export function isExternal(peer: IpAddress, { address }: Pick<PublicAddress, "address">, vantage: Vantage): boolean {
+  const isOnHost = vantage.owned.has(address);
+  return !vantage.owned.has(peer) && !(isOnHost ? vantage.neverClients : vantage.internal).contains(peer);
 }
 
 function flowStateOfConntrack(record: ConntrackRecord): FlowState | undefined {

@@ -21,9 +21,9 @@ import type { Removals } from "../kernel/removals.ts";
 import { type Fence, judgeFence, withUnknownState } from "../node/fence.ts";
 import type { GatewayState } from "../node/state.ts";
 import { emptyStatus, type NodeFault, type NodeStatus } from "../node/status.ts";
+import type { Prover } from "../proof/prover.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { KernelTable, WriteOutcome } from "./kernel-table.ts";
-import type { Prover } from "./prover.ts";
 
 export interface OrderedGatewayState {
   readonly fence: Fence;

@@ -6,8 +6,8 @@
  * of an address never decreases, even if the address is removed and added again.
  */
 
+import type { AddressEdge } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
-
 import type { AddressRequest } from "../api/requests.ts";
 import { type Result, refuse } from "../api/result.ts";
 import { familyOf, type IpAddress, type Prefix, prefixContains } from "../flow/address.ts";
@@ -32,6 +32,8 @@ export interface AddressRecord extends Holder {
   readonly address: IpAddress;
   /** Ports with a mapping of their own, sorted; absent if there are none. */
   readonly ports?: readonly PortMapping[];
+  /** Absent: the gateways. */
+  readonly edge?: AddressEdge;
 }
 
 /** A node that has connected. Only agents have `privateAddresses`, in order of preference. */
@@ -124,11 +126,8 @@ export function planAddress(
       "ADDRESS_EXISTS",
       `${request.address} is already mapped to ${known.instance}: use baton remap to move it`,
     );
-  if (!publicPrefixes.some((prefix) => prefixContains(prefix, request.address)))
-    return refuse(
-      "INVALID_ARGUMENT",
-      `address ${request.address} is in none of the public prefixes: use another address, or add its prefix to publicPrefixes of the coordinators and gateways`,
-    );
+  const fault = edgeFault(inventory, request, publicPrefixes);
+  if (fault !== undefined) return refuse("INVALID_ARGUMENT", fault);
   const instance = inventory.nodes.get(request.instance);
   if (instance?.kind !== "agent") return { ok: false, error: unknownInstance(inventory, request.instance) };
   const chosen = choosePrivate(instance, request.address, reserved, request.private);
@@ -138,6 +137,25 @@ export function planAddress(
     ok: true,
     value: { address: request.address, instance: request.instance, private: chosen.value, generation },
   };
+}
+
+function edgeFault(
+  { nodes }: Inventory,
+  { address, edge, tunnel }: AddressRequest,
+  publicPrefixes: readonly Prefix[],
+): string | undefined {
+  if (edge !== undefined) {
+    const owner = [...nodes.values()].find(({ privateAddresses }) => privateAddresses.includes(address))?.name;
+    return (
+      owner &&
+      `${address} is a private address of ${owner}: use another address, or remove it from privateAddresses of that agent`
+    );
+  }
+  if (tunnel === true) return "the gateways find the right channel by themselves: omit --tunnel, or name another edge";
+  if (publicPrefixes.some((prefix) => prefixContains(prefix, address))) return undefined;
+  return publicPrefixes.length === 0
+    ? `this cluster has no public prefixes for gateways: name what brings the packets of ${address}, as in --edge lan`
+    : `address ${address} is in none of the public prefixes: use another address, or add its prefix to publicPrefixes of the coordinators and gateways`;
 }
 
 /**

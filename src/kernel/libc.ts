@@ -26,7 +26,7 @@ const cControlBytes = libc.func("int ioctl(int fd, unsigned long request, void *
 const cControlNumber = libc.func("int ioctl(int fd, unsigned long request, size_t number)");
 const cClose = libc.func("int close(int fd)");
 
-export const addressFamily = { unix: 1, inet: 2, inet6: 10, netlink: 16 } as const;
+export const addressFamily = { unix: 1, inet: 2, inet6: 10, netlink: 16, packet: 17 } as const;
 export const socketType = { stream: 1, datagram: 2, raw: 3 } as const;
 export const messageFlag = { truncate: 0x20, dontWait: 0x40 } as const;
 export const optionLevel = { socket: 1, ipv6: 41, netlink: 270 } as const;

@@ -3,6 +3,7 @@
  * are the validated messages of proto/baton/v1/node.proto, which documents their fields.
  */
 
+import type { AgentEdge } from "../api/edge.ts";
 import type { ChannelKind, ReturnPath, UnknownPolicy } from "../api/policy.ts";
 import type { UdpPolicy } from "../api/udp-policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
@@ -34,6 +35,10 @@ export interface AgentState {
    * so the agent ends them.
    */
   readonly discards?: readonly IpAddress[];
+  /** Channels that this agent proves, because their address has no gateways. */
+  readonly proofs?: readonly ProofRequest[];
+  /** Private addresses to which somebody may map a public address behind baton's back. They reset no unknown connection. */
+  readonly spares?: readonly IpAddress[];
 }
 
 export type Egress =
@@ -66,6 +71,24 @@ export interface AgentAddress {
   readonly moving?: PortSelection;
   /** Determines the shards to which the flows of the address are published. Default: one bucket. */
   readonly layout?: Layout;
+  /** Set if this host has the address itself, so that `private` equals `address`. */
+  readonly onHost?: OnHost;
+  /** The segment size of TCP is lowered, so that packets have at most this many bytes. */
+  readonly packetSize?: number;
+  /** The edge may take the address from this host at any moment, or has just done so. */
+  readonly guarded?: true;
+}
+
+/** The private address on the device at which the packets of this address arrive. */
+export function hostAddressOf(address: AgentAddress): IpAddress {
+  return address.onHost?.hostAddress ?? address.private;
+}
+
+export interface OnHost {
+  /** A private address on the device at which the packets arrive. */
+  readonly hostAddress: IpAddress;
+  /** Absent: the host takes packets for the address, but attracts none. */
+  readonly announce?: AgentEdge;
 }
 
 /** Maximum number of instances whose flows of one address a holder can follow. */
@@ -91,6 +114,11 @@ export interface Link {
   readonly peer: string;
   readonly localPrivate: IpAddress;
   readonly peerPrivate: IpAddress;
+  /**
+   * Set if the link serves an address that is on both hosts. That address is `localPrivate`, and packets keep it in the
+   * channel. This one and `peerPrivate` are the ends of the channel.
+   */
+  readonly hostAddress?: IpAddress;
   /** "aa:bb:cc:dd:ee:ff" */
   readonly peerLinkAddress: string;
   /** Public key of the other end, base64: WireGuard's, or for `ssh` an Ed25519 key. */
@@ -104,6 +132,16 @@ export interface Link {
   readonly returnPath: ReturnPath;
   /** Default: {@link defaultUdpPolicy}. */
   readonly udp?: UdpPolicy;
+}
+
+/** This host's end of the channel. */
+export function localEndOf({ hostAddress, localPrivate }: Link): IpAddress {
+  return hostAddress ?? localPrivate;
+}
+
+/** The address that the peer's connections have in the channel. */
+export function servedAtPeer({ hostAddress, localPrivate, peerPrivate }: Link): IpAddress {
+  return hostAddress === undefined ? peerPrivate : localPrivate;
 }
 
 export interface BarrierRequest {

@@ -16,7 +16,7 @@ import type { LinkId, ShardPosition } from "./state.ts";
 export type NodeKind = "agent" | "gateway";
 
 /** What nodes of this version can do, and those of older ones may not. */
-export const nodeFeatures = ["relay", "ports", "relay-options"] as const;
+export const nodeFeatures = ["relay", "ports", "relay-options", "edges"] as const;
 export type NodeFeature = (typeof nodeFeatures)[number];
 
 export interface NodeHello {

@@ -47,7 +47,8 @@ export function remapsOfPart(
   ports: readonly Port[] | undefined,
 ): AddressRemaps {
   const own = all.filter(({ record }) => areSamePorts(record.policy.ports, ports));
-  const base = { address: whole.address, generation: whole.generation, ...placeOfPort(whole, ports?.[0]) };
+  const { address, generation, edge } = whole;
+  const base = { address, generation, ...placeOfPort(whole, ports?.[0]), ...(edge && { edge }) };
   const split = (ports ?? whole.ports) && { whole, ...(ports && { ports }) };
   const pending = own.find(({ record }) => isPending(record));
   const flipped = own
@@ -202,9 +203,13 @@ export function instancesOf(remaps: AddressRemaps): readonly string[] {
   return [...new Set([remaps.base.instance, holderOf(remaps).instance, ...staying, ...named])];
 }
 
-/** Private addresses that an address takes: those of its holders and its relay, and those of its open remaps. */
+/**
+ * Private addresses that an address takes: those of its holders and its relay, and those of its open remaps. Any number of
+ * addresses that are on the hosts can share one.
+ */
 export function reservationsOf(remaps: AddressRemaps, own: readonly RemapState[]): readonly Reservation[] {
-  const { address } = remaps.base;
+  const { address, edge } = remaps.base;
+  if (edge?.onHost === true) return [];
   const places = [holderOf(remaps), relayOf(remaps), ...stayingOf(remaps)];
   for (const { record } of own) {
     if (hasEnded(record)) continue;

@@ -50,7 +50,7 @@ function nextChannel({ record }: RemapState, { remaps, world }: View, failed: Ow
   for (const kind of kindsAfter(failed.kind)) {
     // A kernel supports only one ipip tunnel between two addresses.
     if (kind === "ipip" && inUse.some((link) => link.kind === kind)) continue;
-    const choice = chooseChannel(kind, ...ends, clientMtu);
+    const choice = chooseChannel(kind, ...ends, { clientMtu });
     if (choice.ok) return { ...failed, ...choice.channel };
   }
   return undefined;

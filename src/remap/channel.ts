@@ -73,14 +73,24 @@ export function kindsAfter(kind: ChannelKind): readonly ChannelKind[] {
   return kind === "direct" ? automaticTunnels : automaticTunnels.slice(automaticTunnels.indexOf(kind) + 1);
 }
 
-/** `clientMtu`: size of the largest packet that the edge delivers. */
-export function chooseChannel(wanted: ChannelKind | "auto", owner: End, target: End, clientMtu: number): ChannelChoice {
+export interface EdgeLimits {
+  /** Size of the largest packet that the edge delivers. */
+  readonly clientMtu: number;
+  readonly needsTunnel?: boolean;
+}
+
+export function chooseChannel(
+  wanted: ChannelKind | "auto",
+  owner: End,
+  target: End,
+  limits: EdgeLimits,
+): ChannelChoice {
   const ownerDevice = deviceOf(owner);
   const targetDevice = deviceOf(target);
   if (ownerDevice === undefined)
     return unavailable(`${noDevice(owner)}: add it to a device, or give up its connections with policy.follow=false`);
   if (targetDevice === undefined) return unavailable(noDevice(target));
-  const packetSize = Math.min(ownerDevice.mtu, clientMtu);
+  const packetSize = Math.min(ownerDevice.mtu, limits.clientMtu);
   const room = Math.min(ownerDevice.mtu, targetDevice.mtu);
   const result = (kind: ChannelKind, reason?: string): ChannelChoice => {
     const mtu = carriedBy(kind, room, packetSize, familyOf(owner.private));
@@ -100,6 +110,7 @@ export function chooseChannel(wanted: ChannelKind | "auto", owner: End, target: 
     const lacking = [owner, target].find((end) => !supports(end, wanted));
     return lacking === undefined ? result(wanted) : unavailable(unsupported(lacking, wanted));
   }
+  if (limits.needsTunnel) return chooseTunnel(owner, target, "the network checks source addresses", result);
   if (obstacle === undefined) return result("direct", "both instances are on one link");
   return chooseTunnel(owner, target, obstacle, result);
 }

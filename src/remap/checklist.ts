@@ -68,11 +68,12 @@ export function armingWaits(state: RemapState, view: View): Wait[] {
   const { address } = record;
   const { instance: follower } = entryOf(record);
   const owners = drainingOwners(view.remaps, state);
+  const holdsOpens = record.policy.ports === undefined && edgeOf(record).holdsOpens;
   const ready = [...new Set([record.target, follower])].flatMap((name) =>
     agentWait(view, name, `to be ready to follow connections of ${address}`, ({ applied }) => {
       const entry = addressOf(applied, record);
       if (entry === undefined) return false;
-      if (name === record.target && record.policy.ports === undefined && !entry.holdOpens) return false;
+      if (name === record.target && holdsOpens && !entry.holdOpens) return false;
       return name !== follower || owners.every(({ link }) => entry.follows.some((follow) => follow.link === link));
     }),
   );
@@ -223,7 +224,8 @@ function proofWaits(state: RemapState, view: View): Wait[] {
       const size = proofOf(senders, proofId(record.id, owner), sender);
       if (size >= owner.packetSize) return [];
       const back = returnPathOf(view.remaps, state, owner) === "direct" ? "" : ` → ${instance}`;
-      const path = `${sender} → ${instance} → ${owner.owner}${back} → a gateway`;
+      const channel = `${instance} → ${owner.owner}${back}`;
+      const path = sender === instance ? channel : `${sender} → ${channel} → a gateway`;
       const seen = size === 0 ? "none came back" : `the largest that came back has ${size} bytes`;
       const what = `to get back a proof packet of ${owner.packetSize} bytes through channel ${owner.link} (${owner.kind}), ${path}; ${seen}`;
       return [{ node: sender, what, kind: size === 0 ? "proof" : "size" }];

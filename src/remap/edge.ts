@@ -3,8 +3,9 @@
  * edge, and ask it through this interface. An edge is pure. Its implementations are in the folder `edges`.
  */
 import type { BatonError } from "../api/error.ts";
-import type { Prefix } from "../flow/address.ts";
+import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { GatewayTables } from "../node/gateway-change.ts";
+import type { AgentAddress, Link, ProofRequest } from "../node/state.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
 import type { Proposal } from "./proposal.ts";
 import type { RemapRecord, RemapState, Wait } from "./record.ts";
@@ -18,6 +19,15 @@ export interface Edge {
    * that instance makes the flip.
    */
   readonly entry: "target" | "same";
+  /**
+   * The stage after the flip is stored before agents get its orders. Otherwise a new leader holds the agents back until the
+   * edge has confirmed the flip, which is possible only if they have no part in it.
+   */
+  readonly storesReturn: boolean;
+  /** Before the flip, the target must open no connection from its private address (invariant D10). */
+  readonly holdsOpens: boolean;
+  /** The network checks source addresses, so `auto` does not try a direct channel. */
+  readonly needsTunnel: boolean;
   /** Why this edge can't carry out the request. */
   refusals(proposal: Proposal): BatonError[];
   /** Consequences that the operator should know, but that are no reason to refuse. */
@@ -33,6 +43,8 @@ export interface Edge {
   proofSenders(world: World, record: RemapRecord): readonly NodeFacts<unknown>[];
   /** What the address adds to the desired states of the edge's nodes. */
   orders(remaps: AddressRemaps): EdgeOrders;
+  /** Adapts what the address adds to the desired state of an agent. */
+  atAgent(name: string, remaps: AddressRemaps, orders: AgentOrders): AgentOrders;
   /** What each step waits for at the edge. */
   readonly waits: Readonly<Record<EdgeStep, (state: RemapState, view: View) => Wait[]>>;
   /** Called from the moment that stage `flip` is stored, after every change, until it returns no wait or a refusal. */
@@ -41,6 +53,13 @@ export interface Edge {
 
 export interface EdgeOrders {
   readonly gateways: GatewayTables;
+}
+
+export interface AgentOrders {
+  readonly address: AgentAddress | undefined;
+  readonly links: readonly Link[];
+  readonly discards: readonly IpAddress[];
+  readonly proofs: readonly ProofRequest[];
 }
 
 /**
@@ -53,7 +72,10 @@ export interface EdgeOrders {
  */
 export type EdgeStep = "prepare" | "arm" | "retire" | "drained" | "finalize" | "abort";
 
-export type Flip =
+/** `noted` is stored with the result. */
+export type Flip = FlipProgress & { readonly noted?: Pick<RemapRecord, "callsAnswered"> };
+
+type FlipProgress =
   /** The flip is complete when no wait is left. It may take any time. `effects` ask an edge outside the cluster to flip. */
   | { readonly waits: readonly Wait[]; readonly effects?: readonly Effect[] }
   /** The edge has changed nothing and will change nothing, so the remap aborts. A timeout is no refusal. */

@@ -9,10 +9,9 @@ import { awaiting, type Context, enter, passTo, type Step, stay } from "./transi
 export function observeFlip(state: RemapState, context: Context): Step {
   const edge = edgeOf(state.record);
   const flip = edge.flip(state, context.view);
-  if ("refusal" in flip) return enter(state, { kind: "aborting", why: flip.refusal }, context);
+  if ("refusal" in flip) return enter(state, { kind: "aborting", why: flip.refusal }, context, flip.noted);
   const waiting = awaiting(state, flip.waits, context);
-  if (flip.waits.length > 0) return stay(waiting, flip.effects);
-  // An entry that makes the flip can't be held back, so a new leader must find the next stage in the store.
-  if (edge.entry === "same") return enter(waiting, { kind: "switching", stage: "return" }, context);
+  if (waiting.live.waits.length > 0) return stay(waiting, flip.effects);
+  if (edge.storesReturn) return enter(waiting, { kind: "switching", stage: "return" }, context, flip.noted);
   return passTo(waiting, "return");
 }

@@ -47,11 +47,14 @@ const remapBack = (state: RemapState, event: EventOf<"abort">): Step =>
 
 const noteOwned = (state: RemapState): Step => stay(amend(state, { ownershipPublished: true }));
 
+const noteDriver = (state: RemapState, { report }: EventOf<"driven">): Step => stay(amend(state, { driver: report }));
+
 const beforeFlip = {
   committed: ignore,
   barrier: noteBarrier,
   counted: ignore,
   owned: ignore,
+  driven: ignore,
   abort: abortByOperator,
   cut: onlyDraining,
   release: onlyDraining,
@@ -64,6 +67,7 @@ const ended = {
   barrier: ignore,
   counted: ignore,
   owned: ignore,
+  driven: ignore,
   abort: hasEnded,
   cut: hasEnded,
   release: hasEnded,
@@ -79,6 +83,7 @@ export const transitions: Table = {
     barrier: noteBarrier,
     counted: ignore,
     owned: ignore,
+    driven: noteDriver,
     abort: remapBack,
     cut: onlyDraining,
     release: onlyDraining,
@@ -90,6 +95,7 @@ export const transitions: Table = {
     barrier: ignore,
     counted: noteCount,
     owned: ignore,
+    driven: ignore,
     abort: remapBack,
     cut: cutDraining,
     release: releaseDraining,
@@ -101,6 +107,7 @@ export const transitions: Table = {
     barrier: ignore,
     counted: ignore,
     owned: noteOwned,
+    driven: ignore,
     abort: remapBack,
     cut: onlyDraining,
     release: onlyDraining,

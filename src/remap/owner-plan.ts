@@ -5,7 +5,7 @@ import type { IpAddress } from "../flow/address.ts";
 import type { Place } from "../inventory/inventory.ts";
 import { followsPerAddressMax, type LinkId } from "../node/state.ts";
 import { activeOwners, holderOf, predecessors, remapsInForce } from "./address-remaps.ts";
-import { type ChannelChoice, type ChosenChannel, chooseChannel, freeLinks } from "./channel.ts";
+import { type ChannelChoice, type ChosenChannel, chooseChannel, type EdgeLimits, freeLinks } from "./channel.ts";
 import { entryOf } from "./entry.ts";
 import { hasEnded } from "./phase.ts";
 import type { Proposal } from "./proposal.ts";
@@ -13,8 +13,7 @@ import type { OwnerLink, RemapState } from "./record.ts";
 
 export interface Route extends Proposal {
   readonly targetPrivate: IpAddress;
-  /** Size of the largest packet that the edge delivers. */
-  readonly clientMtu: number;
+  readonly limits: EdgeLimits;
 }
 
 /** `remap` is absent if the new remap drains this owner. */
@@ -78,7 +77,7 @@ function channelTo(
   request: Route,
   { instance: entry, private: targetPrivate }: Place,
 ): ChannelChoice {
-  const { world, holdings, clientMtu } = request;
+  const { world, holdings, limits } = request;
   const ownerHello = world.agents.get(owner.owner)?.hello;
   const targetHello = world.agents.get(entry)?.hello;
   if (ownerHello === undefined || targetHello === undefined) {
@@ -91,14 +90,14 @@ function channelTo(
     { hello: targetHello, private: targetPrivate },
   ] as const;
   if (!haveIpip(owner.ownerPrivate, targetPrivate, holdings.rememberedOf(request.address)))
-    return chooseChannel(request.policy.channel, ...ends, clientMtu);
+    return chooseChannel(request.policy.channel, ...ends, limits);
   if (request.policy.channel === "ipip") {
     const message = `an ipip channel between ${owner.ownerPrivate} and ${targetPrivate} is in use, and a kernel supports only one: use policy.channel=gre`;
     return { ok: false, error: { code: "CHANNEL_UNAVAILABLE", message } };
   }
   const [ownerEnd, targetEnd] = ends;
   const withoutIpip = { ...ownerHello, channels: ownerHello.channels.filter((kind) => kind !== "ipip") };
-  return chooseChannel(request.policy.channel, { ...ownerEnd, hello: withoutIpip }, targetEnd, clientMtu);
+  return chooseChannel(request.policy.channel, { ...ownerEnd, hello: withoutIpip }, targetEnd, limits);
 }
 
 /** Whether an ipip channel between these addresses exists, in either direction. */

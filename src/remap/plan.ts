@@ -28,6 +28,8 @@ export interface RemapRequest {
   readonly policy: RemapPolicy;
   readonly requestedBy: string;
   readonly idempotencyKey: string;
+  /** Somebody else has moved the address to this private address of the target. */
+  readonly adopted?: IpAddress;
 }
 
 export interface PlanInput {
@@ -77,9 +79,11 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   const proposal = { address, source, target, policy, remaps, relay, entry, world, holdings };
   const refusals = [...first, ...refusalsOf(proposal, edge)];
   const remarks = remarksOf(proposal, edge);
-  const chosen = choosePrivate(presentFirst(node, world), address, holdings.reservedAt(target));
+  const reserved = remaps.base.edge?.onHost === true ? [] : holdings.reservedAt(target);
+  const chosen = choosePrivate(presentFirst(node, world), address, reserved, request.adopted);
   if (!chosen.ok) return { source, refusals: [...refusals, chosen.error], remarks };
-  const route = { ...proposal, targetPrivate: chosen.value, clientMtu: edge.clientMtu(world, input.fabric) };
+  const limits = { clientMtu: edge.clientMtu(world, input.fabric), needsTunnel: edge.needsTunnel };
+  const route = { ...proposal, targetPrivate: chosen.value, limits };
   const { owners, channels, mtu, refusals: ofChannels } = planOwners(route, input.recentLinks);
   const channel = channels.get(target) ?? channels.get(source);
   const moving = movingAt(remaps, source);
@@ -105,7 +109,7 @@ function presentFirst(node: NodeRecord, { agents }: World): NodeRecord {
   return { ...node, privateAddresses: [...new Set([...all.filter((own) => present.has(own)), ...all])] };
 }
 
-function draftOf(request: RemapRequest, route: Route, owners: readonly PlannedOwner[]): RemapDraft {
+function draftOf({ adopted, ...request }: RemapRequest, route: Route, owners: readonly PlannedOwner[]): RemapDraft {
   const { remaps, relay, targetPrivate, holdings } = route;
   const holder = holderOf(remaps);
   const known = [holder.generation, ...holdings.rememberedOf(request.address).map(({ record }) => record.generation)];
@@ -114,6 +118,8 @@ function draftOf(request: RemapRequest, route: Route, owners: readonly PlannedOw
     targetPrivate,
     generation: known.reduce((a, b) => (a > b ? a : b)) + 1n,
     ...(relay && { relay: { instance: relay.instance, private: relay.private, generation: relay.generation } }),
+    ...(remaps.base.edge && { edge: remaps.base.edge }),
+    ...(adopted && { adopts: true }),
     step: 0,
     source: holder.instance,
     sourcePrivate: holder.private,

@@ -9,7 +9,7 @@
 import type { ReturnPath } from "../api/policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import { compareText } from "../node/gateway-change.ts";
-import type { AgentAddress, AgentState, BarrierRequest, Follow, Link } from "../node/state.ts";
+import type { AgentAddress, AgentState, BarrierRequest, Follow, Link, ProofRequest } from "../node/state.ts";
 import {
   type AddressRemaps,
   activeOwners,
@@ -18,6 +18,8 @@ import {
   movingAt,
   remapsInForce,
 } from "./address-remaps.ts";
+import type { AgentOrders } from "./edge.ts";
+import { edgeOfAddress } from "./edges/edges.ts";
 import { entryOf } from "./entry.ts";
 import { hasReached, isSourceLost } from "./phase.ts";
 import {
@@ -38,20 +40,17 @@ export interface ProjectionConfig {
 }
 
 /** What one address contributes to the state of an agent. */
-interface AgentPart {
+interface AgentPart extends AgentOrders {
   readonly name: string;
-  readonly address: AgentAddress | undefined;
-  readonly links: readonly Link[];
   readonly barriers: readonly BarrierRequest[];
   readonly offline: readonly string[];
-  readonly discards: readonly IpAddress[];
   readonly vacates: boolean;
 }
 
 /** The part that was computed last for each address. Its remaps are immutable, and most concern one agent. */
 const agentParts = new WeakMap<AddressRemaps, AgentPart>();
 /** Shared by the many addresses that have neither remaps nor buckets. */
-const noOrders = { links: [], barriers: [], offline: [], discards: [], vacates: false } as const;
+const noOrders = { links: [], barriers: [], offline: [], discards: [], proofs: [], vacates: false } as const;
 
 /** `known` has one entry for each address; their order does not affect the result. */
 export function projectAgent(name: string, known: readonly AddressRemaps[], config: ProjectionConfig): AgentState {
@@ -60,6 +59,7 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
   const barriers: BarrierRequest[] = [];
   const offlines: string[] = [];
   const left: IpAddress[] = [];
+  const proofs: ProofRequest[] = [];
   let vacates = false;
   for (const remaps of known) {
     const part = agentPart(name, remaps);
@@ -68,6 +68,7 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
     for (const barrier of part.barriers) barriers.push(barrier);
     for (const id of part.offline) offlines.push(id);
     for (const own of part.discards) left.push(own);
+    for (const proof of part.proofs) proofs.push(proof);
     vacates ||= part.vacates;
   }
   addresses.sort((a, b) => compareText(a.address, b.address));
@@ -76,15 +77,28 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
   const [offline] = offlines.sort(compareText);
   const discards = left.filter((own) => !addresses.some((entry) => entry.private === own)).sort(compareText);
   const departure = { ...(offline !== undefined && { offline }), ...(vacates && { vacate: true as const }) };
-  const orders = { barriers, ...departure, ...(discards.length > 0 && { discards }) };
+  proofs.sort((a, b) => compareText(a.id, b.id));
+  const orders = {
+    barriers,
+    ...departure,
+    ...(discards.length > 0 && { discards }),
+    ...(proofs.length > 0 && { proofs }),
+  };
   return { fabric, probeSource, addresses, links: [...links.values()].sort((a, b) => a.id - b.id), ...orders };
+}
+
+/** `offered`: the instance's private addresses, if somebody else may map a public address to one of them. */
+export function withSpares(state: AgentState, offered: readonly IpAddress[] = []): AgentState {
+  const spares = offered.filter((own) => !state.addresses.some((entry) => entry.private === own));
+  return spares.length === 0 ? state : { ...state, spares };
 }
 
 function agentPart(name: string, remaps: AddressRemaps): AgentPart {
   const known = agentParts.get(remaps);
   if (known?.name === name) return known;
   const isQuiet = remaps.flipped.length === 0 && remaps.pending === undefined && remaps.layout === undefined;
-  const part = { name, address: agentAddress(name, remaps), ...(isQuiet ? noOrders : ordersOf(name, remaps)) };
+  const plain = { name, address: agentAddress(name, remaps), ...(isQuiet ? noOrders : ordersOf(name, remaps)) };
+  const part = { ...plain, ...edgeOfAddress(remaps).atAgent(name, remaps, plain) };
   agentParts.set(remaps, part);
   return part;
 }
@@ -95,6 +109,7 @@ function ordersOf(name: string, remaps: AddressRemaps): Omit<AgentPart, "name" |
     barriers: [...agentBarriers(name, remaps), ...layoutBarriers(name, remaps)],
     offline: offlineOrder(name, remaps),
     discards: discardsOf(name, remaps),
+    proofs: [],
     vacates: isToVacate(name, remaps),
   };
 }

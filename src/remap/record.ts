@@ -6,6 +6,7 @@
  * from the nodes' statuses.
  */
 
+import type { AddressEdge } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
 import type { ChannelKind, RemapPolicy } from "../api/policy.ts";
 import type { OfflineReport, RemapFlows, RemapOutcome, RemapPhase, RemapStall } from "../api/remap.ts";
@@ -94,6 +95,12 @@ export interface RemapRecord {
   readonly generation: bigint;
   /** The entry before the flip, if it is a relay or becomes one. */
   readonly relay?: Holder;
+  /** Absent: the gateways. */
+  readonly edge?: AddressEdge;
+  /** Somebody else has moved the address, so the driver is only asked where it is. */
+  readonly adopts?: true;
+  /** Every call to the driver was answered and has had its effect, so none can move the address later. */
+  readonly callsAnswered?: true;
   readonly requestedBy: string;
   readonly policy: RemapPolicy;
   readonly owners: readonly OwnerLink[];
@@ -133,9 +140,17 @@ export interface RunCounts {
 export interface Wait {
   readonly node: string;
   readonly what: string;
-  /** What is missing: an action of the node, any proof, one of full size, the trackers' progress, or packets. */
-  readonly kind: "node" | "proof" | "size" | "tracker" | "packets";
+  /** What is missing: an action of the node, any proof, one of full size, the progress of trackers or the edge, or packets. */
+  readonly kind: "node" | "proof" | "size" | "tracker" | "edge" | "packets";
+  /** The wait ends by itself after this time. It must be the only one of its step. */
+  readonly forMs?: number;
 }
+
+/** `isCertain`: see {@link RemapRecord.callsAnswered}. */
+export type DriverReport =
+  | { readonly kind: "waiting"; readonly why: string; readonly isCertain?: undefined }
+  | { readonly kind: "moved"; readonly isCertain: boolean }
+  | { readonly kind: "refused"; readonly why: string; readonly isCertain: boolean };
 
 export interface RemapLive {
   /** When this coordinator started to wait in the current phase, monotonic milliseconds; absent before that. */
@@ -151,6 +166,7 @@ export interface RemapLive {
   readonly barrierTrouble?: string;
   /** When the flip was sent to the gateways, monotonic milliseconds. */
   readonly flipSentMs?: number;
+  readonly driver?: DriverReport;
   readonly flows: RemapFlows;
   readonly traffic: readonly LinkTraffic[];
   readonly counts: readonly RunCounts[];

@@ -18,7 +18,8 @@ import {
   settleWaits,
   sourceReturnWaits,
 } from "./checklist.ts";
-import { keepsEntry, onlyEndsRelay } from "./entry.ts";
+import { edgeOf } from "./edges/edges.ts";
+import { onlyEndsRelay } from "./entry.ts";
 import { measure } from "./figures.ts";
 import { observeFlip } from "./flip.ts";
 import { hasReached } from "./phase.ts";
@@ -145,5 +146,7 @@ export function isHeldBack(name: string, remaps: AddressRemaps): boolean {
 }
 
 function holdsBack({ record, live }: RemapState): boolean {
-  return live.resumed && record.phase.kind === "switching" && record.phase.stage === "flip" && !keepsEntry(record);
+  return (
+    live.resumed && record.phase.kind === "switching" && record.phase.stage === "flip" && !edgeOf(record).storesReturn
+  );
 }

@@ -4,7 +4,7 @@ import type { BatonError, ErrorCode } from "../api/error.ts";
 import type { RemapPhase } from "../api/remap.ts";
 import type { AddressRecord } from "../inventory/inventory.ts";
 import type { ShardPosition } from "../node/state.ts";
-import type { PhaseState, RemapLive, RemapRecord, RemapState, SwitchStage, Wait } from "./record.ts";
+import type { DriverReport, PhaseState, RemapLive, RemapRecord, RemapState, SwitchStage, Wait } from "./record.ts";
 import type { View } from "./waits.ts";
 
 export type RemapEvent =
@@ -18,6 +18,8 @@ export type RemapEvent =
   | { readonly kind: "counted"; readonly flows: number }
   /** The event stream names the target as the only owner of the address's flows. */
   | { readonly kind: "owned" }
+  /** What the driver of the edge has achieved so far. */
+  | { readonly kind: "driven"; readonly report: DriverReport }
   | { readonly kind: "abort"; readonly by: string }
   | { readonly kind: "cut"; readonly by: string }
   | { readonly kind: "release"; readonly by: string }
@@ -39,6 +41,8 @@ export type Effect =
   | { readonly kind: "count" }
   /** Publish the new owner on the event stream; answered by event `owned`. */
   | { readonly kind: "own" }
+  /** Have the driver of the edge move the address; answered by events `driven`. */
+  | { readonly kind: "drive" }
   /** Start a new remap that moves the address back. */
   | { readonly kind: "remap-back"; readonly by: string };
 
@@ -142,7 +146,8 @@ export function amend(state: RemapState, change: Partial<RemapLive>): RemapState
 export function awaiting(state: RemapState, waits: readonly Wait[], { now }: Context): RemapState {
   const known = new Map(state.live.waits.map((wait) => [keyOf(wait), wait.sinceMs]));
   const dated = waits.map((wait) => ({ ...wait, sinceMs: known.get(keyOf(wait)) ?? now.wallMs }));
-  return amend(state, { waits: dated, enteredMs: state.live.enteredMs ?? now.monotonicMs });
+  const left = dated.filter(({ forMs, sinceMs }) => forMs === undefined || now.wallMs - sinceMs < forMs);
+  return amend(state, { waits: left, enteredMs: state.live.enteredMs ?? now.monotonicMs });
 }
 
 function keyOf(wait: Wait): string {

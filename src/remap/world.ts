@@ -38,6 +38,7 @@ const featureTexts: Readonly<Record<NodeFeature, string>> = {
   relay: "policy.steer=source",
   ports: "port mappings",
   "relay-options": "a relay with affinity or port mappings",
+  edges: "addresses without gateways",
 };
 
 /** A refusal for each of the nodes whose version lacks the feature. */

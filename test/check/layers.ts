@@ -42,6 +42,8 @@ export const folderOrder = [
   "src/events",
   "src/control",
   "src/coordinator",
+  "src/proof",
+  "src/rehearsal",
   "src/agent",
   "src/gateway",
   "src/testing",

@@ -8,6 +8,7 @@ import { defaultPolicy, type RemapPolicy } from "../../src/api/policy.ts";
 import type { Remap } from "../../src/api/remap.ts";
 import type { Result } from "../../src/api/result.ts";
 import { type Audit, type AuditEntry, type Dependencies, StoreFault } from "../../src/coordinator/dependencies.ts";
+import { DriverCalls } from "../../src/coordinator/edges/driver-calls.ts";
 import { type KnownTerm, nextTerm, TermHistory } from "../../src/coordinator/election/term-history.ts";
 import type { NodeSession } from "../../src/coordinator/nodes/fenced-node.ts";
 import { Reconciler } from "../../src/coordinator/reconciler.ts";
@@ -119,7 +120,8 @@ export class FakeCluster extends FakeNodes {
     this.reconciler = new Reconciler(this.cluster, dependencies, bounds, log);
     const turns = new SerialQueue();
     this.remaps = new RemapRequests(this.cluster, this.reconciler, dependencies, turns);
-    this.inventory = new InventoryRequests(this.cluster, this.reconciler, turns);
+    const calls = new DriverCalls({ ...dependencies, drivers: new Map(), signal: new AbortController().signal });
+    this.inventory = new InventoryRequests(this.cluster, this.reconciler, turns, calls);
     for (const node of this.nodes) node.session = undefined;
   }
 
@@ -332,6 +334,7 @@ export class FakeCluster extends FakeNodes {
         if (!this.slowTracker) this.answerTracker();
       });
     return {
+      driveFlip: () => Promise.reject(new Error("this cluster has no drivers")),
       store: {
         putRemap: (record, audit) => store(() => this.#putRemap(record), audit),
         putInventory: (entry: InventoryEntry, audit) => store(() => applyEntry(this.#stored.inventory, entry), audit),

@@ -7,6 +7,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { runCommand } from "../../services/lab/command.ts";
 import { type BatonResult, type RemapJson, runBaton } from "../../services/lab/demo/baton.ts";
 import type { OpenLab } from "../../services/lab/directory.ts";
+import { labAddresses } from "../../services/lab/foreign/addresses.ts";
 import { createLab, hostOf, removeLab, serviceOf } from "../../services/lab/lab.ts";
 import { defaultOptions, type LabOptions } from "../../services/lab/options.ts";
 import { logExcerpt } from "../../services/lab/services.ts";
@@ -66,7 +67,7 @@ export class LabFixture implements AsyncDisposable {
 
   /** The address that {@link remap} moves. */
   get publicAddress(): string {
-    return addressesOf[this.lab.plan.options.family === "ipv6" ? "ipv6" : "ipv4"].publicAddress;
+    return labAddresses(this.lab.plan)[0]?.address ?? publicAddress;
   }
 
   namespace(host: string): string {

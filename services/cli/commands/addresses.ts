@@ -17,6 +17,8 @@ interface ListOptions extends CommonOptions {
 interface AddOptions extends CommonOptions {
   readonly instance: string;
   readonly private?: IpAddress;
+  readonly edge?: string;
+  readonly tunnel?: true;
 }
 
 export function registerAddresses(program: Command, host: Host): void {
@@ -62,17 +64,25 @@ export function registerAddresses(program: Command, host: Host): void {
     examples: [
       { command: "baton addresses add 203.0.113.10 --instance vm-a", what: "use the first free private address" },
       { command: "baton addresses add 203.0.113.10 --instance vm-a --private 10.77.0.11", what: "use 10.77.0.11" },
+      { command: "baton addresses add 10.0.1.100 --instance vm-a --edge lan", what: "announce it on the LAN of vm-a" },
     ],
   })
     .argument("<address>", "public address", addressArgument)
     .requiredOption("--instance <name>", "instance to map the address to")
     .option("--private <address>", "private address of the instance to map the address to", addressArgument)
+    .option(
+      "--edge <name>",
+      "what brings the packets: gateways (default), lan, routed, aws, hetzner, or another driver",
+    )
+    .option("--tunnel", "the network checks source addresses, as OpenStack does: use a tunnel for every remap")
     .action(
       action(host, (address: IpAddress, options: AddOptions) =>
         withCoordinators(shell, options, async (coordinators) => {
-          const view = await coordinators.addAddress(address, options.instance, options.private);
+          const edge = { ...(options.edge && { edge: options.edge.toLowerCase() }), tunnel: options.tunnel === true };
+          const view = await coordinators.addAddress(address, options.instance, options.private, edge);
+          const through = view.edge === undefined ? "" : ` through edge ${view.edge.name}`;
           if (options.json) terminal.json(addressJson(view));
-          else terminal.lines([[`${view.address} is mapped to ${view.instance} (${view.private})`]]);
+          else terminal.lines([[`${view.address} is mapped to ${view.instance} (${view.private})${through}`]]);
           return exitCodes.done;
         }),
       ),

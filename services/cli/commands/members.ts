@@ -30,6 +30,7 @@ interface InitOptions {
   readonly directory?: string;
   readonly address?: string;
   readonly gateway?: true;
+  readonly agent?: true;
   readonly agents?: string;
   readonly gateways?: string;
 }
@@ -57,15 +58,17 @@ function registerInit(program: Command, host: Host): void {
   const command = program
     .command("init")
     .description("make this host the first of a secure cluster, with a coordinator, a tracker and NATS")
-    .argument("[public-prefixes]", "prefixes of the public addresses, separated by commas; required for a new cluster")
+    .argument("[public-prefixes]", "prefixes of the public addresses, separated by commas; only gateways need them")
     .option("--agents <names>", "print a `baton join` line for each of these instances")
     .option("--gateways <names>", "print a `baton join` line for each of these gateways")
+    .option("--agent", "this host is an instance too")
     .option("--gateway", "this host is a gateway too")
     .option("--address <address>", "this host's address in the fabric (default: detected)")
     .option("--directory <path>", directoryText)
     .option("--json", "print JSON");
   withExamples(command, [
-    { command: "baton init 203.0.113.0/24 --gateway --agents vm-a,vm-b", what: "a cluster of three hosts" },
+    { command: "baton init --agent --agents vm-b", what: "a cluster of two machines, without gateways" },
+    { command: "baton init 203.0.113.0/24 --gateway --agents vm-a,vm-b", what: "a gateway and two instances" },
   ]).action(
     action(host, (prefixes: string | undefined, options: InitOptions) => init(host.shell, prefixes ?? "", options)),
   );
@@ -78,6 +81,7 @@ async function init({ terminal, clock }: Shell, prefixes: string, options: InitO
     publicPrefixes: listOf(prefixes).map(prefixOf),
     address: options.address,
     gateway: options.gateway ?? false,
+    agent: options.agent ?? false,
     invited: [...invited("agent", options.agents), ...invited("gateway", options.gateways)],
     tokenLifetimeMs,
     nowMs: clock.nowMs(),

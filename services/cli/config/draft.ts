@@ -25,8 +25,9 @@ export type Draft =
 const privateNetworks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"].flatMap(
   (text) => parsePrefix(text) ?? [],
 );
-const isPrivate = ({ address }: HostAddress): boolean =>
+export const isPrivateAddress = (address: HostAddress["address"]): boolean =>
   privateNetworks.some((network) => prefixContains(network, address));
+const isPrivate = ({ address }: HostAddress): boolean => isPrivateAddress(address);
 
 export function draftConfig(service: DraftedService, facts: HostFacts, options: DraftOptions): Draft {
   const fabric = service === "gateway" ? behindGateway(facts) : fabricAddress(facts);
@@ -55,7 +56,7 @@ const bodies: Readonly<Record<DraftedService, (parts: Parts) => readonly string[
     "# Name of this instance, unique in the cluster.",
     `name: "${host}"`,
     ...controlPlane(control, "coordinators", "trackers", "nats"),
-    `# Addresses of ${fabric.device}. Each public address that is mapped to this host needs one of its own.`,
+    `# Addresses of ${fabric.device}. Each public address that is translated for this host needs one of its own.`,
     `privateAddresses: ${list(onDevice(facts, fabric.device).map(({ address }) => address))}`,
     "stateDirectory: /var/lib/baton/agent",
     "# Metrics and health over HTTP.",

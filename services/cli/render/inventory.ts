@@ -1,4 +1,5 @@
 /** Renders addresses, instances and gateways as tables and as JSON. */
+import { gatewaysEdge } from "../../../src/api/edge.ts";
 import type { Json } from "../../../src/api/json.ts";
 import { timeText } from "../../../src/api/json.ts";
 import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../src/api/views.ts";
@@ -12,6 +13,7 @@ export function addressJson(view: AddressView): Json {
     instance: view.instance,
     private: view.private,
     generation: Number(view.generation),
+    ...(view.edge && { edge: { ...view.edge } }),
     ...(view.remap !== undefined && { remap: view.remap }),
     ...(view.relay !== undefined && { relay: view.relay }),
     ...(view.ports && { ports: view.ports.map((mapping) => ({ ...mapping })) }),
@@ -20,17 +22,27 @@ export function addressJson(view: AddressView): Json {
 
 export function addressTable(views: readonly AddressView[]): Line[] {
   if (views.length === 0) return [["No public addresses. Add one: baton addresses add ADDRESS --instance NAME"]];
+  const hasEdges = views.some(({ edge }) => edge !== undefined);
+  const edgeCell = (text: string): string[] => (hasEdges ? [text] : []);
   const rows = views.flatMap((view) => [
     [
       view.address,
+      ...edgeCell(view.edge?.name ?? gatewaysEdge),
       holderText(view),
       view.private,
       String(view.generation),
       view.remap === undefined ? "" : paint(view.remap, "cyan"),
     ],
-    ...(view.ports ?? []).map((each) => [`${view.address} ${each.port}`, holderText(each), each.private, "", ""]),
+    ...(view.ports ?? []).map((each) => [
+      `${view.address} ${each.port}`,
+      ...edgeCell(""),
+      holderText(each),
+      each.private,
+      "",
+      "",
+    ]),
   ]);
-  return table(["ADDRESS", "INSTANCE", "PRIVATE", "GENERATION", "REMAP"], rows, ["GENERATION"]);
+  return table(["ADDRESS", ...edgeCell("EDGE"), "INSTANCE", "PRIVATE", "GENERATION", "REMAP"], rows, ["GENERATION"]);
 }
 
 function holderText({ instance, relay }: Pick<AddressView, "instance" | "relay">): string {

@@ -38,6 +38,8 @@ export interface InitOptions {
   readonly address: string | undefined;
   /** This host is also a gateway. */
   readonly gateway: boolean;
+  /** This host is also an instance. */
+  readonly agent: boolean;
   /** Further hosts, each with its role. */
   readonly invited: readonly { readonly role: NodeRole; readonly name: string }[];
   readonly tokenLifetimeMs: number;
@@ -105,11 +107,11 @@ interface PlannedService {
   readonly settings: object;
 }
 
-function planNew({ files, publicPrefixes, address, gateway }: InitOptions): Plan {
-  if (publicPrefixes.length === 0)
+function planNew({ files, publicPrefixes, address, gateway, agent, invited }: InitOptions): Plan {
+  if (publicPrefixes.length === 0 && (gateway || invited.some(({ role }) => role === "gateway")))
     throw new CommandFailed(
       exitCodes.wrongUsage,
-      "a new cluster needs the prefixes of its public addresses",
+      "gateways need the prefixes of the public addresses",
       "name them, as in  baton init 203.0.113.0/24",
     );
   const facts = lastingFacts(files, [address ?? "", ...publicPrefixes.map((prefix) => prefix.address)]);
@@ -123,7 +125,11 @@ function planNew({ files, publicPrefixes, address, gateway }: InitOptions): Plan
     );
   const known: HostFacts = { ...facts, addresses: withOtherFamily(facts, own), defaultDevice: publicDevice };
   const endpoint = formatEndpoint(own.address, ports.coordinator);
-  const roles = ["coordinator", "tracker", ...(gateway ? (["gateway"] as const) : [])] as const;
+  const roles = [
+    "coordinator",
+    "tracker",
+    ...(["gateway", "agent"] as const).filter((role) => ({ gateway, agent })[role]),
+  ] as const;
   const services = roles.map((role) => {
     const draft = draftedText(role, known, { publicPrefixes });
     const listen = role === "coordinator" && { listen: [endpoint, `unix:${join(files.run, "coordinator.sock")}`] };

@@ -9,12 +9,10 @@ import {
 } from "../../dataplane/floating/layout.ts";
 import { isTunnelDevice } from "../../dataplane/floating/tunnel.ts";
 import { detourMark, keptMark } from "../../dataplane/nft/mark.ts";
-import { addressFamilies, familyOf, type IpAddress } from "../../flow/address.ts";
-import { deleteDevice, listDevices, setDeviceUp } from "../../kernel/devices/device.ts";
-import { deleteHostAddress, ensureHostAddress } from "../../kernel/devices/device-address.ts";
-import { ensureTunnel } from "../../kernel/devices/tunnel.ts";
+import { addressFamilies, familyOf } from "../../flow/address.ts";
+import { keepCopies } from "../../kernel/devices/address-copies.ts";
 import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
-import { deleteLocalRoute, type Route, reconcileRoutes } from "../../kernel/routing/route.ts";
+import { type Route, reconcileRoutes } from "../../kernel/routing/route.ts";
 import { reconcileRules } from "../../kernel/routing/rule.ts";
 import { deviceSysctlPath, readSysctl, type Sysctl } from "../../kernel/sysctl.ts";
 
@@ -46,28 +44,7 @@ export function applyRouting(socket: NetlinkSocket, { addresses, peers, marks }:
         table: tunnelTable(index),
       }));
     reconcileRules(socket, own.length === 0 ? [] : [rule, ...detours], family, isFloatingTable);
-    if (family === 4) keepCopies(socket, own);
-  }
-}
-
-/**
- * A host can send from an IPv4 address only if a device has it. So each address has a copy on a device that stays down.
- * The copy has no local route, so ARP and routing ignore it.
- */
-function keepCopies(socket: NetlinkSocket, addresses: readonly IpAddress[]): void {
-  const device = listDevices(socket).find(({ name }) => name === copyDevice);
-  if (addresses.length === 0) {
-    if (device !== undefined) deleteDevice(socket, copyDevice);
-    return;
-  }
-  if (device === undefined)
-    ensureTunnel(socket, { name: copyDevice }, { kind: "bridge", data: [], matches: () => true });
-  if (device === undefined || device.up) setDeviceUp(socket, copyDevice, false);
-  const present = (device?.addresses ?? []).map(({ address }) => address).filter((address) => familyOf(address) === 4);
-  for (const address of present) if (!addresses.includes(address)) deleteHostAddress(socket, copyDevice, address);
-  for (const address of addresses) {
-    if (!present.includes(address)) ensureHostAddress(socket, copyDevice, address, "host");
-    deleteLocalRoute(socket, address, copyDevice);
+    if (family === 4) keepCopies(socket, copyDevice, own);
   }
 }
 

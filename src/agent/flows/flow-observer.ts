@@ -109,7 +109,7 @@ export class FlowObserver {
     const owned = new Map(
       state.addresses.map((address) => [address.private, publicAddressOf(address, this.#parts.marks)]),
     );
-    this.#vantage = createVantage(owned, [...state.fabric, { address: state.probeSource, length: 32 }]);
+    this.#vantage = createVantage(owned, state.fabric, [{ address: state.probeSource, length: 32 }]);
     this.#watching = true;
     for (const address of this.#kept.watch(state)) this.#relistings.certain(address, this.#parts.clock.monotonicMs());
     for (const { address, layout = oneBucket } of state.addresses) this.#takeLayout(address, layout);

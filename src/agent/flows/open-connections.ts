@@ -5,6 +5,7 @@ import {
   type ConntrackRecord,
   createVantage,
   innerEnds,
+  isExternal,
   isOpenedSince,
   isTranslated,
   observeConntrack,
@@ -136,13 +137,16 @@ export function externalActivity(
   address: AgentAddress,
   state: AgentState,
 ): readonly SilenceSample[] {
-  const { internal } = vantageOf(address, state);
+  const vantage = vantageOf(address, state);
   return activities.flatMap(({ cookie, remote, idleMs }) =>
-    internal.contains(remote) ? [] : [{ flow: cookie, idleMs }],
+    isExternal(remote, address, vantage) ? [{ flow: cookie, idleMs }] : [],
   );
 }
 
 export function isOpen(socket: TcpSocket, vantage: Vantage): boolean {
+  // No flow, but it ends when the host gives up an address that it has itself.
+  if (socket.remote === socket.local && vantage.owned.get(socket.local)?.address === socket.local)
+    return socket.state === "ESTABLISHED";
   const change = observeSocket(socket, vantage);
   return change !== undefined && change.state !== "closed" && socket.state !== "SYN_SENT";
 }
@@ -151,7 +155,7 @@ export function isOpen(socket: TcpSocket, vantage: Vantage): boolean {
 export function vantageOf(address: AddressPart, state: AgentState, marks?: MarkLayout): Vantage {
   const part = { ...publicAddressOf(address, marks), ...(address.moving && { ports: address.moving }) };
   const owned = new Map([[address.private, part]]);
-  return createVantage(owned, [...state.fabric, { address: state.probeSource, length: 32 }]);
+  return createVantage(owned, state.fabric, [{ address: state.probeSource, length: 32 }]);
 }
 
 /** `marks`: leave out connections that the instance has opened since the address moved away. */

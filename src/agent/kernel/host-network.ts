@@ -3,6 +3,7 @@
  * of a change, so that a switch does not wait for the listings.
  */
 
+import { copiesDevice, routedDevice } from "../../dataplane/agent/on-host-routing.ts";
 import type { HostRule } from "../../dataplane/agent/routing.ts";
 import type { FilteringBridge } from "../../dataplane/agent/rule-scope.ts";
 import { isChannelDevice } from "../../dataplane/nft/names.ts";
@@ -29,6 +30,8 @@ export interface NetworkListing {
 
 /** Reserved for documentation (RFC 5737), so that hosts have no route of their own for it. */
 const outside = "192.0.2.254" as IpAddress;
+
+const ownDevices: readonly string[] = [copiesDevice, routedDevice];
 
 export class HostNetwork implements Disposable {
   readonly #routes: NetlinkSocket;
@@ -57,7 +60,7 @@ export class HostNetwork implements Disposable {
 
   #list(): NetworkListing {
     const devices = listDevices(this.#routes).filter(
-      (device) => !isChannelDevice(device.name) && !isFloatingDevice(device.name),
+      (device) => !isChannelDevice(device.name) && !isFloatingDevice(device.name) && !ownDevices.includes(device.name),
     );
     const deviceOf = new Map(
       devices.flatMap(({ name, addresses, up }) =>

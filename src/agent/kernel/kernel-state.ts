@@ -37,7 +37,7 @@ import { openRouteSocket } from "../../kernel/routing/rtnetlink.ts";
 import { separateLocalTable } from "../../kernel/routing/rule.ts";
 import { SavedSysctls } from "../../kernel/sysctl.ts";
 import type { Fence } from "../../node/fence.ts";
-import type { AgentState, Link, LinkId } from "../../node/state.ts";
+import { type AgentState, hostAddressOf, type Link, type LinkId, localEndOf } from "../../node/state.ts";
 import { filteringBridges } from "./bridges.ts";
 import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
 import { HostNetwork, hasRecreatedDevice, type NetworkListing } from "./host-network.ts";
@@ -168,9 +168,7 @@ export class KernelState implements Disposable {
   firewallText(what: string): string {
     const listing = this.#nftables.list("list chains");
     const { fabric = [], links = [] } = this.#state ?? {};
-    const devices = new Set(
-      links.flatMap(({ localPrivate }) => this.#network.current().deviceOf.get(localPrivate) ?? []),
-    );
+    const devices = new Set(links.flatMap((link) => this.#network.current().deviceOf.get(localEndOf(link)) ?? []));
     const forwarded = { kind: "marked", marks: this.#options.marks, fabric, devices: [...devices] } as const;
     return firewallText(what, listing.ok ? listing.objects : [], forwarded);
   }
@@ -418,7 +416,7 @@ export class KernelState implements Disposable {
     const { marks, hostedPorts, controlPeers = () => [] } = this.#options;
     const rulesOf = { marks, trackExternalOnly: this.#trackExternalOnly, hostedPorts, controlPeers: controlPeers() };
     const { deviceOf, bridges, defaultSource } = this.#network.current();
-    const needed = [...addresses.map((address) => address.private), ...links.map((link) => link.localPrivate)];
+    const needed = [...addresses.map(hostAddressOf), ...links.map(localEndOf)];
     const lost = needed.filter((own) => !deviceOf.has(own)).map((own) => [own, absentDevice] as const);
     return {
       ...rulesOf,

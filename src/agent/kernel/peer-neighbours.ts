@@ -5,7 +5,7 @@
 import type { IpAddress } from "../../flow/address.ts";
 import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
 import { forgetNeighbour, listNeighbours } from "../../kernel/routing/neighbour.ts";
-import type { Link } from "../../node/state.ts";
+import { type Link, localEndOf } from "../../node/state.ts";
 import type { NetworkListing } from "./host-network.ts";
 
 export class PeerNeighbours {
@@ -33,8 +33,9 @@ export class PeerNeighbours {
     const changed = links.filter((link) => before.get(link.peerPrivate) !== link.peerLinkAddress);
     if (changed.length === 0) return;
     this.read(network);
-    for (const { localPrivate, peerPrivate: address, peerLinkAddress } of changed) {
-      const device = network.deviceOf.get(localPrivate);
+    for (const link of changed) {
+      const { peerPrivate: address, peerLinkAddress } = link;
+      const device = network.deviceOf.get(localEndOf(link));
       if (device !== undefined && before.has(address) && this.#found.get(address) !== peerLinkAddress)
         forgetNeighbour(this.#routes, { device, address });
     }
@@ -47,8 +48,10 @@ export class PeerNeighbours {
     const listed = direct.length === 0 ? [] : listNeighbours(this.#routes);
     const known = new Map(listed.map((entry) => [`${names.get(entry.device)} ${entry.address}`, entry.linkAddress]));
     this.#found = new Map(
-      direct.flatMap(({ localPrivate, peerPrivate }) => {
-        const linkAddress = known.get(`${deviceOf.get(localPrivate)} ${peerPrivate}`) || this.#found.get(peerPrivate);
+      direct.flatMap((link) => {
+        const { peerPrivate } = link;
+        const linkAddress =
+          known.get(`${deviceOf.get(localEndOf(link))} ${peerPrivate}`) || this.#found.get(peerPrivate);
         return linkAddress === undefined ? [] : [[peerPrivate, linkAddress]];
       }),
     );

@@ -1,7 +1,8 @@
 /** Applies the routing that src/dataplane/agent/routing.ts has computed to the kernel. */
 
 import { vxlanPort } from "../../dataplane/agent/channel-ports.ts";
-import { type ChannelDevice, isLinkTable, type Routing } from "../../dataplane/agent/routing.ts";
+import { localTable } from "../../dataplane/agent/on-host-routing.ts";
+import { type ChannelDevice, isAgentTable, type Routing } from "../../dataplane/agent/routing.ts";
 import { isFloatingTable } from "../../dataplane/floating/layout.ts";
 import { isChannelDevice } from "../../dataplane/nft/names.ts";
 import { addressFamilies, type IpAddress, ipAddressFromBytes } from "../../flow/address.ts";
@@ -20,6 +21,7 @@ import { missingRoutes, reconcileRoutes, replaceRoute } from "../../kernel/routi
 import { batonProtocol } from "../../kernel/routing/rtnetlink.ts";
 import { addRule, listAllRules, listRules, missingRules, reconcileRules } from "../../kernel/routing/rule.ts";
 import { bindingUdpPort } from "../../kernel/sockets/taken-port.ts";
+import { addHosted, missingHosted, removeHosted } from "./hosted-addresses.ts";
 
 /** Sockets of this process. */
 export interface RoutingSockets {
@@ -48,14 +50,16 @@ export function addRouting({ routes: socket, wireguard }: RoutingSockets, routin
   // clear the marks of a tunnel's own packets.
   const present = listAllRules(socket).filter(({ protocol }) => protocol === batonProtocol);
   for (const rule of routing.rules)
-    if (!present.some(({ mark, mask, table }) => mark === rule.mark && mask === rule.mask && table === rule.table))
+    if (!present.some((each) => (["family", "mark", "mask", "table"] as const).every((key) => each[key] === rule[key])))
       addRule(socket, rule);
+  addHosted(socket, routing.hosted);
 }
 
 /** Describes what the kernel lacks of the wanted routing. */
 export function missingRouting({ routes: socket, wireguard }: RoutingSockets, routing: Routing): readonly string[] {
+  const devices = listDevices(socket);
   const addresses = new Set(
-    listDevices(socket).flatMap((device) => device.addresses.map(({ address }) => `${device.name} ${address}`)),
+    devices.flatMap((device) => device.addresses.map(({ address }) => `${device.name} ${address}`)),
   );
   return [
     ...routing.devices
@@ -68,6 +72,7 @@ export function missingRouting({ routes: socket, wireguard }: RoutingSockets, ro
     ...routing.devices
       .filter(({ name, address }) => !addresses.has(`${name} ${address}`))
       .map(({ name, address }) => `address ${address} of device ${name}`),
+    ...missingHosted(devices, routing.hosted),
     ...routing.neighbours
       .filter((neighbour) => !hasNeighbour(socket, neighbour))
       .map(({ device, address }) => `neighbour ${address} of device ${device}`),
@@ -84,9 +89,14 @@ export function missingRouting({ routes: socket, wireguard }: RoutingSockets, ro
  * Removes baton's devices, routes and rules that are not wanted. The routes of a table go before its rule, because
  * tables are found by their rules, and a crash must not leave routes that nobody finds.
  */
-export function removeRouting(socket: NetlinkSocket, wanted: Pick<Routing, "devices" | "routes" | "rules">): void {
+export function removeRouting(
+  socket: NetlinkSocket,
+  wanted: Pick<Routing, "devices" | "hosted" | "routes" | "rules">,
+): void {
+  if (listAllRules(socket).some(({ table }) => table === localTable) || wanted.hosted.length > 0)
+    removeHosted(socket, wanted.hosted);
   for (const family of addressFamilies) {
-    const own = listRules(socket, family).filter((rule) => rule.protocol === batonProtocol && isLinkTable(rule.table));
+    const own = listRules(socket, family).filter((rule) => rule.protocol === batonProtocol && isAgentTable(rule.table));
     for (const table of new Set(own.map((rule) => rule.table))) {
       const routes = wanted.routes.filter((route) => route.table === table && route.family === family);
       reconcileRoutes(socket, table, routes, family);

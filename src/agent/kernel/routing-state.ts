@@ -121,7 +121,7 @@ export class RoutingState implements Disposable {
 
   /** Removes all routing of baton, and restores the sysctls. */
   remove(): void {
-    removeRouting(this.#parts.sockets.routes, { routes: [], rules: [], devices: [] });
+    removeRouting(this.#parts.sockets.routes, { routes: [], rules: [], devices: [], hosted: [] });
     this.#parts.sysctls.restore();
     this.#written = undefined;
   }

@@ -31,6 +31,7 @@ export function planFacts(
     left: new Set(movedAway.map(({ record }) => record.source)),
     evacuations,
     reservedAt: (instance) => cluster.reservedAt(instance),
+    isOnHost: (address) => cluster.inventory.addresses.get(address)?.edge?.onHost === true,
   };
 }
 

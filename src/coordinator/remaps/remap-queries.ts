@@ -1,11 +1,12 @@
 /**
- * Queries to the trackers and the event stream that remaps need.
+ * Queries to the trackers, the event stream and drivers that remaps need.
  *
  * The state machine requests a query at every evaluation until it has the answer. Therefore a query runs once at a
  * time, and starts again only after {@link pauseMs}.
  */
 import type { IpAddress } from "../../flow/address.ts";
 import type { ShardPosition } from "../../node/state.ts";
+import type { RemapState } from "../../remap/record.ts";
 import type { RemapEvent } from "../../remap/transition.ts";
 import type { Dependencies } from "../dependencies.ts";
 
@@ -19,6 +20,7 @@ export class RemapQueries {
   readonly #deliver: (remap: string, event: RemapEvent) => void;
   readonly #running = new Map<string, AbortController>();
   readonly #startedMs = new Map<string, number>();
+  readonly #driven = new Set<string>();
   #stopped = false;
 
   constructor(dependencies: Dependencies, deliver: (remap: string, event: RemapEvent) => void) {
@@ -58,6 +60,20 @@ export class RemapQueries {
       );
       return () => published && this.#deliver(remap, { kind: "owned" });
     });
+  }
+
+  /** Has no time limit, because the driver's calls have their own. */
+  drive(state: RemapState, isWanted: () => boolean): void {
+    const { id } = state.record;
+    if (this.#stopped || this.#driven.has(id)) return;
+    this.#driven.add(id);
+    void this.#dependencies
+      .driveFlip(state, {
+        isWanted,
+        report: (report) => !this.#stopped && this.#deliver(id, { kind: "driven", report }),
+      })
+      .catch(() => undefined)
+      .finally(() => this.#driven.delete(id));
   }
 
   #run(key: string, query: (signal: AbortSignal) => Promise<() => void>): void {

@@ -248,6 +248,9 @@ export class RemapSteps {
       case "own":
         this.#queries.own(id, address, target, generation);
         return;
+      case "drive":
+        this.#queries.drive(state, () => this.#cluster.addressRemaps(address)?.flipped[0]?.record.id === id);
+        return;
       case "store":
       case "place":
       case "remap-back":

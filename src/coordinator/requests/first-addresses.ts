@@ -1,13 +1,9 @@
 /** Address mappings from the coordinator's configuration. Each is added once, when its instance is first known. */
-import type { IpAddress } from "../../flow/address.ts";
+import type { AddressRequest } from "../../api/requests.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { InventoryRequests } from "./inventory-requests.ts";
 
-export interface FirstAddress {
-  readonly address: IpAddress;
-  readonly instance: string;
-  readonly private?: IpAddress;
-}
+export type FirstAddress = AddressRequest;
 
 /** Skips every address that is mapped or was ever removed, so that operators' changes are kept. */
 export async function addFirstAddresses(

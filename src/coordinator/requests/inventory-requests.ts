@@ -4,14 +4,16 @@ import type { AddressQuery, AddressRequest, Page, PageQuery } from "../../api/re
 import { accept, type Result, refuse, reject } from "../../api/result.ts";
 import type { AddressView, GatewayView, InstanceView } from "../../api/views.ts";
 import { type IpAddress, sortedIpAddresses } from "../../flow/address.ts";
-import { type NodeRecord, planAddress } from "../../inventory/inventory.ts";
+import type { NodeRecord } from "../../inventory/inventory.ts";
 import { holderOf } from "../../remap/address-remaps.ts";
 import { hasEnded, isPending } from "../../remap/phase.ts";
 import { addressViewOf } from "../../remap/view.ts";
+import type { DriverCalls } from "../edges/driver-calls.ts";
 import type { FencedNode } from "../nodes/fenced-node.ts";
 import type { Reconciler } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { HostClaims } from "../state/host-claims.ts";
+import { AddressAdditions } from "./address-additions.ts";
 import type { SerialQueue } from "./serial-queue.ts";
 
 const allItems: PageQuery = { pageSize: 0, pageToken: "" };
@@ -20,8 +22,10 @@ export class InventoryRequests {
   readonly #cluster: ClusterState;
   readonly #reconciler: Reconciler;
   readonly #turns: SerialQueue;
+  readonly #additions: AddressAdditions;
 
-  constructor(cluster: ClusterState, reconciler: Reconciler, turns: SerialQueue) {
+  constructor(cluster: ClusterState, reconciler: Reconciler, turns: SerialQueue, calls: DriverCalls) {
+    this.#additions = new AddressAdditions({ cluster, reconciler, turns, calls });
     this.#cluster = cluster;
     this.#reconciler = reconciler;
     this.#turns = turns;
@@ -40,21 +44,7 @@ export class InventoryRequests {
   }
 
   addAddress(request: AddressRequest, by: string): Promise<Result<AddressView>> {
-    return this.#turns.take(async () => {
-      const { inventory, config } = this.#cluster;
-      const floating = this.#cluster.floating.refusal(request.address, "ADDRESS_EXISTS");
-      if (floating !== undefined) return reject(floating);
-      const reserved = this.#cluster.reservedAt(request.instance);
-      const plan = planAddress(inventory, request, reserved, config.publicPrefixes);
-      if (!plan.ok) return reject(plan.error);
-      const fault = this.#cluster.claims.fault(request.instance, plan.value.private);
-      if (fault !== undefined) return reject(fault);
-      const audit = { action: "address-add", entry: { by, address: request.address, instance: request.instance } };
-      const changed = await this.#reconciler.change({ kind: "address-set", record: plan.value }, audit);
-      if (!changed.ok) return changed;
-      const { address, instance, private: own, generation } = plan.value;
-      return accept({ address, instance, private: own, generation });
-    });
+    return this.#additions.add(request, by);
   }
 
   removeAddress(address: IpAddress, by: string): Promise<Result<void>> {
@@ -160,15 +150,17 @@ export class InventoryRequests {
 
   #instanceView({ name, privateAddresses, version }: NodeRecord, claims: HostClaims): InstanceView {
     const node = this.#cluster.nodes.get(name);
+    const addresses = sortedIpAddresses(this.#cluster.heldBy(name));
+    const ofEdges = addresses.flatMap((address) => this.#cluster.edges.troubleOf(address) ?? []);
     return {
       name,
       privateAddresses,
-      addresses: sortedIpAddresses(this.#cluster.heldBy(name)),
+      addresses,
       connected: node?.connected === true,
       ...(node?.lastSeenMs !== undefined && { lastSeenMs: node.lastSeenMs }),
       version,
       ...heldBackOf(node),
-      troubles: [...claims.troubles(name), ...this.#mappedFloating(name)],
+      troubles: [...claims.troubles(name), ...this.#mappedFloating(name), ...ofEdges],
       flowsUnknown: node?.connected !== true || this.#cluster.world.agents.get(name)?.status.flowsUnpublished === true,
     };
   }

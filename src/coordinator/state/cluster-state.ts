@@ -12,12 +12,12 @@ import {
   type InventoryEntry,
   type Reservation,
 } from "../../inventory/inventory.ts";
-import { entriesAfter, mappingKey } from "../../node/gateway-change.ts";
+import { compareText, entriesAfter, mappingKey } from "../../node/gateway-change.ts";
 import type { LinkId } from "../../node/state.ts";
 import type { NodeKind } from "../../node/status.ts";
 import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../../remap/address-remaps.ts";
 import { withCurrentLinks } from "../../remap/current-links.ts";
-import { type ProjectionConfig, projectAgent } from "../../remap/projection.ts";
+import { type ProjectionConfig, projectAgent, withSpares } from "../../remap/projection.ts";
 import type { Holdings } from "../../remap/proposal.ts";
 import type { RemapRecord, RemapState } from "../../remap/record.ts";
 import { isHeldBack } from "../../remap/switching.ts";
@@ -26,6 +26,7 @@ import type { AgentFacts, GatewayFacts, World } from "../../remap/world.ts";
 import { type Content, FencedNode, type Leadership } from "../nodes/fenced-node.ts";
 import { endedRemapsMax } from "../store/stored-steps.ts";
 import { AddressIndex } from "./address-index.ts";
+import { EdgeIndex } from "./edge-index.ts";
 import { FloatingIndex } from "./floating-index.ts";
 import { GatewayProjection } from "./gateway-projection.ts";
 import { HostClaims } from "./host-claims.ts";
@@ -40,6 +41,7 @@ const loadedAtOnce = 200;
 export class ClusterState implements Holdings {
   readonly config: ProjectionConfig;
   readonly floating = new FloatingIndex();
+  readonly edges = new EdgeIndex();
   /** Called when a stored record of an address has changed, with the instances that had or have a part in it. */
   onRecord: ((address: IpAddress, instances: readonly string[]) => void) | undefined;
   readonly #leadership: Leadership;
@@ -102,7 +104,7 @@ export class ClusterState implements Holdings {
   }
 
   get claims(): HostClaims {
-    return new HostClaims(this.world, this.config.fabric, this.#hosts);
+    return new HostClaims(this.world, this.config.fabric, this.#hosts, this.edges.foreign);
   }
 
   get remaps(): ReadonlyMap<string, RemapState> {
@@ -182,12 +184,14 @@ export class ClusterState implements Holdings {
   /** Mapped addresses that follow `previous` in the order of their texts, at most `max`. */
   addressesAfter(previous: string, max: number): readonly IpAddress[] {
     const { mappings } = this.#gatewayProjection.state();
-    return entriesAfter(mappings, previous, mappingKey, max).map(({ address }) => address);
+    const translated = entriesAfter(mappings, previous, mappingKey, max).map(({ address }) => address);
+    const foreign = [...this.edges.foreign].filter((address) => address > previous);
+    return [...translated, ...foreign].sort(compareText).slice(0, max);
   }
 
   reservedAt(instance: string): readonly Reservation[] {
     const planned = [...this.#unstored]
-      .filter(({ target }) => target === instance)
+      .filter(({ target, edge }) => target === instance && edge?.onHost !== true)
       .map(({ address, targetPrivate }) => ({ address, instance, private: targetPrivate }));
     return [...this.#addresses.reservedAt(instance), ...planned];
   }
@@ -241,9 +245,11 @@ export class ClusterState implements Holdings {
     applyEntry(this.#inventory, entry);
     switch (entry.kind) {
       case "address-set":
+        this.edges.set(entry.record.address, entry.record.edge);
         this.#refreshRecords(entry.record.address);
         return;
       case "address-removed":
+        this.edges.set(entry.address, undefined);
         this.#refreshRecords(entry.address);
         return;
       case "node-set":
@@ -307,7 +313,8 @@ export class ClusterState implements Holdings {
       const addresses = this.#addresses.addressesAt(name);
       if (addresses.some((addressRemaps) => isHeldBack(name, addressRemaps))) return;
       const state = withCurrentLinks(name, projectAgent(name, addresses, this.config), this.world);
-      this.#want(node, { kind: "agent", state });
+      const offered = this.edges.mayTranslate ? node.hello?.privateAddresses : undefined;
+      this.#want(node, { kind: "agent", state: withSpares(state, offered) });
     }
   }
 

@@ -13,9 +13,12 @@ export class HostClaims {
   readonly #world: World;
   readonly #fabric: readonly Prefix[];
   readonly #hosts: HostIndex;
+  readonly #foreign: ReadonlySet<IpAddress>;
   readonly #gatewayAddresses = new Set<IpAddress>();
 
-  constructor(world: World, fabric: readonly Prefix[], hosts: HostIndex) {
+  /** `foreign`: the addresses that do not pass the gateways. */
+  constructor(world: World, fabric: readonly Prefix[], hosts: HostIndex, foreign: ReadonlySet<IpAddress> = new Set()) {
+    this.#foreign = foreign;
     this.#hosts = hosts;
     this.#world = world;
     this.#fabric = fabric;
@@ -48,7 +51,9 @@ export class HostClaims {
     const claims = agent.hello.privateAddresses.flatMap((own) => this.fault(instance, own)?.message ?? []);
     const { troubles = [], defaultHops = [] } = agent.status;
     const faults = agent.faults.map(faultText);
-    const needsNoGateway = agent.status.floating !== undefined && (agent.applied?.addresses.length ?? 0) === 0;
+    const held = agent.applied?.addresses ?? [];
+    const isForeign = held.every(({ address }) => this.#foreign.has(address));
+    const needsNoGateway = isForeign && (agent.status.floating !== undefined || this.#foreign.size > 0);
     return [...new Set([...faults, ...troubles, ...claims, ...(needsNoGateway ? [] : this.#strayHops(defaultHops))])];
   }
 

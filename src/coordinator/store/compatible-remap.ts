@@ -12,7 +12,8 @@ export function compatibleRemap(record: RemapRecord): RemapRecord {
   if (record.phase.kind !== "completed" && record.phase.kind !== "aborted") return { ...record, policy };
   const channel = policy.channel === "ssh" ? "auto" : policy.channel;
   const owners = record.owners.filter(({ kind }) => kind !== "ssh").map(withoutTunnelEnds);
-  return { ...record, policy: { ...policy, channel }, owners };
+  const { edge: _edge, adopts: _adopts, callsAnswered: _answered, ...rest } = record;
+  return { ...rest, policy: { ...policy, channel }, owners };
 }
 
 function withoutTunnelEnds(owner: OwnerLink): OwnerLink {

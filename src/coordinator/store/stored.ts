@@ -39,6 +39,11 @@ const channelKind = z.enum(channelKindWords);
 const endOutcome = z.enum(["completed", "cut", "source-lost", "target-lost"]);
 const error = z.strictObject({ code: z.enum(errorCodes), message: text });
 
+const mark = z.exactOptional(z.literal(true));
+const edge = z.exactOptional(
+  z.strictObject({ name: text, onHost: z.boolean(), tunnel: mark, packetSize: z.exactOptional(count) }),
+);
+
 const phase = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("preparing") }),
   z.strictObject({ kind: z.literal("arming") }),
@@ -46,14 +51,14 @@ const phase = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("draining"),
     cut: z.boolean(),
-    retiring: z.exactOptional(z.literal(true)),
-    released: z.exactOptional(z.literal(true)),
+    retiring: mark,
+    released: mark,
   }),
   z.strictObject({
     kind: z.literal("finalizing"),
     outcome: endOutcome,
-    released: z.exactOptional(z.literal(true)),
-    offline: z.exactOptional(z.literal(true)),
+    released: mark,
+    offline: mark,
   }),
   z.strictObject({ kind: z.literal("completed"), outcome: endOutcome }),
   z.strictObject({ kind: z.literal("aborting"), why: error }),
@@ -91,6 +96,9 @@ const remapRecord: z.ZodType<RemapRecord> = z.strictObject({
   targetPrivate: address,
   generation: big,
   relay: z.exactOptional(z.strictObject({ ...place, generation: big })),
+  edge,
+  adopts: mark,
+  callsAnswered: mark,
   requestedBy: text,
   policy: storedPolicy,
   owners: z.array(ownerLink),
@@ -147,6 +155,7 @@ const inventoryEntry: z.ZodType<InventoryEntry> = z.discriminatedUnion("kind", [
       ...place,
       generation: big,
       ports: z.exactOptional(z.array(z.strictObject({ port: storedPort, ...place })).min(1)),
+      edge,
     }),
   }),
   z.strictObject({ kind: z.literal("address-removed"), address, generation: big }),

@@ -5,7 +5,7 @@
 import type { BatonError } from "../../api/error.ts";
 import type { ChannelKind } from "../../api/policy.ts";
 import { familyOf, type IpAddress, prefixesOf } from "../../flow/address.ts";
-import type { AgentState, Link } from "../../node/state.ts";
+import { type AgentState, hostAddressOf, type Link, localEndOf } from "../../node/state.ts";
 import type { NodeFault } from "../../node/status.ts";
 
 export interface AgentAbilities {
@@ -18,12 +18,12 @@ export interface AgentAbilities {
 
 /** A fault names the public address. A target does not know that address yet while it prepares, and names the link. */
 export function addressFaults(state: AgentState, abilities: AgentAbilities): NodeFault[] {
-  const ofAddresses = state.addresses.flatMap(({ address, private: own }) => {
-    const fault = privateFault(own, state, abilities);
-    return fault === undefined ? [] : { ...fault, address };
+  const ofAddresses = state.addresses.flatMap((entry) => {
+    const fault = privateFault(hostAddressOf(entry), state, abilities);
+    return fault === undefined ? [] : { ...fault, address: entry.address };
   });
   const ofLinks = state.links.flatMap((link) => {
-    const ofPrivate = privateFault(link.localPrivate, state, abilities);
+    const ofPrivate = privateFault(localEndOf(link), state, abilities);
     const fault = ofPrivate ?? linkFault(link, abilities);
     if (fault === undefined) return [];
     const address = state.addresses.find((each) => each.private === link.localPrivate)?.address;

@@ -6,7 +6,15 @@
  * has learnt (invariant D6). Followed packets are translated statelessly before connection tracking sees them, so no
  * NAT entry can outlive a remap and affect a later connection.
  */
-import { type AgentAddress, type AgentState, hasSwitched, type Link } from "../../node/state.ts";
+import { familyOf } from "../../flow/address.ts";
+import {
+  type AgentAddress,
+  type AgentState,
+  hasSwitched,
+  type Link,
+  localEndOf,
+  servedAtPeer,
+} from "../../node/state.ts";
 import { decideErrors, errorsToClients, errorsToOwners, smallerPaths } from "../nft/icmp-errors.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import {
@@ -20,6 +28,7 @@ import {
   counterName,
   definitionOf,
   drainingRelaySets,
+  flippedSet,
   followSets,
   offerSets,
   ownerSets,
@@ -32,11 +41,13 @@ import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
 import { acceptBridged, bridgeChains } from "./bridge-rules.ts";
 import { vxlanPort } from "./channel-ports.ts";
+import { awaitedFlip, edgeChains } from "./edge-rules.ts";
 import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
 import { newFlowRules, offerChains } from "./new-flow-rules.ts";
 import { candidatesOf, isDrainingRelay } from "./new-flows.ts";
 import { catchRefusals, offerSetName } from "./offer-rules.ts";
+import { onHostChains, stateOfForm, withoutHostRules } from "./on-host-rules.ts";
 import { decidesOthers, noteHolderProtocols, otherProtocolChains, toOtherProtocols } from "./other-protocols.ts";
 import { learnTranslated, resendChains, tagOpened, translatedOpens, translateKnown } from "./own-opens.ts";
 import { catchProofs, countSuperseded, egress, neverOpen } from "./owner-rules.ts";
@@ -51,6 +62,7 @@ import {
   takeRefusals,
   trackRefusals,
 } from "./port-clashes.ts";
+import { catchAnswers, forwardAnswers } from "./proof-rules.ts";
 import { relayOthers } from "./relay-rules.ts";
 import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
 import {
@@ -79,19 +91,35 @@ export interface Ruleset {
 }
 
 export function renderAgentRuleset(state: AgentState, host: AgentHost, present: TableObjects): Ruleset {
-  const ipv4 = new RuleScope(stateOfFamily(state, 4) ?? state, host);
-  const ipv6State = stateOfFamily(state, 6);
-  const ipv6 = ipv6State && new RuleScope(ipv6State, host);
-  const chains = withIpv6Chains(allChains(ipv4), ipv6 ? allChains(ipv6) : []);
-  const sets = new Map([...setsOf(ipv4), ...(ipv6 ? setsOf(ipv6) : [])]);
+  const onHost = stateOfForm(state, "on-host");
+  const hasOnHost = onHost.addresses.length + onHost.links.length > 0;
+  const translated = scopesOf(
+    stateOfForm(state, "translated"),
+    hasOnHost ? { ...host, trackExternalOnly: false } : host,
+  );
+  const hosted = hasOnHost ? scopesOf(onHost, withoutHostRules(host)) : [];
+  const chains = [...chainsOf(translated, state.links, ""), ...chainsOf(hosted, state.links, "on_host_")];
+  const sets = new Map([...translated, ...hosted].flatMap((scope) => [...setsOf(scope)]));
   const counters = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
   const content = { chains: [...chains, ...guardSshServers(state.links)], sets, counters };
   return { text: renderUpdate(tableName, content, present), objects: objectsOf(content) };
 }
 
-function allChains(scope: RuleScope): Chain[] {
+function scopesOf(state: AgentState, host: AgentHost): RuleScope[] {
+  const states = [stateOfFamily(state, 4) ?? state, stateOfFamily(state, 6) ?? []].flat();
+  return states.map((ofFamily) => new RuleScope(ofFamily, host));
+}
+
+/** `links`: of both forms of addresses. `prefix`: of the names of the base chains. */
+function chainsOf(scopes: readonly RuleScope[], links: readonly Link[], prefix: string): Chain[] {
+  const [ipv4 = [], ipv6 = []] = scopes.map((scope) => allChains(scope, links, prefix));
+  return withIpv6Chains(ipv4, ipv6);
+}
+
+function allChains(scope: RuleScope, links: readonly Link[], prefix: string): Chain[] {
+  const ofFamily = links.filter(({ localPrivate }) => familyOf(localPrivate) === scope.family);
   return [
-    ...baseChains(scope),
+    ...baseChains(scope, vxlanGuard(scope, ofFamily)).map((chain) => ({ ...chain, name: `${prefix}${chain.name}` })),
     ...scope.state.links.flatMap((link) => linkChains(scope, link)),
     ...addressChains(scope),
   ];
@@ -115,6 +143,8 @@ function setsOf({ state, words }: RuleScope): Map<string, string> {
       sets.set(setName.ofAddress(kind.name, address.private), definitionOf(kind, words));
     for (const candidate of candidatesOf(address))
       for (const kind of offerSets) sets.set(offerSetName(kind.name, address, candidate), definitionOf(kind, words));
+    const awaited = awaitedFlip(address);
+    if (awaited !== undefined) sets.set(setName.ofLink(flippedSet.name, awaited), definitionOf(flippedSet, words));
     if (hasSwitched(address.egress) || address.egress.kind === "relayed")
       for (const kind of ownerSets) sets.set(setName.ofLink(kind.name, address.egress.link), definitionOf(kind, words));
   }
@@ -126,9 +156,13 @@ function setsOf({ state, words }: RuleScope): Map<string, string> {
 }
 
 /** Omits base chains without rules, because every hook adds cost to each packet of the host. */
-function baseChains(scope: RuleScope): Chain[] {
+function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
   const chains: Chain[] = [
-    { name: "prerouting_raw", hook: "type filter hook prerouting priority raw", rules: prerouting(scope) },
+    {
+      name: "prerouting_raw",
+      hook: "type filter hook prerouting priority raw",
+      rules: [...first, ...prerouting(scope)],
+    },
     { name: "prerouting_tracked", hook: "type filter hook prerouting priority mangle", rules: tracked(scope) },
     {
       name: "input",
@@ -160,6 +194,9 @@ function baseChains(scope: RuleScope): Chain[] {
     ...afterTranslation(scope),
     ...translatedOpens(scope),
     ...bridgeChains(scope),
+    ...onHostChains(scope),
+    ...edgeChains(scope),
+    catchAnswers(scope),
     {
       name: "postrouting_own",
       hook: "type filter hook postrouting priority srcnat + 15",
@@ -207,7 +244,7 @@ function prerouting(scope: RuleScope): string[] {
   const external = `${saddr} != ${scope.fabric}`;
   const deciding = state.addresses.filter((address) => address.follows.length > 0);
   return [
-    ...vxlanGuard(scope),
+    ...forwardAnswers(scope),
     ...state.links
       .filter((link) => link.ownerEnd)
       .map(
@@ -218,7 +255,7 @@ function prerouting(scope: RuleScope): string[] {
       .flatMap((link) => [
         // The owner may pass connections to containers of this host. Those packets are no return traffic.
         ...(link.kind === "direct" ? acceptAttached(scope, `${saddr} ${link.peerPrivate} `) : []),
-        `${scope.fromPeer(link)} ${saddr} ${link.peerPrivate} ${daddr} != ${scope.fabric} goto ${chainFor.returned(link.id)}`,
+        `${scope.fromPeer(link)} ${saddr} ${servedAtPeer(link)} ${daddr} != ${scope.fabric} goto ${chainFor.returned(link.id)}`,
         `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
       ]),
     ...state.addresses.flatMap((address) => trackRefusals(scope, address)),
@@ -232,13 +269,13 @@ function prerouting(scope: RuleScope): string[] {
 }
 
 /** Accepts the packets of a tunnel only from its peer, because VXLAN itself does not check the outer source address. */
-function vxlanGuard(scope: RuleScope): string[] {
+function vxlanGuard(scope: RuleScope, links: readonly Link[]): string[] {
   const { saddr, daddr } = scope.words;
-  const vxlan = scope.state.links.filter((link) => link.kind === "vxlan");
+  const vxlan = links.filter((link) => link.kind === "vxlan");
   if (vxlan.length === 0) return [];
   const known = vxlan.map(
     (link) =>
-      `udp dport ${vxlanPort} ${saddr} ${link.peerPrivate} ${daddr} ${link.localPrivate} @th,96,24 ${link.id} notrack accept`,
+      `udp dport ${vxlanPort} ${saddr} ${link.peerPrivate} ${daddr} ${localEndOf(link)} @th,96,24 ${link.id} notrack accept`,
   );
   return [...known, `udp dport ${vxlanPort} drop`];
 }

@@ -18,7 +18,7 @@ import {
   prefixesOf,
 } from "../../flow/address.ts";
 import type { Protocol } from "../../flow/flow.ts";
-import type { AgentState, Link, LinkId } from "../../node/state.ts";
+import { type AgentState, type Link, type LinkId, servedAtPeer } from "../../node/state.ts";
 import { counterName, setName } from "../nft/names.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { type FamilyWords, wordsOf } from "../nft/rule-family.ts";
@@ -167,13 +167,13 @@ function toOwner(scope: RuleScope, link: Link, protocol: Protocol, ports: string
   return [
     `${daddr} ${localPrivate} ${carries} ${protocol} ${isSimple}${isWithinFlow}`,
     `${ports}${words[key]} @${setName.ofLink(set, id)} counter name ${counterName("followed", id)}`,
-    `${daddr} set ${peerPrivate} fwd ${ip} to ${peerPrivate} device "${scope.deviceOf(localPrivate)}"`,
+    `${daddr} set ${servedAtPeer(link)} fwd ${ip} to ${peerPrivate} device "${scope.deviceOf(localPrivate)}"`,
   ].join(" ");
 }
 
 /** The cheapest comparisons come first, because all other packets of the host pass this rule, too. */
 function fromOwner(scope: RuleScope, link: Link, protocol: Protocol, { device, gateways, exceptions }: WayOut): string {
-  const { id, localPrivate, peerPrivate } = link;
+  const { id, localPrivate } = link;
   const words = wordsOf(localPrivate);
   const { family, ip, saddr, daddr } = words;
   const { carries, isSimple } = families[family];
@@ -181,7 +181,7 @@ function fromOwner(scope: RuleScope, link: Link, protocol: Protocol, { device, g
   const fabric = prefixesOf(family, scope.state.fabric);
   const inside = outermost([...fabric, ...exceptions]).map(formatPrefix);
   return [
-    `${saddr} ${peerPrivate} ${carries} ${protocol} ${isSimple}${isWithinFlow} ${scope.hasPeerSource(link)}`,
+    `${saddr} ${servedAtPeer(link)} ${carries} ${protocol} ${isSimple}${isWithinFlow} ${scope.hasPeerSource(link)}`,
     `${daddr} != ${inside.length === 1 ? inside[0] : `{ ${inside.join(", ")} }`}`,
     `${words[key]} @${setName.ofLink(set, id)} counter name ${counterName("returned", id)}`,
     `${saddr} set ${localPrivate} fwd ${ip} to ${nextHop(words, gateways, protocol)} device "${device}"`,

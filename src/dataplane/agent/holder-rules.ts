@@ -9,6 +9,7 @@ import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { holderBehind, isDrainingRelay } from "./new-flows.ts";
+import { asPeer } from "./on-host-rules.ts";
 import { learnOpened, learnQuestion } from "./own-opens.ts";
 import { freeResetPorts } from "./port-clashes.ts";
 import { fromHolder, relaySegments } from "./relay-rules.ts";
@@ -46,7 +47,7 @@ export function toOwner(scope: RuleScope, link: Link): string[] {
 export function fromOwner(scope: RuleScope, link: Link): string[] {
   const { daddr, icmp, outbound } = scope.words;
   const set = (kind: FollowSet) => `@${setName.ofLink(kind, link.id)}`;
-  const pass = ["notrack", scope.setMark(packetMark(scope.host.marks, "returned", link.id))];
+  const pass = ["notrack", scope.setMark(packetMark(scope.host.marks, "returned", link.id)), ...asPeer(scope, link)];
   const count = `counter name ${counterName("returned", link.id)}`;
   const toProber = `${daddr} ${scope.state.probeSource}`;
   const answered = `${toProber} ${icmp} type echo-reply ${icmp} id ${link.id} counter name ${counterName("answered", link.id)} drop`;

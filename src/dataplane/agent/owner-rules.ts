@@ -4,6 +4,7 @@ import { type AgentAddress, hasSwitched, type LinkId } from "../../node/state.ts
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
 import { arrivedMark, connectionMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
+import { afterFlip } from "./edge-rules.ts";
 import { synRefusal } from "./offer-rules.ts";
 import { opens, ownOpens } from "./own-opens.ts";
 import { openingTtl, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
@@ -81,7 +82,7 @@ export function egress(scope: RuleScope, address: AgentAddress): string[] {
     case "normal":
       return [];
     case "armed":
-      return [`${opens} ${scope.setConnectionMark(old)}`];
+      return [`${opens} ${scope.setConnectionMark(old)}`, ...afterFlip(scope, address)];
     case "channel":
       return [
         ...ownOpens(scope, address, address.egress.link),

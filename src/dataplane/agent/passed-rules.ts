@@ -5,7 +5,7 @@
  * A packet that is counted too often only hides a loss, but one that is missed would look lost. So these rules match
  * addresses where they can, because other software may replace marks.
  */
-import type { Link } from "../../node/state.ts";
+import { type Link, servedAtPeer } from "../../node/state.ts";
 import { arrivedMark, packetMark } from "../nft/mark.ts";
 import { counterName } from "../nft/names.ts";
 import { holderBehind } from "./new-flows.ts";
@@ -51,7 +51,7 @@ function count(way: "on" | "back", { id }: Link): string {
 function forwarded(scope: RuleScope, link: Link): string[] {
   const { saddr, daddr } = scope.words;
   return [
-    `${daddr} ${link.peerPrivate} ${saddr} != ${scope.fabric} ${count("on", link)}`,
+    `${daddr} ${servedAtPeer(link)} ${saddr} != ${scope.fabric} ${count("on", link)}`,
     `${scope.hasMark(packetMark(scope.host.marks, "returned", link.id))} ${count("back", link)}`,
   ];
 }

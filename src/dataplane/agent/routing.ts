@@ -18,19 +18,20 @@ import {
   type Prefix,
   prefixContains,
 } from "../../flow/address.ts";
-import { type AgentState, type Link, type LinkId, linkIdMax } from "../../node/state.ts";
+import { type AgentState, type Link, type LinkId, localEndOf } from "../../node/state.ts";
 import { type ForwardingHost, type GuardedDevices, ipv6Forwarding, type Sysctl } from "../nft/ipv6-forwarding.ts";
 import { type MarkLayout, packetMark, type packetRoles } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import { vxlanPort, wireguardPort } from "./channel-ports.ts";
+import { type HostedAddress, lastResortTable, onHostRouting } from "./on-host-routing.ts";
 
 const tableBase = 7_000;
 /** Preference of baton's rules: after the look-up of local addresses, before all other rules. */
 export const firstPreference = 1;
 
-/** Whether a routing table belongs to a link. */
-export function isLinkTable(table: number): boolean {
-  return table > tableBase && table <= tableBase + linkIdMax;
+/** Whether a routing table belongs to a link, or to the addresses on the host. */
+export function isAgentTable(table: number): boolean {
+  return table > tableBase && table <= lastResortTable;
 }
 
 /** A tunnel to another instance. */
@@ -65,7 +66,7 @@ export interface Route {
   readonly table: number;
   /** Prefix text, or "default". */
   readonly destination: string;
-  readonly kind: "unicast";
+  readonly kind: "unicast" | "local";
   readonly device: string;
   readonly via?: IpAddress;
   readonly mtu?: number;
@@ -74,8 +75,8 @@ export interface Route {
 export interface Rule {
   readonly family: AddressFamily;
   readonly preference: number;
-  readonly mark: number;
-  readonly mask: number;
+  readonly mark?: number;
+  readonly mask?: number;
   readonly table: number;
 }
 
@@ -95,6 +96,7 @@ export interface Neighbour {
 
 export interface Routing {
   readonly devices: readonly ChannelDevice[];
+  readonly hosted: readonly HostedAddress[];
   readonly neighbours: readonly Neighbour[];
   readonly routes: readonly Route[];
   readonly rules: readonly Rule[];
@@ -124,11 +126,13 @@ export function renderRouting(state: AgentState, host: RoutingHost): Routing {
   };
   const forwarding = forwardingOf(4);
   const ipv6 = ipv6Forwarding(forwardingOf(6), host);
+  const onHost = onHostRouting(state, host, preferenceBefore(host.rules));
   return {
     devices: state.links.flatMap((link) => channelDevice(link) ?? []),
+    hosted: onHost.hosted,
     neighbours,
-    routes: state.links.flatMap((link) => linkRoute(link, host) ?? []),
-    rules: state.links.flatMap((link) => linkRules(link, host)),
+    routes: [...state.links.flatMap((link) => linkRoute(link, host) ?? []), ...onHost.routes],
+    rules: [...state.links.flatMap((link) => linkRules(link, host)), ...onHost.rules],
     sysctls: [...sysctls(state, forwarding), ...ipv6.sysctls],
     forwarding,
     guardedIpv6: ipv6.guarded,
@@ -138,7 +142,7 @@ export function renderRouting(state: AgentState, host: RoutingHost): Routing {
 function channelDevice(link: Link): ChannelDevice | undefined {
   const common = {
     name: channelDeviceName(link),
-    local: link.localPrivate,
+    local: localEndOf(link),
     remote: link.peerPrivate,
     address: ipAddressFromBytes(Uint8Array.of(169, 254, 64 + (link.id >> 8), link.id & 0xff)),
   };
@@ -174,7 +178,7 @@ function channelDevice(link: Link): ChannelDevice | undefined {
 }
 
 function forwardingDevices(link: Link, host: RoutingHost): string[] {
-  return [host.deviceOf.get(link.localPrivate), deviceName(link, host)].filter((device) => device !== undefined);
+  return [host.deviceOf.get(localEndOf(link)), deviceName(link, host)].filter((device) => device !== undefined);
 }
 
 /** With an MTU in the route, the kernel tells the senders of larger packets: the clients, or this host's own sockets. */
@@ -191,16 +195,22 @@ function linkRoute(link: Link, host: RoutingHost): Route | undefined {
     destination,
     kind: "unicast",
     device,
-    ...(link.ownerEnd && hasNeighbours && { via: nextHop(link) }),
+    ...(hasNeighbours && needsNextHop(link) && { via: nextHop(link) }),
     ...(link.pathMtu !== undefined && { mtu: link.pathMtu }),
   };
+}
+
+/** Whether the packets that enter the channel here have another destination than its other end. */
+function needsNextHop({ ownerEnd, hostAddress }: Link): boolean {
+  return ownerEnd || hostAddress !== undefined;
 }
 
 /** fe80::1. The kernel refuses a global IPv6 address as next hop on one device if it has a route to it through another. */
 const tunnelRouter = ipAddressFromBytes(Uint8Array.of(0xfe, 0x80, ...new Uint8Array(13), 1));
 
-function nextHop({ kind, ownerEnd, peerPrivate }: Link): IpAddress {
-  return kind === "vxlan" && ownerEnd && familyOf(peerPrivate) === 6 ? tunnelRouter : peerPrivate;
+function nextHop(link: Link): IpAddress {
+  const { kind, peerPrivate } = link;
+  return kind === "vxlan" && needsNextHop(link) && familyOf(peerPrivate) === 6 ? tunnelRouter : peerPrivate;
 }
 
 function linkRules(link: Link, host: RoutingHost): Rule[] {
@@ -238,6 +248,7 @@ const udpTimeouts = [
  * - `send_redirects` 0: the holder sends packets out of the device on which they arrived, and must not redirect
  *   senders.
  * - `nf_conntrack_udp_timeout` and `…_stream`: the owner's kernel must not forget a UDP flow before its idle time is over.
+ * - `ip_nonlocal_bind` 1: a UDP server may name an address as its source that no device has any more.
  * - `fwmark_reflect` 1: see `smallerPaths` in icmp-errors.ts.
  * - `rp_filter` 2 on a tunnel: the route to the inner source uses another device.
  */
@@ -254,6 +265,8 @@ function sysctls(state: AgentState, forwarding: readonly string[]): Sysctl[] {
     perDevice(device, "forwarding", "1");
   }
   const relays = state.addresses.some(({ egress }) => egress.kind === "relay");
+  if (state.addresses.some(({ address, onHost }) => onHost && !onHost.announce && familyOf(address) === 6))
+    wanted.push({ path: "net/ipv6/ip_nonlocal_bind", value: "1" });
   if (state.links.some((link) => link.ownerEnd && familyOf(link.localPrivate) === 6))
     wanted.push({ path: "net/ipv6/fwmark_reflect", value: "1" });
   const idleMs = Math.max(
@@ -267,7 +280,7 @@ function sysctls(state: AgentState, forwarding: readonly string[]): Sysctl[] {
 }
 
 function deviceName(link: Link, host: RoutingHost): string | undefined {
-  return link.kind === "direct" ? host.deviceOf.get(link.localPrivate) : channelDeviceName(link);
+  return link.kind === "direct" ? host.deviceOf.get(localEndOf(link)) : channelDeviceName(link);
 }
 
 /**

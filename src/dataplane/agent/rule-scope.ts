@@ -117,6 +117,7 @@ export function stateOfFamily(state: AgentState, family: AddressFamily): AgentSt
     ...state,
     addresses,
     links,
+    ...(state.spares && { spares: state.spares.filter((own) => familyOf(own) === family) }),
     fabric,
     probeSource: probeSourceOf(family, state.probeSource) ?? state.probeSource,
   };
@@ -134,8 +135,14 @@ export class RuleScope {
   readonly family: AddressFamily;
   readonly words: FamilyWords;
   readonly #followed: ReadonlySet<LinkId>;
+  /** For each address that the host has itself, a private address on the device at which its packets arrive. */
+  readonly #hostAddresses: ReadonlyMap<IpAddress, IpAddress | undefined>;
 
   constructor(state: AgentState, host: AgentHost) {
+    this.#hostAddresses = new Map([
+      ...state.addresses.map((address) => [address.private, address.onHost?.hostAddress] as const),
+      ...state.links.map((link) => [link.localPrivate, link.hostAddress] as const),
+    ]);
     this.state = state;
     this.host = host;
     this.family = state.fabric.some((prefix) => !isIpv4Prefix(prefix)) ? 6 : 4;
@@ -158,6 +165,7 @@ export class RuleScope {
    * the route, or else the device's first address. For IPv6 its choice depends on the peer (RFC 6724).
    */
   mayPreferOther(own: IpAddress): boolean {
+    if (this.#hostAddresses.get(own) !== undefined) return true;
     const device = this.deviceOf(own);
     const [first, second] = [...this.host.deviceOf]
       .filter(([address, name]) => name === device && familyOf(address) === familyOf(own) && !isLinkScoped(address))
@@ -219,7 +227,7 @@ export class RuleScope {
   }
 
   deviceOf(address: IpAddress): string {
-    const device = this.host.deviceOf.get(address);
+    const device = this.host.deviceOf.get(this.#hostAddresses.get(address) ?? address);
     if (device === undefined) throw new RangeError(`no device of this host has the address ${address}`);
     return device;
   }

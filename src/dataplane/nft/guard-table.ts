@@ -13,6 +13,7 @@ import {
   prefixesOf,
 } from "../../flow/address.ts";
 import type { AgentState } from "../../node/state.ts";
+import { stateOfForm } from "../agent/on-host-rules.ts";
 import { pureSyn } from "../agent/rule-scope.ts";
 import { translatedFamilies } from "../gateway/gateway-ruleset.ts";
 import { arrivedMark, formatMark, keptMark, type MarkLayout } from "./mark.ts";
@@ -30,22 +31,20 @@ export const removeGuard = `add table ${guardTableName} { flags owner; }\ndelete
  * The guard drops packets that neither connection tracking nor the main table has recognised.
  */
 export function agentGuard(state: AgentState, marks: MarkLayout): string | undefined {
-  const held = state.addresses.filter(({ follows }) => follows.length > 0).map((address) => address.private);
-  if (held.length === 0) return undefined;
   const known = [keptMark(marks), arrivedMark(marks)].map(formatMark).join(", ");
-  const heldOf = (family: AddressFamily) => held.filter((address) => familyOf(address) === family);
-  return render(
-    addressFamilies.filter((family) => heldOf(family).length > 0),
-    [
-      {
-        chain: "input { type filter hook input priority filter + 10; policy accept; }",
-        prefixes: state.fabric,
-        rule: (fabric, { family, saddr, daddr }) =>
-          `${daddr} { ${heldOf(family).join(", ")} } ${saddr} != ${fabric} ${pureSyn.replace("==", "!=")} ` +
-          `ct state { invalid, untracked } meta mark & ${formatMark(marks.mask)} != { ${known} } drop`,
-      },
-    ],
-  );
+  const chains = (["translated", "on-host"] as const).map((form): GuardChain => {
+    const { addresses, fabric } = stateOfForm(state, form);
+    const held = addresses.filter(({ follows }) => follows.length > 0).map((address) => address.private);
+    const heldOf = (family: AddressFamily) => held.filter((address) => familyOf(address) === family);
+    return {
+      chain: "input { type filter hook input priority filter + 10; policy accept; }",
+      prefixes: fabric.filter(({ address }) => heldOf(familyOf(address)).length > 0),
+      rule: (inside, { family, saddr, daddr }) =>
+        `${daddr} { ${heldOf(family).join(", ")} } ${saddr} != ${inside} ${pureSyn.replace("==", "!=")} ` +
+        `ct state { invalid, untracked } meta mark & ${formatMark(marks.mask)} != { ${known} } drop`,
+    };
+  });
+  return render(addressFamilies, chains);
 }
 
 export interface GuardedGateway {

@@ -17,7 +17,7 @@
  * corrects it. So the same steps work without the exchange.
  */
 import { type AddressFamily, familyOf, type IpAddress, ipAddressToBytes } from "../../flow/address.ts";
-import type { AgentAddress, LinkId } from "../../node/state.ts";
+import { type AgentAddress, type LinkId, servedAtPeer } from "../../node/state.ts";
 import { ownersWithAffinity } from "../agent/new-flows.ts";
 import type { Chain, RuleScope } from "../agent/rule-scope.ts";
 import { packetMark } from "./mark.ts";
@@ -207,9 +207,9 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
         [
           scope.hasMark(ofOwner(link.id)),
           `${exchangeChecksums}${outer.destination} set ${own}`,
-          `${daddr} set ${link.peerPrivate}`,
+          `${daddr} set ${servedAtPeer(link)}`,
           `${exchangeChecksums}${outer.destination} set ${own}`,
-          `${quoted.source} set ${rawAddress(link.peerPrivate)}`,
+          `${quoted.source} set ${rawAddress(servedAtPeer(link))}`,
           `goto ${chainFor.follow(link.id)}`,
         ].join(" "),
       ),

@@ -15,6 +15,7 @@ export const logGroups = {
   refused: 7704,
   resend: 7706,
   cut: 7709,
+  proofAtHolder: 7710,
 } as const;
 
 /** Maximum sizes of the sets, elements. */
@@ -45,7 +46,7 @@ const refusedSeconds = 3;
 const repeatedSynSeconds = 8;
 
 /** Fields of a set's key. `address` has the type of the set's family. */
-type KeyField = "address" | "inet_service" | "inet_proto";
+type KeyField = "address" | "inet_service" | "inet_proto" | "nf_proto";
 
 interface SetKind {
   readonly key: readonly KeyField[];
@@ -119,6 +120,9 @@ export const ownerSets = [
   /** Ports in the range of clients at which the owner has had UDP flows. Only the agent changes this set. */
   { name: "udp_served", key: ["inet_service"], options: `size ${portEntriesMax}` },
 ] as const;
+
+/** At the owner's end of a link whose edge flips at an unknown moment. It has an element from that moment. */
+export const flippedSet = { name: "flipped", key: ["nf_proto"], options: "size 2; flags dynamic" } as const;
 
 /** Further sets at the owner's end of a link with direct return. */
 export const answeringOwnerSets = [
@@ -201,7 +205,7 @@ function expiring(entries: number, seconds: number): string {
 
 export type OfferSet = (typeof offerSets)[number]["name"];
 export type FollowSet = (typeof followSets)[number]["name"];
-export type OwnerSet = (typeof ownerSets | typeof answeringOwnerSets)[number]["name"];
+export type OwnerSet = (typeof ownerSets | typeof answeringOwnerSets)[number]["name"] | typeof flippedSet.name;
 export type AffinitySet = (typeof affinitySets)[number]["name"];
 export type AddressSet = (
   | typeof addressSets

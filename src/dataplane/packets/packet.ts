@@ -158,6 +158,16 @@ export function withChecksum(original: Uint8Array): { packet: Uint8Array; destin
   return undefined;
 }
 
+/** `message`: type, code, two zeros for the checksum, and the body. */
+export function buildIcmpv6Packet(header: Omit<IpHeader, "protocol">, message: Uint8Array): Uint8Array {
+  const [start, { protocol }] = [ipHeaderBytes[6], echo[6]];
+  const bytes = new Uint8Array(start + message.length);
+  writeIpHeader(bytes, { ...header, protocol });
+  bytes.set(message, start);
+  new DataView(bytes.buffer).setUint16(start + 2, segmentChecksum(bytes, start, protocol));
+  return bytes;
+}
+
 interface ParsedIpHeader {
   readonly source: IpAddress;
   readonly destination: IpAddress;

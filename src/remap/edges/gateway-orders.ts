@@ -3,24 +3,17 @@
 import type { IpAddress } from "../../flow/address.ts";
 import { acceptKey, compareText, type GatewayTables, proofKey } from "../../node/gateway-change.ts";
 import type { Accept, Mapping, ProofRequest } from "../../node/state.ts";
-import {
-  type AddressRemaps,
-  activeOwners,
-  entriesOf,
-  hasReturnedTo,
-  holderOf,
-  remapsInForce,
-} from "../address-remaps.ts";
+import { type AddressRemaps, entriesOf, hasReturnedTo, holderOf, remapsInForce } from "../address-remaps.ts";
 import { entryOf } from "../entry.ts";
 import { stillHolds } from "../phase.ts";
-import { proofId, type RemapState } from "../record.ts";
 import { answersDirectly, returnPathOf } from "../return-path.ts";
+import { proofRequests } from "./proof-requests.ts";
 
 export function gatewayOrders(remaps: AddressRemaps): GatewayTables {
   return {
     mappings: [mappingOf(remaps)],
     accepts: acceptsOf(remaps).sort((a, b) => compareText(acceptKey(a), acceptKey(b))),
-    proofs: [...proofsOf(remaps), ...repeatedProofs(remaps)].sort((a, b) => compareText(proofKey(a), proofKey(b))),
+    proofs: proofsOf(remaps).sort((a, b) => compareText(proofKey(a), proofKey(b))),
   };
 }
 
@@ -61,28 +54,9 @@ export function acceptsOf(remaps: AddressRemaps): Accept[] {
 }
 
 function proofsOf(remaps: AddressRemaps): ProofRequest[] {
-  const pending = remaps.pending;
-  if (pending?.record.phase.kind !== "preparing" || !pending.live.linksUp) return [];
-  return proofsThrough(remaps, pending);
-}
-
-function proofsThrough(remaps: AddressRemaps, state: RemapState): ProofRequest[] {
-  const entry = entryOf(state.record).private;
-  return activeOwners(remaps, state).map((owner) => ({
-    id: proofId(state.record.id, owner),
-    link: owner.link,
-    targetPrivate: entry,
-    mtu: owner.packetSize,
-    answerPrivate: returnPathOf(remaps, state, owner) === "direct" ? owner.ownerPrivate : entry,
-  }));
-}
-
-/**
- * While connections are followed, the gateways send proofs all the time. By them the target notices that its host has
- * stopped forwarding.
- */
-function repeatedProofs(remaps: AddressRemaps): ProofRequest[] {
-  const [current] = remapsInForce(remaps);
-  if (current === undefined || current.record.phase.kind === "switching") return [];
-  return proofsThrough(remaps, current).map((proof) => ({ ...proof, repeat: true }));
+  return proofRequests(remaps, (state, owner) => {
+    const entry = entryOf(state.record).private;
+    const isDirect = returnPathOf(remaps, state, owner) === "direct";
+    return { targetPrivate: entry, answerPrivate: isDirect ? owner.ownerPrivate : entry };
+  });
 }

@@ -14,12 +14,16 @@ const portMappingsMax = 1_024;
 
 export const gateways: Edge = {
   entry: "target",
+  storesReturn: false,
+  holdsOpens: true,
+  needsTunnel: false,
   refusals: (proposal) => [...portRefusals(proposal), ...connectionRefusals(proposal.world)],
   remarks,
   clientMtu,
   nodes: (world) => [...world.gateways.values()],
   proofSenders: (world) => [...world.gateways.values()],
   orders: (remaps) => ({ gateways: gatewayOrders(remaps) }),
+  atAgent: (_name, _remaps, orders) => orders,
   waits: gatewayWaits,
   flip: gatewayFlip,
 };

@@ -16,6 +16,7 @@ export function steeringBehind(front: Edge): Edge {
   return {
     ...front,
     entry: "same",
+    storesReturn: true,
     refusals: (proposal) => [...relayRefusals(proposal), ...front.refusals(proposal)],
     remarks: ({ address, entry, target, policy }) =>
       entry === target

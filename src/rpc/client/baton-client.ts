@@ -5,6 +5,7 @@
 
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
+import { gatewaysEdge } from "../../api/edge.ts";
 import type {
   EvacuateRequest,
   Evacuation,
@@ -59,6 +60,7 @@ import {
   isRefusedRepeat,
   isUnknownCall,
   LeaderCalls,
+  lackOfOption,
   removed,
   throwFailedChange,
   throwInDoubt,
@@ -83,6 +85,13 @@ export interface ClientOptions {
 
 /** Addresses or instances that one call asks for. */
 const itemsPerPage = 1_000;
+
+export interface EdgeOptions {
+  /** What brings the packets of the address: `gateways` (default), `lan`, `routed`, or the name of a driver. */
+  readonly edge?: string;
+  /** The network checks source addresses, so every channel must be a tunnel. */
+  readonly tunnel?: boolean;
+}
 
 /**
  * A connection to a baton cluster. Methods have the names of the gRPC calls. They throw {@link CallFailed} if the cluster
@@ -277,11 +286,18 @@ export class BatonClient implements Disposable {
     address: string,
     instance: string,
     privateAddress?: string,
-    options?: CallOptions,
+    { edge = gatewaysEdge, tunnel = false, ...options }: CallOptions & EdgeOptions = {},
   ): Promise<AddressView> {
-    const request = { address, instance, privateAddress: privateAddress ?? "", requestedBy: this.#requestedBy };
+    const place = { instance, privateAddress: privateAddress ?? "" };
+    const request = { address, ...place, edge, tunnel, requestedBy: this.#requestedBy };
     try {
-      return valid(addressFromProto(await this.#calls.change(InventoryServiceClient, "addAddress", request, options)));
+      const added = valid(
+        addressFromProto(await this.#calls.change(InventoryServiceClient, "addAddress", request, options)),
+      );
+      if (edge === gatewaysEdge || added.edge !== undefined) return added;
+      // A coordinator of an earlier version has ignored the edge.
+      await this.removeAddress(address, options);
+      throw lackOfOption("edge");
     } catch (error) {
       if (!isRefusedRepeat(error, "ADDRESS_EXISTS")) throw error;
       const held = await this.listAddresses({ instance }, options).catch(throwInDoubt);

@@ -125,7 +125,10 @@ export function valid<T>(decoded: Result<T, string>): T {
 /** `understood`: the policy in the coordinator's answer. */
 export function expectKnownOptions(requested: Partial<RemapPolicy> | undefined, understood: RemapPolicy): void {
   const lacking = optionsToConfirm(requested ?? {}).filter((name) => understood[name] === undefined);
-  if (lacking.length === 0) return;
-  const message = `the leading coordinator's version does not support the option ${lacking.join(" or ")}: upgrade it`;
-  throw new CallFailed({ code: "UNSUPPORTED", message, grpcCode: status.UNIMPLEMENTED, details: {}, stated: false });
+  if (lacking.length > 0) throw lackOfOption(lacking.join(" or "));
+}
+
+export function lackOfOption(name: string): CallFailed {
+  const message = `the leading coordinator's version does not support the option ${name}: upgrade it`;
+  return new CallFailed({ code: "UNSUPPORTED", message, grpcCode: status.UNIMPLEMENTED, details: {}, stated: false });
 }

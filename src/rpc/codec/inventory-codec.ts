@@ -1,9 +1,11 @@
 /** Converts the addresses, instances and gateways of InventoryService to and from protobuf messages. */
 
+import type { AddressEdge } from "../../api/edge.ts";
 import type { Result } from "../../api/result.ts";
 import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../api/views.ts";
 import { portsPerAddressMax } from "../../flow/port.ts";
 import type {
+  AddressEdge as AddressEdgeMessage,
   Address as AddressMessage,
   FloatingAddress as FloatingAddressMessage,
   Gateway as GatewayMessage,
@@ -14,9 +16,16 @@ import { decode, readAddress, readCount, readId, readList, readName, readText, r
 import { readServicePort } from "./port-codec.ts";
 
 export function addressToProto(view: AddressView): AddressMessage {
-  const { private: privateAddress, remap = "", relay = "", ports = [], ...same } = view;
+  const { private: privateAddress, remap = "", relay = "", ports = [], edge, ...same } = view;
   const mappings = ports.map(({ private: own, ...mapping }) => ({ relay: "", ...mapping, privateAddress: own }));
-  return { ...same, privateAddress, remap, relay, ports: mappings };
+  return {
+    ...same,
+    privateAddress,
+    remap,
+    relay,
+    ports: mappings,
+    edge: edge && { tunnel: false, packetSize: 0, ...edge },
+  };
 }
 
 export function addressFromProto(message: AddressMessage): Result<AddressView, string> {
@@ -27,6 +36,7 @@ export function addressFromProto(message: AddressMessage): Result<AddressView, s
     generation: message.generation,
     ...(message.remap !== "" && { remap: readId("remap", message.remap) }),
     ...(message.relay !== "" && { relay: readName("relay", message.relay) }),
+    ...(message.edge !== undefined && { edge: readEdge(message.edge) }),
     ...(message.ports.length > 0 && {
       ports: readList("ports", message.ports, portsPerAddressMax, (mapping, field) => ({
         port: readServicePort(mapping.port, `${field}.port`),
@@ -36,6 +46,15 @@ export function addressFromProto(message: AddressMessage): Result<AddressView, s
       })),
     }),
   }));
+}
+
+function readEdge({ name, onHost, tunnel, packetSize }: AddressEdgeMessage): AddressEdge {
+  return {
+    name: readName("edge.name", name),
+    onHost,
+    ...(tunnel && { tunnel }),
+    ...(packetSize > 0 && { packetSize }),
+  };
 }
 
 export function floatingToProto({ address, hosts }: FloatingAddressView): FloatingAddressMessage {

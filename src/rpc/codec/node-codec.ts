@@ -3,6 +3,7 @@
  * so the rest of the program handles only valid ones.
  */
 
+import { isAgentEdge } from "../../api/edge.ts";
 import type { Result } from "../../api/result.ts";
 import { formatPrefix } from "../../flow/address.ts";
 import type { PortSelection } from "../../flow/port.ts";
@@ -14,6 +15,7 @@ import type {
   Follow as FollowMessage,
   GatewayState as GatewayStateMessage,
   Link as LinkMessage,
+  ProofRequest as ProofRequestMessage,
 } from "../../gen/baton/v1/node.ts";
 import type { ShardPosition as ShardPositionMessage } from "../../gen/baton/v1/tracker.ts";
 import type { Fence } from "../../node/fence.ts";
@@ -26,6 +28,8 @@ import {
   type GatewayState,
   type Link,
   linkIdMax,
+  type OnHost,
+  type ProofRequest,
   type ShardPosition,
 } from "../../node/state.ts";
 import * as limits from "../limits.ts";
@@ -111,6 +115,8 @@ export function agentStateToProto(state: AgentState): AgentStateMessage {
     offline: state.offline ?? "",
     vacate: state.vacate ?? false,
     discards: [...(state.discards ?? [])],
+    proofs: (state.proofs ?? []).map(proofToProto),
+    spares: [...(state.spares ?? [])],
   };
 }
 
@@ -130,12 +136,12 @@ export function gatewayStateToProto(state: GatewayState): GatewayStateMessage {
       retiring,
       ports: [...ports],
     })),
-    proofs: state.proofs.map((proof) => ({
-      ...proof,
-      answerPrivate: proof.answerPrivate ?? "",
-      repeat: proof.repeat === true,
-    })),
+    proofs: state.proofs.map(proofToProto),
   };
+}
+
+function proofToProto(proof: ProofRequest): ProofRequestMessage {
+  return { ...proof, answerPrivate: proof.answerPrivate ?? "", repeat: proof.repeat === true };
 }
 
 export function positionToProto(position: ShardPosition): ShardPositionMessage {
@@ -167,6 +173,10 @@ export function agentAddressToProto(address: AgentAddress): AgentAddressMessage 
     cut: address.cut,
     moving: address.moving && { ports: [...address.moving.ports], except: address.moving.kind === "except" },
     layout: address.layout && layoutToProto(address.layout),
+    hostAddress: address.onHost?.hostAddress ?? "",
+    announce: address.onHost?.announce ?? "",
+    packetSize: address.packetSize ?? 0,
+    guarded: address.guarded ?? false,
   };
 }
 
@@ -192,6 +202,7 @@ function linkToProto(link: Link): LinkMessage {
     peerKey: Buffer.from(link.peerKey ?? "", "base64"),
     peerEndpoint: link.peerEndpoint ?? "",
     pathMtu: link.pathMtu ?? 0,
+    hostAddress: link.hostAddress ?? "",
   };
 }
 
@@ -210,6 +221,10 @@ function readAgentState(message: AgentStateMessage): AgentState {
     ...(message.vacate && { vacate: true }),
     ...(message.discards.length > 0 && {
       discards: readList("discards", message.discards, limits.addressesMax, (text, field) => readAddress(field, text)),
+    }),
+    ...(message.proofs.length > 0 && { proofs: readList("proofs", message.proofs, limits.requestsMax, readProof) }),
+    ...(message.spares.length > 0 && {
+      spares: readList("spares", message.spares, limits.addressesMax, (text, field) => readAddress(field, text)),
     }),
   };
   checkLinksExist(state);
@@ -239,7 +254,15 @@ function readAgentAddress(message: AgentAddressMessage, field: string): AgentAdd
     cut: message.cut,
     ...(message.moving && { moving: readSelection(`${field}.moving.ports`, message.moving) }),
     ...(message.layout !== undefined && { layout: readLayout(`${field}.layout`, message.layout) }),
+    ...(message.hostAddress !== "" && { onHost: readOnHost(message, field) }),
+    ...(message.packetSize > 0 && { packetSize: readMtu(`${field}.packet_size`, message.packetSize) }),
+    ...(message.guarded && { guarded: true }),
   };
+}
+
+function readOnHost({ hostAddress, announce }: AgentAddressMessage, field: string): OnHost {
+  if (announce !== "" && !isAgentEdge(announce)) throw new FieldFault(`${field}.announce`, "lan or routed", announce);
+  return { hostAddress: readAddress(`${field}.host_address`, hostAddress), ...(announce !== "" && { announce }) };
 }
 
 function readSelection(field: string, { ports, except }: NonNullable<AgentAddressMessage["moving"]>): PortSelection {
@@ -275,6 +298,7 @@ function readLink(message: LinkMessage, field: string): Link {
     peer: readName(`${field}.peer`, message.peer),
     localPrivate: readAddress(`${field}.local_private`, message.localPrivate),
     peerPrivate: readAddress(`${field}.peer_private`, message.peerPrivate),
+    ...(message.hostAddress !== "" && { hostAddress: readAddress(`${field}.host_address`, message.hostAddress) }),
     peerLinkAddress: readLinkAddress(`${field}.peer_link_address`, message.peerLinkAddress),
     mtu: readMtu(`${field}.mtu`, message.mtu),
     ...(message.pathMtu > 0 && { pathMtu: readMtu(`${field}.path_mtu`, message.pathMtu) }),
@@ -305,13 +329,17 @@ export function readGatewayState(message: GatewayStateMessage): GatewayState {
       retiring: accept.retiring,
       ...(accept.ports.length > 0 && { ports: readPorts(`${field}.ports`, accept.ports) }),
     })),
-    proofs: readList("proofs", message.proofs, limits.requestsMax, (proof, field) => ({
-      id: readId(`${field}.id`, proof.id),
-      link: readLinkId(`${field}.link`, proof.link),
-      targetPrivate: readAddress(`${field}.target_private`, proof.targetPrivate),
-      mtu: readMtu(`${field}.mtu`, proof.mtu),
-      ...(proof.answerPrivate !== "" && { answerPrivate: readAddress(`${field}.answer_private`, proof.answerPrivate) }),
-      ...(proof.repeat && { repeat: true }),
-    })),
+    proofs: readList("proofs", message.proofs, limits.requestsMax, readProof),
+  };
+}
+
+function readProof(proof: ProofRequestMessage, field: string): ProofRequest {
+  return {
+    id: readId(`${field}.id`, proof.id),
+    link: readLinkId(`${field}.link`, proof.link),
+    targetPrivate: readAddress(`${field}.target_private`, proof.targetPrivate),
+    mtu: readMtu(`${field}.mtu`, proof.mtu),
+    ...(proof.answerPrivate !== "" && { answerPrivate: readAddress(`${field}.answer_private`, proof.answerPrivate) }),
+    ...(proof.repeat && { repeat: true }),
   };
 }

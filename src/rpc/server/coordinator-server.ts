@@ -3,6 +3,7 @@
  * EvacuationService is in evacuation-server.ts, NodeService in node-stream.ts, TrackerService in coordinator-flows.ts.
  */
 
+import { gatewaysEdge } from "../../api/edge.ts";
 import type { Remap, RemapPreview } from "../../api/remap.ts";
 import type {
   AddressQuery,
@@ -30,6 +31,7 @@ import { shardsMax } from "../../flow/events.ts";
 import { bucketsMax } from "../../flow/layout.ts";
 import { ClusterServiceService, type MoveShardRequest, type SetBucketsRequest } from "../../gen/baton/v1/cluster.ts";
 import {
+  type AddAddressRequest,
   InventoryServiceService,
   type ListAddressesRequest,
   type ListInstancesRequest,
@@ -192,12 +194,14 @@ function inventoryService(api: CoordinatorApi, onBug: OnBug): Service {
         ({ items, nextPageToken }) => ({ addresses: items.map(addressToProto), nextPageToken }),
       ),
       addAddress: answer(
-        (request: { address: string; instance: string; privateAddress: string; requestedBy: string }) => ({
+        (request: AddAddressRequest) => ({
           by: readText("requested_by", request.requestedBy),
           asked: {
             address: readAddress("address", request.address),
             instance: readName("instance", request.instance),
             ...(request.privateAddress !== "" && { private: readAddress("private_address", request.privateAddress) }),
+            ...(request.edge !== "" && request.edge !== gatewaysEdge && { edge: readName("edge", request.edge) }),
+            ...(request.tunnel && { tunnel: true as const }),
           },
         }),
         ({ asked, by }) => api.addAddress(asked, by),

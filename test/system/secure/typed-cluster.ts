@@ -51,6 +51,8 @@ export interface TypedOptions extends Launch {
   readonly gateways?: number;
   /** Default: 2. */
   readonly instances?: number;
+  /** With `lan`, a plain router takes the place of the gateways. */
+  readonly edge?: "gateways" | "lan";
 }
 
 export interface Joined {
@@ -78,13 +80,21 @@ export class TypedCluster implements AsyncDisposable {
   readonly #serving = new Set<string>();
   #client: Client | undefined;
 
-  private constructor({ name, controlHosts = 1, gateways = 1, instances = 2, ...defaults }: TypedOptions) {
+  private constructor({
+    name,
+    controlHosts = 1,
+    gateways = 1,
+    instances = 2,
+    edge = "gateways",
+    ...defaults
+  }: TypedOptions) {
     const plan = planLab({
       ...defaultOptions,
       name,
       coordinators: controlHosts,
       gateways,
       instances,
+      edge,
       nats: 0,
       trackers: 0,
     });

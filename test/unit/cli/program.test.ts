@@ -21,8 +21,8 @@ function leavesOf(command: Command, path: readonly string[]): [string, Command][
 const commands = leavesOf(program, ["baton"]);
 const services = ["agent", "gateway", "tracker", "coordinator"];
 const labPrograms = ["demo", "lab"];
-/** They work on this host's files, and need no coordinator's endpoint. */
-const local = ["init", "join", "backup", "restore", "reconnect"];
+/** They work on this host, and need no coordinator's endpoint. */
+const local = ["init", "join", "backup", "restore", "reconnect", "edges", "rehearse"];
 const asking = commands.filter(
   ([name]) =>
     ![...services, ...labPrograms, ...local, "completion", "config", "floating"].includes(name.split(" ")[1] ?? ""),
@@ -59,6 +59,9 @@ describe("the command tree", () => {
       "baton evacuations show",
       "baton evacuations watch",
       "baton evacuations stop",
+      "baton edges test",
+      "baton edges run",
+      "baton rehearse",
       "baton floating list",
       "baton floating add",
       "baton floating wait",

@@ -14,6 +14,8 @@ import { tutorial } from "../../walkthrough/tutorial.ts";
 import { commandsOf, documentedCommands, isTypedAs } from "./documented-commands.ts";
 import { pageAt } from "./pages.ts";
 
+const [twoMachines, drivers] = ["test/system/edge-two-machines.test.ts", "test/soak/edge-drivers.test.ts"];
+
 /** Commands outside the walkthroughs: the file that runs each, and the code that does so. */
 const elsewhere: readonly (readonly [command: string, file: string, code: string])[] = [
   ["npm test", ".ci/run", " npm test >"],
@@ -25,6 +27,32 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton users export keys", "test/system/standard-clients.test.ts", '"users", "export"'],
   ["baton nodes rotate-authority", "test/soak/rotate-authority.test.ts", '"nodes", "rotate-authority"'],
   ["ss -tn src 10.0.1.100", "test/system/floating-commands.test.ts", '"ss -tn src 10.0.1.100"'],
+  ["baton init --agent --agents vm-b", twoMachines, '"init", "--agent", "--agents", "vm-b"'],
+  ["baton addresses add 10.0.1.100 --instance vm-a --edge lan", twoMachines, '"--instance", "vm-a", "--edge", "lan"'],
+  ["baton remap 10.0.1.100 --to vm-b --wait completed", twoMachines, '"remap", address, "--to", "vm-b"'],
+  [
+    "baton addresses add 10.0.1.100 --instance vm-a --edge lan --tunnel",
+    "test/soak/edges.test.ts",
+    '"lan", "--tunnel"',
+  ],
+  [
+    "baton addresses add 203.0.113.10 --instance vm-a --edge routed",
+    "services/lab/foreign/addresses.ts",
+    'edge: "routed"',
+  ],
+  ["baton addresses add 203.0.113.10 --instance vm-a --edge aws", drivers, '"--instance", "vm-a", "--edge", "aws"'],
+  [
+    "baton addresses add 203.0.113.10 --instance vm-a --edge hetzner",
+    "services/lab/foreign/addresses.ts",
+    'edge: "hetzner"',
+  ],
+  ["baton edges test aws 203.0.113.10", drivers, '"edges", "test", name, address'],
+  ["baton edges test hetzner 203.0.113.10", drivers, '"edges", "test", name, address'],
+  ["baton edges test mycloud 203.0.113.10", "test/unit/cli/edges-command.test.ts", '"edges", "test", "mycloud"'],
+  ["baton edges run <name> <verb>", "src/coordinator/edges/config.ts", '"edges", "run", name'],
+  ["baton addresses --json", drivers, 'fixture.baton("addresses")'],
+  ["sh bin/setup edges", "package.json", "sh bin/setup soak"],
+  ["baton rehearse 203.0.113.11", "test/soak/edges.test.ts", '"rehearse", fixture.publicAddress'],
   ["npm run test:containers", "test/soak/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];

@@ -2,9 +2,9 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { buildTcpPacket, parseTcpPacket } from "../../../src/dataplane/packets/packet.ts";
 import { decodeProof, encodeProof, type Proof } from "../../../src/dataplane/packets/proof.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
-import { Prover } from "../../../src/gateway/prover.ts";
 import type { RawSendOutcome } from "../../../src/kernel/sockets/raw-socket.ts";
 import type { ProofRequest } from "../../../src/node/state.ts";
+import { Prover } from "../../../src/proof/prover.ts";
 import { ip } from "../dataplane/gateway-states.ts";
 
 const probeSource = ip("192.0.2.1");
@@ -18,7 +18,7 @@ beforeEach(() => {
   sent = [];
   outcome = { ok: true };
   prover = new Prover({
-    gateway: "gw1",
+    sender: "gw1",
     nowMs: () => 0,
     send(packet, destination) {
       sent.push({ packet, destination });

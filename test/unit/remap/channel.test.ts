@@ -37,9 +37,9 @@ function gateway(fabricMtu: number, publicMtu: number): NodeHello {
   return { ...hello("gw", "10.77.0.1", { mtu: fabricMtu }), kind: "gateway", publicMtu };
 }
 
-function clientMtu(...hellos: NodeHello[]): number {
+function clientMtu(...hellos: NodeHello[]): { clientMtu: number } {
   const facts = hellos.map((each, index) => [`gw${index}`, { hello: each }] as const);
-  return gateways.clientMtu({ agents: new Map(), gateways: new Map(facts) } as unknown as World, fabric);
+  return { clientMtu: gateways.clientMtu({ agents: new Map(), gateways: new Map(facts) } as unknown as World, fabric) };
 }
 
 const owner = (options = {}) => ({ hello: hello("a", "10.77.0.11", options), private: ip("10.77.0.11") });

@@ -32,6 +32,20 @@ export interface Address {
   relay: string;
   /** Ports with a mapping of their own. */
   ports: PortMapping[];
+  /** Absent: the gateways. */
+  edge: AddressEdge | undefined;
+}
+
+/** What brings the packets of an address to its instance, if baton's gateways do not. */
+export interface AddressEdge {
+  /** "lan", "routed", or the name of a driver. */
+  name: string;
+  /** The instances have the address itself. Otherwise the edge translates it to the private address. */
+  onHost: boolean;
+  /** The network checks source addresses, so every channel is a tunnel. */
+  tunnel: boolean;
+  /** Agents lower the segment size of TCP, so that packets have at most this many bytes; 0: they leave it. */
+  packetSize: number;
 }
 
 export interface PortMapping {
@@ -91,6 +105,10 @@ export interface AddAddressRequest {
   /** Empty: the instance's first free address of the same family. */
   privateAddress: string;
   requestedBy: string;
+  /** "lan", "routed", or the name of a driver. Empty or "gateways": baton's gateways. */
+  edge: string;
+  /** The network checks source addresses, so every channel must be a tunnel. */
+  tunnel: boolean;
 }
 
 export interface RemoveAddressRequest {
@@ -179,7 +197,16 @@ export interface BeginAnewResponse {
 }
 
 function createBaseAddress(): Address {
-  return { address: "", instance: "", privateAddress: "", generation: 0n, remap: "", relay: "", ports: [] };
+  return {
+    address: "",
+    instance: "",
+    privateAddress: "",
+    generation: 0n,
+    remap: "",
+    relay: "",
+    ports: [],
+    edge: undefined,
+  };
 }
 
 export const Address: MessageFns<Address> = {
@@ -207,6 +234,9 @@ export const Address: MessageFns<Address> = {
     }
     for (const v of message.ports) {
       PortMapping.encode(v!, writer.uint32(58).fork()).join();
+    }
+    if (message.edge !== undefined) {
+      AddressEdge.encode(message.edge, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -280,6 +310,14 @@ export const Address: MessageFns<Address> = {
             message.ports.push(PortMapping.decode(reader, reader.uint32()));
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.edge = AddressEdge.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -306,6 +344,100 @@ export const Address: MessageFns<Address> = {
     message.remap = object.remap ?? "";
     message.relay = object.relay ?? "";
     message.ports = object.ports?.map((e) => PortMapping.fromPartial(e)) || [];
+    message.edge = (object.edge !== undefined && object.edge !== null)
+      ? AddressEdge.fromPartial(object.edge)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseAddressEdge(): AddressEdge {
+  return { name: "", onHost: false, tunnel: false, packetSize: 0 };
+}
+
+export const AddressEdge: MessageFns<AddressEdge> = {
+  encode(message: AddressEdge, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.onHost !== false) {
+      writer.uint32(16).bool(message.onHost);
+    }
+    if (message.tunnel !== false) {
+      writer.uint32(24).bool(message.tunnel);
+    }
+    if (message.packetSize !== 0) {
+      writer.uint32(32).uint32(message.packetSize);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddressEdge {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddressEdge();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.onHost = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.tunnel = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.packetSize = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<AddressEdge>, I>>(base?: I): AddressEdge {
+    return AddressEdge.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<AddressEdge>, I>>(object: I): AddressEdge {
+    const message = createBaseAddressEdge();
+    message.name = object.name ?? "";
+    message.onHost = object.onHost ?? false;
+    message.tunnel = object.tunnel ?? false;
+    message.packetSize = object.packetSize ?? 0;
     return message;
   },
 };
@@ -835,7 +967,7 @@ export const ListFloatingAddressesResponse: MessageFns<ListFloatingAddressesResp
 };
 
 function createBaseAddAddressRequest(): AddAddressRequest {
-  return { address: "", instance: "", privateAddress: "", requestedBy: "" };
+  return { address: "", instance: "", privateAddress: "", requestedBy: "", edge: "", tunnel: false };
 }
 
 export const AddAddressRequest: MessageFns<AddAddressRequest> = {
@@ -851,6 +983,12 @@ export const AddAddressRequest: MessageFns<AddAddressRequest> = {
     }
     if (message.requestedBy !== "") {
       writer.uint32(34).string(message.requestedBy);
+    }
+    if (message.edge !== "") {
+      writer.uint32(42).string(message.edge);
+    }
+    if (message.tunnel !== false) {
+      writer.uint32(48).bool(message.tunnel);
     }
     return writer;
   },
@@ -900,6 +1038,22 @@ export const AddAddressRequest: MessageFns<AddAddressRequest> = {
             message.requestedBy = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.edge = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.tunnel = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -921,6 +1075,8 @@ export const AddAddressRequest: MessageFns<AddAddressRequest> = {
     message.instance = object.instance ?? "";
     message.privateAddress = object.privateAddress ?? "";
     message.requestedBy = object.requestedBy ?? "";
+    message.edge = object.edge ?? "";
+    message.tunnel = object.tunnel ?? false;
     return message;
   },
 };

@@ -242,6 +242,10 @@ export interface AgentState {
    * no new ones.
    */
   vacate: boolean;
+  /** Channels that this agent proves, because their address has no gateways. It sends to `target_private` through the link. */
+  proofs: ProofRequest[];
+  /** Private addresses to which somebody else may map a public address. They reset no unknown connection. */
+  spares: string[];
 }
 
 /** A public address that this instance holds, is to hold, or still owns flows of. */
@@ -265,7 +269,20 @@ export interface AgentAddress {
     | BucketLayout
     | undefined;
   /** The part of the address to which `egress`, `follows`, `watch_drain` and `cut` apply; absent: all of it. */
-  moving: PortSelection | undefined;
+  moving:
+    | PortSelection
+    | undefined;
+  /**
+   * Set if the host has the address itself, so that `private_address` equals `address`: a private address on the device
+   * at which the packets arrive.
+   */
+  hostAddress: string;
+  /** With `host_address`, how the host attracts the packets: "lan" or "routed". Empty: it attracts none. */
+  announce: string;
+  /** Lower the segment size of TCP, so that packets have at most this many bytes; 0: leave it. */
+  packetSize: number;
+  /** The edge may take the address from this host at any moment, or has just done so. */
+  guarded: boolean;
 }
 
 export interface PortSelection {
@@ -340,6 +357,11 @@ export interface Link {
    * not; 0: it fits.
    */
   pathMtu: number;
+  /**
+   * Set if the link serves an address that is on both hosts. That address is `local_private`, and packets keep it in the
+   * channel. This one and `peer_private` are the ends of the channel.
+   */
+  hostAddress: string;
 }
 
 /**
@@ -1693,7 +1715,18 @@ export const DesiredState: MessageFns<DesiredState> = {
 };
 
 function createBaseAgentState(): AgentState {
-  return { fabric: [], probeSource: "", addresses: [], links: [], marks: [], offline: "", discards: [], vacate: false };
+  return {
+    fabric: [],
+    probeSource: "",
+    addresses: [],
+    links: [],
+    marks: [],
+    offline: "",
+    discards: [],
+    vacate: false,
+    proofs: [],
+    spares: [],
+  };
 }
 
 export const AgentState: MessageFns<AgentState> = {
@@ -1721,6 +1754,12 @@ export const AgentState: MessageFns<AgentState> = {
     }
     if (message.vacate !== false) {
       writer.uint32(64).bool(message.vacate);
+    }
+    for (const v of message.proofs) {
+      ProofRequest.encode(v!, writer.uint32(74).fork()).join();
+    }
+    for (const v of message.spares) {
+      writer.uint32(82).string(v!);
     }
     return writer;
   },
@@ -1802,6 +1841,22 @@ export const AgentState: MessageFns<AgentState> = {
             message.vacate = reader.bool();
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.proofs.push(ProofRequest.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.spares.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1827,6 +1882,8 @@ export const AgentState: MessageFns<AgentState> = {
     message.offline = object.offline ?? "";
     message.discards = object.discards?.map((e) => e) || [];
     message.vacate = object.vacate ?? false;
+    message.proofs = object.proofs?.map((e) => ProofRequest.fromPartial(e)) || [];
+    message.spares = object.spares?.map((e) => e) || [];
     return message;
   },
 };
@@ -1844,6 +1901,10 @@ function createBaseAgentAddress(): AgentAddress {
     cut: false,
     layout: undefined,
     moving: undefined,
+    hostAddress: "",
+    announce: "",
+    packetSize: 0,
+    guarded: false,
   };
 }
 
@@ -1884,6 +1945,18 @@ export const AgentAddress: MessageFns<AgentAddress> = {
     }
     if (message.moving !== undefined) {
       PortSelection.encode(message.moving, writer.uint32(90).fork()).join();
+    }
+    if (message.hostAddress !== "") {
+      writer.uint32(98).string(message.hostAddress);
+    }
+    if (message.announce !== "") {
+      writer.uint32(106).string(message.announce);
+    }
+    if (message.packetSize !== 0) {
+      writer.uint32(112).uint32(message.packetSize);
+    }
+    if (message.guarded !== false) {
+      writer.uint32(120).bool(message.guarded);
     }
     return writer;
   },
@@ -1989,6 +2062,38 @@ export const AgentAddress: MessageFns<AgentAddress> = {
             message.moving = PortSelection.decode(reader, reader.uint32());
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.hostAddress = reader.string();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.announce = reader.string();
+            continue;
+          }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.packetSize = reader.uint32();
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.guarded = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2023,6 +2128,10 @@ export const AgentAddress: MessageFns<AgentAddress> = {
     message.moving = (object.moving !== undefined && object.moving !== null)
       ? PortSelection.fromPartial(object.moving)
       : undefined;
+    message.hostAddress = object.hostAddress ?? "";
+    message.announce = object.announce ?? "";
+    message.packetSize = object.packetSize ?? 0;
+    message.guarded = object.guarded ?? false;
     return message;
   },
 };
@@ -2275,6 +2384,7 @@ function createBaseLink(): Link {
     peerEndpoint: "",
     udp: undefined,
     pathMtu: 0,
+    hostAddress: "",
   };
 }
 
@@ -2318,6 +2428,9 @@ export const Link: MessageFns<Link> = {
     }
     if (message.pathMtu !== 0) {
       writer.uint32(104).uint32(message.pathMtu);
+    }
+    if (message.hostAddress !== "") {
+      writer.uint32(114).string(message.hostAddress);
     }
     return writer;
   },
@@ -2439,6 +2552,14 @@ export const Link: MessageFns<Link> = {
             message.pathMtu = reader.uint32();
             continue;
           }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.hostAddress = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2469,6 +2590,7 @@ export const Link: MessageFns<Link> = {
     message.peerEndpoint = object.peerEndpoint ?? "";
     message.udp = (object.udp !== undefined && object.udp !== null) ? UdpPolicy.fromPartial(object.udp) : undefined;
     message.pathMtu = object.pathMtu ?? 0;
+    message.hostAddress = object.hostAddress ?? "";
     return message;
   },
 };

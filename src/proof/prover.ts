@@ -1,7 +1,7 @@
 /**
  * Sends proof packets until they return, and reports which have returned.
  *
- * For each requested proof it keeps a nonce, the gateways whose packets have returned, and the last send error. The
+ * For each requested proof it keeps a nonce, the nodes whose packets have returned, and the last send error. The
  * validation of a state limits the number of proofs.
  */
 import { randomBytes } from "node:crypto";
@@ -17,17 +17,18 @@ import {
 } from "../dataplane/packets/proof.ts";
 import { familyOf, type IpAddress } from "../flow/address.ts";
 import type { RawSendOutcome } from "../kernel/sockets/raw-socket.ts";
-import type { GatewayState, ProofRequest } from "../node/state.ts";
+import type { GatewayState, LinkId, ProofRequest } from "../node/state.ts";
 import type { NodeFault, ProofReport } from "../node/status.ts";
 
 export interface ProverParts {
-  readonly gateway: string;
-  send(packet: Uint8Array, destination: IpAddress): RawSendOutcome;
+  /** Name of this node. */
+  readonly sender: string;
+  send(packet: Uint8Array, destination: IpAddress, link: LinkId): RawSendOutcome;
   /** Monotonic. */
   nowMs(): number;
 }
 
-/** Largest number of gateways accepted for one proof, because any sender that knows its id could invent names. */
+/** Largest number of senders accepted for one proof, because any sender that knows its id could invent names. */
 const sendersMax = 64;
 /** Time between repetitions of a proof. */
 const repeatMs = 2_000;
@@ -38,7 +39,7 @@ interface Proving {
   readonly request: ProofRequest;
   readonly nonce: Uint8Array;
   readonly packet: Uint8Array;
-  /** Keyed by the gateway that sent the packet. */
+  /** Keyed by the node that sent the packet. */
   readonly reports: Map<string, ProofReport>;
   sentMs: number;
   /** Error of the last send; undefined if it succeeded. */
@@ -66,7 +67,7 @@ export class Prover {
   }
 
   /**
-   * Sends one packet for each proof that has not returned to this gateway yet or that is to be repeated now. Returns
+   * Sends one packet for each proof that has not returned to this node yet or that is to be repeated now. Returns
    * whether the faults have changed.
    */
   send(): boolean {
@@ -74,9 +75,9 @@ export class Prover {
     for (const proving of this.#proving.values()) {
       const nowMs = this.#parts.nowMs();
       const isDue = proving.request.repeat === true && nowMs - proving.sentMs >= repeatMs;
-      if (proving.reports.has(this.#parts.gateway) && !isDue) continue;
+      if (proving.reports.has(this.#parts.sender) && !isDue) continue;
       proving.sentMs = nowMs;
-      const outcome = this.#parts.send(proving.packet, proving.request.targetPrivate);
+      const outcome = this.#parts.send(proving.packet, proving.request.targetPrivate, proving.request.link);
       const errno = outcome.ok ? undefined : outcome.errno;
       changed ||= errno !== proving.errno;
       proving.errno = errno;
@@ -93,13 +94,13 @@ export class Prover {
     if (packet === undefined || proof === undefined) return false;
     const held = [...this.#proving.values()];
     const report = judgeReply(proof, packet, {
-      gateway: this.#parts.gateway,
+      gateway: this.#parts.sender,
       requests: held.map((proving) => proving.request),
       nonces: new Map(held.map((proving) => [proving.request.id, proving.nonce])),
     });
     const reports = this.#proving.get(proof.id)?.reports;
     if (report === undefined || reports === undefined || reports.has(report.sender)) return false;
-    if (reports.size >= sendersMax && report.sender !== this.#parts.gateway) return false;
+    if (reports.size >= sendersMax && report.sender !== this.#parts.sender) return false;
     reports.set(report.sender, report);
     return true;
   }
@@ -135,7 +136,7 @@ export class Prover {
       sequence: 1,
       acknowledgement: 1,
       flags: tcpFlags.psh | tcpFlags.ack,
-      payload: encodeProof({ kind: "request", id, sender: this.#parts.gateway, link, mtu, nonce }, familyOf(source)),
+      payload: encodeProof({ kind: "request", id, sender: this.#parts.sender, link, mtu, nonce }, familyOf(source)),
     });
     return { request, nonce, packet, reports: new Map(), sentMs: 0, errno: undefined };
   }

@@ -1,0 +1,82 @@
+/** The checks of `baton edges test`. Only the check with `to` changes anything at the provider. */
+import {
+  type DriverOutcome,
+  type DriverVerb,
+  keptFlowsText,
+  type Location,
+  placeText,
+} from "../../../src/api/driver.ts";
+import type { Driver } from "../../../src/coordinator/edges/driver.ts";
+import type { IpAddress } from "../../../src/flow/address.ts";
+import type { Clock } from "../../../src/runtime/clock.ts";
+
+export interface ContractTrial {
+  readonly edge: string;
+  readonly driver: Driver;
+  readonly address: IpAddress | undefined;
+  /** Private address of another machine, to which the address is moved for a moment. */
+  readonly to: IpAddress | undefined;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+export interface ContractResult {
+  readonly check: string;
+  readonly ok: boolean;
+  readonly found: string;
+}
+
+/** Reserved for documentation (RFC 5737), so no account has it. */
+const nowhere = "192.0.2.254" as IpAddress;
+const instance = "baton-test";
+const arrivalMs = 120_000;
+const lookMs = 1_000;
+
+export async function* checkContract(trial: ContractTrial): AsyncGenerator<ContractResult, void, undefined> {
+  const { edge, driver, address, to, signal } = trial;
+  yield refused("locate refuses an unknown address", await driver.call("locate", { address: nowhere }, signal));
+  const stray = await driver.call("move", { address: nowhere, instance, private: nowhere }, signal);
+  yield refused("move refuses an unknown address", stray);
+  if (address === undefined) return;
+  const location = await driver.call("locate", { address }, signal);
+  const isFound = "at" in location;
+  yield { check: `locate finds ${address}`, ok: isFound, found: isFound ? placeText(location) : textOf(location) };
+  if (!isFound) return;
+  if (location.keepsFlows)
+    yield { check: "the edge moves open connections", ok: false, found: keptFlowsText(edge, address) };
+  const astray = await driver.call("move", { address, instance, private: nowhere }, signal);
+  yield refused("move refuses an unknown machine", astray);
+  const [home] = location.at;
+  if (home === undefined) return;
+  yield await moved(trial, address, home, "move accepts the present machine");
+  if (to === undefined) return;
+  yield await moved(trial, address, to, `move brings it to ${to}`);
+  yield await moved(trial, address, home, `move brings it back to ${home}`);
+}
+
+function refused(check: string, outcome: DriverOutcome<DriverVerb>): ContractResult {
+  return { check, ok: "refused" in outcome, found: textOf(outcome) };
+}
+
+async function moved(trial: ContractTrial, address: IpAddress, to: IpAddress, check: string): Promise<ContractResult> {
+  const { driver, clock, signal } = trial;
+  const beganMs = clock.monotonicMs();
+  const outcome = await driver.call("move", { address, instance, private: to }, signal);
+  if (!("accepted" in outcome)) return { check, ok: false, found: textOf(outcome) };
+  for (;;) {
+    const found = await driver.call("locate", { address }, signal);
+    const tookMs = clock.monotonicMs() - beganMs;
+    if (isAt(found, to)) return { check, ok: true, found: `confirmed after ${(tookMs / 1_000).toFixed(1)} s` };
+    if (tookMs >= arrivalMs) return { check, ok: false, found: `after ${arrivalMs / 1_000} s: ${textOf(found)}` };
+    await clock.sleep("retryAfterMs" in found ? found.retryAfterMs : lookMs, signal);
+  }
+}
+
+function isAt(found: DriverOutcome<"locate">, own: IpAddress): found is Location {
+  return "at" in found && found.at.includes(own);
+}
+
+function textOf(outcome: DriverOutcome<DriverVerb>): string {
+  if ("failed" in outcome) return outcome.failed;
+  return "refused" in outcome ? `refused: ${outcome.refused}` : `it answered ${JSON.stringify(outcome)}`;
+}

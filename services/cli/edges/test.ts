@@ -1,0 +1,54 @@
+/** `baton edges test`: runs a driver as this host's coordinator would, and checks its answers. */
+import { existsSync } from "node:fs";
+import { z } from "zod";
+import { driverSettings, edgesField } from "../../../src/coordinator/edges/config.ts";
+import { driverProgram } from "../../../src/coordinator/edges/driver-program.ts";
+import type { IpAddress } from "../../../src/flow/address.ts";
+import { loadConfig } from "../../../src/runtime/config.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { paint } from "../render/text.ts";
+import type { Shell } from "../shell.ts";
+import { checkContract } from "./contract.ts";
+
+export interface TestOptions {
+  readonly json?: true;
+  readonly config?: string;
+  readonly to?: IpAddress;
+}
+
+const usualFile = "/etc/baton/coordinator.yaml";
+
+export async function testDriver(
+  { terminal, clock, signal }: Shell,
+  edge: string,
+  address: IpAddress | undefined,
+  { json, config, to }: TestOptions,
+): Promise<ExitCode> {
+  if (to !== undefined && address === undefined)
+    throw new CommandFailed(exitCodes.wrongUsage, "--to needs an address", "name a spare one after the driver");
+  const drivers = driverSettings(configuredDrivers(config));
+  const settings = drivers.get(edge);
+  if (settings === undefined)
+    throw new CommandFailed(
+      exitCodes.wrongUsage,
+      `there is no driver ${edge}; known: ${[...drivers.keys()].join(", ")}`,
+      `add it to edges in ${config ?? usualFile}`,
+    );
+  let failed = 0;
+  for await (const result of checkContract({ edge, driver: driverProgram(settings), address, to, clock, signal })) {
+    if (!result.ok) failed++;
+    const verdict = result.ok ? paint("ok    ", "green") : paint("FAILED", "red");
+    if (json) terminal.json({ ...result });
+    else terminal.lines([[verdict, `  ${result.check}: ${result.found}`]]);
+  }
+  if (address === undefined && !json) terminal.note("Name an address of the provider to check the credentials, too.");
+  return failed === 0 ? exitCodes.done : exitCodes.failed;
+}
+
+function configuredDrivers(named: string | undefined): z.output<typeof edgesField> {
+  if (named === undefined && !existsSync(usualFile)) return [];
+  const loaded = loadConfig(z.looseObject({ edges: edgesField }), named ?? usualFile, {});
+  if (loaded.ok) return loaded.value.edges;
+  throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"));
+}

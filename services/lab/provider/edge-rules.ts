@@ -1,0 +1,82 @@
+/** The simulated provider's network, as rules for the router and for the fabric's bridge. */
+import { type Cloud, type CloudAddress, parts } from "./cloud.ts";
+
+const [outside, inside] = ["eth0", "eth1"];
+const numberOf = (own: string): number => Number(own.split(".")[3]);
+const aliasOf = (own: string): string => `203.0.113.${100 + numberOf(own)}`;
+
+/** Lines for `ip -batch`. A packet's mark selects the machine that it is routed to. */
+export function routeLines({ machines }: Cloud): readonly string[] {
+  const toMachines = machines.flatMap(({ addresses }) =>
+    addresses.flatMap((own) => [
+      `route replace default via ${own} table ${1_000 + numberOf(own)}`,
+      `rule add fwmark ${numberOf(own)} table ${1_000 + numberOf(own)}`,
+    ]),
+  );
+  return [`route replace 203.0.113.0/24 dev ${inside}`, ...toMachines];
+}
+
+/** A machine may send only from its own addresses, and from those that can be routed to it. */
+export function sourceChecks({ machines, addresses }: Cloud): string {
+  const routed = addresses.filter(({ kind }) => kind !== "elastic").map(({ ip }) => ip);
+  const rules = machines.map(
+    ({ port, addresses: own }) => `iifname "${port}" ip saddr != { ${[...own, ...routed]} } drop`,
+  );
+  return table("bridge", { "sources { type filter hook prerouting priority 0": rules });
+}
+
+export function edgeRuleset(cloud: Cloud): string {
+  const { addresses, machines, knobs } = cloud;
+  const aliased = knobs.unmapped === "alias" ? machines.flatMap((machine) => machine.addresses) : [];
+  const ofParts = (
+    direction: "in" | "out",
+    rule: (address: CloudAddress, own: string, node: number) => string,
+  ): string[] =>
+    addresses.flatMap((address) =>
+      parts.flatMap((part) => {
+        const own = address.edge[part];
+        return part.startsWith(direction) && own !== undefined ? rule(address, own, Number(part.at(-1))) : [];
+      }),
+    );
+  const mapped = (address: CloudAddress, own: string, node: number): string => {
+    const from = address.kind === "elastic" ? own : address.ip;
+    return `ip saddr ${from} ether saddr ${cloud.machineWith(own)?.linkAddress} th dport & 4 == ${node * 4}`;
+  };
+  const leaving = `iifname "${inside}" oifname "${outside}"`;
+  return table("ip", {
+    "inbound { type filter hook prerouting priority raw": [
+      `iifname != "${outside}" accept`,
+      ...ofParts("in", ({ ip, kind }, own, node) => {
+        const how = kind === "elastic" ? `ip daddr set ${own}` : `meta mark set ${numberOf(own)}`;
+        return `ip daddr ${ip} th sport & 2 == ${node * 2} ${how} accept`;
+      }),
+      ...aliased.map((own) => `ip daddr ${aliasOf(own)} ip daddr set ${own} accept`),
+      "fib daddr type != local drop",
+    ],
+    // A security group that picks up connections midway.
+    "group { type filter hook forward priority filter": [
+      "ct state invalid drop",
+      ...ofParts(
+        "out",
+        (address, own, node) =>
+          `${leaving} ${mapped(address, own, node)} meta mark set ${256 + addresses.indexOf(address)}`,
+      ),
+    ],
+    "tracked { type nat hook postrouting priority srcnat":
+      knobs.unmapped === "snat" ? [`${leaving} meta mark 0 masquerade`] : [],
+    "outbound { type filter hook postrouting priority 200": [
+      `oifname != "${outside}" accept`,
+      "fib saddr type local accept",
+      ...addresses.map(({ ip }, index) => `meta mark ${256 + index} ip saddr set ${ip} accept`),
+      ...aliased.map((own) => `ip saddr ${own} ip saddr set ${aliasOf(own)} accept`),
+      "meta protocol ip drop",
+    ],
+  });
+}
+
+/** Replaces the table in one transaction. */
+function table(family: string, chains: Readonly<Record<string, readonly string[]>>): string {
+  const name = `table ${family} provider`;
+  const body = Object.entries(chains).map(([head, rules]) => [`chain ${head};`, ...rules, "}"].join("\n"));
+  return [`add ${name}`, `delete ${name}`, `${name} {`, ...body, "}", ""].join("\n");
+}

@@ -1,0 +1,56 @@
+/**
+ * The process of the simulated provider.
+ *
+ *   main.ts PORT SOCKET PLAN   programs this host as the edge, and serves the API on loopback and at the Unix socket
+ *   main.ts PORT SOCKET        passes connections from loopback to that socket
+ *
+ * GET /lab shows the state. POST /lab with a JSON object sets knobs (cloud.ts); with `move` and `to` it moves an address, as
+ * somebody does in the provider's console.
+ */
+import { execFileSync } from "node:child_process";
+import { readFileSync, rmSync } from "node:fs";
+import { createServer as createHttpServer, type IncomingMessage } from "node:http";
+import { connect, createServer } from "node:net";
+import { pipeline } from "node:stream";
+import { text } from "node:stream/consumers";
+import { Cloud, type CloudPlan, flips, type Knobs } from "./cloud.ts";
+import { answerEc2 } from "./ec2.ts";
+import { edgeRuleset, routeLines, sourceChecks } from "./edge-rules.ts";
+import { answerHcloud } from "./hcloud.ts";
+import { json, type Reply } from "./reply.ts";
+
+const [port, socket = "", planFile] = process.argv.slice(2);
+if (planFile !== undefined) serve(JSON.parse(readFileSync(planFile, "utf8")) as CloudPlan);
+createServer((client) => pipeline(client, connect(socket), client, () => undefined)).listen(Number(port), "127.0.0.1");
+
+function serve(plan: CloudPlan): void {
+  const program = (): void => void execFileSync("nft", [edgeRuleset(cloud)]);
+  const cloud: Cloud = new Cloud(plan, program);
+  execFileSync("ip", ["-batch", "-"], { input: `${routeLines(cloud).join("\n")}\n` });
+  execFileSync("ip", ["netns", "exec", plan.fabricNamespace, "nft", sourceChecks(cloud)]);
+  program();
+  rmSync(socket, { force: true });
+  createHttpServer(async (request, response) => {
+    const reply = await answer(cloud, request, program).catch((error: unknown) => json(400, { error: String(error) }));
+    if (reply !== "hang") response.writeHead(reply.status, { "content-type": reply.type }).end(reply.body);
+  }).listen(socket);
+}
+
+async function answer(cloud: Cloud, request: IncomingMessage, program: () => void): Promise<Reply> {
+  const [path = ""] = (request.url ?? "").split("?");
+  const body = await text(request);
+  if (path.startsWith("/v1/")) return answerHcloud(cloud, path, body);
+  if (path !== "/lab") return answerEc2(cloud, body);
+  if (body !== "") {
+    const { move, to, ...knobs } = JSON.parse(body) as Partial<Knobs> & { move?: string; to?: string };
+    const unknown = Object.keys(knobs).find((name) => !(name in cloud.knobs));
+    if (unknown !== undefined)
+      throw new Error(`unknown knob ${unknown}; known: ${Object.keys(cloud.knobs).join(", ")}`);
+    if (knobs.flip !== undefined && !(knobs.flip in flips))
+      throw new Error(`flip is one of ${Object.keys(flips).join(", ")}`);
+    Object.assign(cloud.knobs, knobs);
+    program();
+    for (const address of cloud.addresses) if (address.ip === move) cloud.move(address, to);
+  }
+  return json(200, { knobs: cloud.knobs, addresses: cloud.addresses, requests: cloud.requests });
+}

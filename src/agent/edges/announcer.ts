@@ -1,0 +1,74 @@
+/** Tells the neighbours on a LAN which addresses this host holds. */
+import { announcements } from "../../dataplane/packets/announcement.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import type { NetworkDevice } from "../../kernel/devices/device.ts";
+import type { FrameSocket } from "../../kernel/sockets/frame-socket.ts";
+import type { AgentState } from "../../node/state.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+
+export interface AnnouncerParts {
+  readonly socket: Pick<FrameSocket, "send">;
+  readonly devices: () => readonly NetworkDevice[];
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly log: Logger;
+}
+
+/** Pauses after the first announcements. The source may still answer a neighbour's question during the first ones. */
+const firstPausesMs = [250, 500, 1_000, 2_000];
+/** Later ones win back neighbours that have missed these, or that a returning host has misled. */
+const refreshMs = 10_000;
+
+interface Held {
+  readonly hostAddress: IpAddress;
+  readonly generation: bigint;
+  sent: number;
+  dueMs: number;
+}
+
+export class Announcer {
+  readonly #parts: AnnouncerParts;
+  #held: ReadonlyMap<IpAddress, Held> = new Map();
+  #isConfirmed = false;
+
+  constructor(parts: AnnouncerParts) {
+    this.#parts = parts;
+  }
+
+  /** Takes a state that a coordinator has just sent. A saved one may be outdated, and is never announced. */
+  sync({ addresses }: AgentState): void {
+    const held = addresses.flatMap(({ address, generation, onHost }) => {
+      if (onHost?.announce !== "lan") return [];
+      const known = this.#held.get(address);
+      const fresh = { hostAddress: onHost.hostAddress, generation, sent: 0, dueMs: 0 };
+      return [[address, known?.generation === generation ? known : fresh] as const];
+    });
+    this.#held = new Map(held);
+    this.#isConfirmed = true;
+    this.tick();
+  }
+
+  /** Without a coordinator this host can't know whether its addresses have moved. */
+  disconnected(): void {
+    this.#isConfirmed = false;
+  }
+
+  tick(): void {
+    const nowMs = this.#parts.clock.monotonicMs();
+    for (const [address, held] of this.#held) {
+      if (nowMs < held.dueMs || (held.sent > firstPausesMs.length && !this.#isConfirmed)) continue;
+      held.dueMs = nowMs + (firstPausesMs[held.sent++] ?? refreshMs);
+      this.#send(address, held);
+    }
+  }
+
+  #send(address: IpAddress, { hostAddress, sent }: Held): void {
+    const { socket, devices, log } = this.#parts;
+    const device = devices().find(({ addresses }) => addresses.some((each) => each.address === hostAddress));
+    if (device === undefined || device.linkAddress === "") return;
+    for (const frame of announcements(address, device.linkAddress)) {
+      const errno = socket.send(frame, device.index);
+      if (errno !== undefined && sent === 1) log.warn({ address, errno }, "could not announce an address");
+    }
+  }
+}

@@ -1,0 +1,85 @@
+/** What an agent does for addresses without gateways, besides its rules: it announces them, and proves their channels. */
+import { type MarkLayout, packetMark } from "../../dataplane/nft/mark.ts";
+import { logGroups } from "../../dataplane/nft/names.ts";
+import { proofSnapBytes } from "../../dataplane/packets/proof.ts";
+import type { NetworkDevice } from "../../kernel/devices/device.ts";
+import { NflogSubscription } from "../../kernel/nftables/nflog.ts";
+import { FrameSocket } from "../../kernel/sockets/frame-socket.ts";
+import { RawIpSocket } from "../../kernel/sockets/raw-socket.ts";
+import type { AgentState } from "../../node/state.ts";
+import type { ProofReport } from "../../node/status.ts";
+import { Prover } from "../../proof/prover.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { Announcer } from "./announcer.ts";
+
+export interface EdgeDutiesParts {
+  readonly instance: string;
+  readonly kernel: { readonly marks: MarkLayout; devices(): readonly NetworkDevice[] };
+  readonly onProven: () => void;
+  readonly fail: (error: Error) => void;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+export class EdgeDuties implements AsyncDisposable {
+  readonly #parts: EdgeDutiesParts;
+  readonly #resources = new AsyncDisposableStack();
+  readonly #announcer: Announcer;
+  readonly #prover: Prover;
+  /** Begins with the first proof, because it costs a thread. */
+  #subscription: Promise<unknown> | undefined;
+
+  constructor(parts: EdgeDutiesParts) {
+    const { instance, kernel, clock, log } = parts;
+    this.#parts = parts;
+    const raw = this.#resources.use(new RawIpSocket());
+    const socket = this.#resources.use(new FrameSocket());
+    this.#announcer = new Announcer({ socket, devices: () => kernel.devices(), clock, log });
+    this.#prover = new Prover({
+      sender: instance,
+      send: (packet, destination, link) => raw.send(packet, destination, packetMark(kernel.marks, "probe", link)),
+      nowMs: () => clock.monotonicMs(),
+    });
+  }
+
+  /** Takes a state that a coordinator has just sent. */
+  sync(state: AgentState): void {
+    const { proofs = [], probeSource } = state;
+    this.#announcer.sync(state);
+    if (proofs.length > 0) this.#subscription ??= this.#subscribe().catch(this.#parts.fail);
+    this.#prover.want({ proofs, probeSource });
+  }
+
+  disconnected(): void {
+    this.#announcer.disconnected();
+  }
+
+  tick(): void {
+    this.#announcer.tick();
+    this.#prover.send();
+  }
+
+  reports(): readonly ProofReport[] {
+    return this.#prover.reports();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#subscription;
+    await this.#resources.disposeAsync();
+  }
+
+  async #subscribe(): Promise<void> {
+    const { onProven, fail } = this.#parts;
+    const subscription = await NflogSubscription.open({
+      groups: [logGroups.proofAtHolder],
+      snapBytes: proofSnapBytes,
+      handle: (packets) => {
+        if (packets.filter(({ payload }) => this.#prover.receive(payload)).length > 0) onProven();
+      },
+      fail,
+    });
+    this.#resources.use(subscription);
+    this.#prover.send();
+  }
+}

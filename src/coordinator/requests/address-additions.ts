@@ -1,0 +1,85 @@
+/** The leader's handler for new addresses. Other requests don't wait while it asks a driver. */
+import type { Location } from "../../api/driver.ts";
+import { isAgentEdge } from "../../api/edge.ts";
+import type { AddressRequest } from "../../api/requests.ts";
+import { accept, type Result, reject } from "../../api/result.ts";
+import type { AddressView } from "../../api/views.ts";
+import { type AddressRecord, planAddress } from "../../inventory/inventory.ts";
+import { planEdge } from "../../remap/edges/address-edge.ts";
+import type { DriverCalls } from "../edges/driver-calls.ts";
+import { assignNew, locateNew } from "../edges/first-location.ts";
+import { noLongerLeader } from "../election/leadership.ts";
+import type { Reconciler } from "../reconciler.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
+import type { SerialQueue } from "./serial-queue.ts";
+
+export interface AdditionParts {
+  readonly cluster: ClusterState;
+  readonly reconciler: Reconciler;
+  readonly turns: SerialQueue;
+  readonly calls: DriverCalls;
+}
+
+export class AddressAdditions {
+  readonly #parts: AdditionParts;
+  /** By request. A caller repeats its request while a driver is slow. */
+  readonly #asking = new Map<string, Promise<Result<AddressView>>>();
+
+  constructor(parts: AdditionParts) {
+    this.#parts = parts;
+  }
+
+  add(request: AddressRequest, by: string): Promise<Result<AddressView>> {
+    const { edge } = request;
+    if (edge === undefined || isAgentEdge(edge)) return this.#store(request, undefined, by);
+    const key = JSON.stringify(request);
+    const asking =
+      this.#asking.get(key) ??
+      this.#addDriven(request, edge, by)
+        .catch(() => reject(noLongerLeader))
+        .finally(() => this.#asking.delete(key));
+    this.#asking.set(key, asking);
+    return asking;
+  }
+
+  async #addDriven(request: AddressRequest, edge: string, by: string): Promise<Result<AddressView>> {
+    const { cluster, calls } = this.#parts;
+    const possible = planAddress(cluster.inventory, request, [], cluster.config.publicPrefixes);
+    const located = possible.ok ? await locateNew(calls, edge, request) : possible;
+    if (!located.ok) return located;
+    const location = located.value;
+    const present = cluster.inventory.nodes
+      .get(request.instance)
+      ?.privateAddresses.find((own) => location.at.includes(own));
+    const plan = this.#plan({ ...(present && { private: present }), ...request }, location);
+    if (!plan.ok) return plan;
+    const assigned = await assignNew(calls, plan.value, location);
+    return assigned.ok ? await this.#store({ ...request, private: plan.value.private }, location, by) : assigned;
+  }
+
+  #store(request: AddressRequest, location: Location | undefined, by: string): Promise<Result<AddressView>> {
+    return this.#parts.turns.take(async () => {
+      const plan = this.#plan(request, location);
+      if (!plan.ok) return plan;
+      const { address, instance, edge } = request;
+      const audit = { action: "address-add", entry: { by, address, instance, ...(edge && { edge }) } };
+      const changed = await this.#parts.reconciler.change({ kind: "address-set", record: plan.value }, audit);
+      return changed.ok ? plan : changed;
+    });
+  }
+
+  #plan(request: AddressRequest, location: Location | undefined): Result<AddressRecord> {
+    const { cluster } = this.#parts;
+    const floating = cluster.floating.refusal(request.address, "ADDRESS_EXISTS");
+    if (floating !== undefined) return reject(floating);
+    const isOnHost = location?.onHost ?? request.edge !== undefined;
+    const reserved = isOnHost ? [] : cluster.reservedAt(request.instance);
+    const plan = planAddress(cluster.inventory, request, reserved, cluster.config.publicPrefixes);
+    if (!plan.ok) return plan;
+    const fault = cluster.claims.fault(request.instance, plan.value.private);
+    if (fault !== undefined) return reject(fault);
+    if (request.edge === undefined) return plan;
+    const edge = planEdge(request, plan.value.private, location, cluster.world);
+    return edge.ok ? accept({ ...plan.value, edge: edge.value }) : edge;
+  }
+}

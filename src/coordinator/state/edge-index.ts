@@ -1,0 +1,47 @@
+/** The addresses that do not pass the gateways. */
+import { type AddressEdge, hasDriver } from "../../api/edge.ts";
+import type { IpAddress } from "../../flow/address.ts";
+
+export class EdgeIndex {
+  readonly #foreign = new Set<IpAddress>();
+  readonly #driven = new Set<IpAddress>();
+  readonly #translated = new Set<IpAddress>();
+  readonly #troubles = new Map<IpAddress, string>();
+
+  get foreign(): ReadonlySet<IpAddress> {
+    return this.#foreign;
+  }
+
+  /** Those that a driver moves. */
+  get driven(): ReadonlySet<IpAddress> {
+    return this.#driven;
+  }
+
+  /** Whether a provider may translate an address to any private address of any instance. */
+  get mayTranslate(): boolean {
+    return this.#translated.size > 0;
+  }
+
+  /** `edge` is undefined if the address has gateways, or was removed. */
+  set(address: IpAddress, edge: AddressEdge | undefined): void {
+    const memberships = [
+      [this.#foreign, edge !== undefined],
+      [this.#driven, hasDriver(edge)],
+      [this.#translated, edge?.onHost === false],
+    ] as const;
+    for (const [set, isMember] of memberships) set[isMember ? "add" : "delete"](address);
+    this.#troubles.delete(address);
+  }
+
+  troubleOf(address: IpAddress): string | undefined {
+    return this.#troubles.get(address);
+  }
+
+  /** Returns whether that is a change. */
+  setTrouble(address: IpAddress, trouble: string | undefined): boolean {
+    if (this.#troubles.get(address) === trouble) return false;
+    if (trouble === undefined) this.#troubles.delete(address);
+    else this.#troubles.set(address, trouble);
+    return true;
+  }
+}

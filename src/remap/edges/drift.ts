@@ -1,0 +1,52 @@
+/** Decides what it means that a provider has an address at another place than the store. */
+import type { Location } from "../../api/driver.ts";
+import type { Inventory, Place } from "../../inventory/inventory.ts";
+import { type AddressRemaps, holderOf } from "../address-remaps.ts";
+import type { RemapRecord, RemapState } from "../record.ts";
+
+/** How long after its flip began an unanswered call may still take effect. */
+const lateCallMs = 600_000;
+
+export type Drift =
+  | { readonly kind: "none" }
+  /** A call of this remap has taken effect late. The address belongs at its holder. */
+  | { readonly kind: "late-call"; readonly remap: string }
+  /** Somebody else has moved it to this instance. */
+  | { readonly kind: "moved"; readonly to: Place }
+  /** Somebody else has moved it to a machine without an agent, or to none. */
+  | { readonly kind: "gone" };
+
+export interface DriftFacts {
+  readonly remaps: AddressRemaps;
+  /** All remaps of the address that are remembered. */
+  readonly remembered: readonly RemapState[];
+  readonly inventory: Pick<Inventory, "nodes">;
+  readonly wallMs: number;
+}
+
+export function driftOf({ at }: Location, facts: DriftFacts): Drift {
+  if (at.includes(holderOf(facts.remaps).private)) return { kind: "none" };
+  const late = inDoubt(facts).find(({ targetPrivate }) => at.includes(targetPrivate));
+  if (late !== undefined) return { kind: "late-call", remap: late.id };
+  for (const { name, privateAddresses } of facts.inventory.nodes.values()) {
+    const own = privateAddresses.find((address) => at.includes(address));
+    if (own !== undefined) return { kind: "moved", to: { instance: name, private: own } };
+  }
+  return { kind: "gone" };
+}
+
+/** Remaps of which a call may still move the address away from its holder. */
+export function inDoubt({ remaps, remembered, wallMs }: Omit<DriftFacts, "inventory">): readonly RemapRecord[] {
+  const holder = holderOf(remaps);
+  return remembered.flatMap(({ record }) => {
+    const { phaseAtMs, callsAnswered, adopts, targetPrivate } = record;
+    const endedMs = phaseAtMs.aborting ?? phaseAtMs.draining ?? phaseAtMs.finalizing ?? wallMs;
+    const isRecent = phaseAtMs.switching !== undefined && wallMs - endedMs < lateCallMs;
+    return isRecent && !callsAnswered && !adopts && targetPrivate !== holder.private ? [record] : [];
+  });
+}
+
+/** The provider's answer says nothing about the store while a remap may call the driver. */
+export function isMoving({ pending, flipped: [newest] }: AddressRemaps): boolean {
+  return pending !== undefined || newest?.record.phase.kind === "switching";
+}
