@@ -1,4 +1,5 @@
 /** Finds the bits of packet marks that other software on this host uses: in routing rules, nftables rules and sockets. */
+import { masqueradedTableName } from "../dataplane/agent/masqueraded-rules.ts";
 import { floatingTable } from "../dataplane/floating/layout.ts";
 import { formatMark, freeMask, markBitsOfRule } from "../dataplane/nft/mark.ts";
 import { tableName } from "../dataplane/nft/names.ts";
@@ -30,7 +31,10 @@ export interface MarkSources {
 }
 
 /** The names of all of baton's tables begin with one of these. */
-const ownTables: readonly string[] = [tableName, ...addressFamilies.map(floatingTable)];
+const ownTables: readonly string[] = [
+  tableName,
+  ...addressFamilies.flatMap((family) => [floatingTable(family), masqueradedTableName(family)]),
+];
 
 /** Returns undefined if nobody else uses bits of the mask. */
 export function findMarkConflict(mask: number, sources: MarkSources): MarkConflict | undefined {

@@ -8,7 +8,13 @@ import {
   fastTableName,
 } from "../../dataplane/agent/fast-path.ts";
 import type { RuleScope } from "../../dataplane/agent/rule-scope.ts";
-import { noObjects, objectsOf, renderUpdate, type TableObjects } from "../../dataplane/nft/table-update.ts";
+import {
+  noObjects,
+  objectsOf,
+  removeTable,
+  renderUpdate,
+  type TableObjects,
+} from "../../dataplane/nft/table-update.ts";
 import { familyOf } from "../../flow/address.ts";
 import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
 import type { Nftables } from "../../kernel/nftables/nftables.ts";
@@ -124,5 +130,4 @@ export function canForwardAtIngress(nftables: Nftables): boolean {
   return nftables.run(`add table ${table}\nadd chain ${table} c\n${rule}\ndelete table ${table}\n`).ok;
 }
 
-/** These commands also succeed if there is no table. */
-export const removeFastPath = `add table ${fastTableName}\ndelete table ${fastTableName}\n`;
+export const removeFastPath: string = removeTable(fastTableName);

@@ -20,7 +20,7 @@ import { removeFence, renderFence } from "../../dataplane/nft/fence-table.ts";
 import { agentGuard } from "../../dataplane/nft/guard-table.ts";
 import { connectionMark, type MarkLayout } from "../../dataplane/nft/mark.ts";
 import { fastShareOf, setName, tableName } from "../../dataplane/nft/names.ts";
-import { noObjects, type TableObjects } from "../../dataplane/nft/table-update.ts";
+import { noObjects, removeTable, type TableObjects } from "../../dataplane/nft/table-update.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { dumpConntrack, openConntrack, setConntrackMark } from "../../kernel/conntrack/conntrack.ts";
 import type { NetworkDevice } from "../../kernel/devices/device.ts";
@@ -41,10 +41,13 @@ import { type AgentState, hostAddressOf, type Link, type LinkId, localEndOf } fr
 import { filteringBridges } from "./bridges.ts";
 import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
 import { HostNetwork, hasRecreatedDevice, type NetworkListing } from "./host-network.ts";
+import { MasqueradedTables, masqueradedTableNames } from "./masqueraded-tables.ts";
 import { PassingFacts } from "./passing-facts.ts";
 import { PeerNeighbours } from "./peer-neighbours.ts";
 import { supportedTunnels } from "./routing-kernel.ts";
 import { type CheckDepth, RoutingState } from "./routing-state.ts";
+
+const tableNames = [tableName, fastTableName, ...masqueradedTableNames];
 
 export interface KernelStateOptions {
   readonly marks: MarkLayout;
@@ -84,6 +87,7 @@ export class KernelState implements Disposable {
   readonly #routing: RoutingState;
   readonly #passing: PassingFacts;
   readonly #fastPath: FastPathKernel;
+  readonly #masqueraded = new MasqueradedTables();
   #objects: TableObjects;
   /** What the rules written last were rendered from. */
   #scope: RuleScope | undefined;
@@ -109,7 +113,7 @@ export class KernelState implements Disposable {
     this.#trackExternalOnly = options.trackExternalOnly && !othersNeedTracking(this.#netfilter);
     const sysctls = new SavedSysctls(options.sysctlFile, options.onSysctlsLost);
     this.#guard = this.#resources.use(new Guard());
-    this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, [tableName, fastTableName]));
+    this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, tableNames));
     this.#network = this.#resources.use(new HostNetwork(this.#routes));
     this.#passing = this.#resources.use(new PassingFacts(this.#routes, this.#network));
     const balances = (): boolean => this.#passing.balanced.length > 0;
@@ -121,6 +125,7 @@ export class KernelState implements Disposable {
     const canForward = options.fastPath && this.#tableWatch.during(() => canForwardAtIngress(this.#nftables));
     const fastPath = !options.fastPath ? "off" : canForward ? "on" : "unsupported";
     this.#fastPath = this.#resources.use(new FastPathKernel(fastPath, this.#routes, this.#listObjects(fastTableName)));
+    this.#masqueraded.reread((table) => this.#listObjects(table));
     this.#inherited = new Set(this.#objects.sets);
     this.#gated = hasTable(this.#nftables, gateTableName);
     this.#written = this.fence;
@@ -254,6 +259,7 @@ export class KernelState implements Disposable {
   reread(): void {
     this.#objects = this.#listObjects(tableName) ?? noObjects;
     this.#fastPath.reread(this.#listObjects(fastTableName));
+    this.#masqueraded.reread((table) => this.#listObjects(table));
     this.#written = this.fence;
   }
 
@@ -352,7 +358,7 @@ export class KernelState implements Disposable {
 
   /** Removes everything that baton added to the kernel, and restores the sysctls that it changed. */
   cleanup(): void {
-    this.run(`add table ${tableName}\ndelete table ${tableName}\n${removeFastPath}${removeFence}${removeGate}`);
+    this.run(`${tableNames.map(removeTable).join("")}${removeFence}${removeGate}`);
     this.#routing.remove();
     this.#guard.set(undefined);
     this.#objects = noObjects;
@@ -393,15 +399,18 @@ export class KernelState implements Disposable {
     const ruleset = renderAgentRuleset(state, host, this.#objects);
     const scope = new RuleScope(state, host);
     const fastPath = this.#fastPath.update(scope);
-    if (this.#tableWatch.run(ruleset.text + fastPath.text + ending).ok) this.#fastPath.written(fastPath);
-    else if (this.#objects.rules !== undefined) {
+    const masqueraded = this.#masqueraded.update(scope);
+    if (this.#tableWatch.run(ruleset.text + fastPath.text + masqueraded.text + ending).ok) {
+      this.#fastPath.written(fastPath);
+      masqueraded.written();
+    } else if (this.#objects.rules !== undefined) {
       // Another program may have just removed something that the changed chains need.
       this.#emptied ||= !this.#hasAllSets();
       this.reread();
       this.#write(state, host, ending);
       return;
     } else {
-      // The fast path must not be the reason why a state is refused.
+      // A kernel without the modules for the other tables must not refuse the state.
       this.run(ruleset.text + ending);
       this.#dropFastPath(scope);
     }

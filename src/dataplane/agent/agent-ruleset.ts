@@ -44,6 +44,7 @@ import { vxlanPort } from "./channel-ports.ts";
 import { awaitedFlip, edgeChains } from "./edge-rules.ts";
 import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
+import { routeCopies } from "./masqueraded-rules.ts";
 import { newFlowRules, offerChains } from "./new-flow-rules.ts";
 import { candidatesOf, isDrainingRelay } from "./new-flows.ts";
 import { catchRefusals, offerSetName } from "./offer-rules.ts";
@@ -396,6 +397,7 @@ function outputRoute(scope: RuleScope): string[] {
   return [
     ...catchCut(scope),
     ...routeSegments(scope),
+    ...routeCopies(scope),
     // Nearly all packets of old connections. None of the next rules concerns them.
     ...state.addresses
       .filter(({ egress, holdOpens }) => egress.kind !== "normal" && !holdOpens)

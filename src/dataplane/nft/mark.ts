@@ -33,6 +33,8 @@ export const packetRoles = {
   followed: 1,
   /** From the owner through the holder to the client. */
   returned: 2,
+  /** At the owner: a packet that enters a tunnel after the host's NAT. The owner's end of a link has no `returned` packets. */
+  masqueraded: 2,
   /** At the owner: a packet that enters the channel. */
   egress: 3,
   /** Echo request of the holder, which checks whether the owner's kernel answers through the channel. */

@@ -50,6 +50,11 @@ export function renderUpdate(table: string, content: TableContent, present: Tabl
   return `${lines.join("\n")}\n`;
 }
 
+/** These commands also succeed if there is no such table. */
+export function removeTable(table: string): string {
+  return `add table ${table}\ndelete table ${table}\n`;
+}
+
 export function objectsOf({ chains, sets, counters }: TableContent): TableObjects {
   const rules = new Map(chains.map((chain) => [chain.name, chain.rules.join("\n")]));
   return { chains: [...rules.keys()], sets: [...sets.keys()], counters, rules };

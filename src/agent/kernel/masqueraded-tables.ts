@@ -1,0 +1,44 @@
+/** Keeps the tables of src/dataplane/agent/masqueraded-rules.ts in the kernel. */
+import { masqueradedTable, masqueradedTableName } from "../../dataplane/agent/masqueraded-rules.ts";
+import type { RuleScope } from "../../dataplane/agent/rule-scope.ts";
+import {
+  noObjects,
+  objectsOf,
+  removeTable,
+  renderUpdate,
+  type TableObjects,
+} from "../../dataplane/nft/table-update.ts";
+import { addressFamilies } from "../../flow/address.ts";
+
+export const masqueradedTableNames: readonly string[] = addressFamilies.map(masqueradedTableName);
+
+export class MasqueradedTables {
+  /** By the names of the tables that the kernel has. */
+  #present = new Map<string, TableObjects>();
+
+  /** @param list returns undefined if the kernel has no such table */
+  reread(list: (table: string) => TableObjects | undefined): void {
+    this.#present = new Map();
+    for (const table of masqueradedTableNames) {
+      const objects = list(table);
+      if (objects !== undefined) this.#present.set(table, objects);
+    }
+  }
+
+  /** Returns commands for the transaction of the main table. Call `written` when the kernel has executed them. */
+  update(scope: RuleScope): { readonly text: string; written(): void } {
+    const wanted = new Map<string, TableObjects>();
+    const commands = addressFamilies.map((family) => {
+      const [table, content] = [masqueradedTableName(family), masqueradedTable(scope, family)];
+      if (content === undefined) return this.#present.has(table) ? removeTable(table) : "";
+      wanted.set(table, objectsOf(content));
+      return renderUpdate(table, content, this.#present.get(table) ?? noObjects);
+    });
+    return {
+      text: commands.join(""),
+      written: () => {
+        this.#present = wanted;
+      },
+    };
+  }
+}
