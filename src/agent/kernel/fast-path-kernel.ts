@@ -71,7 +71,7 @@ export class FastPathKernel implements Disposable {
         waysOut,
         obstacles,
       };
-    return { text: this.isPresent ? removeFastPath : "", objects: undefined, waysOut, obstacles };
+    return { text: this.isPresent ? removeTable(fastTableName) : "", objects: undefined, waysOut, obstacles };
   }
 
   written({ objects, waysOut, obstacles }: FastPathUpdate): void {
@@ -129,5 +129,3 @@ export function canForwardAtIngress(nftables: Nftables): boolean {
   const rule = `add rule ${table} c fwd ip to 127.0.0.1 device "lo"`;
   return nftables.run(`add table ${table}\nadd chain ${table} c\n${rule}\ndelete table ${table}\n`).ok;
 }
-
-export const removeFastPath: string = removeTable(fastTableName);

@@ -39,7 +39,7 @@ import { SavedSysctls } from "../../kernel/sysctl.ts";
 import type { Fence } from "../../node/fence.ts";
 import { type AgentState, hostAddressOf, type Link, type LinkId, localEndOf } from "../../node/state.ts";
 import { filteringBridges } from "./bridges.ts";
-import { canForwardAtIngress, FastPathKernel, removeFastPath } from "./fast-path-kernel.ts";
+import { canForwardAtIngress, FastPathKernel } from "./fast-path-kernel.ts";
 import { HostNetwork, hasRecreatedDevice, type NetworkListing } from "./host-network.ts";
 import { MasqueradedTables, masqueradedTableNames } from "./masqueraded-tables.ts";
 import { PassingFacts } from "./passing-facts.ts";
