@@ -134,7 +134,7 @@ function hasGateways({ options }: LabPlan): boolean {
 
 function driver(name: string): object {
   const environment = Object.entries(providerEnvironment).map((pair) => pair.join("="));
-  return { name, environment, timeoutMs: 20_000, pollMs: 10_000, callsPerMinute: 600 };
+  return { name, environment, pollMs: 10_000, callsPerMinute: 600 };
 }
 
 function prefixesOf({ options }: LabPlan, [ipv4, ipv6]: readonly [string, string]): readonly string[] {

@@ -1,4 +1,6 @@
 /** Remaps behind the simulated provider, through the real drivers and the providers' own command-line tools. */
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
 import { serviceOf, untilReady } from "../../services/lab/lab.ts";
@@ -47,8 +49,9 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
     ["hetzner", floating],
   ])("passes baton edges test: %s", async (name, address) => {
     const config = ["--config", fixture.lab.directory.config("coordinator1")];
-    const output = await fixture.exec("coordinator1", batonProgram, "edges", "test", name, address, ...config);
-    expect(output.match(/^ok /gm)).toHaveLength(5);
+    const [program = "", ...args] = [...fixture.inside("coordinator1"), batonProgram, "edges", "test", name, address];
+    const { stdout } = await promisify(execFile)(program, [...args, ...config], { timeout: waiting.timeout });
+    expect(stdout.match(/^ok /gm)).toHaveLength(5);
   });
 
   it("keeps connections of an Elastic IP to and fro and in a chain (X1, X4)", async () => {

@@ -21,7 +21,8 @@ describe("edge lan", { timeout: 900_000 }, () => {
       expect(first.channel).toMatchObject({ kind: "direct", provenMtu: 1500 });
       expect(await kernelState(fixture, "vm-c")).toEqual(before);
 
-      const ofInstances = new LiveTraffic(fixture, { clients: ["vm-b"] });
+      // The client's UDP sockets are not connected, so they get another source address when their host gets the address.
+      const ofInstances = new LiveTraffic(fixture, { clients: ["vm-b"], udp: false });
       await ofInstances.open("vm-a");
       await ofInstances.move("vm-b");
       await ofInstances.end();
@@ -49,7 +50,7 @@ describe("edge lan", { timeout: 900_000 }, () => {
     for (const { address } of [...labAddresses(fixture.lab.plan), { address: "10.77.0.102" }])
       expect(await fixture.baton("addresses", "rm", address)).toMatchObject({ code: 0 });
     const left = () => fixture.exec("vm-b", "sh", "-c", "ip -o address; ip -o link; ip rule");
-    await expect.poll(left).not.toMatch(/10\.77\.0\.10\d|baton-|proto/);
+    await expect.poll(left).not.toMatch(/10\.77\.0\.10\d|baton-(copies|routed)|baton\d|proto/);
   });
 
   it("serves a neighbour that misses the announcement, and drains until it has noticed (X3)", async () => {

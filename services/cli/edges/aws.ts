@@ -58,8 +58,11 @@ export const aws: ShippedProgram = {
   },
 
   async move({ address, private: own }, around) {
-    const allocation = isSecondary(address) ? undefined : (await elasticIp(address, around)).AllocationId;
-    const [target] = await interfacesWith(own, around);
+    const [elastic, [target]] = await Promise.all([
+      isSecondary(address) ? undefined : elasticIp(address, around),
+      interfacesWith(own, around),
+    ]);
+    const allocation = elastic?.AllocationId;
     if (target === undefined) throw refusal(`no network interface has the private address ${own}`);
     const request =
       allocation === undefined

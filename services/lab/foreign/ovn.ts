@@ -57,6 +57,8 @@ function script({ plan }: OpenLab, folder: string): string {
     ...inside.map(({ port }) => `ip link set ${port} nomaster`),
     "ip link add uplink type veth peer name downlink; ip link set uplink up; ip link set downlink master br-clients up",
     `ovs-vsctl -- ${switches(inside).join(" -- ")}`,
+    // The kernel's datapath, which OpenStack uses, does not check the TCP windows of established connections either.
+    "ovs-appctl dpctl/ct-disable-tcp-seq-chk netdev@ovs-netdev",
     `ovn-nbctl -- ${network(plan, inside).join(" -- ")}`,
     `ovn-nbctl pg-add instances ${hostsOf(plan, "instance")
       .map(({ name }) => `f-${name}`)

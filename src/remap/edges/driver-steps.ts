@@ -15,6 +15,8 @@ const [pauseMinMs, pauseMaxMs] = [250, 5_000];
 export interface Moves {
   /** When a call last went unanswered, here or perhaps at an earlier leader. */
   readonly unansweredAtMs?: number;
+  /** Why the last request had no answer. Absent if it had one. */
+  readonly failure?: string | undefined;
   /** The last call that may take effect. */
   readonly askedAtMs?: number;
   /** Number of calls that the provider has accepted. */
@@ -42,7 +44,7 @@ export function afterLocate(record: Flipping, moves: Moves, found: DriverOutcome
     const isCertain = moves.unansweredAtMs === undefined && moves.accepted <= 1;
     return { moves, report: { kind: "moved", isCertain } };
   }
-  const where = `it is ${placeText(found)}`;
+  const where = `it is ${placeText(found)}${moves.failure === undefined ? "" : `, and ${moves.failure}`}`;
   if (record.adopts) return refused(moves, where);
   if (found.keepsFlows && !mayMove) return refused(moves, keptFlowsText(record.edge?.name ?? "", record.address));
   if (moves.refusal !== undefined && nowMs - (moves.unansweredAtMs ?? 0) >= doubtMs)
@@ -53,12 +55,13 @@ export function afterLocate(record: Flipping, moves: Moves, found: DriverOutcome
 
 export function afterMove(moves: Moves, outcome: DriverOutcome<"move">, nowMs: number): DriverStep {
   if ("accepted" in outcome) {
-    const accepted = { ...moves, askedAtMs: nowMs, accepted: moves.accepted + 1 };
+    const accepted = { ...moves, askedAtMs: nowMs, accepted: moves.accepted + 1, failure: undefined };
     return waiting(accepted, "the provider has accepted the request", "locate", 0);
   }
   const why = troubleText(outcome);
   if ("retryAfterMs" in outcome) return waiting(moves, why, "move", outcome.retryAfterMs);
-  if ("failed" in outcome) return waiting({ ...moves, askedAtMs: nowMs, unansweredAtMs: nowMs }, why, "locate", 0);
+  if ("failed" in outcome)
+    return waiting({ ...moves, askedAtMs: nowMs, unansweredAtMs: nowMs, failure: why }, why, "locate", 0);
   // The provider may refuse a repetition because it still works on the first request.
   if (moves.accepted > 0) return waiting({ ...moves, askedAtMs: nowMs }, why, "locate", pauseMaxMs);
   if (moves.unansweredAtMs === undefined) return refused(moves, why);

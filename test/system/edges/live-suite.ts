@@ -16,19 +16,23 @@ export interface LiveOptions {
   readonly clients?: readonly string[];
   /** Further options of each remap. */
   readonly options?: readonly string[];
+  /** False: only TCP must keep its server. */
+  readonly udp?: boolean;
 }
 
 export class LiveTraffic {
   readonly #fixture: LabFixture;
   readonly #clients: readonly Client[];
   readonly #options: readonly string[];
+  readonly #udp: boolean;
   readonly address: string;
   readonly #to: string;
   /** The server of each group of connections. */
   readonly #servers = new Map<string, string>();
   #groups = 0;
 
-  constructor(fixture: LabFixture, { address, clients = ["client1"], options = [] }: LiveOptions = {}) {
+  constructor(fixture: LabFixture, { address, clients = ["client1"], options = [], udp = true }: LiveOptions = {}) {
+    this.#udp = udp;
     this.#fixture = fixture;
     this.#clients = clients.map((host) => fixture.client(host));
     this.#options = options;
@@ -85,7 +89,7 @@ export class LiveTraffic {
   }
 
   /** Every connection and flow gets further answers from the server that has accepted it. */
-  async expectAlive({ udp = true } = {}): Promise<void> {
+  async expectAlive({ udp = this.#udp } = {}): Promise<void> {
     for (const client of this.#clients) {
       await client.mark();
       for (const [group, server] of this.#servers) {
