@@ -77,6 +77,8 @@ export interface AgentAddress {
   readonly packetSize?: number;
   /** The edge may take the address from this host at any moment, or has just done so. */
   readonly guarded?: true;
+  /** The edge may bring the address back to this host at any moment. */
+  readonly returning?: true;
 }
 
 /** The private address on the device at which the packets of this address arrive. */

@@ -60,6 +60,14 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
     await expectAgreement();
   });
 
+  it("serves new connections at an instance that still drains, long before the provider confirms the return (X4)", async () => {
+    const { instance: source } = await stored();
+    await traffic.move(await prepare());
+    await provider(fixture, { confirmMs: 15_000, unmapped: "alias" });
+    await traffic.move(source);
+    await traffic.end();
+  });
+
   it("keeps connections of Hetzner's floating IP to and fro and in a chain (X1, X4)", async () => {
     await provider(fixture, { flip: "gap" });
     await runLiveSuite(new LiveTraffic(fixture, { address: floating }), ["vm-b", "vm-c", "vm-a"]);

@@ -1,7 +1,12 @@
 /** `baton edges run`: one call of a driver that comes with baton. */
 import { text } from "node:stream/consumers";
 import { z } from "zod";
-import { type DriverAnswer, type DriverVerb, driverVerbs, type ShippedDriver } from "../../../src/api/driver.ts";
+import {
+  type DriverAnswer,
+  type DriverVerb,
+  driverVerbs,
+  type ShippedDriver,
+} from "../../../src/remap/edges/driver-contract.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";

@@ -1,8 +1,8 @@
 /** The section `edges` of a coordinator's configuration, and the drivers that come with baton. */
 import { join } from "node:path";
 import { z } from "zod";
-import { shippedDrivers } from "../../api/driver.ts";
 import { gatewaysEdge, isAgentEdge } from "../../api/edge.ts";
+import { shippedDrivers } from "../../remap/edges/driver-contract.ts";
 import { nameField } from "../../rpc/config-fields.ts";
 import { installationDirectory } from "../../runtime/installation.ts";
 

@@ -2,12 +2,13 @@
  * Compares the places of addresses at their providers with the store. It puts right what a late call of baton has done.
  * A move by somebody else is adopted by a remap, or only reported, and never undone.
  */
-import { type Location, placeText, troubleText } from "../../api/driver.ts";
+
 import { defaultPolicy } from "../../api/policy.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type { Place } from "../../inventory/inventory.ts";
 import { type AddressRemaps, holderOf } from "../../remap/address-remaps.ts";
 import { type Drift, driftOf, inDoubt, isMoving } from "../../remap/edges/drift.ts";
+import { type Location, placeText, troubleText } from "../../remap/edges/driver-contract.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { AuditEntry, EventPublisher } from "../dependencies.ts";

@@ -2,8 +2,9 @@
  * The leader's calls to drivers. They stay within each driver's rate, run one at a time for an address, and start only
  * while the lease is valid.
  */
-import type { DriverOutcome, DriverRequest, DriverVerb } from "../../api/driver.ts";
+
 import type { IpAddress } from "../../flow/address.ts";
+import type { DriverOutcome, DriverRequest, DriverVerb } from "../../remap/edges/driver-contract.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Driver, Drivers } from "./driver.ts";
 

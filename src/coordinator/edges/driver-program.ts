@@ -1,6 +1,11 @@
 /** Runs a driver's program: the request goes to its standard input, and the answer comes from its standard output. */
 import { z } from "zod";
-import { type DriverOutcome, type DriverRequest, type DriverVerb, driverVerbs } from "../../api/driver.ts";
+import {
+  type DriverOutcome,
+  type DriverRequest,
+  type DriverVerb,
+  driverVerbs,
+} from "../../remap/edges/driver-contract.ts";
 import { failureText, runProgram } from "../../runtime/program.ts";
 import type { DriverSettings } from "./config.ts";
 import type { Driver } from "./driver.ts";

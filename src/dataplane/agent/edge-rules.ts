@@ -1,6 +1,6 @@
 /** Rules for edges that baton does not control: the guard around a flip, quiet spare addresses, and the segment size. */
 import type { AgentAddress, LinkId } from "../../node/state.ts";
-import { arrivedMark, packetMark } from "../nft/mark.ts";
+import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import { setName } from "../nft/names.ts";
 import { tcpPacketHeaderBytes } from "../packets/packet.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
@@ -43,26 +43,30 @@ export function edgeChains(scope: RuleScope): Chain[] {
   ];
 }
 
-/** The link into which the kernel turns the replies by itself. Undefined if it does not wait for a flip. */
-export function awaitedFlip({ guarded, egress }: AgentAddress): LinkId | undefined {
-  return guarded && egress.kind === "armed" ? egress.link : undefined;
+/** The link into which the kernel turns the replies by itself, or out of which. Undefined if it does not wait for a flip. */
+export function awaitedFlip({ guarded, returning, egress }: AgentAddress): LinkId | undefined {
+  return (guarded && egress.kind === "armed") || (returning && egress.kind === "channel") ? egress.link : undefined;
 }
 
-/** The first packet of an open connection that comes through the channel shows that the edge has flipped. */
+/** The first packet of an open connection that comes the new way shows that the edge has flipped. */
 function noteFlip(scope: RuleScope, address: AgentAddress): string[] {
+  const { saddr, daddr } = scope.words;
   const link = awaitedFlip(address);
   if (link === undefined) return [];
-  const arrived = `${scope.hasMark(arrivedMark(scope.host.marks))} ${scope.words.daddr} ${address.private}`;
-  return [`${arrived} ct state established add @${setName.ofLink("flipped", link)} { meta nfproto }`];
+  const { marks } = scope.host;
+  const newWay = address.returning
+    ? `meta mark & ${formatMark(marks.mask)} != ${formatMark(arrivedMark(marks))} iifname != "lo" ${saddr} != ${scope.fabric}`
+    : scope.hasMark(arrivedMark(marks));
+  const note = `add @${setName.ofLink("flipped", link)} { meta nfproto }`;
+  return [`${newWay} ${daddr} ${address.private} ct state established ${note}`];
 }
 
-/** Owner, egress: replies through the channel from then on, long before the provider confirms the flip. */
+/** Owner, egress: replies the new way from then on, long before the provider confirms the flip. */
 export function afterFlip(scope: RuleScope, address: AgentAddress): string[] {
   const link = awaitedFlip(address);
   if (link === undefined) return [];
-  return [
-    `meta nfproto @${setName.ofLink("flipped", link)} ${scope.setMark(packetMark(scope.host.marks, "egress", link))}`,
-  ];
+  const newWay = address.returning ? "accept" : scope.setMark(packetMark(scope.host.marks, "egress", link));
+  return [`meta nfproto @${setName.ofLink("flipped", link)} ${newWay}`];
 }
 
 /** Only the answer to a packet of an unknown connection is a reset without ACK. */

@@ -6,7 +6,8 @@ import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from ".
 import { type AgentState, linkIdMax, localEndOf } from "../../node/state.ts";
 import { arrivedMark, keptMark } from "../nft/mark.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
-import type { Route, Routing, RoutingHost, Rule } from "./routing.ts";
+import type { Route, Rule } from "./routes.ts";
+import type { AgentHost } from "./rule-scope.ts";
 
 /** A routing daemon announces the addresses of this device. */
 export const routedDevice = "baton-routed";
@@ -25,9 +26,15 @@ export interface HostedAddress {
   readonly device?: string;
 }
 
-type Part = Pick<Routing, "hosted" | "routes" | "rules">;
+interface Part {
+  readonly hosted: readonly HostedAddress[];
+  readonly routes: readonly Route[];
+  readonly rules: readonly Rule[];
+}
 
-export function onHostRouting(state: AgentState, host: RoutingHost, preference: number): Part {
+type Host = Pick<AgentHost, "marks" | "deviceOf">;
+
+export function onHostRouting(state: AgentState, host: Host, preference: number): Part {
   const hosted = state.addresses.flatMap(({ address, onHost }): HostedAddress[] => {
     if (onHost === undefined) return [];
     const devices = { lan: host.deviceOf.get(onHost.hostAddress), routed: routedDevice };
@@ -54,7 +61,7 @@ export function onHostRouting(state: AgentState, host: RoutingHost, preference: 
 }
 
 /** A host on a LAN may have no default route. It would then neither accept nor answer test packets. */
-function lastResort({ links, probeSource }: AgentState, host: RoutingHost, family: AddressFamily): Route[] {
+function lastResort({ links, probeSource }: AgentState, host: Host, family: AddressFamily): Route[] {
   const link = links.find(({ hostAddress }) => hostAddress !== undefined && familyOf(hostAddress) === family);
   const source = probeSourceOf(family, probeSource);
   const device = link && host.deviceOf.get(localEndOf(link));

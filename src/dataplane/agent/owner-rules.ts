@@ -85,6 +85,7 @@ export function egress(scope: RuleScope, address: AgentAddress): string[] {
       return [`${opens} ${scope.setConnectionMark(old)}`, ...afterFlip(scope, address)];
     case "channel":
       return [
+        ...afterFlip(scope, address),
         ...ownOpens(scope, address, address.egress.link),
         datagrams,
         scope.setMark(packetMark(marks, "egress", address.egress.link)),

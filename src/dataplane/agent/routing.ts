@@ -24,6 +24,7 @@ import { type MarkLayout, packetMark, type packetRoles } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import { vxlanPort, wireguardPort } from "./channel-ports.ts";
 import { type HostedAddress, lastResortTable, onHostRouting } from "./on-host-routing.ts";
+import type { Route, Rule } from "./routes.ts";
 
 const tableBase = 7_000;
 /** Preference of baton's rules: after the look-up of local addresses, before all other rules. */
@@ -60,25 +61,6 @@ export type ChannelDevice = {
   /** OpenSSH joins the two devices. It sends packets over TCP, so any size fits. */
   | { readonly kind: "tun"; readonly mtu: number }
 );
-
-export interface Route {
-  readonly family: AddressFamily;
-  readonly table: number;
-  /** Prefix text, or "default". */
-  readonly destination: string;
-  readonly kind: "unicast" | "local";
-  readonly device: string;
-  readonly via?: IpAddress;
-  readonly mtu?: number;
-}
-
-export interface Rule {
-  readonly family: AddressFamily;
-  readonly preference: number;
-  readonly mark?: number;
-  readonly mask?: number;
-  readonly table: number;
-}
 
 /** A routing rule that baton has not created. */
 export interface HostRule {

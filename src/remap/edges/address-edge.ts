@@ -1,11 +1,12 @@
 /** Decides the properties of the edge of a new address. */
-import { keptFlowsText, type Location } from "../../api/driver.ts";
+
 import { type AddressEdge, isAgentEdge } from "../../api/edge.ts";
 import type { AddressRequest } from "../../api/requests.ts";
 import { accept, type Result, refuse, reject } from "../../api/result.ts";
 import { familyOf, type IpAddress } from "../../flow/address.ts";
 import { overheadBytes } from "../channel.ts";
 import { lackOf, type World } from "../world.ts";
+import { keptFlowsText, type Location } from "./driver-contract.ts";
 
 /**
  * @param own the private address of the instance

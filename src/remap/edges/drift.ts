@@ -1,8 +1,9 @@
 /** Decides what it means that a provider has an address at another place than the store. */
-import type { Location } from "../../api/driver.ts";
+
 import type { Inventory, Place } from "../../inventory/inventory.ts";
 import { type AddressRemaps, holderOf } from "../address-remaps.ts";
 import type { RemapRecord, RemapState } from "../record.ts";
+import type { Location } from "./driver-contract.ts";
 
 /** How long after its flip began an unanswered call may still take effect. */
 const lateCallMs = 600_000;

@@ -3,6 +3,7 @@
  * times. So the source is *guarded* from before the call until some seconds after the provider's confirmation.
  */
 import type { AddressEdge } from "../../api/edge.ts";
+import type { AgentAddress } from "../../node/state.ts";
 import type { AddressRemaps } from "../address-remaps.ts";
 import type { Edge, Flip } from "../edge.ts";
 import type { RemapState } from "../record.ts";
@@ -17,7 +18,7 @@ export function drivenEdge(edge: AddressEdge): Edge {
     ...foreign,
     atAgent(name, remaps, orders) {
       const { address, ...rest } = foreign.atAgent(name, remaps, orders);
-      return { ...rest, address: address && isGuarded(name, remaps) ? { ...address, guarded: true } : address };
+      return { ...rest, address: address && aroundFlip(name, remaps, address) };
     },
     waits: {
       ...foreign.waits,
@@ -34,11 +35,16 @@ export function drivenEdge(edge: AddressEdge): Edge {
   };
 }
 
-function isGuarded(name: string, { pending, flipped: [newest] }: AddressRemaps): boolean {
-  return [pending, newest].some((state) => {
-    if (state?.record.source !== name || !state.record.policy.follow) return false;
-    return state.record.phase.kind === "arming" || state.record.phase.kind === "switching";
-  });
+/** A target that still replies through a channel is guarded too, because its replies change their way as well. */
+function aroundFlip(name: string, { pending, flipped: [newest] }: AddressRemaps, address: AgentAddress): AgentAddress {
+  const flipping = [pending, newest].flatMap((state) =>
+    state?.record.phase.kind === "arming" || state?.record.phase.kind === "switching" ? [state.record] : [],
+  );
+  if (flipping.some(({ target }) => target === name) && address.egress.kind === "channel")
+    return { ...address, guarded: true, returning: true };
+  return flipping.some(({ source, policy }) => source === name && policy.follow)
+    ? { ...address, guarded: true }
+    : address;
 }
 
 function flip({ name }: AddressEdge, { record, live: { driver } }: RemapState): Flip {

@@ -2,8 +2,9 @@
  * Decides the next call to a driver during a flip. Only `locate` confirms a move. A call without an answer may still take
  * effect, so it is looked up, and a later refusal counts only after {@link doubtMs}.
  */
-import { type DriverOutcome, keptFlowsText, placeText, troubleText } from "../../api/driver.ts";
+
 import type { DriverReport, RemapRecord } from "../record.ts";
+import { type DriverOutcome, keptFlowsText, placeText, troubleText } from "./driver-contract.ts";
 
 /** Time after which a move that has not taken effect is requested again. */
 const repeatMs = 20_000;

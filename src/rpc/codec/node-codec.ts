@@ -177,6 +177,7 @@ export function agentAddressToProto(address: AgentAddress): AgentAddressMessage 
     announce: address.onHost?.announce ?? "",
     packetSize: address.packetSize ?? 0,
     guarded: address.guarded ?? false,
+    returning: address.returning ?? false,
   };
 }
 
@@ -257,6 +258,7 @@ function readAgentAddress(message: AgentAddressMessage, field: string): AgentAdd
     ...(message.hostAddress !== "" && { onHost: readOnHost(message, field) }),
     ...(message.packetSize > 0 && { packetSize: readMtu(`${field}.packet_size`, message.packetSize) }),
     ...(message.guarded && { guarded: true }),
+    ...(message.returning && { returning: true }),
   };
 }
 

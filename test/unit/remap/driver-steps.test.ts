@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import type { DriverOutcome, Location } from "../../../src/api/driver.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
+import type { DriverOutcome, Location } from "../../../src/remap/edges/driver-contract.ts";
 import { afterLocate, afterMove, type DriverStep, type Moves } from "../../../src/remap/edges/driver-steps.ts";
 
 const record = { address: "203.0.113.10" as IpAddress, targetPrivate: "10.0.0.12" as IpAddress };

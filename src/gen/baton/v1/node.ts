@@ -283,6 +283,8 @@ export interface AgentAddress {
   packetSize: number;
   /** The edge may take the address from this host at any moment, or has just done so. */
   guarded: boolean;
+  /** The edge may bring the address back to this host at any moment. It then replies by its own routes again. */
+  returning: boolean;
 }
 
 export interface PortSelection {
@@ -1905,6 +1907,7 @@ function createBaseAgentAddress(): AgentAddress {
     announce: "",
     packetSize: 0,
     guarded: false,
+    returning: false,
   };
 }
 
@@ -1957,6 +1960,9 @@ export const AgentAddress: MessageFns<AgentAddress> = {
     }
     if (message.guarded !== false) {
       writer.uint32(120).bool(message.guarded);
+    }
+    if (message.returning !== false) {
+      writer.uint32(128).bool(message.returning);
     }
     return writer;
   },
@@ -2094,6 +2100,14 @@ export const AgentAddress: MessageFns<AgentAddress> = {
             message.guarded = reader.bool();
             continue;
           }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.returning = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2132,6 +2146,7 @@ export const AgentAddress: MessageFns<AgentAddress> = {
     message.announce = object.announce ?? "";
     message.packetSize = object.packetSize ?? 0;
     message.guarded = object.guarded ?? false;
+    message.returning = object.returning ?? false;
     return message;
   },
 };

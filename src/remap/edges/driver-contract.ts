@@ -1,6 +1,6 @@
 /** The contract of a driver: a program that finds and moves an address at a provider. docs/drivers.md describes it. */
 import { z } from "zod";
-import { type IpAddress, parseIpAddress } from "../flow/address.ts";
+import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
 
 /** The drivers that come with baton. */
 export const shippedDrivers = ["aws", "hetzner"] as const;
