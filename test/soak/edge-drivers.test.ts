@@ -105,6 +105,13 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
     },
   );
 
+  it("keeps connections through a flip that comes seconds after the call (X4)", async () => {
+    const target = await prepare();
+    await provider(fixture, { delayMs: 5_000 });
+    await traffic.move(target);
+    await traffic.end();
+  });
+
   it("aborts after a refusal, waits after a limit of the rate, and looks up a timeout (X5)", async () => {
     const target = await prepare();
     await provider(fixture, { answers: ["refuse"] });

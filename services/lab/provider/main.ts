@@ -8,7 +8,7 @@
  * somebody does in the provider's console.
  */
 import { execFileSync } from "node:child_process";
-import { readFileSync, rmSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer as createHttpServer, type IncomingMessage } from "node:http";
 import { connect, createServer } from "node:net";
 import { pipeline } from "node:stream";
@@ -29,6 +29,8 @@ function serve(plan: CloudPlan): void {
   execFileSync("ip", ["-batch", "-"], { input: `${routeLines(cloud).join("\n")}\n` });
   execFileSync("ip", ["netns", "exec", plan.fabricNamespace, "nft", sourceChecks(cloud)]);
   program();
+  // A security group that checks TCP windows breaks connections that return to a machine: see docs/edges.md.
+  writeFileSync("/proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal", "1");
   rmSync(socket, { force: true });
   createHttpServer(async (request, response) => {
     const reply = await answer(cloud, request, program).catch((error: unknown) => json(400, { error: String(error) }));

@@ -108,7 +108,7 @@ describe("the command tree", () => {
     expect(command.options.map((option) => option.long)).toEqual(expect.arrayContaining(["--json", "--endpoint"]));
   });
 
-  it.each(local)("baton %s accepts --json", (name) => {
+  it.each(local.map((name) => (name === "edges" ? "edges test" : name)))("baton %s accepts --json", (name) => {
     const options = commands.find(([path]) => path === `baton ${name}`)?.[1].options ?? [];
     expect(options.map((option) => option.long)).toContain("--json");
   });

@@ -45,6 +45,7 @@ describe("the agent's routing", () => {
   test("is empty without links", () => {
     expect(renderRouting(states.steady, host)).toEqual({
       devices: [],
+      hosted: [],
       neighbours: [],
       routes: [],
       rules: [],
