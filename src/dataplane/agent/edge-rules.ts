@@ -13,15 +13,14 @@ export function edgeChains(scope: RuleScope): Chain[] {
   const arriving = ({ private: own }: AgentAddress): string => `${daddr} ${own} ${saddr} != ${scope.fabric}`;
   const leaving = ({ private: own }: AgentAddress): string => `${saddr} ${own} ${daddr} != ${scope.fabric}`;
   const guarded = addresses.filter((address) => address.guarded);
-  const fromChannels = scope.state.links.filter((link) => link.ownerEnd && guarded.length > 0);
   return [
     {
       name: "prerouting_edge",
       hook: "type filter hook prerouting priority raw - 10",
       rules: [
         ...addresses.flatMap((address) => lowerSegments(scope, address, arriving(address))),
-        ...fromChannels.map((link) => `${scope.fromPeer(link)} accept`),
         // A reply that leaves with a wrong public address is answered with a reset that has the exact sequence number.
+        // That reset comes through the channel if the reply has left from the target.
         ...guarded.map((address) => `${arriving(address)} ${isReset} drop`),
       ],
     },
