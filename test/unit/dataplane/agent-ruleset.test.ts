@@ -183,7 +183,9 @@ describe("the agent's ruleset", () => {
   test("with direct return, sends of old connections only SYN-ACKs and refusals into the channel", () => {
     for (const state of [states.sourceAnswering, states.sourceAnsweringByVxlan]) {
       const { text } = renderAgentRuleset(state, host, noObjects);
-      const marking = text.split("\n").filter((line) => /^(?!.* udp_egress_|.* == 0x08050000).*\| 0x0c050000/.test(line));
+      const marking = text
+        .split("\n")
+        .filter((line) => /^(?!.* udp_egress_|.* == 0x08050000).*\| 0x0c050000/.test(line));
       expect(marking).toHaveLength(5);
       expect(marking[0]).toContain("icmp type echo-reply icmp id 5 meta mark set");
       expect(marking[1]).toContain("egress_10_77_0_11 ct mark & 0x0fff0000 == 0x08070000 meta mark set");
