@@ -19,7 +19,7 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
 
   beforeAll(async () => {
     fixture = await LabFixture.start("edge-cloud", { edge: "cloud", instances: 3 });
-    traffic = new LiveTraffic(fixture);
+    traffic = new LiveTraffic(fixture, { aliased: true });
   }, 300_000);
   afterAll(() => fixture?.[Symbol.asyncDispose]());
   beforeEach(() => provider(fixture, usualKnobs));

@@ -18,6 +18,8 @@ export interface LiveOptions {
   readonly options?: readonly string[];
   /** False: only TCP must keep its server. */
   readonly udp?: boolean;
+  /** During the flip, the edge may send answers from another public address. */
+  readonly aliased?: boolean;
 }
 
 export class LiveTraffic {
@@ -25,14 +27,19 @@ export class LiveTraffic {
   readonly #clients: readonly Client[];
   readonly #options: readonly string[];
   readonly #udp: boolean;
+  readonly #aliased: boolean;
   readonly address: string;
   readonly #to: string;
   /** The server of each group of connections. */
   readonly #servers = new Map<string, string>();
   #groups = 0;
 
-  constructor(fixture: LabFixture, { address, clients = ["client1"], options = [], udp = true }: LiveOptions = {}) {
+  constructor(
+    fixture: LabFixture,
+    { address, clients = ["client1"], options = [], udp = true, aliased = false }: LiveOptions = {},
+  ) {
     this.#udp = udp;
+    this.#aliased = aliased;
     this.#fixture = fixture;
     this.#clients = clients.map((host) => fixture.client(host));
     this.#options = options;
@@ -97,7 +104,7 @@ export class LiveTraffic {
         for (const kind of await client.ping(`${group}-idle`))
           if (kind.group === `${group}-idle`) expectWhole(kind, "open", server);
         for (const kind of (await client.report({ group })).kinds) expectWhole(kind, "open", server);
-        if (udp) await expectAnswers(client, group, server);
+        if (udp) await expectAnswers(client, group, server, this.#aliased);
       }
     }
   }
@@ -124,14 +131,14 @@ async function expectProgress(client: Client, group: string): Promise<void> {
   await expect.poll(stuck, { timeout: withinMs, interval: 300 }).toEqual([]);
 }
 
-async function expectAnswers(client: Client, group: string, server: string): Promise<void> {
+async function expectAnswers(client: Client, group: string, server: string, aliased: boolean): Promise<void> {
   const read = () => client.collect(group, { end: false });
   const before = await read();
   await until(`answers in the UDP flows of ${group}`, withinMs, async () => {
     const now = await read();
     return now.sent - now.lostAtMs.length >= before.sent - before.lostAtMs.length + 3 * flows;
   });
-  expect(await read()).toMatchObject({ foreign: 0, servers: { [server]: flows } });
+  expect(await read()).toMatchObject({ foreign: aliased ? before.foreign : 0, servers: { [server]: flows } });
 }
 
 /** To and fro, and a chain of three instances. Each has connections of its own from the time when it held the address. */
