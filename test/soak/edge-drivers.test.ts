@@ -19,10 +19,12 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
 
   beforeAll(async () => {
     fixture = await LabFixture.start("edge-cloud", { edge: "cloud", instances: 3 });
-    traffic = new LiveTraffic(fixture, { aliased: true });
   }, 300_000);
   afterAll(() => fixture?.[Symbol.asyncDispose]());
-  beforeEach(() => provider(fixture, usualKnobs));
+  beforeEach(async () => {
+    await provider(fixture, usualKnobs);
+    traffic = new LiveTraffic(fixture);
+  });
 
   async function stored(address = elastic): Promise<{ instance: string; private: string }> {
     const all = (await fixture.baton("addresses")).json.at(-1) as {
@@ -98,6 +100,7 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
   ] as const)(
     "keeps connections through the flip %s, if packets of other machines meet %s (X4)",
     async (flip, unmapped) => {
+      if (unmapped === "alias") traffic = new LiveTraffic(fixture, { aliased: true });
       const target = await prepare();
       await provider(fixture, { flip, unmapped, confirmMs: 1_000 });
       await traffic.move(target);

@@ -1,4 +1,4 @@
-/** Runs the simulated provider on the router, and a door to it on the loopback address of each coordinator's host. */
+/** Runs the simulated provider on the router, and a proxy for it on the loopback address of each coordinator's host. */
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { siblingModule } from "../../../src/runtime/installation.ts";

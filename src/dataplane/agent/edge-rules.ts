@@ -42,7 +42,7 @@ export function edgeChains(scope: RuleScope): Chain[] {
   ];
 }
 
-/** The link into which the kernel turns the replies by itself, or out of which. Undefined if it does not wait for a flip. */
+/** The link that replies begin or cease to use when the kernel notices the flip. Undefined if it awaits no flip. */
 export function awaitedFlip({ guarded, returning, egress }: AgentAddress): LinkId | undefined {
   return (guarded && egress.kind === "armed") || (returning && egress.kind === "channel") ? egress.link : undefined;
 }

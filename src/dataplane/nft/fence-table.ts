@@ -5,7 +5,9 @@
  * Fence and rules are written in the same transaction, so they always match, even if the process dies. A table's
  * comment can't be changed, so each write replaces the table. No packet passes through it.
  */
+
 import type { Fence } from "../../node/fence.ts";
+import { removeTable } from "./table-update.ts";
 
 export const fenceTableName = "inet baton_fence";
 
@@ -39,7 +41,7 @@ export function renderFence(fence: Fence): string {
 }
 
 /** Commands that remove the fence. They also succeed if there is none. */
-export const removeFence = `add table ${fenceTableName}\ndelete table ${fenceTableName}\n`;
+export const removeFence: string = removeTable(fenceTableName);
 
 /** Parses the output of `list table inet baton_fence`. Undefined if it has no fence, or one in another format. */
 export function parseFenceListing(listing: string): Fence | undefined {
