@@ -64,6 +64,7 @@ import type { Logger } from "../../src/runtime/log.ts";
 import { writeStateFile } from "../../src/runtime/state-file.ts";
 import { version } from "../../src/runtime/version.ts";
 import type { ClusterFloating } from "./cluster-floating.ts";
+import { serviceParts } from "./service-parts.ts";
 
 export interface Surroundings {
   readonly config: AgentConfig;
@@ -126,7 +127,9 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const devices = new DeviceReport(() => kernel.devices(), config);
   const duties = { instance: config.name, kernel, onProven: () => agent.report(), fail: surroundings.fail };
   const edges: EdgeDuties = resources.use(new EdgeDuties({ ...duties, clock: systemClock, log }));
-  const agent = new Agent({
+  const watching = serviceParts({ ...surroundings, ...sources }, (): void => agent.report(), resources);
+  const agent: Agent = new Agent({
+    ...watching,
     kernel,
     edges,
     devices,
@@ -168,7 +171,8 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   };
   const connect = (): NodeClient<"agent"> => {
     const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
-    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, onEvent }));
+    const onWatch = watching.services.watch.bind(watching.services);
+    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, onEvent, onWatch }));
     agent.report();
     return client;
   };
@@ -210,6 +214,7 @@ function helloOf(
     publicMtu: 0,
     offlineHook: config.offlineHook !== undefined,
     resetsConnections: resets,
+    checks: config.checks?.map(({ name }) => name) ?? [],
   };
 }
 
@@ -304,6 +309,7 @@ function watchDrains(
     opened: (address) => observer.opened(address),
     mute: (link, sockets) => kernel.changeSets([muteSockets(link, sockets)]),
     destroy: (socket) => listings.destroy(socket),
+    silences: (own) => listTcpActivity(diag, own),
     translatedResets,
     resets,
     onCounted,

@@ -8,6 +8,8 @@ import type { RemapPreview } from "../../src/api/remap.ts";
 const irregular: Readonly<Record<string, string>> = {
   returnPath: "--return",
   ports: "--port",
+  checks: "--check",
+  sharePercent: "--share",
   clientAffinityMs: "--affinity",
 };
 

@@ -1,5 +1,7 @@
 /** Options of the commands that start remaps, and the policy that follows from them. */
+
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { type Check, checkForms, parseCheck } from "../../src/api/check.ts";
 import type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../../src/api/policy.ts";
 import { defaultUdpPolicy, parseUdpChoice } from "../../src/api/udp-policy.ts";
 import { type Port, parsePort, sortedPorts } from "../../src/flow/port.ts";
@@ -22,11 +24,18 @@ export interface PolicyOptions {
   readonly affinityGrace?: number;
   readonly steer?: "gateway" | "source";
   readonly port?: readonly Port[];
+  readonly check?: readonly Check[];
+  readonly onFailure?: "wait" | "return";
+  readonly share?: number;
+  readonly ramp?: number;
+  readonly cutOver?: number;
+  readonly closeIdle?: number;
 }
 
 const affinityGraceMs = 60_000;
 
 export function addPolicyOptions(command: Command): Command {
+  for (const option of gradualOptions()) command.addOption(option);
   return command
     .option("--deadline <duration>", "maximum duration of the drain (default: no limit)", durationArgument)
     .addOption(
@@ -66,14 +75,49 @@ export function addPolicyOptions(command: Command): Command {
     .option("--offline-source", "run the source agent's offlineHook at the end of the remap");
 }
 
+function gradualOptions(): Option[] {
+  const duration = (flags: string, what: string): Option => new Option(flags, what).argParser(durationArgument);
+  return [
+    checkOption("must pass at the target before the flip and at the end"),
+    choice(
+      "--on-failure <what>",
+      "if a check fails after the flip, keep the remap open (wait, the default) or move the address back (return)",
+      ["wait", "return"],
+    ),
+    new Option("--share <percent>", "the target's share of new connections: 10% (default: all)").argParser(
+      percentArgument,
+    ),
+    duration("--ramp <duration>", "raise the share to 100% over this time, while the checks pass"),
+    duration("--cut-over <duration>", "spread a cut over this time, idle connections first (default: all at once)"),
+    duration("--close-idle <duration>", "reset old TCP connections that have carried no data for this time"),
+  ];
+}
+
+export function checkOption(what: string): Option {
+  const forms = "tcp:5432, http:8080/healthz, or a name from the agent's configuration; can be repeated";
+  return new Option("--check <check>", `${what}: ${forms}`).argParser(
+    (text, earlier: readonly Check[] | false = []) => {
+      const check = parseCheck(text);
+      if (check === undefined) throw new InvalidArgumentError(`Expected ${checkForms}.`);
+      return [...new Set([...(earlier || []), check])];
+    },
+  );
+}
+
+export function percentArgument(text: string): number {
+  const percent = Number(/^(\d{1,3}) ?%?$/.exec(text.trim())?.[1]);
+  if (!(percent <= 100)) throw new InvalidArgumentError("Expected a whole percentage from 0% to 100%.");
+  return percent;
+}
+
 export function steerOption(): Option {
   const what =
     "the gateways send the address to the target (gateway, the default), or stay as they are while the source passes new connections on (source)";
   return choice("--steer <where>", what, ["gateway", "source"]);
 }
 
-export function portOption(): Option {
-  return new Option("--port <ports>", "move only these ports of the address: tcp/443,udp/443").argParser(portsArgument);
+export function portOption(what = "move only these ports of the address"): Option {
+  return new Option("--port <ports>", `${what}: tcp/443,udp/443`).argParser(portsArgument);
 }
 
 function portsArgument(text: string, earlier: readonly Port[] = []): readonly Port[] {
@@ -133,6 +177,12 @@ export function policyOf(options: PolicyOptions): Partial<RemapPolicy> {
     ...(options.channel !== undefined && { channel: options.channel }),
     ...(options.steer === "source" && { steer: "source" }),
     ...(options.port && { ports: options.port }),
+    ...(options.check && { checks: options.check }),
+    ...(options.onFailure === "return" && { onFailure: "return" }),
+    ...(options.share !== undefined && { sharePercent: options.share }),
+    ...(options.ramp !== undefined && { rampMs: options.ramp }),
+    ...(options.cutOver !== undefined && { cutOverMs: options.cutOver }),
+    ...(options.closeIdle !== undefined && { closeIdleMs: options.closeIdle }),
     ...(!options.follow && { follow: false }),
     ...(options.offlineSource && { offlineSource: true }),
     ...(options.affinity === "client" && { clientAffinityMs: options.affinityGrace ?? affinityGraceMs }),

@@ -99,8 +99,11 @@ function jsonSink({ terminal }: Shell): Sink {
 
 function lineSink({ terminal }: Shell): Sink {
   let last: string | undefined;
+  const warned = new Set<string>();
   return {
     show: (remap) => {
+      for (const warning of remap.warnings ?? [])
+        if (warned.size < warned.add(warning).size) terminal.note(`Warning: ${warning}.`);
       const state = `${remap.phase} ${remap.stall?.place}`;
       if (state !== last) terminal.lines([phaseChangeLine(remap)]);
       last = state;

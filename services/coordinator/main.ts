@@ -210,6 +210,7 @@ function assemble(parts: CoreParts, sealKey: CoordinatorOptions["sealKey"]): Coo
     leaseMs: config.leaseMs,
     projection: { fabric: config.fabric, publicPrefixes: config.publicPrefixes, probeSource: config.probeSource },
     bounds: config.bounds,
+    brake: config.failover,
     firstAddresses: config.addresses.map(({ address, instance, private: own }) => ({
       address,
       instance,

@@ -1,7 +1,9 @@
 /** Connects the coordinator's core and its calls to the trackers. */
-import type { FlowAges } from "../../src/coordinator/coordinator.ts";
+
 import type { TrackerQueries } from "../../src/coordinator/dependencies.ts";
+import type { FlowAges } from "../../src/coordinator/requests/preview.ts";
 import type { IpAddress } from "../../src/flow/address.ts";
+import { Census } from "../../src/flow/census.ts";
 import { isSelected, type PortSelection } from "../../src/flow/port.ts";
 import type { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
 
@@ -26,6 +28,9 @@ export function trackerQueries(trackers: TrackerClient): TrackerQueries {
   };
 }
 
+/** Flows from which the ports are taken if there are too many for their ages. */
+const portsSampleMax = 5_000;
+
 /**
  * Number and ages of an instance's flows at an address, or at `part` of it. Beyond {@link agesMax} flows, the number is that
  * of the whole address. Throws if no tracker answers.
@@ -40,15 +45,22 @@ export async function flowAges(
 ): Promise<FlowAges> {
   const { counts } = await trackers.count({ address }, { signal, deadlineMs: countDeadlineMs });
   const flows = counts.filter((count) => count.owner === owner).reduce((sum, count) => sum + count.flows, 0);
-  if (flows === 0 || flows > agesMax) return { flows };
+  if (flows === 0) return { flows };
   const ages: number[] = [];
-  for await (const page of trackers.list({ address, owner, limit: agesMax }, { signal, deadlineMs: countDeadlineMs }))
-    for (const { key, openedAtMs } of page)
-      if (isSelected(part, key.protocol, key.port)) ages.push(Math.max(0, nowMs - openedAtMs));
+  const census = new Census(nowMs);
+  const limit = flows > agesMax ? portsSampleMax : agesMax;
+  for await (const page of trackers.list({ address, owner, limit }, { signal, deadlineMs: countDeadlineMs }))
+    for (const flow of page.filter(({ key }) => isSelected(part, key.protocol, key.port))) {
+      ages.push(Math.max(0, nowMs - flow.openedAtMs));
+      census.add(flow);
+    }
+  const ports = census.groups().ports.map(({ name }) => name);
+  if (flows > agesMax) return { flows, ports };
   ages.sort((a, b) => a - b);
   const [median, oldest] = [ages[ages.length >> 1], ages.at(-1)];
   return {
     flows: part === undefined ? flows : ages.length,
+    ports,
     ...(median !== undefined && { medianAgeMs: median }),
     ...(oldest !== undefined && { oldestAgeMs: oldest }),
   };

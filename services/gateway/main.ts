@@ -21,9 +21,11 @@ import { NetlinkSocket, netlinkFamily } from "../../src/kernel/netlink/netlink.t
 import { NflogSubscription } from "../../src/kernel/nftables/nflog.ts";
 import { Nftables } from "../../src/kernel/nftables/nftables.ts";
 import { Removals } from "../../src/kernel/removals.ts";
+import { EchoSocket } from "../../src/kernel/sockets/echo-socket.ts";
 import { RawIpSocket } from "../../src/kernel/sockets/raw-socket.ts";
 import { SavedSysctls } from "../../src/kernel/sysctl.ts";
 import type { NodeHello } from "../../src/node/status.ts";
+import { HostWatch } from "../../src/proof/host-watch.ts";
 import { Prover } from "../../src/proof/prover.ts";
 import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/rpc/client/identity-keeper.ts";
 import { NodeClient, type NodeClientEvent } from "../../src/rpc/client/node-client.ts";
@@ -136,15 +138,32 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   // An identity that can't be used does not keep the last state from being applied.
   adoptIdentity({ file: config.identity, listen: [], log });
   await using receipts = new ReceiptFile(config.stateDirectory, log);
+  using echoes = new EchoSocket();
+  const hosts = new HostWatch(echoes);
   await using client = new NodeClient({
     endpoints: liveEndpoints("coordinators", config.coordinators),
     ...{ codec, receipts, hello: helloOf(config, gateway, route) },
     onEvent: (event) => logEvent(log, event),
+    onWatch: (order) => hosts.watch(order),
   });
   connected = () => client.endpoint !== undefined;
-  const report = (): void => client.report(gateway.status());
+  const report = (): void => client.report({ ...gateway.status(), hosts: hosts.reports() });
   const failed = new AbortController();
-  await using _proofs = await NflogSubscription.open({
+  await using _proofs = await receiveProofs(prover, report, failed);
+  report();
+  log.info({ version }, "started");
+  await runTogether(signal, failed, [
+    (ended) => applyStates(client.states(ended), { gateway, keepForwarding, report }, kept),
+    (ended) => tick({ gateway, table, prover, hosts, passage, keepForwarding, report }, ended),
+    (ended) => keepIdentity({ log, known: () => config.coordinators }, ended),
+  ]);
+  // The last write must end before the files are merged.
+  await kept[Symbol.asyncDispose]();
+  await disk.merge().catch((error: unknown) => log.warn({ error }, "could not merge the files of the saved state"));
+}
+
+function receiveProofs(prover: Prover, report: () => void, failed: AbortController): Promise<NflogSubscription> {
+  return NflogSubscription.open({
     groups: [logGroups.proofAtGateway],
     snapBytes: proofSnapBytes,
     handle(packets) {
@@ -152,16 +171,6 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
     },
     fail: (error) => failed.abort(error),
   });
-  report();
-  log.info({ version }, "started");
-  await runTogether(signal, failed, [
-    (ended) => applyStates(client.states(ended), { gateway, keepForwarding, report }, kept),
-    (ended) => tick({ gateway, table, prover, passage, keepForwarding, report }, ended),
-    (ended) => keepIdentity({ log, known: () => config.coordinators }, ended),
-  ]);
-  // The last write must end before the files are merged.
-  await kept[Symbol.asyncDispose]();
-  await disk.merge().catch((error: unknown) => log.warn({ error }, "could not merge the files of the saved state"));
 }
 
 /**
@@ -187,13 +196,14 @@ interface Ticking {
   readonly gateway: Gateway;
   readonly table: KernelTable;
   readonly prover: Prover;
+  readonly hosts: HostWatch;
   readonly passage: ForwardingCheck;
   keepForwarding(): void;
   report(): void;
 }
 
 async function tick(parts: Ticking, signal: AbortSignal): Promise<void> {
-  const { gateway, table, prover, passage, keepForwarding, report } = parts;
+  const { gateway, table, prover, hosts, passage, keepForwarding, report } = parts;
   let ticks = 0;
   for await (const _ of setInterval(tickMs, undefined, { signal })) {
     const complete = ++ticks % repairTicks === 0;
@@ -202,7 +212,8 @@ async function tick(parts: Ticking, signal: AbortSignal): Promise<void> {
       passage.check();
     }
     const repaired = (complete || table.isDamaged()) && gateway.repair();
-    const changes = [repaired, prover.send(), gateway.retire(systemClock.monotonicMs())];
+    const nowMs = systemClock.monotonicMs();
+    const changes = [repaired, prover.send(), gateway.retire(nowMs), hosts.tick(nowMs)];
     if (changes.includes(true)) report();
   }
 }

@@ -3,6 +3,7 @@
  *
  * Owns the applied state with its fence, and the order in which the agent's parts receive a new state.
  */
+
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { BatonError } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
@@ -33,6 +34,7 @@ import type { FlowObserver } from "./flows/flow-observer.ts";
 import type { IpvsEntries } from "./flows/ipvs-entries.ts";
 import { EmptiedSets } from "./follow/emptied-sets.ts";
 import type { FollowSets } from "./follow/follow-sets.ts";
+import type { Orphans } from "./follow/orphans.ts";
 import { OwnConnections, type OwnConnectionsParts } from "./follow/own-connections.ts";
 import type { RelayClients } from "./follow/relay-clients.ts";
 import type { UnknownPackets } from "./follow/unknown-packets.ts";
@@ -40,6 +42,7 @@ import type { HostHealth } from "./host-health.ts";
 import type { Hosting } from "./hosting/hosting.ts";
 import type { KernelState } from "./kernel/kernel-state.ts";
 import type { CheckDepth } from "./kernel/routing-state.ts";
+import type { ServiceWatch } from "./services/service-watch.ts";
 
 export type AgentDesired = DesiredStateOf<"agent">;
 
@@ -57,6 +60,8 @@ export interface AgentParts extends OwnConnectionsParts {
   /** Undefined if this agent does not host a tracker. */
   readonly hosting: Pick<Hosting, "report" | "vacate"> | undefined;
   readonly linkProbes: LinkProbes;
+  readonly services: Pick<ServiceWatch, "sync" | "tick" | "count" | "reports">;
+  readonly orphans: Pick<Orphans, "sync" | "reports">;
   readonly edges: Pick<EdgeDuties, "sync" | "tick" | "reports">;
   /** Undefined if this host does not support channels of kind `ssh`. */
   readonly sshTunnels: Pick<SshTunnels, "sync" | "requirePorts"> | undefined;
@@ -206,6 +211,7 @@ export class Agent {
     if (this.#ticks % healthTicks === 0 && this.#parts.health.check(state ?? { fabric: [], addresses: [] }))
       this.report();
     if (this.#parts.devices.check()) this.report();
+    if (this.#parts.services.tick(state)) this.report();
     if (this.#held !== undefined && this.#unserved.check(this.#held)) this.report();
     if (state === undefined) return;
     this.#parts.ipvsEntries.tick(state);
@@ -213,7 +219,8 @@ export class Agent {
       this.#own.syncBoundPorts(state);
       const drained = this.#parts.drainWatch.count(state);
       const sampled = this.#parts.progressWatch.count(state);
-      if (this.#links.count(state) || drained || sampled) this.report();
+      const compared = this.#parts.services.count(state);
+      if (this.#links.count(state) || drained || sampled || compared) this.report();
     } catch (error) {
       // Another program may have removed the rules since the last check.
       if (!this.restore("everything")) throw error;
@@ -231,11 +238,12 @@ export class Agent {
     const { barriers, followSets, drainWatch, offlineHook, hosting, health, devices } = this.#parts;
     this.#parts.report({
       ...health.report,
+      ...this.#parts.services.reports(),
       ...(this.fence !== undefined && { applied: this.fence }),
       faults: [...(this.#fault === undefined ? [] : [this.#fault]), ...this.#unserved.faults],
       ...(devices.changed !== undefined && { devices: devices.changed }),
       barriers: barriers.reports(),
-      loads: followSets.loads(),
+      loads: [...followSets.loads(), ...this.#parts.orphans.reports()],
       proofs: this.#parts.edges.reports(),
       drains: drainWatch.reports(),
       progress: this.#parts.progressWatch.reports(),
@@ -377,6 +385,8 @@ export class Agent {
     followSets.sync(state.addresses, state.links);
     barriers.sync(state.barriers);
     drainWatch.count(state);
+    this.#parts.services.sync(state);
+    this.#parts.orphans.sync(state);
     sshTunnels?.sync(state.links);
     offlineHook.sync(state.offline);
     hosting?.vacate(state.vacate === true, offlineHook.isDone);

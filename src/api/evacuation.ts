@@ -17,6 +17,8 @@ export interface EvacuationRequest {
   readonly to?: readonly string[];
   /** For every remap. `steer` and `ports` are refused. */
   readonly policy?: Partial<RemapPolicy>;
+  /** Brings back what the evacuations of `source` since the last undo have moved. It excludes `to`. */
+  readonly undo?: boolean;
 }
 
 export interface EvacuateRequest extends EvacuationRequest {
@@ -38,6 +40,7 @@ export interface EvacuationQuery {
   readonly source: string;
   readonly to: readonly string[];
   readonly policy: RemapPolicy;
+  readonly undo?: true;
 }
 
 /** An {@link EvacuateRequest} that was validated. */
@@ -62,6 +65,8 @@ export interface EvacuationPlan {
   readonly underWay: readonly Remap[];
   /** Targets that remaps have emptied. They get only addresses for which no other target has room. */
   readonly emptied: readonly string[];
+  /** The moves bring addresses back to `source`. */
+  readonly undo?: true;
 }
 
 /** proto/baton/v1/evacuation.proto explains the phases and the states. */
@@ -92,6 +97,8 @@ export interface Evacuation {
   readonly moves: readonly EvacuationMove[];
   /** Why it was stopped. */
   readonly stopReason?: string;
+  /** The moves bring addresses back to `source`. */
+  readonly undo?: true;
 }
 
 export function isOpen({ phase }: Pick<Evacuation, "phase">): boolean {
@@ -103,10 +110,11 @@ export function movesIn(state: MoveState, { moves }: Pick<Evacuation, "moves">):
 }
 
 export function evacuationToJson(evacuation: Evacuation): JsonObject {
-  const { id, source, phase, requestedBy, startedAtMs, parallel, policy, moves, stopReason } = evacuation;
+  const { id, source, phase, requestedBy, startedAtMs, parallel, policy, moves, stopReason, undo } = evacuation;
   return {
     ...{ id, source, phase, requestedBy, startedAt: timeText(startedAtMs), parallel, policy: policyToJson(policy) },
     moves: moves.map(({ error, ...move }) => ({ ...move, ...(error && { error: { ...error } }) })),
     ...(stopReason !== undefined && { stopReason }),
+    ...(undo && { undo }),
   };
 }

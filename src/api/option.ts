@@ -1,11 +1,13 @@
 /** The parts from which policy.ts declares the options of a remap: types of values, and forms in JSON. */
+
 import { z } from "zod";
 import { type Port, parsePort } from "../flow/port.ts";
+import { type Check, parseCheck } from "./check.ts";
 import { type Json, type JsonObject, jsonCount } from "./json.ts";
 import { defaultUdpPolicy, parseUdpChoice, type UdpPolicy, udpText } from "./udp-policy.ts";
 
 /** Selects the conversion in src/rpc/codec/policy-codec.ts. */
-export type Wire = { readonly kind: "duration" | "integer" | "flag" | "udp" | "ports" } | EnumWire;
+export type Wire = { readonly kind: "duration" | "integer" | "flag" | "udp" | "ports" | "checks" } | EnumWire;
 
 export interface EnumWire<Name extends string = string> {
   readonly kind: "enum";
@@ -90,6 +92,14 @@ export const storedPort: z.ZodType<Port> = z.custom<Port>(
 export const ports: PlainType<readonly Port[], { kind: "ports" }, z.ZodArray<z.ZodString>> = {
   wire: { kind: "ports" },
   stored: z.array(storedPort).min(1),
+  schema: z.array(z.string()),
+};
+
+export const storedCheck: z.ZodType<Check> = z.string().refine((text) => parseCheck(text) === text, "expected a check");
+
+export const checks: PlainType<readonly Check[], { kind: "checks" }, z.ZodArray<z.ZodString>> = {
+  wire: { kind: "checks" },
+  stored: z.array(storedCheck).min(1),
   schema: z.array(z.string()),
 };
 

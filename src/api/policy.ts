@@ -7,10 +7,12 @@ import type { BatonError } from "./error.ts";
 import type { JsonObject } from "./json.ts";
 import {
   affinityJson,
+  checks,
   choice,
   defaulted,
   duration,
   flag,
+  integer,
   type Option,
   optional,
   ports,
@@ -23,6 +25,7 @@ export type ChannelKind = (typeof channelKindWords)[number];
 
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
+const rampMaxMs = 7 * dayMs;
 
 /** The keys are the names of the fields of `RemapPolicy` in remap.proto. The order is that of the JSON form. */
 export const policyOptions = {
@@ -60,6 +63,18 @@ export const policyOptions = {
   ),
   /** Only these ports move. Absent: the address moves, except for ports with a mapping of their own. */
   ports: optional(ports, "ports", "the ports that move, such as tcp/443; absent: the address"),
+  /** They must pass at the target before the flip, and before the remap ends. */
+  checks: optional(checks, "checks", "such as tcp:5432; they must pass at the target"),
+  /** A new remap moves the address back if a check fails after the flip. Absent: the remap waits. */
+  onFailure: optional(choice("OnFailure", ["return"], "wait"), "onFailure", "absent: the remap waits for its checks"),
+  /** The target's share of new flows. In a remap it is the present one. Absent: all. */
+  sharePercent: optional(integer("share", 0, 100), "share", "percent of new flows that the target gets; absent: all"),
+  /** Time in which the share rises to 100 %, milliseconds. Without `sharePercent` it begins at 0. */
+  rampMs: optional(duration("ramp", rampMaxMs), "ramp", "milliseconds"),
+  /** Time over which a cut is spread, milliseconds. */
+  cutOverMs: optional(duration("the time of a cut", dayMs), "cutOver", "milliseconds"),
+  /** The source resets TCP connections that have carried no data for this time, milliseconds. */
+  closeIdleMs: optional(duration("the idle time of connections", dayMs), "closeIdle", "milliseconds"),
 } as const satisfies Record<string, Option>;
 
 type Options = typeof policyOptions;

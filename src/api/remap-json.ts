@@ -13,6 +13,28 @@ import { type ChannelKind, policyMessage, policyOfMessage, policyToJson } from "
 import { hookOutcomes, type Remap, type RemapChannel, remapPhases } from "./remap.ts";
 
 const byteCount = z.number().min(0);
+const side = z.object({ accepted: count, refused: count, resets: count });
+const groups = z.array(z.object({ name: z.string(), flows: count })).readonly();
+
+/** Optional fields that are the same in a remap and in its JSON. */
+const plainFields = z.object({
+  warnings: z.array(z.string()).readonly().exactOptional().describe("what may harm clients"),
+  checks: z
+    .array(z.object({ check: z.string(), passing: z.boolean(), message: z.string() }))
+    .readonly()
+    .exactOptional(),
+  rampToPercent: count.exactOptional().describe("present while a ramp is under way"),
+  sides: z.object({ source: side, target: side }).exactOptional().describe("present for a remap with a share"),
+  busy: z.object({ ports: groups, networks: groups, ages: groups }).exactOptional().describe("the remaining flows"),
+  companions: z.array(z.string()).readonly().exactOptional().describe("remaps of the other addresses of the group"),
+  failover: z.string().exactOptional().describe("why the coordinators started the remap"),
+});
+type PlainFields = z.infer<typeof plainFields>;
+const plainNames = Object.keys(plainFields.shape) as (keyof PlainFields)[];
+
+function plainOf(from: PlainFields): PlainFields {
+  return Object.fromEntries(plainNames.flatMap((name) => (from[name] === undefined ? [] : [[name, from[name]]])));
+}
 
 /** One message on `baton.remaps.ID`, in the stream BATON_REMAPS. */
 export const remapMessage = z
@@ -66,12 +88,17 @@ export const remapMessage = z
       .describe("why the remap was aborted, or what blocks it now"),
     offline: z.object({ outcome: z.enum(hookOutcomes), message: z.string() }).optional(),
     remarks: z.array(z.string()).optional(),
+    ...plainFields.shape,
+    estimate: z
+      .object({ endsAt: time.optional().describe("absent: the number of flows does not fall") })
+      .optional()
+      .describe("when the drain will probably end"),
   })
   .describe("State of a remap after a change; the newest message of a remap is valid");
 export type RemapMessage = z.infer<typeof remapMessage>;
 
 export function remapToJson(remap: Remap): JsonObject {
-  const { channel, error } = remap;
+  const { channel, error, estimate } = remap;
   return {
     id: remap.id,
     address: remap.address,
@@ -103,6 +130,8 @@ export function remapToJson(remap: Remap): JsonObject {
     ...(error && { error: { code: error.code, message: error.message } }),
     ...(remap.offline && { offline: { outcome: remap.offline.outcome, message: remap.offline.message } }),
     ...(remap.remarks !== undefined && remap.remarks.length > 0 && { remarks: remap.remarks }),
+    ...plainOf(remap),
+    ...(estimate && { estimate: estimate.endsAtMs === undefined ? {} : { endsAt: timeText(estimate.endsAtMs) } }),
   };
 }
 
@@ -135,7 +164,7 @@ export function remapOfMessage(
     parseAddress,
   );
   if (address === undefined || sourcePrivate === undefined || targetPrivate === undefined) return undefined;
-  const { id, source, target, phase, requestedBy, flows, policy, channel, error, offline, remarks } = message;
+  const { id, source, target, phase, requestedBy, flows, policy, channel, error, offline, remarks, estimate } = message;
   const times = Object.entries(message.phaseAt).map(([name, at]) => [name, Date.parse(at)] as const);
   return {
     ...{ id, address, source, sourcePrivate, target, targetPrivate, phase, requestedBy, flows },
@@ -160,6 +189,8 @@ export function remapOfMessage(
     ...(error !== undefined && { error }),
     ...(offline !== undefined && { offline }),
     ...(remarks !== undefined && { remarks }),
+    ...plainOf(message),
+    ...(estimate && { estimate: estimate.endsAt === undefined ? {} : { endsAtMs: Date.parse(estimate.endsAt) } }),
   };
 }
 

@@ -1,6 +1,9 @@
 /** The public form of a remap. The coordinator's own record is in record.ts. */
+
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
+import type { CheckResult } from "./check.ts";
+import type { DrainEstimate, DrainSample, FlowGroups, RemapSides } from "./drain.ts";
 import type { BatonError } from "./error.ts";
 import type { ChannelKind, RemapPolicy } from "./policy.ts";
 
@@ -96,6 +99,23 @@ export interface Remap {
   readonly offline?: OfflineReport;
   /** Further information for the operator. */
   readonly remarks?: readonly string[];
+  /** What may harm clients, such as a port without a listener at the target. */
+  readonly warnings?: readonly string[];
+  /** The newest results of the policy's checks. */
+  readonly checks?: readonly CheckResult[];
+  /** The share at which a ramp ends; absent: none is under way. */
+  readonly rampToPercent?: number;
+  /** Present for a remap with a share. */
+  readonly sides?: RemapSides;
+  /** Who keeps the source busy. */
+  readonly busy?: FlowGroups;
+  readonly estimate?: DrainEstimate;
+  /** The course of the drain, oldest first. Lists and the JSON form leave it out. */
+  readonly samples?: readonly DrainSample[];
+  /** Ids of the remaps that move the other addresses of the group. */
+  readonly companions?: readonly string[];
+  /** Why the coordinators started this remap as a failover. */
+  readonly failover?: string;
 }
 
 /** The expected effect of a remap. */
@@ -119,4 +139,8 @@ export interface RemapPreview {
   readonly mtu?: MtuVerdict;
   /** Further remarks for the operator. */
   readonly remarks?: readonly string[];
+  /** What may harm clients, such as a port without a listener at the target. */
+  readonly warnings?: readonly string[];
+  /** Other addresses of the group, which would move too. */
+  readonly companions?: readonly IpAddress[];
 }

@@ -1,5 +1,8 @@
 /** What callers ask of the coordinators. Addresses are text where a program passes them, and typed once they are validated. */
+
 import type { IpAddress } from "../flow/address.ts";
+import type { Port } from "../flow/port.ts";
+import type { Check } from "./check.ts";
 import type { RemapPolicy } from "./policy.ts";
 
 export interface RemapRequest {
@@ -78,8 +81,19 @@ export type ShardMove =
   | { readonly kind: "move"; readonly shard: number; readonly to: string }
   | { readonly kind: "unpin"; readonly shard: number };
 
+/** Flows that match all fields that are present. */
+export interface FlowSelection {
+  /** A prefix in its canonical form. */
+  readonly client?: string;
+  readonly ports?: readonly Port[];
+}
+
 export type RemapOrder =
-  | { readonly kind: "abort" | "cut" | "release" }
+  | { readonly kind: "cut" | "release" }
+  /** `cut`: the remap back resets the target's connections. */
+  | { readonly kind: "abort"; readonly cut?: true }
+  | ({ readonly kind: "cut-some" } & FlowSelection)
+  | { readonly kind: "share"; readonly percent: number; readonly rampMs?: number }
   /** Milliseconds from now; absent: no deadline. */
   | { readonly kind: "deadline"; readonly deadlineMs?: number };
 
@@ -92,3 +106,15 @@ export interface AddressRequest {
   /** The network checks source addresses. */
   readonly tunnel?: true;
 }
+
+/** An absent field stays as it is. An empty one is removed. */
+export interface AddressUpdate {
+  /** Addresses with the same group move together. */
+  readonly group?: string;
+  /** Instances to which the address moves when its holder fails, in order of preference. */
+  readonly standbys?: readonly string[];
+  /** The holder fails if one of them does, and a standby is healthy if all pass there. */
+  readonly checks?: readonly Check[];
+}
+
+export const standbysMax = 8;

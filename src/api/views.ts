@@ -1,10 +1,12 @@
 /** What the coordinators answer about addresses, nodes, members and shards. */
+
 import type { IpAddress } from "../flow/address.ts";
 import type { Layout } from "../flow/layout.ts";
 import type { Port } from "../flow/port.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { ReplicaPhase } from "../placement/replica-phase.ts";
 import type { AddressEdge } from "./edge.ts";
+import type { AddressUpdate } from "./requests.ts";
 
 export interface PortView {
   readonly port: Port;
@@ -14,7 +16,7 @@ export interface PortView {
   readonly relay?: string;
 }
 
-export interface AddressView {
+export interface AddressView extends AddressUpdate {
   readonly address: IpAddress;
   readonly instance: string;
   readonly private: IpAddress;
@@ -62,6 +64,8 @@ export interface InstanceView {
   readonly troubles?: readonly string[];
   /** Trackers may not know all connections of the instance. */
   readonly flowsUnknown?: boolean;
+  /** Evacuations and failovers do not choose it. */
+  readonly cordoned?: boolean;
 }
 
 export interface GatewayView {

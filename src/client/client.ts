@@ -1,6 +1,8 @@
 /** What the npm package exports as `baton/client`. */
 import "../runtime/standard-library.ts";
 
+export type { Check, CheckResult } from "../api/check.ts";
+export type { DrainEstimate, DrainSample, FlowGroup, FlowGroups, RemapSides, SideCounts } from "../api/drain.ts";
 export type { BatonError, ErrorCode } from "../api/error.ts";
 export type {
   EvacuateRequest,
@@ -24,7 +26,13 @@ export type {
   RemapPreview,
   WaitingFor,
 } from "../api/remap.ts";
-export type { CreateRemapRequest, CreateRemapsRequest, FlowFilter, RemapRequest } from "../api/requests.ts";
+export type {
+  AddressUpdate,
+  CreateRemapRequest,
+  CreateRemapsRequest,
+  FlowFilter,
+  RemapRequest,
+} from "../api/requests.ts";
 export type {
   AddressView,
   FloatingAddressView,

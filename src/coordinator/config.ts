@@ -1,7 +1,9 @@
 /** Configuration of a coordinator. */
+
 import { z } from "zod";
 import { serverNameOf } from "../authority/server-names.ts";
 import { gossipField } from "../cluster/config.ts";
+import { defaultBrake } from "../failover/brake.ts";
 import { shardsMax } from "../flow/events.ts";
 import {
   addressField,
@@ -55,6 +57,15 @@ export const coordinatorConfigSchema = z.strictObject({
        * The source of a draining remap counts as lost when neither its agent nor its kernel has answered for this long.
        */
       sourceLostMs: z.int().min(1_000).max(sourceLostMsMax).default(300_000),
+      /** The same after a failover from a host that did not answer. Then its clients get resets. */
+      failoverLostMs: z.int().min(1_000).max(sourceLostMsMax).default(20_000),
+    })
+    .prefault({}),
+  /** The brake: no address fails over while more than `hostsMax` holders have failed within `withinMs`. */
+  failover: z
+    .strictObject({
+      hostsMax: z.int().min(1).max(100_000).default(defaultBrake.hostsMax),
+      withinMs: z.int().min(1_000).max(86_400_000).default(defaultBrake.withinMs),
     })
     .prefault({}),
   /** A leader that has not renewed its lease for this long is replaced. */

@@ -11,6 +11,7 @@ import type { Remap, RemapPreview } from "../api/remap.ts";
 import type {
   AddressQuery,
   AddressRequest,
+  AddressUpdate,
   MoveRequest,
   Page,
   PageQuery,
@@ -22,7 +23,6 @@ import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from
 import type { KvBucket } from "../bus/kv.ts";
 import { replicationVersionMin } from "../bus/nats-version.ts";
 import type { IpAddress } from "../flow/address.ts";
-import type { PortSelection } from "../flow/port.ts";
 import type { NodeHello } from "../node/status.ts";
 import { hasEnded } from "../remap/phase.ts";
 import type { RemapRequest } from "../remap/plan.ts";
@@ -46,6 +46,7 @@ import {
   oneNode,
 } from "./nodes/arrivals.ts";
 import { WaitingNodes } from "./nodes/waiting-nodes.ts";
+import { type CountFlows, previewRemap } from "./requests/preview.ts";
 import { Mirror } from "./store/mirror.ts";
 import type { History } from "./store/stored.ts";
 
@@ -60,18 +61,7 @@ export interface CoordinatorOptions
   readonly storeTrouble: () => string | undefined;
   readonly events: LeaderOptions["events"];
   readonly feed: RemapFeed;
-  readonly flowAges: (
-    address: IpAddress,
-    owner: string,
-    signal: AbortSignal,
-    part?: PortSelection,
-  ) => Promise<FlowAges>;
-}
-
-export interface FlowAges {
-  readonly flows: number;
-  readonly medianAgeMs?: number;
-  readonly oldestAgeMs?: number;
+  readonly flowAges: CountFlows;
 }
 
 /** Pause before the store is read again. */
@@ -217,41 +207,9 @@ export class Coordinator {
   }
 
   previewRemap(request: MoveRequest, signal: AbortSignal): Promise<Result<RemapPreview>> {
-    return this.#ledWith(nodesOfRemap(request), async (leader) => {
-      const same = leader.remaps.underWay(request);
-      if (same !== undefined) return { ok: true, value: previewOfRepeat(same) };
-      const plan = leader.remaps.plan({ ...request, requestedBy: "", idempotencyKey: "" });
-      const [refusal] = plan.refusals;
-      if (plan.source === "")
-        return {
-          ok: false,
-          error: refusal ?? { code: "INTERNAL", message: "the plan has neither a source nor a refusal" },
-        };
-      const { address, target, policy } = request;
-      const ages = await this.#options.flowAges(address, plan.source, signal, plan.moving);
-      const { source, targetPrivate, channel, mtu, refusals, remarks, untrackedPorts } = plan;
-      const preview: RemapPreview = {
-        address,
-        source,
-        target,
-        policy,
-        refusals,
-        remarks,
-        ...(untrackedPorts && { untrackedPorts }),
-        ...ages,
-        ...(mtu !== undefined && { mtu }),
-        ...(targetPrivate !== undefined && { targetPrivate }),
-        ...(channel !== undefined && {
-          channel: {
-            kind: channel.kind,
-            mtu: channel.mtu,
-            provenMtu: 0,
-            ...(channel.reason && { reason: channel.reason }),
-          },
-        }),
-      };
-      return { ok: true, value: preview };
-    });
+    return this.#ledWith(nodesOfRemap(request), (leader) =>
+      previewRemap(request, leader, this.#options.flowAges, signal),
+    );
   }
 
   getRemap(id: string): Promise<Result<Remap>> {
@@ -300,6 +258,10 @@ export class Coordinator {
     return this.#ledWith(nodesBeingHeard, (leader) => leader.inventory.removeAddress(address, by));
   }
 
+  updateAddress(address: IpAddress, update: AddressUpdate, by: string): Promise<Result<AddressView>> {
+    return this.#ledWith(nodesBeingHeard, (leader) => leader.inventory.updateAddress(address, update, by));
+  }
+
   listFloatingAddresses(instance: string): Promise<Result<readonly FloatingAddressView[]>> {
     return this.#led(async (leader) => ({ ok: true, value: leader.cluster.floating.views(instance) }));
   }
@@ -313,6 +275,10 @@ export class Coordinator {
 
   removeInstance(name: string, by: string): Promise<Result<void>> {
     return this.#ledWith(oneNode(name), (leader) => leader.inventory.removeInstance(name, by));
+  }
+
+  cordonInstance(name: string, cordoned: boolean, by: string): Promise<Result<InstanceView>> {
+    return this.#led((leader) => leader.inventory.cordonInstance(name, cordoned, by));
   }
 
   listGateways(): Promise<Result<readonly GatewayView[]>> {
@@ -362,14 +328,6 @@ export class Coordinator {
     const message = `${this.#options.name} does not lead: connect to ${endpoint}`;
     return { code: "NOT_LEADER", message, details: { leader: endpoint } };
   }
-}
-
-/** The request would return this remap instead of starting one. */
-function previewOfRepeat(remap: Remap): RemapPreview {
-  const { id, address, source, target, targetPrivate, policy, channel, flows } = remap;
-  const remarks = [`remap ${id} is under way already, so no other one starts`];
-  const route = { address, source, target, targetPrivate, ...(channel && { channel }) };
-  return { ...route, policy, flows: flows.remaining, refusals: [], remarks };
 }
 
 function refusalOf(reply: Result<unknown>): DetailedError {

@@ -5,6 +5,7 @@
 import { EpochMirror } from "../bus/epoch-mirror.ts";
 import { epochOfKey } from "../bus/epoch-record.ts";
 import type { KvBucket } from "../bus/kv.ts";
+import { type BrakeLimits, defaultBrake } from "../failover/brake.ts";
 import type { LayoutMap } from "../flow/layout.ts";
 import { withdrawals } from "../remap/group.ts";
 import { hasEnded } from "../remap/phase.ts";
@@ -27,6 +28,8 @@ import { driveFlip } from "./edges/flip-driver.ts";
 import type { Term } from "./election/election.ts";
 import { TermHistory } from "./election/term-history.ts";
 import { Evacuations } from "./evacuations/evacuations.ts";
+import { Failovers } from "./failovers/failovers.ts";
+import { FailureReturns } from "./failovers/failure-returns.ts";
 import { paceNodes, paceOf } from "./nodes/node-pace.ts";
 import { Reconciler } from "./reconciler.ts";
 import type { FirstAddress } from "./requests/first-addresses.ts";
@@ -47,6 +50,7 @@ export interface LeaderOptions {
   readonly shards: number;
   readonly projection: ProjectionConfig;
   readonly bounds: Bounds;
+  readonly brake?: BrakeLimits;
   readonly firstAddresses: readonly FirstAddress[];
   readonly drivers?: Drivers;
   readonly bucket: KvBucket;
@@ -75,6 +79,8 @@ export interface Leader {
   readonly evacuations: Evacuations;
   readonly adoption: Adoption;
   readonly drift: DriftWatch;
+  readonly failovers: Failovers;
+  readonly returns: FailureReturns;
 }
 
 /**
@@ -137,7 +143,9 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const adoption = new Adoption({ ...adopting, cluster, reconciler, store, term, clock, log });
   log.info({ term: String(term.term), remaps: cluster.openRemaps().length }, "leading");
   const drift = new DriftWatch({ ...parts, calls, events, clock, log });
-  return { term: term.term, ...parts, evacuations, adoption, drift };
+  const failovers = new Failovers({ ...parts, brake: options.brake ?? defaultBrake, events, clock, log });
+  const returns = new FailureReturns({ ...parts, clock, log });
+  return { term: term.term, ...parts, evacuations, adoption, drift, failovers, returns };
 }
 
 async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore, options: LeaderOptions) {
@@ -235,6 +243,8 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
       leader.reconciler.observeAll();
       leader.evacuations.advanceAll();
       leader.drift.advance();
+      leader.failovers.advance();
+      leader.returns.advance();
       await options.clock.sleep(tickMs, signal);
     }
   } catch (error) {

@@ -5,6 +5,7 @@
  * node-streams.ts handles the nodes, remap-steps.ts the remaps, and leadership.ts the end of the leadership.
  */
 
+import type { RemapOrder } from "../api/requests.ts";
 import { accept, type Result, reject } from "../api/result.ts";
 import type { LayoutMap } from "../flow/layout.ts";
 import type { InventoryEntry } from "../inventory/inventory.ts";
@@ -22,7 +23,7 @@ import { RemapSteps } from "./remaps/remap-steps.ts";
 import type { CommandEffect } from "./remaps/remap-writes.ts";
 import type { ClusterState } from "./state/cluster-state.ts";
 
-export type RemapCommand = Extract<RemapEvent, { kind: "abort" | "cut" | "release" | "deadline" }>;
+export type RemapCommand = Extract<RemapEvent, { kind: RemapOrder["kind"] }>;
 
 export interface NewRemap {
   readonly record: RemapRecord;
@@ -124,8 +125,8 @@ export class Reconciler {
     const before = entry.kind === "address-removed" ? this.#cluster.addressRemaps(entry.address) : undefined;
     const { mayTranslate } = this.#cluster.edges;
     this.#cluster.apply(entry);
-    // A node that registers changes no other node's desired state.
-    if (entry.kind === "node-set") return accept(entry);
+    // A node that registers, and what an operator sets, changes no desired state.
+    if (entry.kind === "node-set" || entry.kind === "address-settings" || entry.kind === "cordon") return accept(entry);
     const agents =
       entry.kind === "address-set" ? [entry.record.instance] : before === undefined ? [] : instancesOf(before);
     const changesSpares = this.#cluster.edges.mayTranslate !== mayTranslate;

@@ -53,7 +53,9 @@ export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result
   );
   const isChosenHere = to.length === 0;
   // An instance that drains may be under evacuation itself, and would be chosen first because it is empty.
-  const draining = new Set(isChosenHere ? [...leaving, ...others].map((other) => other.source) : []);
+  const draining = new Set(
+    isChosenHere ? [...leaving, ...others.filter(({ undo }) => !undo)].map((other) => other.source) : [],
+  );
   const targets = facts.instances.filter((instance) => isTarget(instance, query));
   const coming = Map.groupBy(
     [...facts.open.filter(isBeforeFlip), ...others.flatMap((other): readonly Move[] => movesIn("waiting", other))],
@@ -66,7 +68,7 @@ export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result
       emptied: isChosenHere && instance.addresses.length === 0 && facts.left.has(instance.name),
     }));
   const leftOut = targets.map(({ name }) => name).filter((name) => draining.has(name));
-  const moves = spread(source, held, candidates, leftOut);
+  const moves = spread(source, unitsOf(held, facts.addresses), candidates, leftOut);
   if (!moves.ok) return moves;
   const emptied = candidates.filter((one) => one.emptied).map(({ name }) => name);
   return accept({ source, policy, moves: moves.value, underWay, emptied });
@@ -102,17 +104,24 @@ export function obstacleAt(
   ].find((obstacle) => obstacle !== undefined);
 }
 
-function impossible(code: ErrorCode, message: string, next: string): Failure {
+export function impossible(code: ErrorCode, message: string, next: string): Failure {
   return reject({ code, message, details: { next } });
 }
 
-function queryRefusal({ source, to, policy }: EvacuationQuery, { instances }: PlanFacts): Failure | undefined {
+export function queryRefusal({ source, to, policy }: EvacuationQuery, { instances }: PlanFacts): Failure | undefined {
   const known = new Set(instances.map(({ name }) => name));
   const unknown = [source, ...to].find((name) => !known.has(name));
   if (unknown !== undefined)
     return impossible("UNKNOWN_INSTANCE", `there is no instance ${unknown}`, "list them: baton instances");
   if (to.includes(source))
     return impossible("SOURCE_IS_TARGET", `${source} can't be its own target`, "name others with --to");
+  const cordoned = instances.filter((one) => one.cordoned === true && to.includes(one.name)).map(({ name }) => name);
+  if (cordoned.length > 0 && cordoned.length === new Set(to).size)
+    return impossible(
+      "INSTANCE_DOWN",
+      `${cordoned.join(", ")} is cordoned`,
+      "name others, or run baton instances uncordon",
+    );
   if (policy.steer !== undefined || policy.ports !== undefined)
     return refuse("INVALID_ARGUMENT", "an evacuation moves whole addresses, so its policy has neither steer nor ports");
   const [beyondLimit] = policyRefusals(policy);
@@ -150,10 +159,11 @@ function roomOf(
 /** `leftOut`: instances that would be targets if they did not drain. */
 function spread(
   source: string,
-  held: readonly IpAddress[],
+  units: readonly Unit[],
   candidates: readonly Candidate[],
   leftOut: readonly string[],
 ): Result<readonly Move[]> {
+  const held = units.flatMap(({ addresses }) => addresses);
   const returning = new Set(held.filter((address) => candidates.some(({ placed }) => placed.has(address))));
   for (const family of addressFamilies) {
     const room = candidates.reduce((sum, { free }) => sum + Math.max(0, free[family]), countOf([...returning], family));
@@ -167,9 +177,37 @@ function spread(
     const next = `give agents more private addresses, or name more targets with --to${hint}`;
     return impossible("NO_FREE_PRIVATE", message, next);
   }
-  // Addresses that can return choose last, so that they take no private address that another one needs.
-  const ordered = [...held.filter((address) => !returning.has(address)), ...returning];
-  return accept(ordered.map((address) => ({ address, target: takeTarget(candidates, address) })));
+  // Large units choose first. Addresses that can return choose last, so that they take no private address that another needs.
+  const rank = ({ addresses }: Unit): number => (addresses.every((one) => returning.has(one)) ? 0 : addresses.length);
+  const moves: Move[] = [];
+  for (const { addresses, group } of [...units].sort((a, b) => rank(b) - rank(a))) {
+    const together = takeTarget(candidates, addresses);
+    for (const address of addresses) {
+      const target = together ?? (group === undefined ? takeTarget(candidates, [address]) : undefined);
+      const what = group === undefined ? address : `all ${addresses.length} addresses of the group ${group}`;
+      const next = "give agents more private addresses, or name more targets with --to";
+      if (target === undefined) return impossible("NO_FREE_PRIVATE", `no target has room for ${what}`, next);
+      moves.push({ address, target });
+    }
+  }
+  return accept(moves);
+}
+
+/** Addresses that go to one target. Without a group they may part if no target has room for all. */
+interface Unit {
+  readonly addresses: readonly IpAddress[];
+  readonly group?: string | undefined;
+}
+
+/** An instance's only IPv4 and only IPv6 address are probably those of one service, between which clients change. */
+function unitsOf(held: readonly IpAddress[], views: readonly AddressView[]): readonly Unit[] {
+  const groups = new Map(views.map(({ address, group }) => [address, group]));
+  const units = Array.from(
+    Map.groupBy(held, (address) => `${groups.get(address) ?? ` ${address}`}`).values(),
+    (addresses): Unit => ({ addresses, group: addresses[0] && groups.get(addresses[0]) }),
+  );
+  const isPair = units.length === 2 && addressFamilies.every((family) => countOf(held, family) === 1);
+  return isPair ? [{ addresses: held }] : units;
 }
 
 function countOf(addresses: readonly IpAddress[], family: AddressFamily): number {
@@ -209,18 +247,23 @@ function comingObstacleOf(remap: Remap, addresses: readonly AddressView[], sourc
   return policy.steer === "source" && !hasRelay ? inProgress(`makes ${source} the relay of ${address}`) : undefined;
 }
 
-function isTarget({ name, connected, heldBack }: InstanceView, { source, to }: EvacuationQuery): boolean {
-  return name !== source && connected && heldBack === undefined && (to.length === 0 || to.includes(name));
+function isTarget({ name, connected, heldBack, cordoned }: InstanceView, { source, to }: EvacuationQuery): boolean {
+  const isFit = connected && heldBack === undefined && cordoned !== true;
+  return name !== source && isFit && (to.length === 0 || to.includes(name));
 }
 
-function takeTarget(candidates: readonly Candidate[], address: IpAddress): string {
-  const family = familyOf(address);
-  const withRoom = candidates.filter(({ free, placed }) => free[family] > 0 || placed.has(address));
+/** Undefined if no candidate has room for all of them. */
+function takeTarget(candidates: readonly Candidate[], addresses: readonly IpAddress[]): string | undefined {
+  const needed = ({ placed }: Candidate, family: AddressFamily): number =>
+    addresses.filter((address) => familyOf(address) === family && !placed.has(address)).length;
+  const withRoom = candidates.filter((one) =>
+    addressFamilies.every((family) => needed(one, family) <= Math.max(0, one.free[family])),
+  );
   const preferred = withRoom.filter(({ emptied }) => !emptied);
   const [first, ...others] = preferred.length > 0 ? preferred : withRoom;
-  if (first === undefined) throw new Error("the plan has more addresses than places");
+  if (first === undefined) return undefined;
   const least = others.reduce((best, candidate) => (candidate.load < best.load ? candidate : best), first);
-  least.load++;
-  if (!least.placed.has(address)) least.free[family]--;
+  least.load += addresses.length;
+  for (const family of addressFamilies) least.free[family] -= needed(least, family);
   return least.name;
 }

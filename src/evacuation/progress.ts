@@ -65,7 +65,8 @@ export function beginEvacuation(
   const waiting = plan.moves.map((move): EvacuationMove => ({ ...move, state: "waiting" }));
   const moves = [...plan.underWay.map(moveOf), ...waiting];
   const times = { startedAtMs: nowMs, storedAtMs: nowMs };
-  return { id, step: 0, source, phase: phaseOf(moves), requestedBy, idempotencyKey, parallel, policy, moves, ...times };
+  const more = { ...times, ...(plan.undo && { undo: plan.undo }) };
+  return { id, step: 0, source, phase: phaseOf(moves), requestedBy, idempotencyKey, parallel, policy, moves, ...more };
 }
 
 export function evacuationOf(record: EvacuationRecord): Evacuation {
@@ -103,9 +104,10 @@ function observeMove(record: EvacuationRecord, move: EvacuationMove, facts: Prog
   const remap = move.remap === undefined ? facts.remapByKey(keyOfMove(record, move)) : facts.remap(move.remap);
   if (remap !== undefined) return stateInPhase[remap.phase] === move.state ? move : moveOf(remap);
   if (move.remap === undefined) return move;
-  const hasMoved = move.state === "draining" || facts.address(move.address)?.instance !== record.source;
+  const holder = facts.address(move.address)?.instance;
+  const hasMoved = move.state === "draining" || (holder === record.source) === (record.undo === true);
   if (hasMoved) return { ...move, state: "completed" };
-  const message = `remap ${move.remap} has ended, and ${move.address} is at ${record.source}`;
+  const message = `remap ${move.remap} has ended, and ${move.address} is at ${holder}`;
   return failed(move, { code: "ADDRESS_BUSY", message });
 }
 
@@ -129,6 +131,11 @@ export function withoutRemap(source: string, move: EvacuationMove, facts: Progre
   const view = facts.address(move.address);
   if (view === undefined) return { ...move, state: "completed" };
   const open = facts.openRemapsOf(move.address);
+  // An undo brings the address to the instance.
+  if (move.target === source) {
+    const coming = open.find((remap) => remap.target === source && isLeaving(remap));
+    return coming ? moveOf(coming) : view.instance === source ? { ...move, state: "completed" } : undefined;
+  }
   const obstacle = obstacleAt(source, [view], open);
   if (obstacle !== undefined) return failed(move, obstacle.error);
   const isHeld = view.instance === source;

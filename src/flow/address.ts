@@ -167,7 +167,7 @@ function ipv4Text(word: number): IpAddress {
   return `${head}${octetTexts[(word >>> 8) & 0xff]}.${octetTexts[word & 0xff]}` as IpAddress;
 }
 
-function networkOf(address: IpAddress, length: number): IpAddress {
+export function networkOf(address: IpAddress, length: number): IpAddress {
   const bytes = ipAddressToBytes(address);
   const kept = length + (familyOf(address) === 4 ? 96 : 0);
   const masked = bytes.map((byte, index) => byte & (0xff00 >> Math.min(8, Math.max(0, kept - 8 * index))));

@@ -8,7 +8,7 @@
 
 import type { AddressEdge } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
-import type { AddressRequest } from "../api/requests.ts";
+import type { AddressRequest, AddressUpdate } from "../api/requests.ts";
 import { type Result, refuse } from "../api/result.ts";
 import { familyOf, type IpAddress, type Prefix, prefixContains } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
@@ -50,6 +50,9 @@ export interface Inventory {
   /** Last generations of removed addresses. */
   readonly retiredGenerations: ReadonlyMap<IpAddress, bigint>;
   readonly nodes: ReadonlyMap<string, NodeRecord>;
+  /** What operators have set. Addresses without any setting are missing. */
+  readonly settings: ReadonlyMap<IpAddress, AddressUpdate>;
+  readonly cordoned: ReadonlySet<string>;
 }
 
 /** A change of the inventory in its stored form. */
@@ -57,7 +60,9 @@ export type InventoryEntry =
   | { readonly kind: "address-set"; readonly record: AddressRecord }
   | { readonly kind: "address-removed"; readonly address: IpAddress; readonly generation: bigint }
   | { readonly kind: "node-set"; readonly record: NodeRecord }
-  | { readonly kind: "node-removed"; readonly name: string };
+  | { readonly kind: "node-removed"; readonly name: string }
+  | { readonly kind: "address-settings"; readonly address: IpAddress; readonly settings: AddressUpdate }
+  | { readonly kind: "cordon"; readonly name: string; readonly cordoned: boolean };
 
 /** A private address of an instance that a public address uses. */
 export interface Reservation {
@@ -71,13 +76,22 @@ export interface InventoryTables extends Inventory {
   readonly addresses: Map<IpAddress, AddressRecord>;
   readonly retiredGenerations: Map<IpAddress, bigint>;
   readonly nodes: Map<string, NodeRecord>;
+  readonly settings: Map<IpAddress, AddressUpdate>;
+  readonly cordoned: Set<string>;
 }
 
 export function emptyInventory(): InventoryTables {
-  return { addresses: new Map(), retiredGenerations: new Map(), nodes: new Map() };
+  return {
+    addresses: new Map(),
+    retiredGenerations: new Map(),
+    nodes: new Map(),
+    settings: new Map(),
+    cordoned: new Set(),
+  };
 }
 
-export function applyEntry({ addresses, retiredGenerations, nodes }: InventoryTables, entry: InventoryEntry): void {
+export function applyEntry(tables: InventoryTables, entry: InventoryEntry): void {
+  const { addresses, retiredGenerations, nodes, settings, cordoned } = tables;
   switch (entry.kind) {
     case "address-set":
       addresses.set(entry.record.address, entry.record);
@@ -91,6 +105,14 @@ export function applyEntry({ addresses, retiredGenerations, nodes }: InventoryTa
       return;
     case "node-removed":
       nodes.delete(entry.name);
+      return;
+    case "address-settings":
+      if (Object.keys(entry.settings).length === 0) settings.delete(entry.address);
+      else settings.set(entry.address, entry.settings);
+      return;
+    case "cordon":
+      if (entry.cordoned) cordoned.add(entry.name);
+      else cordoned.delete(entry.name);
       return;
     default:
       entry satisfies never;
@@ -108,6 +130,10 @@ export function subjectOf(entry: InventoryEntry): string {
       return `node ${entry.record.name}`;
     case "node-removed":
       return `node ${entry.name}`;
+    case "address-settings":
+      return `settings ${entry.address}`;
+    case "cordon":
+      return `cordon ${entry.name}`;
     default:
       return entry satisfies never;
   }

@@ -3,8 +3,10 @@
  * are the validated messages of proto/baton/v1/node.proto, which documents their fields.
  */
 
+import type { Check } from "../api/check.ts";
 import type { AgentEdge } from "../api/edge.ts";
 import type { ChannelKind, ReturnPath, UnknownPolicy } from "../api/policy.ts";
+import type { FlowSelection } from "../api/requests.ts";
 import type { UdpPolicy } from "../api/udp-policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { Layout } from "../flow/layout.ts";
@@ -39,7 +41,34 @@ export interface AgentState {
   readonly proofs?: readonly ProofRequest[];
   /** Private addresses to which somebody may map a public address behind baton's back. They reset no unknown connection. */
   readonly spares?: readonly IpAddress[];
+  readonly checks?: readonly CheckRequest[];
+  /** Lost owners whose clients this agent resets. */
+  readonly orphans?: readonly OrphanRequest[];
 }
+
+export interface CheckRequest {
+  readonly check: Check;
+  readonly address: IpAddress;
+  readonly private: IpAddress;
+}
+
+export interface OrphanRequest {
+  readonly id: string;
+  readonly address: IpAddress;
+  readonly owner: string;
+}
+
+/** What a node observes for failovers. It is no part of the desired state, because it changes nothing in the kernel. */
+export interface WatchOrder {
+  /** Private addresses to which the node sends echo requests. */
+  readonly hosts: readonly IpAddress[];
+  readonly checks: readonly CheckRequest[];
+  /** The node reports at least every {@link heartbeatMs}. */
+  readonly heartbeat: boolean;
+}
+
+export const noWatch: WatchOrder = { hosts: [], checks: [], heartbeat: false };
+export const heartbeatMs = 400;
 
 export type Egress =
   | { readonly kind: "normal" }
@@ -79,6 +108,35 @@ export interface AgentAddress {
   readonly guarded?: true;
   /** The edge may bring the address back to this host at any moment. */
   readonly returning?: true;
+  /** Present at the instance that decides about new flows. */
+  readonly share?: Share;
+  /** The agent counts this host's answers to clients. */
+  readonly compared?: true;
+  readonly cuts?: readonly CutOrder[];
+  /** The agent resets TCP connections that have carried no data for this time. */
+  readonly closeIdleMs?: number;
+}
+
+export interface Share {
+  /** Of the new flows, for the newest holder. */
+  readonly percent: number;
+  /** The instance that gets the others. */
+  readonly source: string;
+}
+
+/** Resets some connections, or all of them over some time. */
+export interface CutOrder extends FlowSelection {
+  readonly id: number;
+  readonly overMs: number;
+  readonly done?: true;
+}
+
+/** Maximum number of cut orders that a drain remembers. */
+export const cutOrdersMax = 16;
+
+/** Whether the agent may reset connections of the address while others go on. */
+export function cutsSome({ cuts, closeIdleMs }: AgentAddress): boolean {
+  return cuts !== undefined || closeIdleMs !== undefined;
 }
 
 /** The private address on the device at which the packets of this address arrive. */

@@ -3,6 +3,8 @@
  * of proto/baton/v1/node.proto, which documents their fields.
  */
 
+import type { CheckResult } from "../api/check.ts";
+import type { FlowGroups, SideCounts } from "../api/drain.ts";
 import type { ErrorCode } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
 import type { OfflineReport } from "../api/remap.ts";
@@ -16,7 +18,16 @@ import type { LinkId, ShardPosition } from "./state.ts";
 export type NodeKind = "agent" | "gateway";
 
 /** What nodes of this version can do, and those of older ones may not. */
-export const nodeFeatures = ["relay", "ports", "relay-options", "edges"] as const;
+export const nodeFeatures = [
+  "relay",
+  "ports",
+  "relay-options",
+  "edges",
+  "checks",
+  "share",
+  "cuts",
+  "failover",
+] as const;
 export type NodeFeature = (typeof nodeFeatures)[number];
 
 export interface NodeHello {
@@ -45,6 +56,8 @@ export interface NodeHello {
   readonly features?: readonly NodeFeature[];
   /** Absent if the node keeps no receipts; see receipts.ts. */
   readonly receiptCover?: Uint8Array;
+  /** Names of the check commands in the agent's configuration. */
+  readonly checks?: readonly string[];
 }
 
 export interface Device {
@@ -78,6 +91,39 @@ export interface NodeStatus {
   readonly progress?: readonly ProgressReport[];
   /** Replaces the devices of the hello; absent if they have not changed. */
   readonly devices?: readonly Device[];
+  readonly checks?: readonly CheckReport[];
+  /** Absent: not known. */
+  readonly listeners?: readonly Listener[];
+  readonly censuses?: readonly CensusReport[];
+  readonly sides?: readonly SideReport[];
+  /** The watched hosts that have answered at least once. */
+  readonly hosts?: readonly HostReport[];
+}
+
+export interface CheckReport extends CheckResult {
+  readonly address: IpAddress;
+}
+
+export interface Listener {
+  readonly port: Port;
+  /** "0.0.0.0" and "::" stand for all addresses of their family. */
+  readonly address: IpAddress;
+}
+
+/** Maximum number of listeners that an agent reports. A host with more reports none. */
+export const listenersMax = 512;
+
+export interface CensusReport extends FlowGroups {
+  readonly address: IpAddress;
+}
+
+export interface SideReport extends SideCounts {
+  readonly address: IpAddress;
+}
+
+export interface HostReport {
+  readonly host: IpAddress;
+  readonly answers: boolean;
 }
 
 export interface UntrackedReport {
@@ -149,6 +195,7 @@ export interface DrainReport {
   readonly unresettable?: number;
   readonly longestSilenceMs?: number;
   readonly timedOut?: number;
+  readonly cutsDone?: readonly number[];
 }
 
 export interface ProgressReport extends ProgressCounts {

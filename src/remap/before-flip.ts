@@ -17,6 +17,9 @@ import {
   provenSize,
   removalWaits,
 } from "./checklist.ts";
+import { checkWaits, noteChecks } from "./checks.ts";
+import { companionError, companionWaits } from "./companions.ts";
+import { noteListeners } from "./listeners.ts";
 import { type RemapState, snapshotBarrierId, type Wait } from "./record.ts";
 import {
   amend,
@@ -32,12 +35,13 @@ import {
 } from "./transition.ts";
 import { isUnheard } from "./world.ts";
 
-export function observePreparing(state: StateIn<"preparing">, _event: EventOf<"observed">, context: Context): Step {
+export function observePreparing(before: StateIn<"preparing">, _event: EventOf<"observed">, context: Context): Step {
   const { view } = context;
+  const state = noteListeners(noteChecks(before, view), view);
   const linksUp = state.live.linksUp || linkWaits(state, view).length === 0;
   const waiting = restartTimeLimit(
     state,
-    awaitingNodes(amend(state, { linksUp }), preparingWaits(state, view), context),
+    awaitingNodes(amend(state, { linksUp }), [...preparingWaits(state, view), ...checkWaits(state)], context),
     context,
   );
   const { preparingMs, trackersMs = Number.POSITIVE_INFINITY } = context.bounds;
@@ -82,9 +86,12 @@ function snapshotBarrier(state: RemapState, { view }: Context): readonly Effect[
   return [{ kind: "barrier", id, positions: [...positions.values()].flat() }];
 }
 
-export function observeArming(state: StateIn<"arming">, _event: EventOf<"observed">, context: Context): Step {
-  const waiting = awaitingNodes(state, armingWaits(state, context.view), context);
-  const failure = failureOf(waiting, context, context.bounds.armingMs);
+/** The other remaps of a group have time limits of their own, so the wait for them has none. */
+export function observeArming(before: StateIn<"arming">, _event: EventOf<"observed">, context: Context): Step {
+  const state = noteChecks(before, context.view);
+  const own = [...armingWaits(state, context.view), ...checkWaits(state)];
+  const waiting = awaitingNodes(state, [...own, ...companionWaits(context.view)], context);
+  const failure = failureOf(waiting, context, own.length === 0 ? Number.POSITIVE_INFINITY : context.bounds.armingMs);
   if (failure !== undefined) return giveUp(waiting, failure, context);
   if (waiting.live.waits.length > 0) return stay(waiting);
   const sourceKernel = context.view.world.agents.get(state.record.source)?.hello?.kernel;
@@ -111,7 +118,7 @@ function giveUp(state: RemapState, why: BatonError, context: Context): Step {
 }
 
 function failureOf(state: RemapState, context: Context, boundMs: number): BatonError | undefined {
-  const fault = overtakenError(state, context) ?? faultOf(state, context.view);
+  const fault = overtakenError(state, context) ?? companionError(context.view) ?? faultOf(state, context.view);
   if (fault !== undefined) return fault;
   const { waits } = state.live;
   if (waits.length === 0 || waitedMs(state, context) < boundMs) return undefined;
@@ -141,6 +148,11 @@ function timeoutError(waits: readonly Wait[], boundMs: number): BatonError {
     return {
       code: "NODE_TIMEOUT",
       message: `${waited} ${list(nodes)}. Check the logs there. Remove a node with baton gateways rm or baton instances rm only if its host is off`,
+    };
+  if (of("check").length > 0)
+    return {
+      code: "NODE_FAILED",
+      message: `${waited} ${list(of("check"))}. Start the service there, or correct the check`,
     };
   if (sizes.length > 0)
     return { code: "MTU_TOO_SMALL", message: `${waited} ${list(sizes)}. Raise the MTU along this path` };

@@ -29,11 +29,20 @@ import type { NodeFacts } from "./world.ts";
 /** Node name that stands for the trackers in a list of waits. */
 export const trackerNode = "tracker";
 
+function isUnattended({ record }: RemapState): boolean {
+  return record.failover?.unattended === true;
+}
+
+/** The owners whose acknowledgements the remap needs before it drains. */
+function awaitedOwners(state: RemapState, view: View): readonly OwnerLink[] {
+  return isUnattended(state) ? [] : drainingOwners(view.remaps, state);
+}
+
 export function linkWaits(state: RemapState, view: View): Wait[] {
   const { record } = state;
   const owners = activeOwners(view.remaps, state);
   const ends = owners.flatMap((owner) => [
-    { name: owner.owner, owner },
+    ...(isUnattended(state) ? [] : [{ name: owner.owner, owner }]),
     { name: entryOf(record).instance, owner },
   ]);
   return ends.flatMap(({ name, owner }) =>
@@ -54,12 +63,12 @@ export function preparingWaits(state: RemapState, view: View): Wait[] {
     snapshotBarrierId(state.record.id),
     "to publish a snapshot of its connections",
   );
-  const proofs = proofWaits(state, view);
+  const proofs = isUnattended(state) ? [] : proofWaits(state, view);
   const nodes = [...edgeWaits("prepare", state, view), ...links, ...barriers];
   const id = snapshotBarrierId(state.record.id);
   const missing = barriers.length > 0 || state.live.barriersPassed.includes(id);
   const barrier =
-    missing || drainingOwners(view.remaps, state).length === 0 ? [] : [trackerWait("the snapshot", state, view, id)];
+    missing || awaitedOwners(state, view).length === 0 ? [] : [trackerWait("the snapshot", state, view, id)];
   return [...nodes, ...proofs, ...barrier];
 }
 
@@ -77,12 +86,12 @@ export function armingWaits(state: RemapState, view: View): Wait[] {
       return name !== follower || owners.every(({ link }) => entry.follows.some((follow) => follow.link === link));
     }),
   );
-  const loads = owners.flatMap(({ owner }) =>
+  const loads = awaitedOwners(state, view).flatMap(({ owner }) =>
     agentWait(view, follower, `to load the connections of ${owner} from the trackers`, ({ status }) =>
       status.loads.some(({ id }) => id === loadId(record.id, owner)),
     ),
   );
-  const source = owners
+  const source = awaitedOwners(state, view)
     .filter(({ owner }) => owner === record.source && record.relay === undefined)
     .flatMap(({ owner, link }) =>
       agentWait(view, owner, `to prepare for the switch (channel ${link})`, ({ applied }) => {
@@ -119,7 +128,7 @@ export function returnWaits(state: RemapState, view: View): Wait[] {
 }
 
 function ownerReturnWaits(state: RemapState, view: View): Wait[] {
-  return drainingOwners(view.remaps, state).flatMap((entry) => {
+  return awaitedOwners(state, view).flatMap((entry) => {
     const { owner, link } = entry;
     const path = returnPathOf(view.remaps, state, entry);
     const what =
@@ -146,9 +155,7 @@ export function barrierWaits(state: RemapState, view: View): Wait[] {
   const id = switchBarrierId(state.record.id);
   const barriers = publishedWaits(state, view, id, "to publish a barrier after the switch");
   if (barriers.length > 0 || state.live.barriersPassed.includes(id)) return barriers;
-  return drainingOwners(view.remaps, state).length === 0
-    ? []
-    : [trackerWait("all events up to the switch", state, view, id)];
+  return awaitedOwners(state, view).length === 0 ? [] : [trackerWait("all events up to the switch", state, view, id)];
 }
 
 export function settleWaits(state: RemapState, view: View): Wait[] {
@@ -245,7 +252,8 @@ function proofOf(senders: readonly NodeFacts<unknown>[], id: string, sender: str
  */
 export function faultOf({ record }: RemapState, { world }: View): BatonError | undefined {
   const serving = [record.target, ...record.owners.map(({ owner }) => owner), entryOf(record).instance];
-  const nodes = [...new Set([...serving, record.source])].flatMap((name) => world.agents.get(name) ?? []);
+  const concerned = record.failover?.unattended === true ? [record.target] : [...serving, record.source];
+  const nodes = [...new Set(concerned)].flatMap((name) => world.agents.get(name) ?? []);
   for (const { name, faults } of [...nodes, ...edgeOf(record).nodes(world)]) {
     const serves = name !== record.source || serving.includes(name);
     const fault = faults.find(({ address, link }) => {
@@ -258,7 +266,7 @@ export function faultOf({ record }: RemapState, { world }: View): BatonError | u
 }
 
 function publishedWaits(state: RemapState, view: View, id: string, what: string): Wait[] {
-  return drainingOwners(view.remaps, state).flatMap(({ owner }) =>
+  return awaitedOwners(state, view).flatMap(({ owner }) =>
     agentWait(view, owner, what, ({ status }) => status.barriers.some((barrier) => barrier.id === id)),
   );
 }

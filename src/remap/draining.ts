@@ -12,9 +12,14 @@ import { policyRefusals } from "../api/policy.ts";
 import type { DrainReport } from "../node/status.ts";
 import { stayingAt } from "./address-remaps.ts";
 import { edgeWaits, trackerNode } from "./checklist.ts";
+import { checkWaits, noteChecks } from "./checks.ts";
+import { noteCourse } from "./course.ts";
+import { beginCut, isCutGradually, isCutOrdered, noteCutsDone } from "./cuts.ts";
 import { drainReportOf, followingLink, linkReportOf, measure, ownerReportOf, withClosed } from "./figures.ts";
+import { noteListeners } from "./listeners.ts";
 import type { RemapState, Wait } from "./record.ts";
 import { answersDirectly } from "./return-path.ts";
+import { advanceRamp, noteSides, shareWaits } from "./share.ts";
 import { absenceText, lossOf, noteSilence } from "./source-loss.ts";
 import { stallRemarks, stallWaits, watchStall } from "./stall-watch.ts";
 import { noteTrouble } from "./switching.ts";
@@ -51,16 +56,29 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
   const unsaved = state.live.flows.remaining !== state.record.flows.remaining;
   if (unsaved && watched.live.silence !== undefined) return enter(watched, state.record.phase, context);
   const measured = noteTrouble(measure(watched, context), context);
-  if (isDue(state, context) && state.record.policy.onDeadline === "cut" && !state.record.phase.cut)
-    return enter(measured, { kind: "draining", cut: true }, context);
-  const looked = lookForQuiet(watchStall(measured, context), context);
-  const waits = withInterruption(drainWaits(looked, state.record.phase.cut, context), looked, context);
+  const steered = steer(measured, context);
+  if (steered.effects.length > 0) return steered;
+  const looked = lookForQuiet(watchStall(steered.state, context), context);
+  const ofTarget = [...checkWaits(looked), ...shareWaits(looked, context.view)];
+  const waits = [
+    ...ofTarget,
+    ...withInterruption(drainWaits(looked, state.record.phase.cut, context), looked, context),
+  ];
   if (waits.length === 0)
     return answersDirectly(state.record)
       ? beginRetiring(looked, state.record.phase.cut, context)
       : finish(looked, context);
   const ask = looked.live.quiet !== undefined && awaitsTrackers(looked, context);
   return stay(awaiting(looked, waits, context), ask ? [{ kind: "count" }] : []);
+}
+
+/** Reads the checks and the course, and makes the steps that follow from the policy. A deadline cuts nothing while a check fails. */
+function steer(before: Draining, context: Context): Step {
+  const { view } = context;
+  const state = noteCourse(noteSides(noteListeners(noteChecks(before, view), view), view), context);
+  const cuts = isDue(state, context) && state.record.policy.onDeadline === "cut" && !isCutOrdered(state.record);
+  if (cuts && checkWaits(state).length === 0) return beginCut(state, context);
+  return noteCutsDone(state, context) ?? advanceRamp(state, context);
 }
 
 function endAsLost(state: RemapState, why: string, context: Context): Step {
@@ -116,7 +134,7 @@ function lookForQuiet<S extends RemapState>(state: S, context: Context): S {
   const { view, now } = context;
   const open = openOf(drainReportOf(state, context), isCutting(state));
   const { quiet, tracked: _asked, ...live } = state.live;
-  if (open !== 0 || isUncounted(state, context)) return { ...state, live };
+  if (open !== 0 || isUncounted(state, context) || shareWaits(state, view).length > 0) return { ...state, live };
   const report = linkReportOf(state, view);
   const returned = answersDirectly(state.record) ? ownerReportOf(state, view) : report;
   const counters =
@@ -160,6 +178,7 @@ function drainWaits(state: RemapState, cut: boolean, context: Context): readonly
     const note = context.view.world.agents.get(holder)?.connected === true ? "" : "; it is not connected";
     return [{ node: holder, what: `to report the packets in the channel to ${node}${note}`, kind: "node" }];
   }
+  if (shareWaits(state, context.view).length > 0) return [];
   if (awaitsTrackers(state, context)) {
     const what =
       live.tracked === undefined
@@ -182,8 +201,9 @@ function withInterruption(waits: readonly Wait[], state: RemapState, { view }: C
 }
 
 function openConnections(state: RemapState, open: number, cut: boolean, context: Context): string {
-  const what = cut ? `to reset ${open} connections` : `to finish ${open} connections`;
-  if (!isDue(state, context) || cut) return what;
+  if (cut || isCutGradually(state.record)) return `to reset ${open} connections`;
+  const what = `to finish ${open} connections`;
+  if (!isDue(state, context)) return what;
   return state.record.policy.onDeadline === "keep"
     ? `${what}, past the deadline: release or cut it`
     : `${what}, past the deadline`;
@@ -199,11 +219,6 @@ export function noteCount(state: Draining, event: EventOf<"counted">, { now }: C
   const { quiet, tracked } = state.live;
   const late = event.flows === 0 && tracked !== 0 && quiet !== undefined;
   return stay(amend(state, { tracked: event.flows, ...(late && { quiet: { ...quiet, sinceMs: now.monotonicMs } }) }));
-}
-
-export function cutDraining(state: Draining, _event: EventOf<"cut">, context: Context): Step {
-  if (state.record.phase.cut || state.record.phase.retiring === true) return stay(state);
-  return enter(state, { kind: "draining", cut: true }, context);
 }
 
 export function releaseDraining(state: Draining, _event: EventOf<"release">, context: Context): Step {
@@ -234,7 +249,8 @@ function observeReleased(state: Draining, context: Context): Step {
 export function moveDeadline(state: Draining, event: EventOf<"deadline">, context: Context): Step {
   const [refusal] = policyRefusals(event.deadlineMs === undefined ? {} : { deadlineMs: event.deadlineMs });
   if (refusal !== undefined) return refused(state, refusal.code, refusal.message);
-  if (state.record.phase.cut) return refused(state, "WRONG_PHASE", "the remaining connections are already being reset");
+  if (isCutOrdered(state.record))
+    return refused(state, "WRONG_PHASE", "the remaining connections are already being reset");
   const { deadlineMs: _before, ...policy } = state.record.policy;
   if (event.deadlineMs === undefined) return enter(state, state.record.phase, context, { policy });
   const begun = state.record.phaseAtMs.draining ?? context.now.wallMs;

@@ -9,6 +9,9 @@ import type { OfflineReport } from "../api/remap.ts";
 import type { HostingReport } from "../node/status.ts";
 import { placementOf, predecessors } from "./address-remaps.ts";
 import { edgeWaits, removalWaits, trackerNode } from "./checklist.ts";
+import { checkWaits, noteChecks } from "./checks.ts";
+import { noteListeners } from "./listeners.ts";
+import { orphanWaits } from "./orphans.ts";
 import type { RemapState, Wait } from "./record.ts";
 import { noteTrouble } from "./switching.ts";
 import { awaiting, type Context, type EventOf, enter, type StateIn, type Step, stay } from "./transition.ts";
@@ -22,13 +25,20 @@ const shardsNamedMax = 8;
 type Finalizing = StateIn<"finalizing">;
 
 export function observeFinalizing(state: Finalizing, _event: EventOf<"observed">, context: Context): Step {
+  const { view } = context;
   const present = noteConnection(state, context);
-  return state.record.phase.offline === true ? takeOffline(present, context) : removeAll(present, context);
+  if (state.record.phase.offline === true) return takeOffline(present, context);
+  return removeAll(noteListeners(noteChecks(present, view), view), context);
 }
 
 function removeAll(state: Finalizing, context: Context): Step {
   const { record } = state;
-  const waits: Wait[] = [...removalWaits(state, context.view, "all"), ...edgeWaits("finalize", state, context.view)];
+  const waits: Wait[] = [
+    ...removalWaits(state, context.view, "all"),
+    ...edgeWaits("finalize", state, context.view),
+    ...orphanWaits(state, context.view),
+    ...checkWaits(state),
+  ];
   const alone =
     !context.view.later.exists &&
     placementOf(context.view.remaps).ports === undefined &&
@@ -109,7 +119,11 @@ function complete(
   context: Context,
   offline?: OfflineReport,
 ): Step {
-  return enter(state, { kind: "completed", outcome }, context, offline === undefined ? {} : { offline });
+  const { warnings } = state.live;
+  return enter(state, { kind: "completed", outcome }, context, {
+    ...(offline && { offline }),
+    ...(warnings && { warnings }),
+  });
 }
 
 function noteConnection<S extends RemapState>(state: S, { view, now }: Context): S {

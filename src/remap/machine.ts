@@ -9,9 +9,11 @@
 
 import type { RemapPhase } from "../api/remap.ts";
 import { abortByOperator, noteBarrier, observeAborting, observeArming, observePreparing } from "./before-flip.ts";
-import { cutDraining, moveDeadline, noteCount, observeDraining, releaseDraining } from "./draining.ts";
+import { cutDraining, cutSome } from "./cuts.ts";
+import { moveDeadline, noteCount, observeDraining, releaseDraining } from "./draining.ts";
 import { observeFinalizing } from "./finalizing.ts";
 import type { RemapState } from "./record.ts";
+import { orderShare } from "./share.ts";
 import { commitSwitching, observeSwitching } from "./switching.ts";
 import {
   amend,
@@ -59,6 +61,8 @@ const beforeFlip = {
   cut: onlyDraining,
   release: onlyDraining,
   deadline: onlyDraining,
+  share: onlyDraining,
+  "cut-some": onlyDraining,
 };
 
 const ended = {
@@ -72,6 +76,8 @@ const ended = {
   cut: hasEnded,
   release: hasEnded,
   deadline: hasEnded,
+  share: hasEnded,
+  "cut-some": hasEnded,
 };
 
 export const transitions: Table = {
@@ -88,6 +94,8 @@ export const transitions: Table = {
     cut: onlyDraining,
     release: onlyDraining,
     deadline: onlyDraining,
+    share: onlyDraining,
+    "cut-some": onlyDraining,
   },
   draining: {
     observed: observeDraining,
@@ -100,6 +108,8 @@ export const transitions: Table = {
     cut: cutDraining,
     release: releaseDraining,
     deadline: moveDeadline,
+    share: orderShare,
+    "cut-some": cutSome,
   },
   finalizing: {
     observed: observeFinalizing,
@@ -112,6 +122,8 @@ export const transitions: Table = {
     cut: onlyDraining,
     release: onlyDraining,
     deadline: onlyDraining,
+    share: onlyDraining,
+    "cut-some": onlyDraining,
   },
   completed: ended,
   aborting: { ...beforeFlip, observed: observeAborting, barrier: ignore, abort: ignore },

@@ -17,9 +17,10 @@ import type { ChosenChannel } from "./channel.ts";
 import { chooseEdge } from "./edges/edges.ts";
 import { type PlannedOwner, planOwners, type Route } from "./owner-plan.ts";
 import type { Holdings } from "./proposal.ts";
-import { noFlows, type RemapRecord } from "./record.ts";
+import { type Failover, noFlows, type RemapRecord } from "./record.ts";
 import { refusalsOf, requestRefusals } from "./refusals.ts";
 import { remarksOf, untrackedPortsOf } from "./remarks.ts";
+import { firstShare } from "./share.ts";
 import type { World } from "./world.ts";
 
 export interface RemapRequest {
@@ -30,6 +31,7 @@ export interface RemapRequest {
   readonly idempotencyKey: string;
   /** Somebody else has moved the address to this private address of the target. */
   readonly adopted?: IpAddress;
+  readonly failover?: Failover;
 }
 
 export interface PlanInput {
@@ -43,6 +45,7 @@ export interface PlanInput {
 
 export interface Plan {
   readonly source: string;
+  readonly sourcePrivate?: IpAddress;
   /** The part of the address that moves, if the source keeps another one. */
   readonly moving?: PortSelection;
   readonly targetPrivate?: IpAddress;
@@ -76,9 +79,20 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   if (remaps === undefined || node?.kind !== "agent") return { source, refusals: first, remarks: [] };
   const { edge, relay } = chooseEdge(policy, target, remaps);
   const entry = edge.entry === "same" ? (relay?.instance ?? source) : target;
-  const proposal = { address, source, target, policy, remaps, relay, entry, world, holdings };
+  const proposal = {
+    address,
+    source,
+    target,
+    policy,
+    remaps,
+    relay,
+    entry,
+    world,
+    holdings,
+    failover: request.failover,
+  };
   const refusals = [...first, ...refusalsOf(proposal, edge)];
-  const remarks = remarksOf(proposal, edge);
+  const remarks = [...remarksOf(proposal, edge), ...(inventory.cordoned.has(target) ? [`${target} is cordoned`] : [])];
   const reserved = remaps.base.edge?.onHost === true ? [] : holdings.reservedAt(target);
   const chosen = choosePrivate(presentFirst(node, world), address, reserved, request.adopted);
   if (!chosen.ok) return { source, refusals: [...refusals, chosen.error], remarks };
@@ -92,6 +106,7 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
     ...(untrackedPorts.length > 0 && { untrackedPorts }),
     ...(moving && { moving }),
     source,
+    sourcePrivate: holderOf(remaps).private,
     targetPrivate: chosen.value,
     ...(channel && { channel }),
     ...(mtu && { mtu }),
@@ -115,6 +130,7 @@ function draftOf({ adopted, ...request }: RemapRequest, route: Route, owners: re
   const known = [holder.generation, ...holdings.rememberedOf(request.address).map(({ record }) => record.generation)];
   return {
     ...request,
+    ...firstShare(request.policy),
     targetPrivate,
     generation: known.reduce((a, b) => (a > b ? a : b)) + 1n,
     ...(relay && { relay: { instance: relay.instance, private: relay.private, generation: relay.generation } }),

@@ -9,7 +9,16 @@
 import type { ReturnPath } from "../api/policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import { compareText } from "../node/gateway-change.ts";
-import type { AgentAddress, AgentState, BarrierRequest, Follow, Link, ProofRequest } from "../node/state.ts";
+import type {
+  AgentAddress,
+  AgentState,
+  BarrierRequest,
+  CheckRequest,
+  Follow,
+  Link,
+  OrphanRequest,
+  ProofRequest,
+} from "../node/state.ts";
 import {
   type AddressRemaps,
   activeOwners,
@@ -18,9 +27,12 @@ import {
   movingAt,
   remapsInForce,
 } from "./address-remaps.ts";
+import { checkRequests } from "./checks.ts";
+import { isCutGradually } from "./cuts.ts";
 import type { AgentOrders } from "./edge.ts";
 import { edgeOfAddress } from "./edges/edges.ts";
 import { entryOf } from "./entry.ts";
+import { orphanRequests } from "./orphans.ts";
 import { hasReached, isSourceLost } from "./phase.ts";
 import {
   loadId,
@@ -32,6 +44,7 @@ import {
 } from "./record.ts";
 import { returnPathOf } from "./return-path.ts";
 import { roleOf, stayingRole } from "./roles.ts";
+import { shareAt } from "./share.ts";
 
 export interface ProjectionConfig {
   readonly fabric: readonly Prefix[];
@@ -45,12 +58,23 @@ interface AgentPart extends AgentOrders {
   readonly barriers: readonly BarrierRequest[];
   readonly offline: readonly string[];
   readonly vacates: boolean;
+  readonly checks: readonly CheckRequest[];
+  readonly orphans: readonly OrphanRequest[];
 }
 
 /** The part that was computed last for each address. Its remaps are immutable, and most concern one agent. */
 const agentParts = new WeakMap<AddressRemaps, AgentPart>();
 /** Shared by the many addresses that have neither remaps nor buckets. */
-const noOrders = { links: [], barriers: [], offline: [], discards: [], proofs: [], vacates: false } as const;
+const noOrders = {
+  links: [],
+  barriers: [],
+  offline: [],
+  discards: [],
+  proofs: [],
+  checks: [],
+  orphans: [],
+  vacates: false,
+} as const;
 
 /** `known` has one entry for each address; their order does not affect the result. */
 export function projectAgent(name: string, known: readonly AddressRemaps[], config: ProjectionConfig): AgentState {
@@ -60,6 +84,8 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
   const offlines: string[] = [];
   const left: IpAddress[] = [];
   const proofs: ProofRequest[] = [];
+  const checks: CheckRequest[] = [];
+  const orphans: OrphanRequest[] = [];
   let vacates = false;
   for (const remaps of known) {
     const part = agentPart(name, remaps);
@@ -69,6 +95,8 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
     for (const id of part.offline) offlines.push(id);
     for (const own of part.discards) left.push(own);
     for (const proof of part.proofs) proofs.push(proof);
+    checks.push(...part.checks);
+    orphans.push(...part.orphans);
     vacates ||= part.vacates;
   }
   addresses.sort((a, b) => compareText(a.address, b.address));
@@ -83,6 +111,8 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
     ...departure,
     ...(discards.length > 0 && { discards }),
     ...(proofs.length > 0 && { proofs }),
+    ...(checks.length > 0 && { checks: checks.sort((a, b) => compareText(a.address, b.address)) }),
+    ...(orphans.length > 0 && { orphans: orphans.sort((a, b) => compareText(a.id, b.id)) }),
   };
   return { fabric, probeSource, addresses, links: [...links.values()].sort((a, b) => a.id - b.id), ...orders };
 }
@@ -111,6 +141,8 @@ function ordersOf(name: string, remaps: AddressRemaps): Omit<AgentPart, "name" |
     discards: discardsOf(name, remaps),
     proofs: [],
     vacates: isToVacate(name, remaps),
+    checks: checkRequests(name, remaps),
+    orphans: orphanRequests(name, remaps),
   };
 }
 
@@ -163,6 +195,8 @@ function agentAddress(name: string, remaps: AddressRemaps): AgentAddress | undef
     watchDrain: role.drained !== undefined,
     cut,
     ...(remaps.layout !== undefined && { layout: remaps.layout }),
+    ...shareAt(name, remaps),
+    ...(link !== undefined && cutsOf(name, remaps, link)),
   };
   return withinPart(address, name, remaps);
 }
@@ -206,6 +240,14 @@ function isCut(
   return drains?.record.phase.kind === "draining" && drains.record.phase.cut;
 }
 
+/** The orders of the remap that drains this owner. They end when the address returns to it. */
+function cutsOf(name: string, remaps: AddressRemaps, link: Pick<OwnerLink, "remap">): Partial<AgentAddress> {
+  const record = remaps.flipped.find((state) => state.record.id === link.remap)?.record;
+  if (record?.phase.kind !== "draining" || record.phase.cut || holderOf(remaps).instance === name) return {};
+  const { cuts, policy } = record;
+  return { ...(cuts && { cuts }), ...(policy.closeIdleMs !== undefined && { closeIdleMs: policy.closeIdleMs }) };
+}
+
 function followsOf(name: string, remaps: AddressRemaps): Follow[] {
   const follows = new Map<string, Follow>();
   let newest: RemapState | undefined;
@@ -224,6 +266,7 @@ function followsOf(name: string, remaps: AddressRemaps): Follow[] {
 }
 
 function followOf({ record }: RemapState, owner: OwnerLink, settled: boolean, heldBefore: boolean): Follow {
+  const { clientAffinityMs } = record.policy;
   return {
     owner: owner.owner,
     ownerPrivate: owner.ownerPrivate,
@@ -233,7 +276,8 @@ function followOf({ record }: RemapState, owner: OwnerLink, settled: boolean, he
     loadId: loadId(record.id, owner.owner),
     loadAtLeast: owner.loadAtLeast,
     ...(heldBefore && { heldBefore }),
-    ...(record.policy.clientAffinityMs !== undefined && { clientAffinityMs: record.policy.clientAffinityMs }),
+    // Affinity would bring the clients of a gradual cut back to the source.
+    ...(clientAffinityMs !== undefined && !isCutGradually(record) && { clientAffinityMs }),
   };
 }
 

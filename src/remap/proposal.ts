@@ -5,7 +5,7 @@ import type { Port } from "../flow/port.ts";
 import type { Holder, Reservation } from "../inventory/inventory.ts";
 import type { LinkId } from "../node/state.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
-import type { RemapState } from "./record.ts";
+import type { Failover, RemapState } from "./record.ts";
 import type { World } from "./world.ts";
 
 /** What a plan needs to know of the addresses. */
@@ -36,6 +36,7 @@ export interface Proposal {
   readonly entry: string;
   readonly world: World;
   readonly holdings: Holdings;
+  readonly failover?: Failover | undefined;
 }
 
 /** Names the part of an address that a remap moves. */

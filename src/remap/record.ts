@@ -6,13 +6,15 @@
  * from the nodes' statuses.
  */
 
+import type { CheckResult } from "../api/check.ts";
+import type { DrainEstimate, DrainSample, FlowGroups, RemapSides } from "../api/drain.ts";
 import type { AddressEdge } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
 import type { ChannelKind, RemapPolicy } from "../api/policy.ts";
 import type { OfflineReport, RemapFlows, RemapOutcome, RemapPhase, RemapStall } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Holder } from "../inventory/inventory.ts";
-import type { LinkId, ShardPosition } from "../node/state.ts";
+import type { CutOrder, LinkId, ShardPosition } from "../node/state.ts";
 import type { StallState } from "./stall.ts";
 
 /**
@@ -115,6 +117,20 @@ export interface RemapRecord {
   readonly longestSilenceMs?: number;
   readonly offline?: OfflineReport;
   readonly remarks?: readonly string[];
+  /** The share of the policy changes by one point every `stepMs`, until it is `toPercent`. */
+  readonly ramp?: { readonly toPercent: number; readonly stepMs: number };
+  readonly cuts?: readonly CutOrder[];
+  /** Ids of the remaps that move the other addresses of the group. */
+  readonly companions?: readonly string[];
+  readonly failover?: Failover;
+  /** The warnings that still held at the end. */
+  readonly warnings?: readonly string[];
+}
+
+export interface Failover {
+  readonly reason: string;
+  /** The source may be dead. The remap follows its connections, but waits for no owner before it drains. */
+  readonly unattended?: true;
 }
 
 /** Traffic of the source's flows on one link. A remap has several entries if the address moves on during the drain. */
@@ -140,8 +156,11 @@ export interface RunCounts {
 export interface Wait {
   readonly node: string;
   readonly what: string;
-  /** What is missing: an action of the node, any proof, one of full size, the progress of trackers or the edge, or packets. */
-  readonly kind: "node" | "proof" | "size" | "tracker" | "edge" | "packets";
+  /**
+   * What is missing: an action of the node, any proof, one of full size, the progress of trackers or the edge, packets,
+   * the result of a check, the full share, or the other remaps of a group.
+   */
+  readonly kind: "node" | "proof" | "size" | "tracker" | "edge" | "packets" | "check" | "share" | "group";
   /** The wait ends by itself after this time. It must be the only one of its step. */
   readonly forMs?: number;
 }
@@ -196,6 +215,16 @@ export interface RemapLive {
   readonly waits: readonly (Wait & { readonly sinceMs: number })[];
   /** Fault that a node reports after the flip. */
   readonly trouble?: BatonError;
+  readonly checks?: readonly CheckResult[] | undefined;
+  /** Ports at which the source has had clients during this remap. */
+  readonly clientPorts?: readonly string[];
+  readonly warnings?: readonly string[] | undefined;
+  /** When the ramp made its last step, monotonic milliseconds; absent while it stands still. */
+  readonly rampedMs?: number | undefined;
+  readonly sides?: RemapSides;
+  readonly busy?: FlowGroups | undefined;
+  readonly samples?: readonly DrainSample[];
+  readonly estimate?: DrainEstimate | undefined;
 }
 
 export interface RemapState {
@@ -224,3 +253,4 @@ export const snapshotBarrierId = (id: string): string => `${id}.snapshot`;
 export const switchBarrierId = (id: string): string => `${id}.barrier`;
 export const proofId = (id: string, { link, kind }: OwnerLink): string => `${id}.proof.${link}.${kind}`;
 export const loadId = (id: string, owner: string): string => `${id}.load.${owner}`;
+export const orphansId = (id: string): string => `${id}.orphans`;

@@ -2,12 +2,14 @@
  * Every reason to refuse a remap before it has started, in the order in which they are reported. The remap's edge adds its
  * own, and channel.ts says why no channel is possible.
  */
+
 import type { BatonError, ErrorCode } from "../api/error.ts";
-import { policyRefusals } from "../api/policy.ts";
+import { policyRefusals, type RemapPolicy } from "../api/policy.ts";
 import { areSamePorts, type Port, portsPerAddressMax } from "../flow/port.ts";
 import { type Inventory, unknownAddress, unknownInstance } from "../inventory/inventory.ts";
 import { placeOfPort } from "../inventory/port-mappings.ts";
 import { type AddressRemaps, addedPorts, placementOf, relayOf, stayingAt } from "./address-remaps.ts";
+import { checkRefusals } from "./checks.ts";
 import type { Edge } from "./edge.ts";
 import { hasEnded } from "./phase.ts";
 import { type Proposal, partText } from "./proposal.ts";
@@ -38,6 +40,7 @@ export function refusalsOf(proposal: Proposal, edge: Edge): BatonError[] {
     ...partRefusals(proposal),
     ...agentRefusals(proposal),
     ...offlineRefusals(proposal),
+    ...optionRefusals(proposal),
     ...edge.refusals(proposal),
   ];
 }
@@ -76,7 +79,31 @@ const exclusions: readonly Exclusion[] = [
     code: "UNSUPPORTED",
     why: ({ entry }) => `${entry} passes on every packet that it does not know: omit policy.unknown`,
   },
+  {
+    applies: ({ policy, source, target }) => (!policy.follow || source === target) && drainOptionsOf(policy).length > 0,
+    code: "INVALID_ARGUMENT",
+    why: ({ policy }) => `this remap has no drain: omit policy.${drainOptionsOf(policy).join(" and policy.")}`,
+  },
+  {
+    applies: ({ policy }) => policy.onFailure !== undefined && policy.checks === undefined,
+    code: "INVALID_ARGUMENT",
+    why: () => "policy.onFailure=return needs a check: add policy.checks",
+  },
 ];
+
+function drainOptionsOf(policy: RemapPolicy): string[] {
+  const names = ["sharePercent", "rampMs", "cutOverMs", "closeIdleMs"] as const;
+  return names.filter((name) => policy[name] !== undefined);
+}
+
+/** Options that the agents must know. */
+function optionRefusals({ source, target, entry, policy, world }: Proposal): BatonError[] {
+  return [
+    ...checkRefusals(policy.checks ?? [], target, world),
+    ...((policy.sharePercent ?? policy.rampMs) === undefined ? [] : lackOf("share", [source, target, entry], world)),
+    ...((policy.cutOverMs ?? policy.closeIdleMs) === undefined ? [] : lackOf("cuts", [source], world)),
+  ];
+}
 
 /** Refusals that concern ports with a mapping of their own. */
 function partRefusals({ address, source, target, policy, remaps, world, holdings }: Proposal): BatonError[] {
@@ -112,8 +139,8 @@ function selectionRefusals(remaps: AddressRemaps, ports: readonly Port[]): Baton
   return [{ code: "LIMIT_EXCEEDED", message }];
 }
 
-function agentRefusals({ source, target, policy, world }: Proposal): BatonError[] {
-  return [...new Set(policy.follow ? [target, source] : [target])]
+function agentRefusals({ source, target, policy, world, failover }: Proposal): BatonError[] {
+  return [...new Set(policy.follow && failover?.unattended !== true ? [target, source] : [target])]
     .filter((name) => world.agents.get(name)?.connected !== true)
     .map((name) => {
       const hint = name === source ? "; use policy.follow=false to move the address without its connections" : "";

@@ -43,8 +43,14 @@ export function lossOf(state: RemapState, context: Context): string | undefined 
   if (agent.connected && sourceKernel !== undefined && kernel !== undefined && kernel !== sourceKernel)
     return `${source} has restarted with another kernel, which ended its connections`;
   const silentMs = context.now.monotonicMs - (state.live.silence?.sinceMs ?? context.now.monotonicMs);
-  if (!isSilent(state, context) || silentMs < context.bounds.sourceLostMs) return undefined;
-  return `neither the agent nor the kernel of ${source} answered for ${context.bounds.sourceLostMs / 1000} s`;
+  if (!isSilent(state, context) || silentMs < lostMs(state, context)) return undefined;
+  return `neither the agent nor the kernel of ${source} answered for ${lostMs(state, context) / 1000} s`;
+}
+
+/** A source that has not answered through its channel since a failover was silent before, so it gets less time. */
+function lostMs(state: RemapState, context: Context): number {
+  const { sourceLostMs, failoverLostMs = sourceLostMs } = context.bounds;
+  return hasAnswered(state, context) ? sourceLostMs : failoverLostMs;
 }
 
 /** Describes a source whose agent is not connected. */
@@ -52,14 +58,15 @@ export function absenceText(state: RemapState, context: Context): string {
   const { silence } = state.live;
   if (silence === undefined) return "; it is not connected";
   if (isSilent(state, context))
-    return `; neither its agent nor its kernel answers, and after ${context.bounds.sourceLostMs / 1000} s it counts as lost`;
+    return `; neither its agent nor its kernel answers, and after ${lostMs(state, context) / 1000} s it counts as lost`;
   return hasAnswered(state, context) ? "; it is not connected, but its kernel answers" : "; it is not connected";
 }
 
 function isSilent(state: RemapState, context: Context): boolean {
   const { silence } = state.live;
   const sent = linkReportOf(state, context.view)?.probesSent ?? 0n;
-  return silence !== undefined && hasAnswered(state, context) && sent - silence.probesSent >= unansweredMin;
+  const canAnswer = hasAnswered(state, context) || state.record.failover?.unattended === true;
+  return silence !== undefined && canAnswer && sent - silence.probesSent >= unansweredMin;
 }
 
 /** If no probe was ever answered, a firewall may block them, so missing answers prove nothing. */

@@ -123,7 +123,7 @@ export function commitSwitching(state: Switching, _event: EventOf<"committed">, 
   return stay(amend(state, { flipSentMs: now.monotonicMs }));
 }
 
-export function noteTrouble(state: RemapState, context: Context): RemapState {
+export function noteTrouble<S extends RemapState>(state: S, context: Context): S {
   const { trouble: _before, ...live } = state.live;
   const trouble = faultOf(state, context.view);
   return { ...state, live: trouble === undefined ? live : { ...live, trouble } };

@@ -2,6 +2,7 @@
 
 import type { BatonError, ErrorCode } from "../api/error.ts";
 import type { RemapPhase } from "../api/remap.ts";
+import type { RemapOrder } from "../api/requests.ts";
 import type { AddressRecord } from "../inventory/inventory.ts";
 import type { ShardPosition } from "../node/state.ts";
 import type { DriverReport, PhaseState, RemapLive, RemapRecord, RemapState, SwitchStage, Wait } from "./record.ts";
@@ -20,11 +21,10 @@ export type RemapEvent =
   | { readonly kind: "owned" }
   /** What the driver of the edge has achieved so far. */
   | { readonly kind: "driven"; readonly report: DriverReport }
-  | { readonly kind: "abort"; readonly by: string }
+  | { readonly kind: "abort"; readonly by: string; readonly cut?: true }
   | { readonly kind: "cut"; readonly by: string }
   | { readonly kind: "release"; readonly by: string }
-  /** Milliseconds from now; absent: no deadline. */
-  | { readonly kind: "deadline"; readonly deadlineMs?: number };
+  | Extract<RemapOrder, { readonly kind: "deadline" | "share" | "cut-some" }>;
 
 /**
  * Actions for the coordinator. All are idempotent. Nothing that depends on the record happens before `store` has
@@ -66,6 +66,8 @@ export interface Bounds {
   readonly armingMs: number;
   /** How long the source of a draining remap may be silent before its connections count as lost. */
   readonly sourceLostMs: number;
+  /** The same after a failover from a host that did not answer. Default: `sourceLostMs`. */
+  readonly failoverLostMs?: number;
   /**
    * Time that the trackers have to apply the snapshot once nothing else is missing; absent: no limit. No limit is safe,
    * because the remap waits in `preparing`, where nothing has changed yet and no packet is delayed.
@@ -108,10 +110,10 @@ function revise(state: RemapState, change: Partial<RemapRecord>): RemapState {
   return { ...state, record: { ...state.record, flows, traffic, counts, ...change, step: state.record.step + 1 } };
 }
 
-/** Stores the record as it is, and keeps the waits. */
-export function store(state: RemapState): Step {
+/** Stores the record within its phase, and keeps the waits. */
+export function store(state: RemapState, change: Partial<RemapRecord> = {}): Step {
   const { unstored: _unstored, ...live } = state.live;
-  return { state: revise({ ...state, live }, {}), effects: [{ kind: "store" }] };
+  return { state: revise({ ...state, live }, change), effects: [{ kind: "store" }] };
 }
 
 /** Goes on to a stage of the switch without a new version of the record. */
@@ -138,7 +140,7 @@ function atStart(live: RemapLive): RemapLive {
   return { ...kept, waits: [], resumed: false };
 }
 
-export function amend(state: RemapState, change: Partial<RemapLive>): RemapState {
+export function amend<S extends RemapState>(state: S, change: Partial<RemapLive>): S {
   return { ...state, live: { ...state.live, ...change } };
 }
 

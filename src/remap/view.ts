@@ -5,6 +5,7 @@ import type { AddressView } from "../api/views.ts";
 import { comparePorts } from "../flow/port.ts";
 import { type AddressRemaps, holderOf, placementOf, relayOf } from "./address-remaps.ts";
 import { relayLinkOf } from "./entry.ts";
+import { stillHolds } from "./phase.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
 import { stallOf } from "./stall-watch.ts";
 
@@ -49,6 +50,23 @@ export function remapOf(state: RemapState): Remap {
     ...(error !== undefined && { error }),
     ...(record.offline !== undefined && { offline: record.offline }),
     ...(record.remarks !== undefined && { remarks: record.remarks }),
+    ...courseOf(state),
+    ...(record.companions && { companions: record.companions }),
+    ...(record.failover && { failover: record.failover.reason }),
+  };
+}
+
+function courseOf({ record, live }: RemapState): Partial<Remap> {
+  const { checks, sides, samples, warnings = record.warnings } = live;
+  const { busy, estimate } = record.phase.kind === "draining" ? live : {};
+  return {
+    ...(warnings && { warnings }),
+    ...(checks !== undefined && checks.length > 0 && { checks }),
+    ...(record.ramp !== undefined && stillHolds(record) && { rampToPercent: record.ramp.toPercent }),
+    ...(sides && { sides }),
+    ...(busy && { busy }),
+    ...(estimate && { estimate }),
+    ...(samples && { samples }),
   };
 }
 

@@ -1,7 +1,7 @@
 /** What checklists and edges share: the facts from which they compute, and the wait for one node. */
 import type { AgentAddress, AgentState } from "../node/state.ts";
 import type { AddressRemaps, Later } from "./address-remaps.ts";
-import type { RemapRecord, Wait } from "./record.ts";
+import type { RemapRecord, RemapState, Wait } from "./record.ts";
 import type { AgentFacts, NodeFacts, World } from "./world.ts";
 
 /** The facts on which decisions about a remap are based. */
@@ -9,6 +9,8 @@ export interface View {
   readonly world: World;
   readonly remaps: AddressRemaps;
   readonly later: Later;
+  /** The remaps that move the other addresses of the group. */
+  readonly companions?: readonly RemapState[];
 }
 
 export type Test<Facts> = (facts: Facts) => boolean | undefined;

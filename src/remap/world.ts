@@ -39,6 +39,10 @@ const featureTexts: Readonly<Record<NodeFeature, string>> = {
   ports: "port mappings",
   "relay-options": "a relay with affinity or port mappings",
   edges: "addresses without gateways",
+  checks: "checks",
+  share: "a share",
+  cuts: "gradual and partial cuts",
+  failover: "failover",
 };
 
 /** A refusal for each of the nodes whose version lacks the feature. */

@@ -149,6 +149,7 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
       welcome: () => node.report(),
       send: (desired) => node.session === stream && node.inbox.push(desired),
       pace: () => undefined,
+      watch: () => undefined,
       sendReceipts({ addresses, read, cover, reset }) {
         const receipts = Array.from(addresses, (address) => ({ address, data: read(address) }));
         deliveries.push(() => node.receipts?.add({ receipts, cover, reset, more: false }));

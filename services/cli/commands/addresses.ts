@@ -1,4 +1,4 @@
-/** `baton addresses`: lists, adds and removes public addresses. */
+/** `baton addresses`: lists, adds, changes and removes public addresses. */
 
 import type { Command } from "commander";
 import type { IpAddress } from "../../../src/flow/address.ts";
@@ -8,6 +8,7 @@ import { printListing } from "../empty-listing.ts";
 import { exitCodes } from "../exit-code.ts";
 import { addressJson, addressTable, floatingJson, floatingTable } from "../render/inventory.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
+import { addSet } from "./address-settings.ts";
 
 interface ListOptions extends CommonOptions {
   readonly instance?: string;
@@ -26,7 +27,7 @@ export function registerAddresses(program: Command, host: Host): void {
   const { terminal } = shell;
   const group = addGroup(program, {
     usage: "addresses",
-    summary: "list, add and remove public addresses",
+    summary: "list, add, change and remove public addresses",
     examples: [
       { command: "baton addresses", what: "list all public addresses" },
       { command: "baton addresses add 203.0.113.10 --instance vm-a", what: "map a new address to vm-a" },
@@ -87,6 +88,8 @@ export function registerAddresses(program: Command, host: Host): void {
         }),
       ),
     );
+
+  addSet(group, host);
 
   addCommand(group, {
     usage: "rm",

@@ -1,5 +1,5 @@
 /** `baton evacuate`: moves every address of an instance. */
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { parallelDefault, parallelMax } from "../../../src/api/evacuation.ts";
 import type { RemapGoal } from "../../../src/api/goal.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
@@ -15,6 +15,7 @@ interface EvacuateOptions extends CommonOptions, PolicyOptions {
   readonly to?: readonly string[];
   readonly parallel?: number;
   readonly dryRun?: true;
+  readonly undo?: true;
   readonly wait?: RemapGoal;
   readonly yes?: true;
 }
@@ -24,7 +25,8 @@ export function registerEvacuate(program: Command, host: Host): void {
     usage: "evacuate",
     summary: "move every address of an instance to other instances",
     details:
-      "Each address goes to the target that has the fewest addresses. Without --to, instances that remaps have emptied come last. " +
+      "Each address goes to the target that has the fewest addresses. Groups stay together, and so do an instance's only IPv4 and only IPv6 address. " +
+      "Cordoned instances get none. Without --to, instances that remaps have emptied come last. " +
       "On a terminal, baton first shows the plan and asks. " +
       "The coordinators carry the evacuation out, so it continues after Ctrl-C: `baton evacuations stop` stops it. " +
       "The command also waits for remaps from the instance that are under way.",
@@ -37,6 +39,7 @@ export function registerEvacuate(program: Command, host: Host): void {
         command: "baton evacuate vm-a --parallel 50 --wait completed",
         what: "wait until vm-a has no connections left",
       },
+      { command: "baton evacuate vm-a --undo", what: "bring its addresses back" },
     ],
   })
     .argument("<instance>", "instance to evacuate")
@@ -47,6 +50,9 @@ export function registerEvacuate(program: Command, host: Host): void {
       integerArgument(parallelMax),
     );
   addPolicyOptions(command)
+    .addOption(
+      new Option("--undo", "bring back the addresses that evacuations have moved from the instance").conflicts("to"),
+    )
     .option("--dry-run", "only show the plan")
     .addOption(choice("--wait <phase>", "phase to wait for (default: draining)", ["draining", "completed"]))
     .option("--yes", "do not ask for confirmation")
@@ -64,7 +70,7 @@ async function run(
   options: EvacuateOptions,
 ): Promise<ExitCode> {
   const { terminal, signal } = shell;
-  const request = { source, to: options.to ?? [], policy: policyOf(options) };
+  const request = { source, to: options.to ?? [], policy: policyOf(options), ...(options.undo && { undo: true }) };
   const plan = await coordinators.planEvacuation(request);
   const { moves } = plan;
   const isAsked = !options.json && terminal.interactive && !options.yes;

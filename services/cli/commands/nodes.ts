@@ -1,4 +1,4 @@
-/** `baton instances` and `baton gateways`: list the nodes and remove dead ones. */
+/** `baton instances` and `baton gateways`: list the nodes, remove dead ones, and cordon instances. */
 
 import type { Command } from "commander";
 import type { Json } from "../../../src/api/json.ts";
@@ -29,7 +29,7 @@ interface NodeGroup<View> {
 }
 
 export function registerInstances(program: Command, host: Host): void {
-  registerGroup(program, host, {
+  const group = registerGroup(program, host, {
     name: "instances",
     noun: "instance",
     example: "vm-a",
@@ -39,6 +39,29 @@ export function registerInstances(program: Command, host: Host): void {
     json: instanceJson,
     table: instanceTable,
   });
+  addCordon(group, host, "cordon", "keep evacuations and failovers from choosing an instance");
+  addCordon(group, host, "uncordon", "let evacuations and failovers choose an instance again");
+}
+
+function addCordon(group: Command, host: Host, usage: "cordon" | "uncordon", summary: string): void {
+  const { shell } = host;
+  addCommand(group, {
+    usage,
+    summary,
+    details: "No address moves because of this.",
+    examples: [{ command: `baton instances ${usage} vm-a`, what: `${usage} vm-a` }],
+  })
+    .argument("<name>", "name of the instance")
+    .action(
+      action(host, (name: string, options: CommonOptions) =>
+        withCoordinators(shell, options, async (coordinators) => {
+          const view = await coordinators.cordonInstance(name, usage === "cordon");
+          if (options.json) shell.terminal.json(instanceJson(view));
+          else shell.terminal.lines([[`instance ${name} is ${usage}ed`]]);
+          return exitCodes.done;
+        }),
+      ),
+    );
 }
 
 export function registerGateways(program: Command, host: Host): void {
@@ -58,7 +81,7 @@ function registerGroup<View extends { readonly name: string; readonly connected:
   program: Command,
   host: Host,
   nodes: NodeGroup<View>,
-): void {
+): Command {
   const { shell } = host;
   const { terminal } = shell;
   const { name, noun, example, refusal } = nodes;
@@ -119,4 +142,5 @@ function registerGroup<View extends { readonly name: string; readonly connected:
         }),
       ),
     );
+  return group;
 }

@@ -26,6 +26,9 @@ interface RemapOptions extends CommonOptions, PolicyOptions {
   readonly yes?: true;
 }
 
+/** Longest time for which a remap that has started waits for its warnings. */
+const warningsMs = 2_000;
+
 const examples: readonly Example[] = [
   { command: "baton remap 203.0.113.10 --to vm-b", what: "start the remap" },
   { command: "baton remap 203.0.113.10 2001:db8:f::10 --to vm-b", what: "move both addresses of a service" },
@@ -42,6 +45,8 @@ const examples: readonly Example[] = [
     command: "baton remap 203.0.113.10 --to vm-b --return direct",
     what: "the source sends replies to the gateways itself",
   },
+  { command: "baton remap 203.0.113.10 --to vm-b --check http:8080/healthz", what: "move it only to a healthy server" },
+  { command: "baton remap 203.0.113.10 --to vm-b --share 10%", what: "begin with a tenth of the new connections" },
   { command: "baton remap 203.0.113.10 --to vm-b --port tcp/443", what: "move one service of the address" },
   { command: "baton remap 203.0.113.10 --to vm-b --steer source", what: "leave the gateways as they are" },
   { command: "baton remap 203.0.113.10 --to vm-b --yes --json --wait draining", what: "use it in a script" },
@@ -114,7 +119,8 @@ async function start(
   options: RemapOptions,
 ): Promise<ExitCode> {
   const { terminal, signal } = shell;
-  if (terminal.interactive && !options.yes && !options.json) {
+  const asks = terminal.interactive && !options.yes && !options.json;
+  if (asks) {
     const code = await preview(shell, coordinators, requests, options);
     if (code !== exitCodes.done) return code;
     if (!(await terminal.confirm(requests.length === 1 ? "Start this remap?" : "Start these remaps?", signal))) {
@@ -122,7 +128,9 @@ async function start(
       return exitCodes.failed;
     }
   }
-  const remaps = await createAll(shell, coordinators, requests);
+  // Nobody else would show the warnings. The start does not wait for them.
+  const warnings = asks || options.json || options.wait ? [] : warningsOf(coordinators, requests);
+  const remaps = await withCompanions(coordinators, await createAll(shell, coordinators, requests));
   if (options.wait !== undefined)
     return await watchRemaps(shell, coordinators, remaps, { goal: options.wait, json: options.json === true });
   for (const remap of remaps)
@@ -132,7 +140,22 @@ async function start(
         [`Remap ${remap.id} has started: ${movedText(remap)} from ${remap.source} to ${remap.target}.`],
         [`Watch its progress: baton remaps watch ${remap.id}`],
       ]);
+  for (const warning of await warnings) terminal.note(`Warning: ${warning}.`);
   return exitCodes.done;
+}
+
+async function warningsOf(coordinators: BatonClient, requests: readonly RemapRequest[]): Promise<readonly string[]> {
+  const previews = requests.map((request) => coordinators.previewRemap(request, { timeoutMs: warningsMs }));
+  return (await Promise.allSettled(previews)).flatMap(
+    (one) => (one.status === "fulfilled" && one.value.warnings) || [],
+  );
+}
+
+/** Adds the remaps that the coordinator has started for the other addresses of their groups. */
+async function withCompanions(coordinators: BatonClient, remaps: readonly Remap[]): Promise<readonly Remap[]> {
+  const others = new Set(remaps.flatMap(({ companions = [] }) => companions));
+  for (const { id } of remaps) others.delete(id);
+  return [...remaps, ...(await Promise.all([...others].map((id) => coordinators.getRemap(id))))];
 }
 
 /** Starts none of several remaps if one is refused, so that the addresses stay together. */

@@ -1,9 +1,10 @@
 /** `baton remaps`: lists, watches and changes remaps. */
 
-import { type Command, InvalidArgumentError } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import type { Remap } from "../../../src/api/remap.ts";
 import { remapToJson } from "../../../src/api/remap-json.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
+import { formatPrefix, type IpAddress, parsePrefix } from "../../../src/flow/address.ts";
+import type { Port } from "../../../src/flow/port.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import {
   action,
@@ -16,6 +17,7 @@ import {
 } from "../command.ts";
 import { printListing } from "../empty-listing.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { percentArgument, portOption } from "../policy-options.ts";
 import { remapDetails, remapTable } from "../render/remap.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
 import { watchRemap } from "../watch.ts";
@@ -28,6 +30,9 @@ interface ListOptions extends CommonOptions {
 
 interface OrderOptions extends CommonOptions {
   readonly yes?: true;
+  readonly cut?: true;
+  readonly client?: string;
+  readonly port?: readonly Port[];
 }
 
 /** A command that changes one remap. The coordinator answers with a remap. */
@@ -37,8 +42,9 @@ interface Order {
   readonly details: string;
   readonly what: string;
   /** Asked on a terminal. Without one, the command acts at once, because scripts rely on that. */
-  readonly question: string;
-  give(coordinators: BatonClient, id: string): Promise<Remap>;
+  question(options: OrderOptions): string;
+  options?(): readonly Option[];
+  give(coordinators: BatonClient, id: string, options: OrderOptions): Promise<Remap>;
 }
 
 const limitMax = 1_000_000;
@@ -54,23 +60,34 @@ const orders: readonly Order[] = [
       "Before the gateways switch to the target, this undoes the remap. Afterwards it starts a new remap back to the " +
       "source and prints that one.",
     what: "undo the remap",
-    question: "Abort this remap?",
-    give: (coordinators, id) => coordinators.abortRemap(id),
+    question: ({ cut }) => (cut ? "Abort this remap, and reset the target's connections?" : "Abort this remap?"),
+    options: () => [new Option("--cut", "reset the target's connections, because the target is broken")],
+    give: (coordinators, id, { cut }) => coordinators.abortRemap(id, { cut: cut === true }),
   },
   {
     name: "cut",
     summary: "reset the remaining connections of a draining remap, and finish it",
-    details: "Use it if you cannot wait until all connections have ended.",
+    details:
+      "Use it if you cannot wait until all connections have ended. With --client or --port the drain continues for the others. " +
+      "The remap's --cut-over spreads the resets.",
     what: "reset the remaining connections",
-    question: "Reset all remaining connections?",
-    give: (coordinators, id) => coordinators.cutRemap(id),
+    question: ({ client, port }) =>
+      (client ?? port) ? "Reset the matching connections?" : "Reset all remaining connections?",
+    options: () => [
+      new Option("--client <prefix>", "only connections of this address or network").argParser(prefixArgument),
+      portOption("only connections to these ports"),
+    ],
+    give: (coordinators, id, { client, port: ports }) =>
+      (client ?? ports)
+        ? coordinators.cutConnections(id, { ...(client && { client }), ...(ports && { ports }) })
+        : coordinators.cutRemap(id),
   },
   {
     name: "release",
     summary: "finish a remap that drains past its deadline because of --on-deadline keep",
     details: "The source resets the remaining connections.",
     what: "reset the remaining connections and finish",
-    question: "Reset all remaining connections?",
+    question: () => "Reset all remaining connections?",
     give: (coordinators, id) => coordinators.releaseRemap(id),
   },
 ];
@@ -90,6 +107,7 @@ export function registerRemaps(program: Command, host: Host): void {
   addWatch(group, host);
   for (const order of orders) addOrder(group, host, order);
   addDeadline(group, host);
+  addShare(group, host);
 }
 
 function addList(group: Command, host: Host): void {
@@ -171,24 +189,26 @@ function addWatch(group: Command, host: Host): void {
 
 function addOrder(group: Command, host: Host, order: Order): void {
   const { terminal, signal } = host.shell;
-  addCommand(group, {
+  const command = addCommand(group, {
     usage: order.name,
     summary: order.summary,
     details: `${order.details} On a terminal, baton first asks. Without a terminal, it acts at once, also without --yes.`,
     exitCodes: "1 failed or not confirmed",
     examples: [{ command: `baton remaps ${order.name} ${exampleId}`, what: order.what }],
-  })
+  });
+  for (const option of order.options?.() ?? []) command.addOption(option);
+  command
     .argument("<id>", "id of the remap")
     .option("--yes", "do not ask for confirmation")
     .action(
       action(host, (id: string, options: OrderOptions) =>
         withCoordinators(host.shell, options, async (coordinators) => {
           const asks = terminal.interactive && !options.yes && !options.json;
-          if (asks && !(await terminal.confirm(order.question, signal))) {
+          if (asks && !(await terminal.confirm(order.question(options), signal))) {
             terminal.note("The remap was not changed.");
             return exitCodes.failed;
           }
-          return showRemap(host.shell, await order.give(coordinators, id), options);
+          return showRemap(host.shell, await order.give(coordinators, id, options), options);
         }),
       ),
     );
@@ -213,6 +233,34 @@ function addDeadline(group: Command, host: Host): void {
         }),
       ),
     );
+}
+
+function addShare(group: Command, host: Host): void {
+  addCommand(group, {
+    usage: "share",
+    summary: "change the target's share of new connections in a draining remap",
+    details: "No open connection changes its instance. A ramp that is under way ends. The drain ends only at 100%.",
+    examples: [
+      { command: `baton remaps share ${exampleId} 50%`, what: "give the target half of the new connections" },
+      { command: `baton remaps share ${exampleId} 100% --ramp 10m`, what: "give it all of them within ten minutes" },
+    ],
+  })
+    .argument("<id>", "id of the remap")
+    .argument("<percent>", "from 0% to 100%", percentArgument)
+    .option("--ramp <duration>", "reach the share step by step over this time", durationArgument)
+    .action(
+      action(host, (id: string, percent: number, options: CommonOptions & { readonly ramp?: number }) =>
+        withCoordinators(host.shell, options, async (coordinators) =>
+          showRemap(host.shell, await coordinators.setShare(id, percent, { rampMs: options.ramp ?? 0 }), options),
+        ),
+      ),
+    );
+}
+
+function prefixArgument(text: string): string {
+  const prefix = parsePrefix(text.trim());
+  if (prefix === undefined) throw new InvalidArgumentError("Expected an address, or a network like 198.51.100.0/24.");
+  return formatPrefix(prefix);
 }
 
 function deadlineArgument(text: string): number | "none" {

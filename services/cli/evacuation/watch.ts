@@ -75,7 +75,8 @@ function sinkOf({ terminal }: Shell, source: string, all: ReadonlyMap<Move, Prog
         if (json) terminal.json({ address, target, refused: progress.message });
         else terminal.lines([[`${address} → ${target}: refused, ${progress.message}`]]);
       }
-      if (progress.kind === "gone" && !json) terminal.lines([[`${address}: had left ${source} already`]]);
+      const where = target === source ? "was at" : "had left";
+      if (progress.kind === "gone" && !json) terminal.lines([[`${address}: ${where} ${source} already`]]);
       if (progress.kind !== "moving") return;
       const { remap } = progress;
       if (before?.kind === "moving" && before.remap.phase === remap.phase) return;

@@ -23,11 +23,14 @@ export function planJson({ source, moves, underWay, emptied }: EvacuationPlan): 
   };
 }
 
-export function planLines({ source, moves, underWay, emptied }: EvacuationPlan): Line[] {
+export function planLines({ source, moves, underWay, emptied, undo }: EvacuationPlan): Line[] {
   const byTarget = new Map<string, string[]>();
   for (const { address, target } of moves) byTarget.set(target, [...(byTarget.get(target) ?? []), address]);
   return [
-    [paint(source, "bold"), `  ${formatCount(moves.length)} ${moves.length === 1 ? "address" : "addresses"} to move`],
+    [
+      paint(source, "bold"),
+      `  ${formatCount(moves.length)} ${moves.length === 1 ? "address" : "addresses"} to ${undo ? "bring back" : "move"}`,
+    ],
     ...[...byTarget].map(([target, addresses]) => labelled(`to ${target}`, listed(addresses))),
     ...(underWay.length === 0 ? [] : [labelled("under way", listed(underWay.map(({ address }) => address)))]),
     ...(emptied.length === 0 || moves.length === 0
@@ -77,7 +80,13 @@ function whyFailed(progress: Progress): string {
 }
 
 export function evacuationTable(evacuations: readonly Evacuation[]): Line[] {
-  const rows = evacuations.map((one) => [one.id, one.source, one.phase, statesText(one), timeText(one.startedAtMs)]);
+  const rows = evacuations.map((one) => [
+    one.id,
+    one.undo ? `${one.source} (undo)` : one.source,
+    one.phase,
+    statesText(one),
+    timeText(one.startedAtMs),
+  ]);
   return table(["ID", "INSTANCE", "PHASE", "ADDRESSES", "STARTED"], rows);
 }
 
@@ -88,7 +97,7 @@ export function evacuationDetails(evacuation: Evacuation): Line[] {
     error === undefined ? "" : paint(`${error.code}: ${withOptionNames(error.message)}`, "red"),
   ]);
   return [
-    [paint(`Evacuation ${id}`, "bold"), `  of ${source}`],
+    [paint(`Evacuation ${id}`, "bold"), `  of ${source}${evacuation.undo ? ", undo" : ""}`],
     labelled("phase", stopReason === undefined ? phase : `${phase}: ${stopReason}`),
     labelled("requested", `${timeText(startedAtMs)} by ${requestedBy}`),
     labelled("addresses", statesText(evacuation)),

@@ -16,14 +16,25 @@ export function addressJson(view: AddressView): Json {
     ...(view.edge && { edge: { ...view.edge } }),
     ...(view.remap !== undefined && { remap: view.remap }),
     ...(view.relay !== undefined && { relay: view.relay }),
+    ...(view.group !== undefined && { group: view.group }),
+    ...(view.standbys && { standbys: view.standbys }),
+    ...(view.checks && { checks: view.checks }),
     ...(view.ports && { ports: view.ports.map((mapping) => ({ ...mapping })) }),
   };
 }
+
+/** Columns that appear when an address has such a setting. */
+const settingTexts: Readonly<Record<string, (view: AddressView) => string>> = {
+  GROUP: ({ group = "" }) => group,
+  STANDBYS: ({ standbys = [] }) => standbys.join(","),
+  CHECKS: ({ checks = [] }) => checks.join(" "),
+};
 
 export function addressTable(views: readonly AddressView[]): Line[] {
   if (views.length === 0) return [["No public addresses. Add one: baton addresses add ADDRESS --instance NAME"]];
   const hasEdges = views.some(({ edge }) => edge !== undefined);
   const edgeCell = (text: string): string[] => (hasEdges ? [text] : []);
+  const settings = Object.entries(settingTexts).filter(([, text]) => views.some((view) => text(view) !== ""));
   const rows = views.flatMap((view) => [
     [
       view.address,
@@ -31,6 +42,7 @@ export function addressTable(views: readonly AddressView[]): Line[] {
       holderText(view),
       view.private,
       String(view.generation),
+      ...settings.map(([, text]) => text(view)),
       view.remap === undefined ? "" : paint(view.remap, "cyan"),
     ],
     ...(view.ports ?? []).map((each) => [
@@ -39,10 +51,23 @@ export function addressTable(views: readonly AddressView[]): Line[] {
       holderText(each),
       each.private,
       "",
+      ...settings.map(() => ""),
       "",
     ]),
   ]);
-  return table(["ADDRESS", ...edgeCell("EDGE"), "INSTANCE", "PRIVATE", "GENERATION", "REMAP"], rows, ["GENERATION"]);
+  return table(
+    [
+      "ADDRESS",
+      ...edgeCell("EDGE"),
+      "INSTANCE",
+      "PRIVATE",
+      "GENERATION",
+      ...settings.map(([heading]) => heading),
+      "REMAP",
+    ],
+    rows,
+    ["GENERATION"],
+  );
 }
 
 function holderText({ instance, relay }: Pick<AddressView, "instance" | "relay">): string {
@@ -82,6 +107,7 @@ export function instanceJson(view: InstanceView): Json {
     private: [...view.privateAddresses],
     addresses: [...view.addresses],
     connected: view.connected,
+    ...(view.cordoned === true && { cordoned: true }),
     ...(view.lastSeenMs !== undefined && { lastSeen: timeText(view.lastSeenMs) }),
     version: view.version,
     ...(view.heldBack !== undefined && { heldBack: view.heldBack }),
@@ -92,7 +118,7 @@ export function instanceJson(view: InstanceView): Json {
 export function instanceTable(views: readonly InstanceView[], nowMs: number): Line[] {
   if (views.length === 0) return [["No instances, because no agent has connected yet."]];
   const rows = views.map((view) => [
-    view.name,
+    view.cordoned === true ? paint(`${view.name} (cordoned)`, "yellow") : view.name,
     connection(view, nowMs),
     view.privateAddresses.join(" "),
     view.addresses.join(" "),

@@ -5,7 +5,15 @@
 import { hasEnded } from "../../../src/api/goal.ts";
 import { type Remap, remapPhases } from "../../../src/api/remap.ts";
 import { formatDuration } from "../duration.ts";
-import { labelled, phaseDurations, phasePiece, remapFigures, remapHindrances, remapTitle } from "./remap.ts";
+import {
+  drainLines,
+  labelled,
+  phaseDurations,
+  phasePiece,
+  remapFigures,
+  remapHindrances,
+  remapTitle,
+} from "./remap.ts";
 import { type Line, paint, type Span } from "./text.ts";
 import { formatCount } from "./units.ts";
 
@@ -41,6 +49,7 @@ export function liveFrame(view: LiveView, nowMs: number): Line[] {
     phaseLine(remap, nowMs),
     ...progressLine(remap),
     ...remapFigures(remap, bytesPerSecond(view, nowMs)),
+    ...drainLines(remap, nowMs),
     ...deadlineLine(remap, nowMs),
     ...remapHindrances(remap, nowMs),
   ];

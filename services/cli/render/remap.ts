@@ -1,4 +1,5 @@
 /** Renders remaps as a table, in detail and as a preview. The live view is in live.ts. */
+
 import type { BatonError } from "../../../src/api/error.ts";
 import type { Json } from "../../../src/api/json.ts";
 import type { RemapPolicy } from "../../../src/api/policy.ts";
@@ -14,6 +15,7 @@ import {
 import { channelToJson } from "../../../src/api/remap-json.ts";
 import { udpText } from "../../../src/api/udp-policy.ts";
 import { formatDuration } from "../duration.ts";
+import { busyRows, steeringRows } from "./drain.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, type Piece, paint, type Span } from "./text.ts";
 import { counted, formatBytes, formatCount } from "./units.ts";
@@ -90,8 +92,11 @@ export function remapDetails(remap: Remap, nowMs: number): Line[] {
     labelled("phase", phasePiece(remap)),
     labelled("times", times.join(", ")),
     labelled("requested by", remap.requestedBy),
+    ...(remap.failover === undefined ? [] : [labelled("failover", remap.failover)]),
+    ...(remap.companions === undefined ? [] : [labelled("group", `with remap ${remap.companions.join(", ")}`)]),
     labelled("policy", policyText(remap.policy)),
     ...remapFigures(remap),
+    ...drainLines(remap, nowMs),
     ...offlineLine(remap),
     ...remarkLines(remap.remarks),
     ...remapHindrances(remap, nowMs),
@@ -102,6 +107,15 @@ function offlineLine({ source, offline }: Remap): Line[] {
   if (offline === undefined) return [];
   const outcome = paint(offline.outcome, offline.outcome === "done" ? "green" : "red");
   return [labelled("offline", [`${source}: `, outcome, `, ${offline.message}`])];
+}
+
+export function drainLines(remap: Remap, nowMs: number): Line[] {
+  const rows = [...steeringRows(remap), ...busyRows(remap, nowMs)];
+  return [...rows.map((row) => labelled(...row)), ...warningLines(remap.warnings)];
+}
+
+function warningLines(warnings: readonly string[] = []): Line[] {
+  return warnings.map((warning) => labelled("warning", paint(warning, "red")));
 }
 
 function remarkLines(remarks: readonly string[] | undefined): Line[] {
@@ -189,6 +203,12 @@ function policyText(policy: RemapPolicy): string {
     ...(policy.clientAffinityMs === undefined
       ? []
       : [`affinity client, grace ${formatDuration(policy.clientAffinityMs)}`]),
+    ...(policy.checks ?? []).map((check) => `check ${check}`),
+    ...(policy.onFailure === undefined ? [] : [`on failure ${policy.onFailure}`]),
+    ...(policy.sharePercent === undefined ? [] : [`share ${policy.sharePercent}%`]),
+    ...(policy.rampMs === undefined ? [] : [`ramp ${formatDuration(policy.rampMs)}`]),
+    ...(policy.cutOverMs === undefined ? [] : [`cut over ${formatDuration(policy.cutOverMs)}`]),
+    ...(policy.closeIdleMs === undefined ? [] : [`close idle ${formatDuration(policy.closeIdleMs)}`]),
     ...(policy.offlineSource ? ["source is taken offline"] : []),
   ].join(", ");
 }
@@ -214,6 +234,8 @@ export function previewJson(preview: RemapPreview): Json {
     ...(preview.mtu && { mtu: { needed: preview.mtu.needed, carried: preview.mtu.carried, fits: preview.mtu.fits } }),
     refusals: preview.refusals.map(errorJson),
     ...(preview.remarks !== undefined && { remarks: preview.remarks }),
+    ...(preview.warnings !== undefined && { warnings: preview.warnings }),
+    ...(preview.companions !== undefined && { companions: preview.companions }),
   };
 }
 
@@ -230,7 +252,9 @@ export function previewDetails(preview: RemapPreview): Line[] {
     ...(channel === undefined ? [] : [labelled("channel", channelText(channel))]),
     ...(mtu === undefined ? [] : [labelled("packet size", mtuText(mtu))]),
     labelled("policy", policyText(preview.policy)),
+    ...(preview.companions === undefined ? [] : [labelled("group", `${preview.companions.join(", ")} would move too`)]),
     ...remarkLines(preview.remarks),
+    ...warningLines(preview.warnings),
     ...preview.refusals.map(({ code, message }) => labelled("refused", [paint(code, "red"), `: ${message}`])),
     ...(preview.refusals.length === 0 ? [labelled("result", paint("the remap can start", "green"))] : []),
   ];

@@ -8,7 +8,7 @@
 
 import { defaultUdpPolicy, staysWithOwner, type UdpPolicy } from "../../api/udp-policy.ts";
 import { addServedPorts } from "../../dataplane/agent/elements.ts";
-import { type SetChange, sentFlows } from "../../dataplane/agent/flow-sets.ts";
+import { cutFlows, type SetChange, sentFlows } from "../../dataplane/agent/flow-sets.ts";
 import { clientPortMin } from "../../dataplane/agent/rule-scope.ts";
 import type { MarkLayout } from "../../dataplane/nft/mark.ts";
 import { parseRefusal } from "../../dataplane/packets/port-unreachable.ts";
@@ -72,8 +72,15 @@ export class DatagramFlows implements Disposable {
     this.#observer = observer;
   }
 
-  /** Ends the flows that are idle, and returns the number of the others. Only one call may run at a time. */
-  async count(address: AgentAddress, state: AgentState): Promise<number> {
+  /**
+   * Ends the flows that are idle and those that `cut` chooses, and returns the number of the others. Only one call may run at
+   * a time.
+   */
+  async count(
+    address: AgentAddress,
+    state: AgentState,
+    cut?: (keys: readonly FlowKey[]) => readonly FlowKey[],
+  ): Promise<number> {
     const known = await this.#list(address, state);
     if (!hasSwitched(address.egress)) return known.size;
     const drain = this.#drainOf(address, address.egress.link, state);
@@ -91,7 +98,14 @@ export class DatagramFlows implements Disposable {
     };
     await eachInSlices(known, judge, this.#slices);
     drain.missed = missed;
-    return sent.size;
+    const chosen = cut?.([...sent.values()]) ?? [];
+    const end = (key: FlowKey): void => {
+      this.#change(cutFlows(drain.link, [key]));
+      this.#change(sentFlows("remove", drain.link, [key]));
+      this.#end(known.get(idOf(key)) ?? { key });
+    };
+    await eachInSlices(chosen, end, this.#slices);
+    return sent.size - chosen.length;
   }
 
   /** Takes the header of an ICMP error that refuses a datagram. Its flow ends at once. */
@@ -162,12 +176,12 @@ export class DatagramFlows implements Disposable {
   }
 
   /** Reads the set. Flows that only the set has are those of servers without connection tracking. */
-  async #sent(drain: Drain, known: ReadonlyMap<string, KnownFlow>): Promise<ReadonlySet<string>> {
+  async #sent(drain: Drain, known: ReadonlyMap<string, KnownFlow>): Promise<ReadonlyMap<string, FlowKey>> {
     const { address, moving } = drain.address;
-    const [sent, ports] = [new Set<string>(), new Set<number>()];
+    const [sent, ports] = [new Map<string, FlowKey>(), new Set<number>()];
     const take = (key: FlowKey): void => {
       if (!isSelected(moving, "udp", key.port)) return;
-      sent.add(idOf(key));
+      sent.set(idOf(key), key);
       ports.add(key.port);
       if (!known.has(idOf(key))) this.#observer.report(key, "open");
     };

@@ -5,21 +5,24 @@
  * open (SPEC R8). Connections that this host translates itself, such as those of containers, have no socket here, so
  * their tracking entries count, as do those of UDP. Listings run in slices, and a report shows the result of the last complete one.
  */
+
 import type { IpAddress } from "../../flow/address.ts";
+import type { FlowKey } from "../../flow/flow.ts";
 import type { ConntrackRecord } from "../../flow/observe.ts";
 import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
-import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../node/state.ts";
+import { type AgentAddress, type AgentState, cutsSome, hasSwitched, type LinkId } from "../../node/state.ts";
 import type { DrainReport } from "../../node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { OpenConnections } from "../flows/open-connections.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
+import { PartialCuts, type PartialCutsParts } from "./partial-cuts.ts";
 import type { SilenceWatch } from "./silence-watch.ts";
 import type { SupersededSockets } from "./superseded-sockets.ts";
 import { Timeouts, type TimeoutsParts } from "./timeouts.ts";
 import type { TranslatedResets } from "./translated-resets.ts";
 
-export interface DrainWatchParts {
+export interface DrainWatchParts extends Pick<PartialCutsParts, "silences"> {
   readonly connections: OpenConnections;
   readonly superseded: SupersededSockets;
   readonly datagrams: Pick<DatagramFlows, "count">;
@@ -50,6 +53,7 @@ const translatedIntervalMs = 2_000;
 interface Drain {
   readonly generation: bigint;
   readonly timeouts: Timeouts;
+  readonly partial: PartialCuts;
   atSwitch?: number;
   cut: number;
   superseded: number;
@@ -123,6 +127,7 @@ export class DrainWatch {
       superseded: drain.superseded,
       unresettable,
       ...(drain.timeouts.count > 0 && { timedOut: drain.timeouts.count }),
+      ...(drain.partial.done.length > 0 && { cutsDone: drain.partial.done }),
       ...(drain.atSwitch !== undefined && { atSwitch: drain.atSwitch }),
       ...(longestSilenceMs !== undefined && { longestSilenceMs }),
     };
@@ -135,6 +140,7 @@ export class DrainWatch {
     const drain = {
       generation: address.generation,
       timeouts: new Timeouts(address.private, this.#parts.timeouts),
+      partial: new PartialCuts(this.#parts),
       cut: 0,
       superseded: 0,
       translated: 0,
@@ -153,7 +159,7 @@ export class DrainWatch {
 
   #listDue(watched: readonly AgentAddress[], state: AgentState): Promise<void> | undefined {
     const nowMs = this.#parts.clock.monotonicMs();
-    const cutting = watched.filter(({ cut }) => cut).map((address) => address.private);
+    const cutting = watched.filter((address) => address.cut || cutsSome(address)).map((address) => address.private);
     this.#parts.translatedResets.keepOnly([...cutting, ...(state.discards ?? [])]);
     const due = watched.filter((address) => address.watchDrain && isDue(this.#drainOf(address), address, nowMs));
     const discarded = (state.discards ?? []).filter((own) => !this.#discarded.includes(own));
@@ -176,25 +182,28 @@ export class DrainWatch {
     const drain = this.#drainOf(address);
     const startMs = clock.monotonicMs();
     const sockets = await connections.sockets(address, state);
+    drain.sockets = sockets.length;
     if (address.cut && this.#parts.resets) drain.cut += this.#cut(sockets, drain);
     else if (hasSwitched(address.egress)) {
       const superseded = await this.#parts.superseded.among(sockets, address);
       drain.superseded += this.#resetSuperseded(superseded, address);
-      await drain.timeouts.noteSockets(sockets, superseded);
+      const chosen = cutsSome(address) ? drain.partial.sockets(sockets, address) : [];
+      if (this.#parts.resets) drain.cut += this.#reset(chosen).length;
+      await drain.timeouts.noteSockets(sockets, [...superseded, ...chosen]);
     }
     const beginsCut = address.cut && !drain.cutting;
     drain.cutting = address.cut;
-    drain.sockets = sockets.length;
     drain.socketsDueMs = startMs + (clock.monotonicMs() - startMs) / listingShare;
     if (beginsCut || startMs >= drain.translatedDueMs) {
-      const translated = await connections.translated(address, state, sockets);
-      if (address.cut) await this.#cutTranslated(address.private, translated, drain);
-      else {
-        if (hasSwitched(address.egress)) await drain.timeouts.noteTranslated(translated);
-        drain.translated = translated.length;
-      }
-      drain.datagrams = await this.#parts.datagrams.count(address, state);
-      const intervalMs = address.cut && drain.translated > 0 ? 0 : translatedIntervalMs;
+      await this.#listTranslated(address, state, sockets);
+      const cutFlows = (keys: readonly FlowKey[]): readonly FlowKey[] => {
+        const chosen = drain.partial.datagrams(keys, address);
+        drain.cut += chosen.length;
+        return chosen;
+      };
+      drain.datagrams = await this.#parts.datagrams.count(address, state, address.cuts && cutFlows);
+      const isUrgent = address.cut ? drain.translated > 0 : drain.partial.isBusy(address);
+      const intervalMs = isUrgent ? 0 : translatedIntervalMs;
       drain.translatedDueMs = startMs + Math.max(intervalMs, (clock.monotonicMs() - startMs) / listingShare);
     }
     // A cut drops the owner's datagrams, so nothing is left to wait for.
@@ -203,6 +212,16 @@ export class DrainWatch {
     const open = drain.sockets + drain.translated + drain.datagrams;
     if (hasSwitched(address.egress)) drain.atSwitch ??= open;
     if (open === 0) this.#parts.onEmpty(address.address);
+  }
+
+  async #listTranslated(address: AgentAddress, state: AgentState, sockets: readonly TcpSocket[]): Promise<void> {
+    const drain = this.#drainOf(address);
+    const translated = await this.#parts.connections.translated(address, state, sockets);
+    if (address.cut) return await this.#cutTranslated(address.private, translated, drain);
+    const chosen = new Set(cutsSome(address) ? drain.partial.translated(translated, address) : []);
+    if (cutsSome(address)) await this.#cutTranslated(address.private, [...chosen], drain);
+    if (hasSwitched(address.egress)) await drain.timeouts.noteTranslated(translated.filter((one) => !chosen.has(one)));
+    drain.translated = translated.length;
   }
 
   /**
@@ -279,6 +298,7 @@ function isSame(left: DrainReport, right: DrainReport | undefined): boolean {
     left.superseded === right.superseded &&
     left.unresettable === right.unresettable &&
     left.timedOut === right.timedOut &&
+    left.cutsDone?.join() === right.cutsDone?.join() &&
     left.longestSilenceMs === right.longestSilenceMs
   );
 }

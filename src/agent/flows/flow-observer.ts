@@ -92,6 +92,7 @@ export class FlowObserver {
   /** Layouts of unfinished bucket changes, whether or not this agent has adopted them. */
   readonly #moving = new Map<IpAddress, Layout>();
   #follows: Pick<AgentState, "addresses"> = { addresses: [] };
+  #drained: ReadonlySet<IpAddress> = new Set();
   #watching = false;
   #overflows = 0;
   #openedEver = 0;
@@ -111,6 +112,7 @@ export class FlowObserver {
     );
     this.#vantage = createVantage(owned, state.fabric, [{ address: state.probeSource, length: 32 }]);
     this.#watching = true;
+    this.#drained = new Set(state.addresses.flatMap(({ address, watchDrain }) => (watchDrain ? [address] : [])));
     for (const address of this.#kept.watch(state)) this.#relistings.certain(address, this.#parts.clock.monotonicMs());
     for (const { address, layout = oneBucket } of state.addresses) this.#takeLayout(address, layout);
     this.#parts.sink.speakFor(this.#ownShards());
@@ -328,7 +330,9 @@ export class FlowObserver {
       this.#openedEver++;
       this.#opened.set(address, this.opened(address) + 1);
     }
-    this.#parts.sink.change(opens ? { ...applied.flow, opens } : applied.flow);
+    // The holder has learnt a flow of a draining source from its packets, and forgets it only if its end is published.
+    const mayBeOnlyCounted = opens && !this.#drained.has(address);
+    this.#parts.sink.change(mayBeOnlyCounted ? { ...applied.flow, opens } : applied.flow);
   }
 
   /** Makes the table equal to the kernel's connections, by a listing that starts after this call. */

@@ -82,7 +82,8 @@ export class FollowSets implements Disposable {
     // A link of a relay outlives a remap, and its sets keep their flows.
     const filled = new Set(this.#watched.keys());
     for (const [link, watched] of this.#watched) {
-      if (wanted.some(({ follow }) => follow.link === link && follow.loadId === watched.follow.loadId)) continue;
+      const { loadId, clientAffinityMs } = wanted.find(({ follow }) => follow.link === link)?.follow ?? {};
+      if (loadId === watched.follow.loadId && clientAffinityMs === watched.follow.clientAffinityMs) continue;
       watched.stop.abort();
       this.#watched.delete(link);
     }

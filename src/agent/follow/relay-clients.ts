@@ -1,12 +1,12 @@
 /**
- * Affinity at a relay: keeps the kernel's set of clients that have flows at this host.
+ * Affinity at a relay, and at the target of a share: keeps the kernel's set of clients that have flows at this host.
  *
  * The set is filled from this host's TCP sockets at the flip, so that the flip waits for no tracker. A watch of this host's
  * flows then adds the clients of containers and of UDP, and removes clients that have left.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { addClients, expireClients } from "../../dataplane/agent/elements.ts";
-import { holderBehind, ownAffinityMs } from "../../dataplane/agent/new-flows.ts";
+import { ownClientsMs } from "../../dataplane/agent/new-flows.ts";
 import { setName } from "../../dataplane/nft/names.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { isSelected } from "../../flow/port.ts";
@@ -34,7 +34,7 @@ export class RelayClients implements Disposable {
 
   /** The kernel's sets must exist. */
   sync(addresses: readonly AgentAddress[], links: readonly Link[]): void {
-    const wanted = addresses.filter((address) => ownAffinityMs(address) !== undefined);
+    const wanted = addresses.filter((address) => ownClientsMs(address) !== undefined);
     for (const [own, stop] of this.#watches) {
       if (wanted.some((address) => address.private === own)) continue;
       stop.abort();
@@ -54,14 +54,14 @@ export class RelayClients implements Disposable {
 
   #begin(address: AgentAddress, links: readonly Link[]): void {
     const { kernel, sockets, instance } = this.#parts;
-    const graceMs = ownAffinityMs(address) ?? 0;
+    const graceMs = ownClientsMs(address) ?? 0;
     const set = setName.ofAddress("own_clients", address.private);
     const moves = (port: number): boolean => isSelected(address.moving, "tcp", port);
     const open = sockets(address.private).filter((socket) => socket.state !== "TIME_WAIT" && moves(socket.localPort));
     const present = [...new Set(open.map(({ remote }) => remote))];
     const seconds = Math.ceil(Math.max(graceMs, unconfirmedMs) / 1_000);
     kernel.run(expireClients(set, present, seconds) + addClients(set, [address.private]));
-    const udp = links.find(({ id }) => id === holderBehind(address)?.link)?.udp;
+    const udp = links.find(({ localPrivate }) => localPrivate === address.private)?.udp;
     const clients = new FollowedClients(set, { graceMs, moving: address.moving, udp });
     const stop = new AbortController();
     this.#watches.set(address.private, stop);

@@ -28,7 +28,8 @@ export function recordsOf(cluster: ClusterState, address: IpAddress): AddressRec
 
 export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: NodeKind, seal: Seal): Uint8Array {
   const { entry = { kind: "address-removed", address, generation: 0n }, remaps: all } = recordsOf(cluster, address);
-  const remaps = remapsToKeep(all, generationOf(entry), kind);
+  // Earlier versions refuse a record with warnings.
+  const remaps = remapsToKeep(all, generationOf(entry), kind).map(({ warnings: _warnings, ...record }) => record);
   const gateways = remaps.every(hasEnded) ? [] : [...cluster.world.gateways.keys()];
   return seal.close(`receipt ${address}`, encode({ entry, remaps, gateways }));
 }

@@ -3,6 +3,7 @@
  *
  * Invariant: requests and the starts of remaps take turns, so no remap of an evacuation starts after its stop is stored.
  */
+
 import {
   type Evacuation,
   type EvacuationMove,
@@ -33,6 +34,7 @@ import {
   withMoves,
   withoutRemap,
 } from "../../evacuation/progress.ts";
+import { planUndo } from "../../evacuation/undo.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Audit, Dependencies, EvacuationStore } from "../dependencies.ts";
 import { nodesOfRemap, reasonToWait } from "../nodes/arrivals.ts";
@@ -81,7 +83,11 @@ export class Evacuations {
 
   plan(query: EvacuationQuery): Result<EvacuationPlan> {
     const open = this.#open().map((record) => observe(record, this.#facts));
-    return planEvacuation(query, planFacts(this.#options, query.source, open));
+    const facts = planFacts(this.#options, query.source, open);
+    if (query.undo !== true) return planEvacuation(query, facts);
+    const all = [...this.#records.values()].filter(({ source }) => source === query.source);
+    const observed = all.map((record) => observe(record, this.#facts));
+    return planUndo(query, observed, facts, this.#facts.address);
   }
 
   start(order: EvacuationOrder): Promise<Result<Evacuation>> {
@@ -99,7 +105,7 @@ export class Evacuations {
       if (record.moves.length > movesMax || this.#open().length >= openMax) return beyondLimits;
       const entry = { by, evacuation: record.id, instance: source, addresses: record.moves.length };
       const first = { ...record, ...(running && { replaces: running.id }) };
-      const begun = await this.#store(first, { action: "evacuation-start", entry });
+      const begun = await this.#store(first, { action: order.undo ? "evacuation-undo" : "evacuation-start", entry });
       if (!begun.ok) return begun;
       if (running !== undefined) await this.#stop(running, replacedBy(record), by);
       this.#advanceLater([record]);
@@ -203,7 +209,7 @@ export class Evacuations {
     if (settled !== undefined) return settled;
     const { address, target } = move;
     const request = { address, target, policy, requestedBy, idempotencyKey: keyOfMove(record, move) };
-    const created = await this.#options.remaps.create(request, source);
+    const created = await this.#options.remaps.create(request, record.undo ? undefined : source);
     if (created.ok) return moveOf(created.value);
     return withoutRemap(source, move, this.#facts) ?? failed(move, created.error);
   }

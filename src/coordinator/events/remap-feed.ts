@@ -32,7 +32,9 @@ interface Published {
   readonly timer?: Disposable;
 }
 
-const withoutFigures = (text: string): string => text.replace(/[\d.]+/g, "");
+/** The groups of flows and the estimate count as figures. */
+const withoutFigures = (text: string): string =>
+  text.replace(/,"busy":\{.*?\]\}|,"estimate":\{.*?\}/g, "").replace(/[\d.]+/g, "");
 
 export class RemapFeed {
   readonly #outbox: Pick<Outbox, "push">;

@@ -13,7 +13,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { DetailedError } from "../../api/error.ts";
 import type { Fence } from "../../node/fence.ts";
 import type { DueReceipts, Receipts } from "../../node/receipts.ts";
-import type { AgentState, GatewayState } from "../../node/state.ts";
+import type { AgentState, GatewayState, WatchOrder } from "../../node/state.ts";
 import { emptyStatus, type NodeHello, type NodeKind, type NodeStatus } from "../../node/status.ts";
 import type { NodeFacts } from "../../remap/world.ts";
 import { agentStateBytes } from "../../rpc/codec/agent-state-bytes.ts";
@@ -29,6 +29,7 @@ import { describeHost, isSameHost } from "./same-host.ts";
 export interface NodeSession {
   send(desired: DesiredState): void;
   pace?(pace: NodePace): void;
+  watch?(order: WatchOrder): void;
   sendReceipts?(due: DueReceipts): void;
   askReceipts?(onPart: (part: Receipts) => void): void;
   end(error: DetailedError): void;

@@ -1,10 +1,12 @@
 /** The leader's handlers for requests about addresses, instances and gateways. */
 
-import type { AddressQuery, AddressRequest, Page, PageQuery } from "../../api/requests.ts";
+import type { AddressQuery, AddressRequest, AddressUpdate, Page, PageQuery } from "../../api/requests.ts";
 import { accept, type Result, refuse, reject } from "../../api/result.ts";
 import type { AddressView, GatewayView, InstanceView } from "../../api/views.ts";
+import { standbyRefusals } from "../../failover/guarded.ts";
 import { type IpAddress, sortedIpAddresses } from "../../flow/address.ts";
-import type { NodeRecord } from "../../inventory/inventory.ts";
+import { type NodeRecord, unknownInstance } from "../../inventory/inventory.ts";
+import { planSettings } from "../../inventory/settings.ts";
 import { holderOf } from "../../remap/address-remaps.ts";
 import { hasEnded, isPending } from "../../remap/phase.ts";
 import { addressViewOf } from "../../remap/view.ts";
@@ -47,6 +49,39 @@ export class InventoryRequests {
     return this.#additions.add(request, by);
   }
 
+  updateAddress(address: IpAddress, update: AddressUpdate, by: string): Promise<Result<AddressView>> {
+    return this.#turns.take(async () => {
+      const { inventory, floating, world } = this.#cluster;
+      const planned = planSettings(inventory, address, update);
+      const view = this.address(address);
+      if (!planned.ok)
+        return reject((view ? undefined : floating.refusal(address, "UNKNOWN_ADDRESS")) ?? planned.error);
+      const settings = planned.value;
+      const [refusal] =
+        view && (update.standbys ?? update.checks) ? standbyRefusals({ ...view, ...update }, world) : [];
+      if (refusal !== undefined) return reject(refusal);
+      const { group = null, standbys, checks } = settings;
+      const entry = { by, address, group, standbys: standbys?.join() ?? null, checks: checks?.join(" ") ?? null };
+      const audit = { action: "address-update", entry };
+      const changed = await this.#reconciler.change({ kind: "address-settings", address, settings }, audit);
+      return changed.ok ? accept(this.address(address) as AddressView) : changed;
+    });
+  }
+
+  cordonInstance(name: string, cordoned: boolean, by: string): Promise<Result<InstanceView>> {
+    return this.#turns.take(async () => {
+      const { inventory } = this.#cluster;
+      const record = inventory.nodes.get(name);
+      if (record?.kind !== "agent") return reject(unknownInstance(inventory, name));
+      if (inventory.cordoned.has(name) !== cordoned) {
+        const audit = { action: cordoned ? "instance-cordon" : "instance-uncordon", entry: { by, node: name } };
+        const changed = await this.#reconciler.change({ kind: "cordon", name, cordoned }, audit);
+        if (!changed.ok) return changed;
+      }
+      return accept(this.#instanceView(record, this.#cluster.claims));
+    });
+  }
+
   removeAddress(address: IpAddress, by: string): Promise<Result<void>> {
     return this.#turns.take(async () => {
       const addressRemaps = this.#cluster.addressRemaps(address);
@@ -64,6 +99,10 @@ export class InventoryRequests {
         );
       const generations = this.#cluster.rememberedOf(address).map(({ record }) => record.generation);
       const generation = generations.reduce((a, b) => (a > b ? a : b), holderOf(addressRemaps).generation);
+      if (this.#cluster.inventory.settings.has(address)) {
+        const cleared = await this.#reconciler.change({ kind: "address-settings", address, settings: {} });
+        if (!cleared.ok) return cleared;
+      }
       const audit = { action: "address-remove", entry: { by, address } };
       const changed = await this.#reconciler.change({ kind: "address-removed", address, generation }, audit);
       return changed.ok ? accept(undefined) : changed;
@@ -107,6 +146,10 @@ export class InventoryRequests {
         return refuse("ADDRESS_BUSY", `${name} is the target of remap ${target.record.id}: abort it first`);
       if (this.#cluster.nodes.get(name)?.connected === true)
         return refuse("WRONG_PHASE", `the agent of ${name} is connected: stop it first, or it registers again at once`);
+      if (this.#cluster.inventory.cordoned.has(name)) {
+        const cleared = await this.#reconciler.change({ kind: "cordon", name, cordoned: false });
+        if (!cleared.ok) return cleared;
+      }
       return await this.#removeNode(name, "instance-remove", by);
     });
   }
@@ -160,7 +203,13 @@ export class InventoryRequests {
       ...(node?.lastSeenMs !== undefined && { lastSeenMs: node.lastSeenMs }),
       version,
       ...heldBackOf(node),
-      troubles: [...claims.troubles(name), ...this.#mappedFloating(name), ...ofEdges],
+      troubles: [
+        ...claims.troubles(name),
+        ...this.#mappedFloating(name),
+        ...ofEdges,
+        ...(this.#cluster.failoverTroubles.get(name) ?? []),
+      ],
+      ...(this.#cluster.inventory.cordoned.has(name) && { cordoned: true }),
       flowsUnknown: node?.connected !== true || this.#cluster.world.agents.get(name)?.status.flowsUnpublished === true,
     };
   }
@@ -180,7 +229,8 @@ export class InventoryRequests {
     if (addressRemaps === undefined) return undefined;
     const open = this.#cluster.rememberedOf(address).filter(({ record }) => !hasEnded(record));
     const newest = open.sort((a, b) => Number(b.record.generation - a.record.generation))[0];
-    return { ...addressViewOf(addressRemaps), ...(newest && { remap: newest.record.id }) };
+    const settings = this.#cluster.inventory.settings.get(address);
+    return { ...addressViewOf(addressRemaps), ...settings, ...(newest && { remap: newest.record.id }) };
   }
 }
 

@@ -4,14 +4,16 @@
  *
  * Remaps of different addresses are stored together. Each reserves its private address and its links as soon as it is planned.
  */
+
 import { isDeepStrictEqual } from "node:util";
 import type { BatonError } from "../../api/error.ts";
-import type { RemapPolicy } from "../../api/policy.ts";
+import { type OptionName, policyFrom, type RemapPolicy } from "../../api/policy.ts";
 import type { Remap } from "../../api/remap.ts";
 import type { Page, RemapQuery } from "../../api/requests.ts";
-import { accept, type Result, refuse, reject } from "../../api/result.ts";
+import { accept, type Failure, type Result, refuse, reject } from "../../api/result.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import { areSamePorts } from "../../flow/port.ts";
+import { companionsOf } from "../../inventory/settings.ts";
 import { relayLinkOf } from "../../remap/entry.ts";
 import { hasEnded } from "../../remap/phase.ts";
 import { type Plan, planRemap, type RemapRequest, startRemap } from "../../remap/plan.ts";
@@ -22,6 +24,7 @@ import type { Audit, AuditEntry, Dependencies } from "../dependencies.ts";
 import { historyToken } from "../events/remap-history.ts";
 import type { NewRemap, Reconciler, RemapCommand } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
+import { companionRequests, withCompanions } from "./companions.ts";
 import type { SerialQueue } from "./serial-queue.ts";
 
 /** Maximum number of remaps in a list. The newest are kept. */
@@ -46,30 +49,47 @@ export class RemapRequests {
     return created.ok ? accept(created.value[0] as Remap) : refuse(created.error.code, created.error.message);
   }
 
-  /** Starts all remaps or none. Each request is for another address. The detail `address` names one that is refused. */
+  /**
+   * Starts all remaps or none, and those of the other addresses of their groups. Each request is for another address. The
+   * detail `address` names one that is refused.
+   */
   createAll(requests: readonly RemapRequest[], source?: string): Promise<Result<readonly Remap[]>> {
-    const subjects = requests.flatMap(({ address, idempotencyKey }) => [address, idempotencyKey]);
+    const { inventory } = this.#cluster;
+    const subjects = requests.flatMap(({ address, idempotencyKey: key }) => [
+      key,
+      address,
+      ...companionsOf(inventory, address),
+    ]);
     return this.#turns.takeFor(subjects, async () => {
       const remaps: Remap[] = [];
       const fresh: NewRemap[] = [];
       // Each plan sees the reservations of those before it.
       const reserved: Disposable[] = [];
       try {
-        for (const request of requests) {
-          const found = this.#repeated(request) ?? this.#newRemap(request, source);
-          if (!found.ok) return reject({ ...found.error, details: { address: request.address } });
+        const companions = requests.every((request) => this.#repeated(request) !== undefined)
+          ? []
+          : this.companionsOf(requests);
+        for (const request of [...requests, ...companions]) {
+          const isAsked = requests.includes(request);
+          const found = this.#repeated(request) ?? this.#newRemap(request, isAsked ? source : undefined);
+          if (!found.ok) return refusalOf(request, found.error, isAsked);
           const { value } = found;
-          remaps.push("record" in value ? remapOf(takeUp(value.record, false)) : value);
+          if (isAsked) remaps.push("record" in value ? remapOf(takeUp(value.record, false)) : value);
           if (!("record" in value)) continue;
           fresh.push(value);
           reserved.push(this.#cluster.reserve(value.record));
         }
-        const begun = await this.#reconciler.begin(fresh);
+        const begun = await this.#reconciler.begin(withCompanions(fresh, inventory));
         return begun.ok ? accept(remaps.map((remap) => this.#current(remap))) : begun;
       } finally {
         for (const reservation of reserved) reservation[Symbol.dispose]();
       }
     });
+  }
+
+  /** The requests for the other addresses of these requests' groups. */
+  companionsOf(requests: readonly RemapRequest[]): readonly RemapRequest[] {
+    return companionRequests(requests, this.#cluster);
   }
 
   #current(remap: Remap): Remap {
@@ -92,8 +112,12 @@ export class RemapRequests {
     if (source !== undefined && draft.source !== source)
       return refuse("ADDRESS_BUSY", `${request.address} has moved from ${source} to ${draft.source}`);
     const record = startRemap(draft, this.#dependencies.newId(), this.#dependencies.clock.nowMs());
-    const { address, target, policy } = record;
-    const entry = { address, target, ...(policy.ports && { ports: policy.ports.join() }) };
+    const { address, target, policy, failover } = record;
+    const more = {
+      ...(policy.ports && { ports: policy.ports.join() }),
+      ...(failover && { failover: failover.reason }),
+    };
+    const entry = { address, target, ...more };
     return accept({ record, audit: auditOf("remap-create", request.requestedBy, record.id, entry) });
   }
 
@@ -169,35 +193,67 @@ export class RemapRequests {
     return { items: page.map(({ state }) => remapOf(state)), nextPageToken };
   }
 
+  /** A new share applies to the whole group. */
   async command(id: string, event: RemapCommand, by: string): Promise<Result<Remap>> {
-    const more = event.kind === "deadline" ? { deadlineMs: event.deadlineMs ?? null } : {};
-    const answer = await this.#reconciler.command(id, event, auditOf(`remap-${event.kind}`, by, id, more));
+    const give = (to: string) =>
+      this.#reconciler.command(to, event, auditOf(`remap-${event.kind}`, by, to, detailsOf(event)));
+    const answer = await give(id);
     if (!answer.ok) return answer;
-    if (answer.value.back) return await this.#moveBack(answer.value.state, by);
-    return accept(remapOf(this.#cluster.remaps.get(id) ?? answer.value.state));
+    const { state, back } = answer.value;
+    if (back) return await this.#moveBack(state, by, event.kind === "abort" && event.cut === true);
+    if (event.kind === "share") await Promise.all((state.record.companions ?? []).map(give));
+    return accept(remapOf(this.#cluster.remaps.get(id) ?? state));
   }
 
   /**
    * A remap past its flip is not undone. Instead, a new remap moves the address back. A repeated request returns the
-   * same new remap. It follows the target's connections, so it is refused while the target's agent is offline: breaking
-   * connections takes an explicit request. It never takes an instance offline.
+   * same new remap. Without `cut` it follows the target's connections, so it is refused while the target's agent is
+   * offline: breaking connections takes an explicit request. It never takes an instance offline.
    */
-  async #moveBack({ record }: RemapState, by: string): Promise<Result<Remap>> {
+  async #moveBack({ record }: RemapState, by: string, cut: boolean): Promise<Result<Remap>> {
     const addressRemaps = this.#cluster
       .rememberedOf(record.address)
       .filter((state) => state.record.generation > record.generation);
     const running = addressRemaps.find((state) => state.record.target === record.source && !hasEnded(state.record));
+    if (running !== undefined && cut && running.record.policy.follow)
+      return await this.command(running.record.id, { kind: "cut", by }, by);
     if (running !== undefined) return accept(remapOf(running));
     const tries = addressRemaps.filter((state) => state.record.idempotencyKey.startsWith(`back.${record.id}.`)).length;
-    const { deadlineMs: _over, ...policy }: RemapPolicy = record.policy;
     return await this.create({
       address: record.address,
       target: record.source,
-      policy: { ...policy, follow: true, offlineSource: false },
+      policy: policyBack(record.policy, cut),
       requestedBy: by,
       idempotencyKey: `back.${record.id}.${tries + 1}`,
     });
   }
+}
+
+/** Options that say how the target takes over don't apply to the way back. */
+function policyBack(policy: RemapPolicy, cut: boolean): RemapPolicy {
+  const ended: readonly OptionName[] = ["deadlineMs", "checks", "onFailure", "sharePercent", "rampMs", "closeIdleMs"];
+  const kept = policyFrom((name) => (ended.includes(name) || (cut && name === "cutOverMs") ? undefined : policy[name]));
+  return { ...kept, follow: !cut, offlineSource: false };
+}
+
+function detailsOf(event: RemapCommand): AuditEntry {
+  switch (event.kind) {
+    case "deadline":
+      return { deadlineMs: event.deadlineMs ?? null };
+    case "share":
+      return { percent: event.percent, rampMs: event.rampMs ?? null };
+    case "cut-some":
+      return { client: event.client ?? null, ports: event.ports?.join() ?? null };
+    case "abort":
+      return event.cut ? { connections: "cut" } : {};
+    default:
+      return {};
+  }
+}
+
+function refusalOf({ address }: RemapRequest, { code, message }: BatonError, isAsked: boolean): Failure {
+  const text = isAsked ? message : `${address} is in the same group, and can't move: ${message}`;
+  return reject({ code, message: text, details: { address } });
 }
 
 /** Grows with the time at which the remap began. */
@@ -224,8 +280,9 @@ function unknown(id: string) {
   } as const;
 }
 
-/** Apart from the steering, which depends on the address's relay. */
+/** Apart from the steering, which depends on the address's relay, and a share that a ramp changes. */
 function haveSameOptions(left: RemapPolicy, right: RemapPolicy): boolean {
-  const rest = ({ ports: _ports, steer: _steer, ...options }: RemapPolicy): object => options;
+  const rest = ({ ports: _ports, steer: _steer, sharePercent, ...options }: RemapPolicy): object =>
+    options.rampMs === undefined ? { ...options, sharePercent } : options;
   return areSamePorts(left.ports, right.ports) && isDeepStrictEqual(rest(left), rest(right));
 }

@@ -42,6 +42,8 @@ export class ClusterState implements Holdings {
   readonly config: ProjectionConfig;
   readonly floating = new FloatingIndex();
   readonly edges = new EdgeIndex();
+  /** Why addresses of an instance have no working failover, by its name. */
+  failoverTroubles: ReadonlyMap<string, readonly string[]> = new Map();
   /** Called when a stored record of an address has changed, with the instances that had or have a part in it. */
   onRecord: ((address: IpAddress, instances: readonly string[]) => void) | undefined;
   readonly #leadership: Leadership;
@@ -83,6 +85,8 @@ export class ClusterState implements Holdings {
     }
     for (const [address, generation] of inventory.retiredGenerations)
       this.#inventory.retiredGenerations.set(address, generation);
+    for (const [address, settings] of inventory.settings) this.#inventory.settings.set(address, settings);
+    for (const name of inventory.cordoned) this.#inventory.cordoned.add(name);
     let loaded = 0;
     for (const record of inventory.nodes.values()) {
       this.apply({ kind: "node-set", record });
@@ -238,7 +242,8 @@ export class ClusterState implements Holdings {
   view(state: RemapState): View {
     const remaps = this.addressRemaps(state.record.address);
     if (remaps === undefined) throw new Error(`the address of remap ${state.record.id} is not mapped`);
-    return { world: this.world, remaps, later: laterOf(remaps, state) };
+    const companions = state.record.companions?.flatMap((id) => this.#remaps.all.get(id) ?? []);
+    return { world: this.world, remaps, later: laterOf(remaps, state), ...(companions && { companions }) };
   }
 
   apply(entry: InventoryEntry): void {
@@ -261,6 +266,9 @@ export class ClusterState implements Holdings {
         this.#agents.delete(entry.name);
         this.floating.set(entry.name, undefined);
         this.#gateways.delete(entry.name);
+        return;
+      case "address-settings":
+      case "cordon":
         return;
       default:
         entry satisfies never;

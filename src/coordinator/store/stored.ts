@@ -11,7 +11,7 @@ import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { errorCodes } from "../../api/error.ts";
 import { evacuationPhases, isOpen, moveStates } from "../../api/evacuation.ts";
-import { storedPort } from "../../api/option.ts";
+import { storedCheck, storedPort } from "../../api/option.ts";
 import { channelKindWords, storedPolicy } from "../../api/policy.ts";
 import { hookOutcomes, remapPhases } from "../../api/remap.ts";
 import type { EvacuationRecord } from "../../evacuation/progress.ts";
@@ -120,6 +120,20 @@ const remapRecord: z.ZodType<RemapRecord> = z.strictObject({
   longestSilenceMs: z.exactOptional(z.number()),
   offline: z.exactOptional(z.strictObject({ outcome: z.enum(hookOutcomes), message: text })),
   remarks: z.exactOptional(z.array(text)),
+  ramp: z.exactOptional(z.strictObject({ toPercent: count, stepMs: z.number() })),
+  cuts: z.exactOptional(
+    z.array(
+      z.strictObject({
+        id: count,
+        client: z.exactOptional(text),
+        ports: z.exactOptional(z.array(storedPort)),
+        overMs: count,
+        done: mark,
+      }),
+    ),
+  ),
+  companions: z.exactOptional(z.array(text)),
+  failover: z.exactOptional(z.strictObject({ reason: text, unattended: mark })),
 }) as unknown as z.ZodType<RemapRecord>;
 
 /** Fields of later versions are dropped. */
@@ -145,6 +159,7 @@ const evacuationRecord: z.ZodType<EvacuationRecord> = z.object({
     }),
   ),
   stopReason: z.exactOptional(z.string()),
+  undo: mark,
 });
 
 const inventoryEntry: z.ZodType<InventoryEntry> = z.discriminatedUnion("kind", [
@@ -170,6 +185,16 @@ const inventoryEntry: z.ZodType<InventoryEntry> = z.discriminatedUnion("kind", [
     }),
   }),
   z.strictObject({ kind: z.literal("node-removed"), name: text }),
+  z.strictObject({
+    kind: z.literal("address-settings"),
+    address,
+    settings: z.strictObject({
+      group: z.exactOptional(text),
+      standbys: z.exactOptional(z.array(text)),
+      checks: z.exactOptional(z.array(storedCheck)),
+    }),
+  }),
+  z.strictObject({ kind: z.literal("cordon"), name: text, cordoned: z.boolean() }),
 ]);
 
 const lease = z.strictObject({
@@ -223,16 +248,27 @@ export function encodeEntry(value: unknown, writer: string, audit?: StoredAudit,
   return encode({ writer, value, audit, write });
 }
 
-/** Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions ignore `group`. */
+/**
+ * Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions ignore `group` and
+ * `warnings`.
+ */
 export function encodeRemap(
-  record: RemapRecord,
+  { warnings, ...record }: RemapRecord,
   writer: string,
   audit?: StoredAudit,
   group?: readonly string[],
   write?: number,
 ): Uint8Array {
   const value = compatibleRemap(record);
-  return encode({ writer, value, audit, group, write, ...(!isDeepStrictEqual(value, record) && { whole: record }) });
+  return encode({
+    writer,
+    value,
+    audit,
+    group,
+    write,
+    warnings,
+    ...(!isDeepStrictEqual(value, record) && { whole: record }),
+  });
 }
 
 export function encode(envelope: object): Uint8Array {
@@ -257,6 +293,7 @@ const envelopeForm = z
     group: z.exactOptional(z.array(z.string())),
     /** Number of the write among those about addresses and remaps in its term. Versions up to 0.2.0 leave it out. */
     write: z.exactOptional(count),
+    warnings: z.exactOptional(z.array(text)),
   })
   .transform(({ whole, ...envelope }) => ({ ...envelope, value: whole ?? envelope.value }));
 
@@ -272,7 +309,8 @@ export function decodeLease(key: string, data: Uint8Array): Lease {
 }
 
 export function decodeRemap(key: string, data: Uint8Array): RemapRecord {
-  return readable(key, () => remapRecord.parse(readEnvelope(key, data).value));
+  const { value, warnings } = readEnvelope(key, data);
+  return { ...readable(key, () => remapRecord.parse(value)), ...(warnings && { warnings }) };
 }
 
 export function decodeEvacuation(key: string, data: Uint8Array): EvacuationRecord {

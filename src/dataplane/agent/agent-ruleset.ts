@@ -6,6 +6,7 @@
  * has learnt (invariant D6). Followed packets are translated statelessly before connection tracking sees them, so no
  * NAT entry can outlive a remap and affect a later connection.
  */
+
 import { familyOf } from "../../flow/address.ts";
 import {
   type AgentAddress,
@@ -24,8 +25,10 @@ import {
   answeringOwnerSets,
   chainFor,
   channelDeviceName,
+  clientShareSets,
   counterKinds,
   counterName,
+  cuttingOwnerSets,
   definitionOf,
   drainingRelaySets,
   flippedSet,
@@ -46,7 +49,7 @@ import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rule
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
 import { routeCopies } from "./masqueraded-rules.ts";
 import { newFlowRules, offerChains } from "./new-flow-rules.ts";
-import { candidatesOf, isDrainingRelay } from "./new-flows.ts";
+import { candidatesOf, isDrainingRelay, shareOf } from "./new-flows.ts";
 import { catchRefusals, offerSetName } from "./offer-rules.ts";
 import { onHostChains, stateOfForm, withoutHostRules } from "./on-host-rules.ts";
 import { decidesOthers, noteHolderProtocols, otherProtocolChains, toOtherProtocols } from "./other-protocols.ts";
@@ -66,6 +69,7 @@ import {
 import { catchAnswers, forwardAnswers } from "./proof-rules.ts";
 import { relayOthers } from "./relay-rules.ts";
 import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
+import { answerCounters, countAnswers } from "./share-rules.ts";
 import {
   afterTranslation,
   catchCut,
@@ -101,7 +105,8 @@ export function renderAgentRuleset(state: AgentState, host: AgentHost, present: 
   const hosted = hasOnHost ? scopesOf(onHost, withoutHostRules(host)) : [];
   const chains = [...chainsOf(translated, state.links, ""), ...chainsOf(hosted, state.links, "on_host_")];
   const sets = new Map([...translated, ...hosted].flatMap((scope) => [...setsOf(scope)]));
-  const counters = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
+  const ofLinks = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
+  const counters = [...ofLinks, ...answerCounters(state)];
   const content = { chains: [...chains, ...guardSshServers(state.links)], sets, counters };
   return { text: renderUpdate(tableName, content, present), objects: objectsOf(content) };
 }
@@ -133,6 +138,7 @@ function setsOf({ state, words }: RuleScope): Map<string, string> {
       ...addressSets,
       ...(isShared(address) ? sharedAddressSets : []),
       ...(isDrainingRelay(address) ? drainingRelaySets : []),
+      ...(shareOf(address)?.graceMs === undefined ? [] : clientShareSets),
     ])
       sets.set(setName.ofAddress(kind.name, address.private), definitionOf(kind, words));
     for (const follow of address.follows)
@@ -147,7 +153,8 @@ function setsOf({ state, words }: RuleScope): Map<string, string> {
     const awaited = awaitedFlip(address);
     if (awaited !== undefined) sets.set(setName.ofLink(flippedSet.name, awaited), definitionOf(flippedSet, words));
     if (hasSwitched(address.egress) || address.egress.kind === "relayed")
-      for (const kind of ownerSets) sets.set(setName.ofLink(kind.name, address.egress.link), definitionOf(kind, words));
+      for (const kind of [...ownerSets, ...(address.cuts ? cuttingOwnerSets : [])])
+        sets.set(setName.ofLink(kind.name, address.egress.link), definitionOf(kind, words));
   }
   for (const link of state.links) {
     if (!link.ownerEnd || link.returnPath !== "direct") continue;
@@ -198,6 +205,7 @@ function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
     ...onHostChains(scope),
     ...edgeChains(scope),
     catchAnswers(scope),
+    countAnswers(scope),
     {
       name: "postrouting_own",
       hook: "type filter hook postrouting priority srcnat + 15",

@@ -91,6 +91,11 @@ export function sentFlows(
   );
 }
 
+/** Drops this owner's datagrams in these UDP flows for some seconds. */
+export function cutFlows(link: LinkId, flows: readonly FlowTuple[]): SetChange {
+  return changeOf(["add", "udp_cut"], link, flows);
+}
+
 function changeOf([action, kind, timeoutSeconds]: Effect, link: LinkId, flows: readonly FlowTuple[]): SetChange {
   const set = setName.ofLink(kind, link);
   return { action, set, flows, ...(timeoutSeconds !== undefined && { timeoutSeconds }) };

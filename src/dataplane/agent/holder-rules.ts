@@ -4,6 +4,7 @@
  *
  * SPEC.md lists the same decisions in its table about the holder.
  */
+
 import type { AgentAddress, Link, LinkId } from "../../node/state.ts";
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
@@ -14,6 +15,7 @@ import { learnOpened, learnQuestion } from "./own-opens.ts";
 import { freeResetPorts } from "./port-clashes.ts";
 import { fromHolder, relaySegments } from "./relay-rules.ts";
 import { type Chain, isTracked, openSeconds, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
+import { mayReopen } from "./share-rules.ts";
 import { datagramsFromOwner } from "./udp-rules.ts";
 
 /** Unknown packets above this rate are dropped. Real connections retransmit theirs, and those of scans don't matter. */
@@ -117,12 +119,13 @@ function decide(scope: RuleScope, address: AgentAddress): string[] {
 function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): string[] {
   const { inbound } = scope.words;
   const set = (kind: FollowSet, link: LinkId) => `@${setName.ofLink(kind, link)}`;
+  const toOwnerOf = (link: LinkId) => `${mayReopen(scope, address, link)}goto ${chainFor.follow(link)}`;
   return [
     ...taken(scope, address),
     ...address.follows.flatMap(({ link }) => [
-      `${inbound} ${set("half", link)} counter name ${counterName("followed", link)} goto ${chainFor.follow(link)}`,
-      `${inbound} ${set("follow", link)} goto ${chainFor.follow(link)}`,
-      `${inbound} ${set("learnt", link)} goto ${chainFor.follow(link)}`,
+      `${inbound} ${set("half", link)} counter name ${counterName("followed", link)} ${toOwnerOf(link)}`,
+      `${inbound} ${set("follow", link)} ${toOwnerOf(link)}`,
+      `${inbound} ${set("learnt", link)} ${toOwnerOf(link)}`,
       `${inbound} ${set("opened", link)} goto ${chainFor.follow(link)}`,
     ]),
     ...address.follows.map(

@@ -5,6 +5,7 @@
  * place, where the order of the list still holds. Ports that stay come before everything, because the owners' sets have
  * flows of all ports. A port counts as unserved only after the host's own NAT, which may lead to a backend.
  */
+
 import type { IpAddress } from "../../flow/address.ts";
 import { type Protocol, protocols } from "../../flow/flow.ts";
 import type { AgentAddress, Follow, LinkId } from "../../node/state.ts";
@@ -23,6 +24,7 @@ import {
 import { offerChain, offerChainName, refusalChains, translatedOfferChains } from "./offer-rules.ts";
 import { forVirtualServices } from "./passing-host.ts";
 import { type Chain, openingTtl, pureSyn, type RuleScope } from "./rule-scope.ts";
+import { shareRules } from "./share-rules.ts";
 
 /**
  * - `first`: every packet, before the sets of followed flows
@@ -64,6 +66,13 @@ const renderers: Renderers = {
       `${clientsOf(scope, to)} jump ${offerChainName(address, to, protocol)}`,
     ]),
     other: (scope, _address, { to }) => [`${clientsOf(scope, to)} goto ${chainFor.follow(to.link)}`],
+  },
+  share: {
+    ...offering((scope, address, entry, protocol) =>
+      shareRules(scope, address, entry, protocol, `jump ${offerChainName(address, entry.to, protocol)}`),
+    ),
+    other: (scope, address, { to, ...entry }) =>
+      shareRules(scope, address, entry, "other", to === "relay" ? scope.keep : `goto ${chainFor.follow(to.link)}`),
   },
   "refused-ports": {
     ...offering((scope, address, { to }, protocol) =>
@@ -160,7 +169,7 @@ function offering<Entry extends NewFlowEntry>(
   return {
     tcp: (scope, address, entry) => render(scope, address, entry, "tcp"),
     udp: (scope, address, entry) => {
-      const owner = "to" in entry ? entry.to : holderBehind(address);
+      const owner = "to" in entry && entry.to !== "relay" ? entry.to : holderBehind(address);
       const ports = owner && followedPorts(scope, owner.link);
       return ports === undefined ? [] : render(scope, address, entry, "udp").map((rule) => `${ports}${rule}`);
     },

@@ -13,6 +13,11 @@ export type NewFlowEntry =
   | { readonly kind: "own-clients" }
   /** Affinity: clients that have flows at an owner go there. */
   | { readonly kind: "clients"; readonly to: Follow }
+  /**
+   * The part of the flows that the newest holder does not get goes to the source. With `graceMs` it is a part of the clients,
+   * and a client stays with the holder until this long after its last flow there.
+   */
+  | { readonly kind: "share"; readonly to: Candidate; readonly percent: number; readonly graceMs: number | undefined }
   /** Ports at which this relay listens, and at which its holder has refused a flow, stay here. */
   | { readonly kind: "refused-ports"; readonly to: Follow }
   /** Ports at which nothing listens here go to an owner. */
@@ -29,13 +34,16 @@ export function newFlowList(address: AgentAddress, protocol: Protocol | "other")
     ...(ownAffinityMs(address) === undefined ? [] : [{ kind: "own-clients" } as const]),
     ...ownersWithAffinity(address).map((to) => ({ kind: "clients", to }) as const),
   ];
+  const share = shareOf(address);
   // Other protocols have no ports, and belong to the rest of the address.
-  if (protocol === "other") return address.moving?.kind === "only" ? [] : clients;
+  if (protocol === "other")
+    return address.moving?.kind === "only" ? [] : [...clients, ...(share?.graceMs === undefined ? [] : [share])];
   const holder = holderBehind(address);
   const listener = holder === undefined ? otherListener(address, protocol) : undefined;
   const entries: (NewFlowEntry | false | undefined)[] = [
     address.moving !== undefined && { kind: "staying-ports" },
     ...clients,
+    share,
     holder && isDrainingRelay(address) && { kind: "refused-ports", to: holder },
     listener && { kind: "unserved-ports", to: listener },
     holder && { kind: "all", to: holder },
@@ -47,7 +55,28 @@ export function newFlowList(address: AgentAddress, protocol: Protocol | "other")
 export function candidatesOf(address: AgentAddress): Candidate[] {
   const holder = isDrainingRelay(address) ? holderBehind(address) : undefined;
   const relay = ownAffinityMs(address) === undefined ? [] : (["relay"] as const);
-  return [...ownersWithAffinity(address), ...(holder ? [holder] : []), ...relay];
+  const all = new Set(
+    [...ownersWithAffinity(address), ...(holder ? [holder] : []), ...relay, shareOf(address)?.to ?? []].flat(),
+  );
+  return [...all].sort((a, b) => Number(a === "relay") - Number(b === "relay"));
+}
+
+export type ShareEntry = Extract<NewFlowEntry, { kind: "share" }>;
+
+/** A source that this host does not follow is this host itself, as a relay. */
+export function shareOf(address: AgentAddress): ShareEntry | undefined {
+  const { share, follows } = address;
+  if (share === undefined) return undefined;
+  const source = follows.find(({ owner }) => owner === share.source);
+  const to = source ?? (isDrainingRelay(address) ? "relay" : undefined);
+  return (
+    to && { kind: "share", to, percent: share.percent, graceMs: (source ?? holderBehind(address))?.clientAffinityMs }
+  );
+}
+
+/** How long a client stays at this host after its last flow here; undefined if nothing keeps clients here. */
+export function ownClientsMs(address: AgentAddress): number | undefined {
+  return holderBehind(address) === undefined ? shareOf(address)?.graceMs : ownAffinityMs(address);
 }
 
 /** The earlier holders whose clients stay with them. */

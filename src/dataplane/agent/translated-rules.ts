@@ -3,7 +3,7 @@
  * on another machine or another host, so only connection tracking shows that they belong to a private address.
  */
 import { protocols } from "../../flow/flow.ts";
-import type { AgentAddress, Link } from "../../node/state.ts";
+import { type AgentAddress, cutsSome, type Link } from "../../node/state.ts";
 import { cutMark, packetMark, segmentMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups } from "../nft/names.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
@@ -106,5 +106,5 @@ function isSegment(scope: RuleScope, end: "peer" | "backend"): string {
 }
 
 function isCutting({ state }: RuleScope): boolean {
-  return state.addresses.some(({ cut }) => cut) || (state.discards ?? []).length > 0;
+  return state.addresses.some((address) => address.cut || cutsSome(address)) || (state.discards ?? []).length > 0;
 }

@@ -174,7 +174,8 @@ export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): stri
     `${outboundDatagram} @${setName.ofLink("udp_heard", link)}`,
   ];
   const renew = `update ${sent} { ${outboundDatagram} timeout ${idleOf(scope.linkOf(link))} }`;
-  return [...inFlow.map((match) => `meta l4proto udp ${ports}${match} ${renew} accept`), refused];
+  const cut = address.cuts ? [`${outboundDatagram} @${setName.ofLink("udp_cut", link)} drop`] : [];
+  return [...cut, ...inFlow.map((match) => `meta l4proto udp ${ports}${match} ${renew} accept`), refused];
 }
 
 /** Owner: notes an untracked datagram of a client, by which it recognises the answer. */

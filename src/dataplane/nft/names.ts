@@ -44,6 +44,8 @@ const offeredSeconds = 2;
 const refusedSeconds = 3;
 /** Longer than a client waits before it repeats its SYN for the first or second time. */
 const repeatedSynSeconds = 8;
+/** Longer than the end of a flow takes from its owner through the trackers to the holder. */
+const cutSeconds = 5;
 
 /** Fields of a set's key. `address` has the type of the set's family. */
 type KeyField = "address" | "inet_service" | "inet_proto" | "nf_proto";
@@ -133,6 +135,12 @@ export const answeringOwnerSets = [
   { name: "muted", key: tuple, options: `size ${handshakeEntriesMax}; flags dynamic,timeout` },
 ] as const;
 
+/** Further sets at the owner's end of a link whose drain has had a cut of some flows. */
+export const cuttingOwnerSets = [
+  /** UDP flows that were cut. The owner's datagrams are dropped until the holder has learnt of their end. */
+  { name: "udp_cut", key: tuple, options: expiring(followEntriesMax, cutSeconds) },
+] as const;
+
 /** Further sets at the holder for owners whose clients' new flows go to the owner, too. */
 export const affinitySets = [
   /** Clients that have flows at the owner. */
@@ -166,10 +174,23 @@ export const sharedAddressSets = [
   },
 ] as const;
 
+/** Clients that have flows at this host, if they stay here. */
+const ownClients = {
+  name: "own_clients",
+  key: ["address"],
+  options: `size ${clientEntriesMax}; flags timeout`,
+} as const;
+
+/** Further sets of an address with a share of clients. */
+export const clientShareSets = [
+  ownClients,
+  /** Clients that the share has lately given to the target. Their flows may be too short for the trackers. */
+  { name: "shared_clients", key: ["address"], options: `size ${clientEntriesMax}; flags dynamic,timeout` },
+] as const;
+
 /** Further sets of an address at a relay that still serves connections of its own. */
 export const drainingRelaySets = [
-  /** Clients that have flows at the relay, if they stay there. */
-  { name: "own_clients", key: ["address"], options: `size ${clientEntriesMax}; flags timeout` },
+  ownClients,
   /** Connections that the holder has refused. They stay at the relay, although the trackers report them as the holder's. */
   {
     name: "taken",
@@ -205,13 +226,16 @@ function expiring(entries: number, seconds: number): string {
 
 export type OfferSet = (typeof offerSets)[number]["name"];
 export type FollowSet = (typeof followSets)[number]["name"];
-export type OwnerSet = (typeof ownerSets | typeof answeringOwnerSets)[number]["name"] | typeof flippedSet.name;
+export type OwnerSet =
+  | (typeof ownerSets | typeof answeringOwnerSets | typeof cuttingOwnerSets)[number]["name"]
+  | typeof flippedSet.name;
 export type AffinitySet = (typeof affinitySets)[number]["name"];
 export type AddressSet = (
   | typeof addressSets
   | typeof sharedAddressSets
   | typeof drainingRelaySets
   | typeof affinityAddressSets
+  | typeof clientShareSets
 )[number]["name"];
 
 export const setName = {

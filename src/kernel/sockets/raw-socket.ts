@@ -53,7 +53,7 @@ function openSocket(family: AddressFamily): MarkedSocket {
 }
 
 /** struct sockaddr_in or sockaddr_in6, port 0 */
-function socketAddress(address: IpAddress): Uint8Array {
+export function socketAddress(address: IpAddress): Uint8Array {
   const bytes = rawAddress(address);
   if (bytes.length === 4) return concatBytes([Uint8Array.of(addressFamily.inet, 0, 0, 0), bytes, new Uint8Array(8)]);
   return concatBytes([Uint8Array.of(addressFamily.inet6, 0, 0, 0, 0, 0, 0, 0), bytes, new Uint8Array(4)]);

@@ -53,12 +53,13 @@ const stateNames: readonly (TcpSocketState | undefined)[] = [
 
 const familyNumber = { 4: 2, 6: 10 } as const;
 const tcpProtocol = 6;
+const udpProtocol = 17;
 const requestBytes = 56;
 /** struct inet_diag_msg */
 export const answerBytes = 72;
 const attributeNumber = { tcpInfo: 2, ipv6Only: 11, mark: 15 } as const;
 /** Offsets in struct tcp_info (linux/tcp.h): milliseconds since data and since an acknowledgement last arrived. */
-const tcpInfoField = { lastDataReceived: 52, lastAckReceived: 56, end: 60 } as const;
+const tcpInfoField = { lastDataSent: 44, lastDataReceived: 52, lastAckReceived: 56, end: 60 } as const;
 const progressField = { bytesAcked: 120, bytesReceived: 128, segments: 140, dataSegments: 152, end: 156 } as const;
 /** Offsets in struct inet_diag_sockid, which starts at byte 8 of a request and at byte 4 of an answer. */
 const endsField = {
@@ -81,6 +82,13 @@ export function listRequest(socketFamily: AddressFamily, states: Iterable<TcpSoc
   return bytes;
 }
 
+/** Requests the UDP sockets that have no peer. */
+export function udpListenerRequest(socketFamily: AddressFamily): Uint8Array {
+  const bytes = listRequest(socketFamily, ["CLOSE"]);
+  bytes[requestField.protocol] = udpProtocol;
+  return bytes;
+}
+
 /** Like {@link listRequest}, but the answers include tcp_info. */
 export function activityRequest(socketFamily: AddressFamily, states: Iterable<TcpSocketState>): Uint8Array {
   const bytes = listRequest(socketFamily, states);
@@ -94,6 +102,8 @@ export interface TcpActivity {
   readonly remote: IpAddress;
   /** Milliseconds since data or an acknowledgement last arrived, in steps of the kernel's clock tick. */
   readonly idleMs: number;
+  /** Milliseconds since data was last sent or received. Keep-alive packets have none. */
+  readonly silentMs: number;
 }
 
 /** Undefined if the answer is malformed or has no tcp_info. */
@@ -109,6 +119,7 @@ export function decodeActivity(payload: Uint8Array): TcpActivity | undefined {
     cookie: viewOf(payload).getBigUint64(ends + endsField.cookie, true),
     remote: addressAt(payload, ends + endsField.destination, payload[answerField.family] === familyNumber[4] ? 4 : 6),
     idleMs: Math.min(data, acknowledgement),
+    silentMs: Math.min(data, times.getUint32(tcpInfoField.lastDataSent, true)),
   };
 }
 

@@ -17,6 +17,7 @@ import {
   sockDiagMessage,
   type TcpSocket,
   type TcpSocketName,
+  udpListenerRequest,
 } from "./sock-diag-codec.ts";
 
 export type ConnectionState = Exclude<TcpSocketState, "LISTEN">;
@@ -120,8 +121,19 @@ export function socketsOfHeads(heads: Uint8Array): TcpSocket[] {
 }
 
 export function listTcpListeners(netlink: NetlinkSocket): TcpListener[] {
+  return listenersOf(answers(netlink, undefined, ["LISTEN"]));
+}
+
+/** UDP sockets without a peer. @throws KernelError if the kernel lacks the module udp_diag */
+export function listUdpListeners(netlink: NetlinkSocket): TcpListener[] {
+  return ([4, 6] as const).flatMap((family) =>
+    listenersOf(netlink.stream(sockDiagMessage.byFamily, udpListenerRequest(family), "list UDP sockets")),
+  );
+}
+
+function listenersOf(messages: Iterable<NetlinkMessage>): TcpListener[] {
   const listeners: TcpListener[] = [];
-  for (const message of answers(netlink, undefined, ["LISTEN"])) {
+  for (const message of messages) {
     const socket = decodeSocket(message.payload);
     if (socket === undefined) continue;
     const { local, localPort, inode, uid } = socket;

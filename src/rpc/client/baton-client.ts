@@ -18,9 +18,11 @@ import { type EndingOrder, remapBack, showsEffect } from "../../api/order-effect
 import { optionsToConfirm } from "../../api/policy.ts";
 import type { Remap, RemapPreview } from "../../api/remap.ts";
 import type {
+  AddressUpdate,
   CreateRemapRequest,
   CreateRemapsRequest,
   FlowFilter,
+  FlowSelection,
   RemapFilter,
   RemapRequest,
 } from "../../api/requests.ts";
@@ -46,7 +48,13 @@ import { addressShardsFromProto, memberFromProto, shardFromProto } from "../code
 import { evacuationFromProto, planFromProto, queryToProto } from "../codec/evacuation-codec.ts";
 import { decode, readList, readName, readPresent } from "../codec/fields.ts";
 import { readFlow } from "../codec/flow-codec.ts";
-import { addressFromProto, floatingFromProto, gatewayFromProto, instanceFromProto } from "../codec/inventory-codec.ts";
+import {
+  addressFromProto,
+  floatingFromProto,
+  gatewayFromProto,
+  instanceFromProto,
+  updateToProto,
+} from "../codec/inventory-codec.ts";
 import { readLayout } from "../codec/layout-codec.ts";
 import { policyRequestToProto } from "../codec/policy-codec.ts";
 import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
@@ -199,8 +207,27 @@ export class BatonClient implements Disposable {
     throw new Error(`the coordinator ended the watch of remap ${id} before the remap had ended; get it again`);
   }
 
-  async abortRemap(id: string, options?: CallOptions): Promise<Remap> {
-    return await this.#order("abort", id, options);
+  /** `cut`: the remap back to the source resets the target's connections instead of following them. */
+  async abortRemap(id: string, { cut, ...options }: CallOptions & { readonly cut?: boolean } = {}): Promise<Remap> {
+    return await this.#order("abort", id, options, cut === true ? "abortAndCutRemap" : "abortRemap");
+  }
+
+  /** Resets the source's connections of a client (an address or a prefix), of some ports, or both. The drain continues. */
+  async cutConnections(id: string, { client = "", ports = [] }: FlowSelection, options?: CallOptions): Promise<Remap> {
+    const request = { id, client, ports: [...ports], requestedBy: this.#requestedBy };
+    return valid(remapFromProto(await this.#calls.change(RemapServiceClient, "cutConnections", request, options)));
+  }
+
+  /** Gives the target this share of new connections: at once, or step by step over `rampMs`. */
+  async setShare(
+    id: string,
+    percent: number,
+    options: CallOptions & { readonly rampMs?: number } = {},
+  ): Promise<Remap> {
+    if (!Number.isInteger(percent) || percent < 0 || percent > 100)
+      throw new RangeError(`a share must be a whole number from 0 to 100, not ${percent}`);
+    const request = { id, percent, rampMs: BigInt(options.rampMs ?? 0), requestedBy: this.#requestedBy };
+    return valid(remapFromProto(await this.#calls.change(RemapServiceClient, "setShare", request, options)));
   }
 
   async cutRemap(id: string, options?: CallOptions): Promise<Remap> {
@@ -223,12 +250,14 @@ export class BatonClient implements Disposable {
     const answer = await this.#calls.ask(EvacuationServiceClient, "planEvacuation", queryToProto(request), options);
     const plan = valid(planFromProto(answer));
     expectKnownOptions(request.policy, plan.policy);
+    if (request.undo === true && plan.undo !== true) throw lackOfOption("undo");
     return plan;
   }
 
   /** Resolves once the evacuation is stored. The coordinators then start its remaps, with or without this client. */
   async evacuate(request: EvacuateRequest, options?: CallOptions): Promise<Evacuation> {
-    if (optionsToConfirm(request.policy ?? {}).length > 0) await this.planEvacuation(request, options);
+    if (request.undo === true || optionsToConfirm(request.policy ?? {}).length > 0)
+      await this.planEvacuation(request, options);
     const { parallel = 0, confirmed = [] } = request;
     const message = { ...queryToProto(request), parallel, confirmed: [...confirmed], ...this.#originOf(request) };
     return valid(evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "evacuate", message, options)));
@@ -307,6 +336,12 @@ export class BatonClient implements Disposable {
     }
   }
 
+  /** Changes the group, the standbys or the checks. An absent field stays as it is, and an empty one is removed. */
+  async updateAddress(address: string, update: AddressUpdate, options?: CallOptions): Promise<AddressView> {
+    const request = { address, ...updateToProto(update), requestedBy: this.#requestedBy };
+    return valid(addressFromProto(await this.#calls.change(InventoryServiceClient, "updateAddress", request, options)));
+  }
+
   async removeAddress(address: string, options?: CallOptions): Promise<void> {
     const request = { address, requestedBy: this.#requestedBy };
     await removed(this.#calls.change(InventoryServiceClient, "removeAddress", request, options), "UNKNOWN_ADDRESS");
@@ -348,6 +383,14 @@ export class BatonClient implements Disposable {
   async removeInstance(name: string, options?: CallOptions): Promise<void> {
     const request = { name, requestedBy: this.#requestedBy };
     await removed(this.#calls.change(InventoryServiceClient, "removeInstance", request, options), "UNKNOWN_INSTANCE");
+  }
+
+  /** Keeps evacuations and failovers from choosing the instance. With `cordoned` false they may choose it again. */
+  async cordonInstance(name: string, cordoned = true, options?: CallOptions): Promise<InstanceView> {
+    const request = { name, cordoned, requestedBy: this.#requestedBy };
+    return valid(
+      instanceFromProto(await this.#calls.change(InventoryServiceClient, "cordonInstance", request, options)),
+    );
   }
 
   async listGateways(options?: CallOptions): Promise<GatewayView[]> {
@@ -414,10 +457,15 @@ export class BatonClient implements Disposable {
     return (await this.#calls.once(ClusterServiceClient, "moveShard", request, options)).epoch;
   }
 
-  async #order(order: EndingOrder, id: string, options: CallOptions | undefined): Promise<Remap> {
+  async #order(
+    order: EndingOrder,
+    id: string,
+    options: CallOptions | undefined,
+    call: `${EndingOrder | "abortAndCut"}Remap` = `${order}Remap`,
+  ): Promise<Remap> {
     const request = { id, requestedBy: this.#requestedBy };
     try {
-      return valid(remapFromProto(await this.#calls.change(RemapServiceClient, `${order}Remap`, request, options)));
+      return valid(remapFromProto(await this.#calls.change(RemapServiceClient, call, request, options)));
     } catch (error) {
       if (!isRefusedRepeat(error, "WRONG_PHASE")) throw error;
       const effect = await this.#effectOf(order, id, options).catch(throwInDoubt);

@@ -5,6 +5,7 @@
  * next stream. Of several states that wait to be applied, only the newest is delivered. Of several statuses within one
  * turn of the event loop, only the last is sent. An invalid state is answered with a fault until a valid one arrives.
  */
+
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { type ChannelInterface, type ClientDuplexStream, connectivityState } from "@grpc/grpc-js";
@@ -18,9 +19,11 @@ import {
   NodeServiceClient,
 } from "../../gen/baton/v1/node.ts";
 import type { ReceiptBook, Receipts } from "../../node/receipts.ts";
+import type { WatchOrder } from "../../node/state.ts";
 import type { NodeFault, NodeHello, NodeKind, NodeStatus } from "../../node/status.ts";
 import { nodeFeatures } from "../../node/status.ts";
 import { sleep } from "../../runtime/retry.ts";
+import { watchFromProto } from "../codec/check-codec.ts";
 import type { DesiredStateCodec, DesiredStateOf } from "../codec/desired-state.ts";
 import { fromServiceError } from "../codec/errors.ts";
 import { GatewayChangeReader } from "../codec/gateway-change-codec.ts";
@@ -40,6 +43,8 @@ export interface NodeClientOptions<K extends NodeKind> {
   readonly hello: () => NodeHello;
   /** Absent: the node keeps no receipts. */
   readonly receipts?: ReceiptBook;
+  /** Called with each new order to watch hosts or checks. */
+  readonly onWatch?: (order: WatchOrder) => void;
   /** Called for events of the connection, for the log. */
   readonly onEvent: (event: NodeClientEvent) => void;
   /** Returns a number from 0 to below 1. */
@@ -165,6 +170,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
       silence.heard();
       if (this.#stream !== stream || directive === undefined) return;
       if (directive.$case === "pace") silence.pace = directive.value;
+      else if (directive.$case === "watch") this.#watch(watchFromProto(directive.value), endpoint);
       else if (directive.$case === "receipts") this.#options.receipts?.add(directive.value);
       else if (directive.$case === "showReceipts") this.#show(this.#options.receipts?.parts());
       else if (directive.$case === "state") this.#receive(directive.value, endpoint, changes);
@@ -200,6 +206,11 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
     stream.on("error", () => undefined);
     stream.cancel();
     return { end: this.#whyEnded(error, endpoint, served), reconnectWithinMs: silence.pace.reconnectWithinMs };
+  }
+
+  #watch(order: Result<WatchOrder, string>, endpoint: string): void {
+    if (order.ok) this.#options.onWatch?.(order.value);
+    else this.#options.onEvent({ kind: "unreadable-state", endpoint, message: order.error });
   }
 
   #hello(): NodeHello {

@@ -37,16 +37,18 @@ const states: Record<MoveState, proto.MoveState> = {
   failed: proto.MoveState.FAILED,
 };
 
-export function queryToProto({ source, to = [], policy = {} }: EvacuationRequest): proto.PlanEvacuationRequest {
-  return { source, to: [...to], policy: policyRequestToProto(policy) };
+export function queryToProto(request: EvacuationRequest): proto.PlanEvacuationRequest {
+  const { source, to = [], policy = {}, undo = false } = request;
+  return { source, undo, to: [...to], policy: policyRequestToProto(policy) };
 }
 
 /** Throws a FieldFault. Names are read as text: the planner refuses every name that it does not know. */
-export function readEvacuationQuery({ source, to, policy }: proto.PlanEvacuationRequest): EvacuationQuery {
+export function readEvacuationQuery({ source, to, policy, undo }: proto.PlanEvacuationRequest): EvacuationQuery {
   return {
     source: readText("source", source),
     to: readList("to", to, nodesMax, (name, field) => readText(field, name)),
     policy: readPolicy(policy),
+    ...(undo && { undo }),
   };
 }
 
@@ -61,9 +63,10 @@ export function readEvacuationOrder(request: proto.EvacuateRequest): EvacuationO
   };
 }
 
-export function planToProto({ source, policy, moves, underWay, emptied }: EvacuationPlan): proto.EvacuationPlan {
+export function planToProto(plan: EvacuationPlan): proto.EvacuationPlan {
+  const { source, policy, moves, underWay, emptied, undo = false } = plan;
   const lists = { moves: [...moves], underWay: underWay.map(remapToProto), emptied: [...emptied] };
-  return { source, policy: policyToProto(policy), ...lists };
+  return { source, undo, policy: policyToProto(policy), ...lists };
 }
 
 export function planFromProto(message: proto.EvacuationPlan): Result<EvacuationPlan, string> {
@@ -73,6 +76,7 @@ export function planFromProto(message: proto.EvacuationPlan): Result<EvacuationP
     moves: readList("moves", message.moves, movesMax, readMove),
     underWay: readList("under_way", message.underWay, movesMax, readRemap),
     emptied: readList("emptied", message.emptied, nodesMax, (name, field) => readName(field, name)),
+    ...(message.undo && { undo: true }),
   }));
 }
 
@@ -89,6 +93,7 @@ export function evacuationToProto(evacuation: Evacuation): proto.Evacuation {
       error: error && errorToProto(error),
     })),
     stopReason: evacuation.stopReason ?? "",
+    undo: evacuation.undo ?? false,
   };
 }
 
@@ -103,6 +108,7 @@ export function evacuationFromProto(message: proto.Evacuation): Result<Evacuatio
     policy: readPolicy(message.policy),
     moves: readList("moves", message.moves, movesMax, readEvacuationMove),
     ...(message.stopReason !== "" && { stopReason: readText("stop_reason", message.stopReason) }),
+    ...(message.undo && { undo: true }),
   }));
 }
 

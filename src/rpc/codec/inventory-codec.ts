@@ -1,6 +1,7 @@
 /** Converts the addresses, instances and gateways of InventoryService to and from protobuf messages. */
 
 import type { AddressEdge } from "../../api/edge.ts";
+import { type AddressUpdate, standbysMax } from "../../api/requests.ts";
 import type { Result } from "../../api/result.ts";
 import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../api/views.ts";
 import { portsPerAddressMax } from "../../flow/port.ts";
@@ -10,13 +11,16 @@ import type {
   FloatingAddress as FloatingAddressMessage,
   Gateway as GatewayMessage,
   Instance as InstanceMessage,
+  UpdateAddressRequest,
 } from "../../gen/baton/v1/inventory.ts";
 import { addressesMax, addressesPerDeviceMax, nodesMax } from "../limits.ts";
+import { readChecks } from "./check-codec.ts";
 import { decode, readAddress, readCount, readId, readList, readName, readText, readTroubles } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 
 export function addressToProto(view: AddressView): AddressMessage {
-  const { private: privateAddress, remap = "", relay = "", ports = [], edge, ...same } = view;
+  const { private: privateAddress, remap = "", relay = "", ports = [], edge, ...rest } = view;
+  const { group = "", standbys = [], checks = [], ...same } = rest;
   const mappings = ports.map(({ private: own, ...mapping }) => ({ relay: "", ...mapping, privateAddress: own }));
   return {
     ...same,
@@ -24,6 +28,9 @@ export function addressToProto(view: AddressView): AddressMessage {
     remap,
     relay,
     ports: mappings,
+    group,
+    standbys: [...standbys],
+    checks: [...checks],
     edge: edge && { tunnel: false, packetSize: 0, ...edge },
   };
 }
@@ -37,6 +44,9 @@ export function addressFromProto(message: AddressMessage): Result<AddressView, s
     ...(message.remap !== "" && { remap: readId("remap", message.remap) }),
     ...(message.relay !== "" && { relay: readName("relay", message.relay) }),
     ...(message.edge !== undefined && { edge: readEdge(message.edge) }),
+    ...(message.group !== "" && { group: readName("group", message.group) }),
+    ...(message.standbys.length > 0 && { standbys: readStandbys(message.standbys) }),
+    ...(message.checks.length > 0 && { checks: readChecks("checks", message.checks) }),
     ...(message.ports.length > 0 && {
       ports: readList("ports", message.ports, portsPerAddressMax, (mapping, field) => ({
         port: readServicePort(mapping.port, `${field}.port`),
@@ -46,6 +56,25 @@ export function addressFromProto(message: AddressMessage): Result<AddressView, s
       })),
     }),
   }));
+}
+
+function readStandbys(names: readonly string[]): readonly string[] {
+  return [...new Set(readList("standbys", names, standbysMax, (name, field) => readName(field, name)))];
+}
+
+type UpdateMessage = Pick<UpdateAddressRequest, keyof AddressUpdate>;
+
+export function updateToProto({ group, standbys, checks }: AddressUpdate): UpdateMessage {
+  return { group, standbys: standbys && { values: [...standbys] }, checks: checks && { values: [...checks] } };
+}
+
+/** Throws a FieldFault. */
+export function readUpdate({ group, standbys, checks }: UpdateMessage): AddressUpdate {
+  return {
+    ...(group !== undefined && { group: group === "" ? "" : readName("group", group).toLowerCase() }),
+    ...(standbys && { standbys: readStandbys(standbys.values) }),
+    ...(checks && { checks: readChecks("checks", checks.values) }),
+  };
 }
 
 function readEdge({ name, onHost, tunnel, packetSize }: AddressEdgeMessage): AddressEdge {
@@ -94,6 +123,7 @@ export function instanceToProto(view: InstanceView): InstanceMessage {
     heldBack: view.heldBack ?? "",
     troubles: [...(view.troubles ?? [])],
     flowsUnknown: view.flowsUnknown ?? false,
+    cordoned: view.cordoned ?? false,
   };
 }
 
@@ -110,6 +140,7 @@ export function instanceFromProto(message: InstanceMessage): Result<InstanceView
     ...readHeldBack(message.heldBack),
     ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),
     ...(message.flowsUnknown && { flowsUnknown: true }),
+    ...(message.cordoned && { cordoned: true }),
   }));
 }
 

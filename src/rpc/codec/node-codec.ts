@@ -22,6 +22,8 @@ import type { Fence } from "../../node/fence.ts";
 import {
   type AgentAddress,
   type AgentState,
+  type CutOrder,
+  cutOrdersMax,
   type Egress,
   type Follow,
   followsPerAddressMax,
@@ -29,10 +31,13 @@ import {
   type Link,
   linkIdMax,
   type OnHost,
+  type OrphanRequest,
   type ProofRequest,
   type ShardPosition,
 } from "../../node/state.ts";
 import * as limits from "../limits.ts";
+import { checkRequestToProto, readCheckRequests } from "./check-codec.ts";
+import { readFlowSelection, readPercent } from "./drain-codec.ts";
 import { channelKinds, egressKinds, readEnum, readOptionalEnum, returnPaths, unknownPolicies } from "./enums.ts";
 import {
   decode,
@@ -117,6 +122,8 @@ export function agentStateToProto(state: AgentState): AgentStateMessage {
     discards: [...(state.discards ?? [])],
     proofs: (state.proofs ?? []).map(proofToProto),
     spares: [...(state.spares ?? [])],
+    checks: (state.checks ?? []).map(checkRequestToProto),
+    orphans: [...(state.orphans ?? [])],
   };
 }
 
@@ -178,6 +185,14 @@ export function agentAddressToProto(address: AgentAddress): AgentAddressMessage 
     packetSize: address.packetSize ?? 0,
     guarded: address.guarded ?? false,
     returning: address.returning ?? false,
+    share: address.share,
+    compared: address.compared ?? false,
+    cuts: (address.cuts ?? []).map(({ id, client = "", ports = [], overMs, done = false }) => ({
+      ...{ id, client, done },
+      ports: [...ports],
+      overMs: BigInt(overMs),
+    })),
+    closeIdleMs: address.closeIdleMs === undefined ? undefined : BigInt(address.closeIdleMs),
   };
 }
 
@@ -227,6 +242,10 @@ function readAgentState(message: AgentStateMessage): AgentState {
     ...(message.spares.length > 0 && {
       spares: readList("spares", message.spares, limits.addressesMax, (text, field) => readAddress(field, text)),
     }),
+    ...(message.checks.length > 0 && { checks: readCheckRequests(message.checks) }),
+    ...(message.orphans.length > 0 && {
+      orphans: readList("orphans", message.orphans, limits.requestsMax, readOrphan),
+    }),
   };
   checkLinksExist(state);
   return state;
@@ -259,6 +278,30 @@ function readAgentAddress(message: AgentAddressMessage, field: string): AgentAdd
     ...(message.packetSize > 0 && { packetSize: readMtu(`${field}.packet_size`, message.packetSize) }),
     ...(message.guarded && { guarded: true }),
     ...(message.returning && { returning: true }),
+    ...(message.share && {
+      share: {
+        percent: readPercent(`${field}.share.percent`, message.share.percent),
+        source: readName(`${field}.share.source`, message.share.source),
+      },
+    }),
+    ...(message.compared && { compared: true }),
+    ...(message.cuts.length > 0 && { cuts: readList(`${field}.cuts`, message.cuts, cutOrdersMax, readCutOrder) }),
+    ...(message.closeIdleMs !== undefined && {
+      closeIdleMs: readDuration(`${field}.close_idle_ms`, message.closeIdleMs),
+    }),
+  };
+}
+
+function readCutOrder(message: AgentAddressMessage["cuts"][number], field: string): CutOrder {
+  const overMs = readDuration(`${field}.over_ms`, message.overMs);
+  return { id: message.id, ...readFlowSelection(message), overMs, ...(message.done && { done: true }) };
+}
+
+function readOrphan({ id, address, owner }: AgentStateMessage["orphans"][number], field: string): OrphanRequest {
+  return {
+    id: readId(`${field}.id`, id),
+    address: readAddress(`${field}.address`, address),
+    owner: readName(`${field}.owner`, owner),
   };
 }
 

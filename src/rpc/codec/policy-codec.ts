@@ -2,6 +2,7 @@
  * Converts a remap's policy to and from protobuf messages, by the table in src/api/policy.ts. This file names no option.
  * It does not compile if the table and remap.proto differ in a field, its type, or a word of an enum.
  */
+import type { Check } from "../../api/check.ts";
 import type { EnumWire, Wire } from "../../api/option.ts";
 import {
   defaultPolicy,
@@ -15,6 +16,7 @@ import {
 import type { UdpPolicy } from "../../api/udp-policy.ts";
 import type { Port } from "../../flow/port.ts";
 import * as proto from "../../gen/baton/v1/remap.ts";
+import { readChecks } from "./check-codec.ts";
 import { readEnum } from "./enums.ts";
 import { readDuration } from "./fields.ts";
 import { readPorts } from "./port-codec.ts";
@@ -34,6 +36,10 @@ const conversions = {
   ports: {
     write: (ports: readonly Port[]): string[] => [...ports],
     read: (name: string, texts: string[]) => (texts.length === 0 ? undefined : readPorts(name, texts)),
+  },
+  checks: {
+    write: (checks: readonly Check[]): string[] => [...checks],
+    read: (name: string, texts: string[]) => (texts.length === 0 ? undefined : readChecks(name, texts)),
   },
 } satisfies Record<Exclude<Wire["kind"], "enum">, Conversion<unknown, unknown>>;
 

@@ -18,7 +18,8 @@ import type {
   Remap as RemapMessage,
   RemapPreview as RemapPreviewMessage,
 } from "../../gen/baton/v1/remap.ts";
-import { waitingForMax } from "../limits.ts";
+import { remapsPerPageMax, waitingForMax } from "../limits.ts";
+import { drainToProto, readDrainFields } from "./drain-codec.ts";
 import {
   channelKinds,
   errorCodeNumbers,
@@ -82,6 +83,10 @@ export function remapToProto(remap: Remap): RemapMessage {
     offline: remap.offline && { ...remap.offline, outcome: hookOutcomeNumbers[remap.offline.outcome] },
     remarks: [...(remap.remarks ?? [])],
     stall: remap.stall,
+    warnings: [...(remap.warnings ?? [])],
+    companions: [...(remap.companions ?? [])],
+    failover: remap.failover ?? "",
+    ...drainToProto(remap),
   };
 }
 
@@ -125,6 +130,12 @@ export function readRemap(message: RemapMessage): Remap {
     ...(message.error && { error: readError("error", message.error) }),
     ...(message.offline && { offline: readOffline("offline", message.offline) }),
     ...(message.remarks.length > 0 && { remarks: readRemarks(message.remarks) }),
+    ...(message.warnings.length > 0 && { warnings: readRemarks(message.warnings) }),
+    ...(message.companions.length > 0 && {
+      companions: readList("companions", message.companions, remapsPerPageMax, (id, field) => readId(field, id)),
+    }),
+    ...(message.failover !== "" && { failover: readText("failover", message.failover) }),
+    ...readDrainFields(message),
     ...(message.stall && {
       stall: {
         place: readText("stall.place", message.stall.place),
@@ -149,6 +160,8 @@ export function previewToProto(preview: RemapPreview): RemapPreviewMessage {
     mtu: preview.mtu && { ...preview.mtu },
     remarks: [...(preview.remarks ?? [])],
     untrackedPorts: [...(preview.untrackedPorts ?? [])],
+    warnings: [...(preview.warnings ?? [])],
+    companions: [...(preview.companions ?? [])],
   };
 }
 
@@ -166,6 +179,10 @@ export function previewFromProto(message: RemapPreviewMessage): Result<RemapPrev
     refusals: readList("refusals", message.refusals, refusalsMax, (error, field) => readError(field, error)),
     ...(message.untrackedPorts.length > 0 && { untrackedPorts: readPorts("untracked_ports", message.untrackedPorts) }),
     ...(message.mtu && { mtu: readVerdict(message.mtu) }),
+    ...(message.warnings.length > 0 && { warnings: readRemarks(message.warnings) }),
+    ...(message.companions.length > 0 && {
+      companions: readList("companions", message.companions, remapsPerPageMax, (text, at) => readAddress(at, text)),
+    }),
     ...(message.remarks.length > 0 && { remarks: readRemarks(message.remarks) }),
   }));
 }

@@ -15,6 +15,7 @@ import type {
   NodeHello as NodeHelloMessage,
   NodeStatus as NodeStatusMessage,
 } from "../../gen/baton/v1/node.ts";
+import { cutOrdersMax } from "../../node/state.ts";
 import type {
   Device,
   DrainReport,
@@ -50,6 +51,7 @@ import {
 } from "./fields.ts";
 import { fenceToProto, positionToProto, readFence, readLinkId, readMtu, readPosition, shardMax } from "./node-codec.ts";
 import { readPorts } from "./port-codec.ts";
+import { readServiceReports, serviceReportsToProto } from "./service-report-codec.ts";
 
 const bootBytes = 16;
 const kernelBytes = 24;
@@ -78,6 +80,7 @@ export function helloToProto(hello: NodeHello): NodeHelloMessage {
     tunnelAddress: hello.tunnelAddress ?? "",
     sshKey: Buffer.from(hello.sshKey ?? "", "base64"),
     receiptCover: hello.receiptCover && Buffer.from(hello.receiptCover),
+    checks: [...(hello.checks ?? [])],
   };
 }
 
@@ -108,6 +111,9 @@ export function helloFromProto(message: NodeHelloMessage): Result<NodeHello, str
     ...(message.wireguardKey.length > 0 && { wireguardKey: readKey("wireguard_key", message.wireguardKey) }),
     ...(message.sshKey.length > 0 && { sshKey: readKey("ssh_key", message.sshKey) }),
     ...(message.receiptCover !== undefined && { receiptCover: message.receiptCover }),
+    ...(message.checks.length > 0 && {
+      checks: readList("checks", message.checks, limits.requestsMax, (name, field) => readName(field, name)),
+    }),
     ...(message.tunnelAddress !== "" && { tunnelAddress: readAddress("tunnel_address", message.tunnelAddress) }),
   }));
 }
@@ -126,6 +132,7 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
     drains: status.drains.map(drainToProto),
     links: status.links.map((link) => ({ ...link })),
     retired: [...status.retired],
+    ...serviceReportsToProto(status),
     hooks: (status.hooks ?? []).map(({ id, outcome, message }) => ({
       id,
       outcome: hookOutcomeNumbers[outcome],
@@ -168,6 +175,7 @@ export function statusFromProto(message: NodeStatusMessage): Result<NodeStatus, 
     drains: readList("drains", message.drains, limits.addressesMax, readDrain),
     links: readList("links", message.links, limits.linksMax, readLinkReport),
     retired: readList("retired", message.retired, limits.addressesMax, (text, field) => readAddress(field, text)),
+    ...readServiceReports(message),
     ...(message.hooks.length > 0 && { hooks: readList("hooks", message.hooks, max, readHook) }),
     ...(message.hosting && { hosting: readHosting("hosting", message.hosting) }),
     ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),
@@ -283,6 +291,7 @@ function drainToProto(drain: DrainReport): DrainReportMessage {
     unresettable: BigInt(drain.unresettable ?? 0),
     longestSilenceMs: drain.longestSilenceMs,
     timedOut: BigInt(drain.timedOut ?? 0),
+    cutsDone: [...(drain.cutsDone ?? [])],
   };
 }
 
@@ -296,6 +305,7 @@ function readDrain(message: DrainReportMessage, field: string): DrainReport {
     cut: readCount(`${field}.cut`, message.cut),
     ...(message.superseded > 0n && { superseded: readCount(`${field}.superseded`, message.superseded) }),
     ...(message.unresettable > 0n && { unresettable: readCount(`${field}.unresettable`, message.unresettable) }),
+    ...(message.cutsDone.length > 0 && { cutsDone: message.cutsDone.slice(-cutOrdersMax) }),
     ...(message.timedOut > 0n && { timedOut: readCount(`${field}.timed_out`, message.timedOut) }),
     ...(message.longestSilenceMs !== undefined && {
       longestSilenceMs: readDecimal(`${field}.longest_silence_ms`, message.longestSilenceMs),

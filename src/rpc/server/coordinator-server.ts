@@ -8,6 +8,7 @@ import type { Remap, RemapPreview } from "../../api/remap.ts";
 import type {
   AddressQuery,
   AddressRequest,
+  AddressUpdate,
   MoveRequest,
   Page,
   PageQuery,
@@ -32,18 +33,24 @@ import { bucketsMax } from "../../flow/layout.ts";
 import { ClusterServiceService, type MoveShardRequest, type SetBucketsRequest } from "../../gen/baton/v1/cluster.ts";
 import {
   type AddAddressRequest,
+  type CordonInstanceRequest,
   InventoryServiceService,
   type ListAddressesRequest,
   type ListInstancesRequest,
+  type UpdateAddressRequest,
 } from "../../gen/baton/v1/inventory.ts";
 import {
   type CreateRemapsRequest,
+  type CutConnectionsRequest,
   type ListRemapsRequest,
   type Remap as RemapMessage,
   RemapServiceService,
+  type SetDeadlineRequest,
+  type SetShareRequest,
 } from "../../gen/baton/v1/remap.ts";
 import type { RemapRequest } from "../../remap/plan.ts";
 import { addressShardsToProto, memberToProto, shardToProto } from "../codec/cluster-codec.ts";
+import { readFlowSelection, readPercent } from "../codec/drain-codec.ts";
 import {
   FieldFault,
   readAddress,
@@ -54,7 +61,13 @@ import {
   readName,
   readText,
 } from "../codec/fields.ts";
-import { addressToProto, floatingToProto, gatewayToProto, instanceToProto } from "../codec/inventory-codec.ts";
+import {
+  addressToProto,
+  floatingToProto,
+  gatewayToProto,
+  instanceToProto,
+  readUpdate,
+} from "../codec/inventory-codec.ts";
 import { layoutToProto } from "../codec/layout-codec.ts";
 import { readPolicy } from "../codec/policy-codec.ts";
 import { previewToProto, readIdempotencyKey, remapToProto } from "../codec/remap-codec.ts";
@@ -78,10 +91,12 @@ export interface CoordinatorApi {
   listAddresses(query: AddressQuery): Promise<Result<Page<AddressView>>>;
   addAddress(asked: AddressRequest, requestedBy: string): Promise<Result<AddressView>>;
   removeAddress(address: IpAddress, requestedBy: string): Promise<Result<void>>;
+  updateAddress(address: IpAddress, update: AddressUpdate, requestedBy: string): Promise<Result<AddressView>>;
   /** `instance`: only addresses that it may hold; empty: all. */
   listFloatingAddresses(instance: string): Promise<Result<readonly FloatingAddressView[]>>;
   listInstances(query: PageQuery): Promise<Result<Page<InstanceView>>>;
   removeInstance(name: string, requestedBy: string): Promise<Result<void>>;
+  cordonInstance(name: string, cordoned: boolean, requestedBy: string): Promise<Result<InstanceView>>;
   listGateways(): Promise<Result<readonly GatewayView[]>>;
   removeGateway(name: string, requestedBy: string): Promise<Result<void>>;
   beginAnew(requestedBy: string): Promise<Result<readonly string[]>>;
@@ -109,13 +124,14 @@ export function coordinatorServices(api: CoordinatorApi, onBug: OnBug): readonly
 
 function remapService(api: CoordinatorApi, onBug: OnBug): Service {
   const answer = handlers(onBug);
-  const order = (kind: "abort" | "cut" | "release") =>
+  const order = <Request extends { id: string; requestedBy: string }>(read: (request: Request) => RemapOrder) =>
     answer(
-      (request: { id: string; requestedBy: string }) => ({
+      (request: Request) => ({
         id: readId("id", request.id),
         by: readText("requested_by", request.requestedBy),
+        given: read(request),
       }),
-      ({ id, by }) => api.orderRemap(id, { kind }, by),
+      ({ id, given, by }) => api.orderRemap(id, given, by),
       remapToProto,
     );
   return [
@@ -148,21 +164,19 @@ function remapService(api: CoordinatorApi, onBug: OnBug): Service {
           ...readPage(page, remapsPerPageMax),
         }),
         (query, signal) => api.listRemaps(query, signal),
-        ({ items, nextPageToken }) => ({ remaps: items.map(remapToProto), nextPageToken }),
+        ({ items, nextPageToken }) => ({
+          remaps: items.map((item) => remapToProto({ ...item, samples: [] })),
+          nextPageToken,
+        }),
       ),
       watchRemap: streamHandler(({ id }: { id: string }, { signal }) => watch(api, id, signal), onBug),
-      abortRemap: order("abort"),
-      cutRemap: order("cut"),
-      releaseRemap: order("release"),
-      setDeadline: answer(
-        ({ id, deadlineMs, requestedBy }: { id: string; deadlineMs?: bigint | undefined; requestedBy: string }) => ({
-          id: readId("id", id),
-          by: readText("requested_by", requestedBy),
-          ...(deadlineMs !== undefined && { deadlineMs: readDuration("deadline_ms", deadlineMs) }),
-        }),
-        ({ id, by, ...deadline }) => api.orderRemap(id, { kind: "deadline", ...deadline }, by),
-        remapToProto,
-      ),
+      abortRemap: order(() => ({ kind: "abort" })),
+      abortAndCutRemap: order(() => ({ kind: "abort", cut: true })),
+      cutRemap: order(() => ({ kind: "cut" })),
+      cutConnections: order(readCut),
+      releaseRemap: order(() => ({ kind: "release" })),
+      setDeadline: order(readDeadline),
+      setShare: order(readShare),
     },
   ];
 }
@@ -173,6 +187,21 @@ async function* watch(
   signal: AbortSignal,
 ): AsyncGenerator<RemapMessage, void, undefined> {
   for await (const remap of api.watchRemap(id, signal)) yield remapToProto(remap);
+}
+
+function readDeadline({ deadlineMs }: SetDeadlineRequest): RemapOrder {
+  return { kind: "deadline", ...(deadlineMs !== undefined && { deadlineMs: readDuration("deadline_ms", deadlineMs) }) };
+}
+
+function readCut(request: CutConnectionsRequest): RemapOrder {
+  const selection = readFlowSelection(request);
+  if (Object.keys(selection).length === 0) throw new FieldFault("client or ports", "a value", "none");
+  return { kind: "cut-some", ...selection };
+}
+
+function readShare({ percent, rampMs }: SetShareRequest): RemapOrder {
+  const ramp = rampMs > 0n && { rampMs: readDuration("ramp_ms", rampMs) };
+  return { kind: "share", percent: readPercent("percent", percent), ...ramp };
 }
 
 function inventoryService(api: CoordinatorApi, onBug: OnBug): Service {
@@ -215,6 +244,15 @@ function inventoryService(api: CoordinatorApi, onBug: OnBug): Service {
         ({ address, by }) => api.removeAddress(address, by),
         empty,
       ),
+      updateAddress: answer(
+        (request: UpdateAddressRequest) => ({
+          address: readAddress("address", request.address),
+          update: readUpdate(request),
+          by: readText("requested_by", request.requestedBy),
+        }),
+        ({ address, update, by }) => api.updateAddress(address, update, by),
+        addressToProto,
+      ),
       listFloatingAddresses: answer(
         ({ instance }: { instance: string }) => (instance === "" ? "" : readName("instance", instance)),
         (instance) => api.listFloatingAddresses(instance),
@@ -226,6 +264,11 @@ function inventoryService(api: CoordinatorApi, onBug: OnBug): Service {
         ({ items, nextPageToken }) => ({ instances: items.map(instanceToProto), nextPageToken }),
       ),
       removeInstance: answer(named, ({ name, by }) => api.removeInstance(name, by), empty),
+      cordonInstance: answer(
+        (request: CordonInstanceRequest) => ({ ...named(request), cordoned: request.cordoned }),
+        ({ name, cordoned, by }) => api.cordonInstance(name, cordoned, by),
+        instanceToProto,
+      ),
       listGateways: answer(
         empty,
         () => api.listGateways(),

@@ -2,11 +2,14 @@
  * The coordinator's end of NodeService.Connect. The node sends a hello and then statuses, and the coordinator sends
  * states. An invalid message ends the stream, and the node reconnects.
  */
+
 import { Metadata, type ServerDuplexStream } from "@grpc/grpc-js";
 import type { DetailedError } from "../../api/error.ts";
 import { type NodeReport, NodeServiceService } from "../../gen/baton/v1/node.ts";
 import type { DueReceipts, Receipts } from "../../node/receipts.ts";
+import type { WatchOrder } from "../../node/state.ts";
 import type { NodeHello, NodeStatus } from "../../node/status.ts";
+import { watchToProto } from "../codec/check-codec.ts";
 import { toServiceError } from "../codec/errors.ts";
 import type { DesiredState } from "../codec/node-codec.ts";
 import { receiptsFromProto } from "../codec/receipt-codec.ts";
@@ -26,6 +29,7 @@ export interface NodeStream {
   welcome(): void;
   send(desired: DesiredState): void;
   pace(pace: NodePace): void;
+  watch(order: WatchOrder): void;
   /** The receipts arrive before every state that is sent later. */
   sendReceipts(due: DueReceipts): void;
   /** Asks the node for all its receipts. */
@@ -81,6 +85,9 @@ function serve(call: Call, greet: Greet): void {
     },
     pace(value) {
       if (!ended && !call.writableNeedDrain) call.write(directiveBytes({ $case: "pace", value }));
+    },
+    watch(order) {
+      if (!ended) call.write(directiveBytes({ $case: "watch", value: watchToProto(order) }));
     },
     sendReceipts(due) {
       if (!ended) states?.sendReceipts(due);

@@ -62,6 +62,7 @@ class Rig {
 
   #watch(): DrainWatch {
     return new DrainWatch({
+      silences: () => [],
       connections: {
         sockets: async () => {
           this.nowMs += 1;

@@ -40,6 +40,7 @@ const kinds: Record<Exclude<Wire["kind"], "enum">, { readonly declaration: strin
   flag: { declaration: "bool", sample: true },
   udp: { declaration: "UdpPolicy", sample: { idleMs: 5_000, flows: "move", exceptPorts: [123] } },
   ports: { declaration: "repeated string", sample: ["tcp/443", "udp/443"] },
+  checks: { declaration: "repeated string", sample: ["tcp:5432", "http:80/up", "replica"] },
 };
 
 /** A value that is not the default. */

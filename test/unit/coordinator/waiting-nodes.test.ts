@@ -36,6 +36,7 @@ function open(connectMs = 0) {
       pace() {},
       sendReceipts() {},
       askReceipts() {},
+      watch() {},
     };
     const greeting = waiting.greet({ name } as NodeHello, stream);
     if (greeting.kind === "refused") throw new Error(greeting.error.message);

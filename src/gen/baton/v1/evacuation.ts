@@ -75,10 +75,14 @@ export namespace MoveState {
 
 export interface PlanEvacuationRequest {
   source: string;
-  /** Possible targets. Empty: all other connected instances that no address is leaving. */
+  /** Possible targets. Empty: all other connected instances that no address is leaving. A cordoned instance is never one. */
   to: string[];
   /** For every remap. `steer` and `ports` are refused. */
-  policy: RemapPolicyRequest | undefined;
+  policy:
+    | RemapPolicyRequest
+    | undefined;
+  /** Bring back to `source` what its evacuations since the last undo have moved. `to` must be empty. */
+  undo: boolean;
 }
 
 export interface PlannedMove {
@@ -97,6 +101,8 @@ export interface EvacuationPlan {
   underWay: Remap[];
   /** Targets that remaps have emptied. They get only addresses for which no other target has room. */
   emptied: string[];
+  /** Coordinators of earlier versions ignore `undo` in a request. This field shows that it was understood. */
+  undo: boolean;
 }
 
 export interface EvacuateRequest {
@@ -115,6 +121,8 @@ export interface EvacuateRequest {
   /** 1 to 128 printable characters. A repeated key returns the evacuation of the earlier request. */
   idempotencyKey: string;
   requestedBy: string;
+  /** As in PlanEvacuationRequest. */
+  undo: boolean;
 }
 
 export interface EvacuationMove {
@@ -142,6 +150,8 @@ export interface Evacuation {
   moves: EvacuationMove[];
   /** Why it was stopped; empty if it was not. */
   stopReason: string;
+  /** The moves bring addresses back to `source`. */
+  undo: boolean;
 }
 
 export interface GetEvacuationRequest {
@@ -168,7 +178,7 @@ export interface StopEvacuationRequest {
 }
 
 function createBasePlanEvacuationRequest(): PlanEvacuationRequest {
-  return { source: "", to: [], policy: undefined };
+  return { source: "", to: [], policy: undefined, undo: false };
 }
 
 export const PlanEvacuationRequest: MessageFns<PlanEvacuationRequest> = {
@@ -181,6 +191,9 @@ export const PlanEvacuationRequest: MessageFns<PlanEvacuationRequest> = {
     }
     if (message.policy !== undefined) {
       RemapPolicyRequest.encode(message.policy, writer.uint32(26).fork()).join();
+    }
+    if (message.undo !== false) {
+      writer.uint32(32).bool(message.undo);
     }
     return writer;
   },
@@ -222,6 +235,14 @@ export const PlanEvacuationRequest: MessageFns<PlanEvacuationRequest> = {
             message.policy = RemapPolicyRequest.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.undo = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -244,6 +265,7 @@ export const PlanEvacuationRequest: MessageFns<PlanEvacuationRequest> = {
     message.policy = (object.policy !== undefined && object.policy !== null)
       ? RemapPolicyRequest.fromPartial(object.policy)
       : undefined;
+    message.undo = object.undo ?? false;
     return message;
   },
 };
@@ -316,7 +338,7 @@ export const PlannedMove: MessageFns<PlannedMove> = {
 };
 
 function createBaseEvacuationPlan(): EvacuationPlan {
-  return { source: "", policy: undefined, moves: [], underWay: [], emptied: [] };
+  return { source: "", policy: undefined, moves: [], underWay: [], emptied: [], undo: false };
 }
 
 export const EvacuationPlan: MessageFns<EvacuationPlan> = {
@@ -335,6 +357,9 @@ export const EvacuationPlan: MessageFns<EvacuationPlan> = {
     }
     for (const v of message.emptied) {
       writer.uint32(42).string(v!);
+    }
+    if (message.undo !== false) {
+      writer.uint32(48).bool(message.undo);
     }
     return writer;
   },
@@ -392,6 +417,14 @@ export const EvacuationPlan: MessageFns<EvacuationPlan> = {
             message.emptied.push(reader.string());
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.undo = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -416,12 +449,22 @@ export const EvacuationPlan: MessageFns<EvacuationPlan> = {
     message.moves = object.moves?.map((e) => PlannedMove.fromPartial(e)) || [];
     message.underWay = object.underWay?.map((e) => Remap.fromPartial(e)) || [];
     message.emptied = object.emptied?.map((e) => e) || [];
+    message.undo = object.undo ?? false;
     return message;
   },
 };
 
 function createBaseEvacuateRequest(): EvacuateRequest {
-  return { source: "", to: [], policy: undefined, parallel: 0, confirmed: [], idempotencyKey: "", requestedBy: "" };
+  return {
+    source: "",
+    to: [],
+    policy: undefined,
+    parallel: 0,
+    confirmed: [],
+    idempotencyKey: "",
+    requestedBy: "",
+    undo: false,
+  };
 }
 
 export const EvacuateRequest: MessageFns<EvacuateRequest> = {
@@ -446,6 +489,9 @@ export const EvacuateRequest: MessageFns<EvacuateRequest> = {
     }
     if (message.requestedBy !== "") {
       writer.uint32(58).string(message.requestedBy);
+    }
+    if (message.undo !== false) {
+      writer.uint32(64).bool(message.undo);
     }
     return writer;
   },
@@ -519,6 +565,14 @@ export const EvacuateRequest: MessageFns<EvacuateRequest> = {
             message.requestedBy = reader.string();
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.undo = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -545,6 +599,7 @@ export const EvacuateRequest: MessageFns<EvacuateRequest> = {
     message.confirmed = object.confirmed?.map((e) => PlannedMove.fromPartial(e)) || [];
     message.idempotencyKey = object.idempotencyKey ?? "";
     message.requestedBy = object.requestedBy ?? "";
+    message.undo = object.undo ?? false;
     return message;
   },
 };
@@ -665,6 +720,7 @@ function createBaseEvacuation(): Evacuation {
     policy: undefined,
     moves: [],
     stopReason: "",
+    undo: false,
   };
 }
 
@@ -699,6 +755,9 @@ export const Evacuation: MessageFns<Evacuation> = {
     }
     if (message.stopReason !== "") {
       writer.uint32(74).string(message.stopReason);
+    }
+    if (message.undo !== false) {
+      writer.uint32(80).bool(message.undo);
     }
     return writer;
   },
@@ -788,6 +847,14 @@ export const Evacuation: MessageFns<Evacuation> = {
             message.stopReason = reader.string();
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.undo = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -818,6 +885,7 @@ export const Evacuation: MessageFns<Evacuation> = {
       : undefined;
     message.moves = object.moves?.map((e) => EvacuationMove.fromPartial(e)) || [];
     message.stopReason = object.stopReason ?? "";
+    message.undo = object.undo ?? false;
     return message;
   },
 };

@@ -33,7 +33,15 @@ export interface Address {
   /** Ports with a mapping of their own. */
   ports: PortMapping[];
   /** Absent: the gateways. */
-  edge: AddressEdge | undefined;
+  edge:
+    | AddressEdge
+    | undefined;
+  /** Addresses with the same group move together; empty: none. */
+  group: string;
+  /** Instances to which the address moves when its holder fails, in order of preference. */
+  standbys: string[];
+  /** Checks that decide about a failover, as in RemapPolicy. */
+  checks: string[];
 }
 
 /** What brings the packets of an address to its instance, if baton's gateways do not. */
@@ -111,6 +119,19 @@ export interface AddAddressRequest {
   tunnel: boolean;
 }
 
+/** An absent field stays as it is. An empty one is removed. */
+export interface UpdateAddressRequest {
+  address: string;
+  group?: string | undefined;
+  standbys: Texts | undefined;
+  checks: Texts | undefined;
+  requestedBy: string;
+}
+
+export interface Texts {
+  values: string[];
+}
+
 export interface RemoveAddressRequest {
   address: string;
   requestedBy: string;
@@ -137,6 +158,8 @@ export interface Instance {
   troubles: string[];
   /** Trackers may not know all connections of the instance: its agent can't publish them, or is not connected. */
   flowsUnknown: boolean;
+  /** Evacuations and failovers do not choose it. */
+  cordoned: boolean;
 }
 
 export interface ListInstancesRequest {
@@ -150,6 +173,13 @@ export interface ListInstancesResponse {
   instances: Instance[];
   /** Empty: there are no more. */
   nextPageToken: string;
+}
+
+export interface CordonInstanceRequest {
+  name: string;
+  /** False: uncordon. */
+  cordoned: boolean;
+  requestedBy: string;
 }
 
 export interface RemoveInstanceRequest {
@@ -206,6 +236,9 @@ function createBaseAddress(): Address {
     relay: "",
     ports: [],
     edge: undefined,
+    group: "",
+    standbys: [],
+    checks: [],
   };
 }
 
@@ -237,6 +270,15 @@ export const Address: MessageFns<Address> = {
     }
     if (message.edge !== undefined) {
       AddressEdge.encode(message.edge, writer.uint32(66).fork()).join();
+    }
+    if (message.group !== "") {
+      writer.uint32(74).string(message.group);
+    }
+    for (const v of message.standbys) {
+      writer.uint32(82).string(v!);
+    }
+    for (const v of message.checks) {
+      writer.uint32(90).string(v!);
     }
     return writer;
   },
@@ -318,6 +360,30 @@ export const Address: MessageFns<Address> = {
             message.edge = AddressEdge.decode(reader, reader.uint32());
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.group = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.standbys.push(reader.string());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.checks.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -347,6 +413,9 @@ export const Address: MessageFns<Address> = {
     message.edge = (object.edge !== undefined && object.edge !== null)
       ? AddressEdge.fromPartial(object.edge)
       : undefined;
+    message.group = object.group ?? "";
+    message.standbys = object.standbys?.map((e) => e) || [];
+    message.checks = object.checks?.map((e) => e) || [];
     return message;
   },
 };
@@ -1081,6 +1150,168 @@ export const AddAddressRequest: MessageFns<AddAddressRequest> = {
   },
 };
 
+function createBaseUpdateAddressRequest(): UpdateAddressRequest {
+  return { address: "", group: undefined, standbys: undefined, checks: undefined, requestedBy: "" };
+}
+
+export const UpdateAddressRequest: MessageFns<UpdateAddressRequest> = {
+  encode(message: UpdateAddressRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.group !== undefined) {
+      writer.uint32(18).string(message.group);
+    }
+    if (message.standbys !== undefined) {
+      Texts.encode(message.standbys, writer.uint32(26).fork()).join();
+    }
+    if (message.checks !== undefined) {
+      Texts.encode(message.checks, writer.uint32(34).fork()).join();
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(42).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UpdateAddressRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUpdateAddressRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.group = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.standbys = Texts.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.checks = Texts.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<UpdateAddressRequest>, I>>(base?: I): UpdateAddressRequest {
+    return UpdateAddressRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<UpdateAddressRequest>, I>>(object: I): UpdateAddressRequest {
+    const message = createBaseUpdateAddressRequest();
+    message.address = object.address ?? "";
+    message.group = object.group ?? undefined;
+    message.standbys = (object.standbys !== undefined && object.standbys !== null)
+      ? Texts.fromPartial(object.standbys)
+      : undefined;
+    message.checks = (object.checks !== undefined && object.checks !== null)
+      ? Texts.fromPartial(object.checks)
+      : undefined;
+    message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
+function createBaseTexts(): Texts {
+  return { values: [] };
+}
+
+export const Texts: MessageFns<Texts> = {
+  encode(message: Texts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.values) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Texts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTexts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.values.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<Texts>, I>>(base?: I): Texts {
+    return Texts.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Texts>, I>>(object: I): Texts {
+    const message = createBaseTexts();
+    message.values = object.values?.map((e) => e) || [];
+    return message;
+  },
+};
+
 function createBaseRemoveAddressRequest(): RemoveAddressRequest {
   return { address: "", requestedBy: "" };
 }
@@ -1202,6 +1433,7 @@ function createBaseInstance(): Instance {
     heldBack: "",
     troubles: [],
     flowsUnknown: false,
+    cordoned: false,
   };
 }
 
@@ -1236,6 +1468,9 @@ export const Instance: MessageFns<Instance> = {
     }
     if (message.flowsUnknown !== false) {
       writer.uint32(72).bool(message.flowsUnknown);
+    }
+    if (message.cordoned !== false) {
+      writer.uint32(80).bool(message.cordoned);
     }
     return writer;
   },
@@ -1325,6 +1560,14 @@ export const Instance: MessageFns<Instance> = {
             message.flowsUnknown = reader.bool();
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.cordoned = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1353,6 +1596,7 @@ export const Instance: MessageFns<Instance> = {
     message.heldBack = object.heldBack ?? "";
     message.troubles = object.troubles?.map((e) => e) || [];
     message.flowsUnknown = object.flowsUnknown ?? false;
+    message.cordoned = object.cordoned ?? false;
     return message;
   },
 };
@@ -1487,6 +1731,85 @@ export const ListInstancesResponse: MessageFns<ListInstancesResponse> = {
     const message = createBaseListInstancesResponse();
     message.instances = object.instances?.map((e) => Instance.fromPartial(e)) || [];
     message.nextPageToken = object.nextPageToken ?? "";
+    return message;
+  },
+};
+
+function createBaseCordonInstanceRequest(): CordonInstanceRequest {
+  return { name: "", cordoned: false, requestedBy: "" };
+}
+
+export const CordonInstanceRequest: MessageFns<CordonInstanceRequest> = {
+  encode(message: CordonInstanceRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.cordoned !== false) {
+      writer.uint32(16).bool(message.cordoned);
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(26).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CordonInstanceRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCordonInstanceRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.cordoned = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CordonInstanceRequest>, I>>(base?: I): CordonInstanceRequest {
+    return CordonInstanceRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CordonInstanceRequest>, I>>(object: I): CordonInstanceRequest {
+    const message = createBaseCordonInstanceRequest();
+    message.name = object.name ?? "";
+    message.cordoned = object.cordoned ?? false;
+    message.requestedBy = object.requestedBy ?? "";
     return message;
   },
 };
@@ -2084,6 +2407,16 @@ export const InventoryServiceService = {
       Buffer.from(RemoveAddressResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RemoveAddressResponse => RemoveAddressResponse.decode(value),
   },
+  /** Changes the group, the standbys or the checks of an address. */
+  updateAddress: {
+    path: "/baton.v1.InventoryService/UpdateAddress" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: UpdateAddressRequest): Buffer => Buffer.from(UpdateAddressRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): UpdateAddressRequest => UpdateAddressRequest.decode(value),
+    responseSerialize: (value: Address): Buffer => Buffer.from(Address.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Address => Address.decode(value),
+  },
   /**
    * Addresses that other software moves between instances, as their agents report them. ListAddresses has none of them.
    * A new leader lists an instance when its agent has connected.
@@ -2120,6 +2453,17 @@ export const InventoryServiceService = {
     responseSerialize: (value: RemoveInstanceResponse): Buffer =>
       Buffer.from(RemoveInstanceResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RemoveInstanceResponse => RemoveInstanceResponse.decode(value),
+  },
+  /** Keeps evacuations and failovers from choosing the instance, or allows that again. */
+  cordonInstance: {
+    path: "/baton.v1.InventoryService/CordonInstance" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CordonInstanceRequest): Buffer =>
+      Buffer.from(CordonInstanceRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CordonInstanceRequest => CordonInstanceRequest.decode(value),
+    responseSerialize: (value: Instance): Buffer => Buffer.from(Instance.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Instance => Instance.decode(value),
   },
   listGateways: {
     path: "/baton.v1.InventoryService/ListGateways" as const,
@@ -2164,6 +2508,8 @@ export interface InventoryServiceServer extends UntypedServiceImplementation {
   addAddress: handleUnaryCall<AddAddressRequest, Address>;
   /** Refused while a remap of the address has not ended. */
   removeAddress: handleUnaryCall<RemoveAddressRequest, RemoveAddressResponse>;
+  /** Changes the group, the standbys or the checks of an address. */
+  updateAddress: handleUnaryCall<UpdateAddressRequest, Address>;
   /**
    * Addresses that other software moves between instances, as their agents report them. ListAddresses has none of them.
    * A new leader lists an instance when its agent has connected.
@@ -2172,6 +2518,8 @@ export interface InventoryServiceServer extends UntypedServiceImplementation {
   listInstances: handleUnaryCall<ListInstancesRequest, ListInstancesResponse>;
   /** Removes a dead instance, so that nothing waits for it any more. Refused while an address is mapped to it. */
   removeInstance: handleUnaryCall<RemoveInstanceRequest, RemoveInstanceResponse>;
+  /** Keeps evacuations and failovers from choosing the instance, or allows that again. */
+  cordonInstance: handleUnaryCall<CordonInstanceRequest, Instance>;
   listGateways: handleUnaryCall<ListGatewaysRequest, ListGatewaysResponse>;
   /** Removes a dead gateway, so that nothing waits for it any more. Refused while it is connected. */
   removeGateway: handleUnaryCall<RemoveGatewayRequest, RemoveGatewayResponse>;
@@ -2231,6 +2579,22 @@ export interface InventoryServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RemoveAddressResponse) => void,
   ): ClientUnaryCall;
+  /** Changes the group, the standbys or the checks of an address. */
+  updateAddress(
+    request: UpdateAddressRequest,
+    callback: (error: ServiceError | null, response: Address) => void,
+  ): ClientUnaryCall;
+  updateAddress(
+    request: UpdateAddressRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Address) => void,
+  ): ClientUnaryCall;
+  updateAddress(
+    request: UpdateAddressRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Address) => void,
+  ): ClientUnaryCall;
   /**
    * Addresses that other software moves between instances, as their agents report them. ListAddresses has none of them.
    * A new leader lists an instance when its agent has connected.
@@ -2280,6 +2644,22 @@ export interface InventoryServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RemoveInstanceResponse) => void,
+  ): ClientUnaryCall;
+  /** Keeps evacuations and failovers from choosing the instance, or allows that again. */
+  cordonInstance(
+    request: CordonInstanceRequest,
+    callback: (error: ServiceError | null, response: Instance) => void,
+  ): ClientUnaryCall;
+  cordonInstance(
+    request: CordonInstanceRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Instance) => void,
+  ): ClientUnaryCall;
+  cordonInstance(
+    request: CordonInstanceRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Instance) => void,
   ): ClientUnaryCall;
   listGateways(
     request: ListGatewaysRequest,

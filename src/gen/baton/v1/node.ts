@@ -18,7 +18,17 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { BucketLayout } from "./flow.ts";
-import { ChannelKind, ErrorCode, HookOutcome, ReturnPath, UdpPolicy, UnknownPolicy } from "./remap.ts";
+import {
+  ChannelKind,
+  CheckResult,
+  ErrorCode,
+  FlowGroups,
+  HookOutcome,
+  ReturnPath,
+  SideCounts,
+  UdpPolicy,
+  UnknownPolicy,
+} from "./remap.ts";
 import { ShardPosition } from "./tracker.ts";
 
 /**
@@ -92,7 +102,29 @@ export interface NodeDirective {
     /** These two are sent only to nodes whose hello has `receipt_cover`. */
     { $case: "receipts"; value: Receipts }
     | { $case: "showReceipts"; value: ShowReceipts }
+    | { $case: "watch"; value: WatchOrder }
     | undefined;
+}
+
+/**
+ * What a node observes for failovers. It changes nothing in the kernel, so it has no fence and is not saved. Each
+ * replaces the one before. While it names anything, the node sends its status at least twice a second.
+ */
+export interface WatchOrder {
+  /** Private addresses to which the node sends echo requests. */
+  hosts: string[];
+  checks: CheckRequest[];
+  /** Send the status that often even if both lists are empty. */
+  heartbeat: boolean;
+}
+
+/** Asks an agent to repeat a check of its own host. */
+export interface CheckRequest {
+  /** As in RemapPolicy. It is never a command line. */
+  check: string;
+  /** Public address. */
+  address: string;
+  privateAddress: string;
 }
 
 /**
@@ -202,7 +234,11 @@ export interface NodeHello {
   /** What this version can do: "relay", "ports", "relay-options". Coordinators ignore words that they don't know. */
   features: string[];
   /** The newest cover of the node's receipts; empty: it has none yet. Absent: the node keeps no receipts. */
-  receiptCover?: Buffer | undefined;
+  receiptCover?:
+    | Buffer
+    | undefined;
+  /** Names of the check commands in the agent's configuration. */
+  checks: string[];
 }
 
 export interface Device {
@@ -246,6 +282,15 @@ export interface AgentState {
   proofs: ProofRequest[];
   /** Private addresses to which somebody else may map a public address. They reset no unknown connection. */
   spares: string[];
+  checks: CheckRequest[];
+  orphans: OrphanRequest[];
+}
+
+/** Asks the holder of an address to have the clients of a lost owner reset, once for each id. It reports the id in `loads`. */
+export interface OrphanRequest {
+  id: string;
+  address: string;
+  owner: string;
 }
 
 /** A public address that this instance holds, is to hold, or still owns flows of. */
@@ -285,6 +330,36 @@ export interface AgentAddress {
   guarded: boolean;
   /** The edge may bring the address back to this host at any moment. It then replies by its own routes again. */
   returning: boolean;
+  /** Present at the instance that decides about new flows. */
+  share:
+    | Share
+    | undefined;
+  /** Count the answers to clients, and report them in `sides`. */
+  compared: boolean;
+  cuts: CutOrder[];
+  /** Reset TCP connections that have carried no data for this time, milliseconds. */
+  closeIdleMs?: bigint | undefined;
+}
+
+export interface Share {
+  /** Share of new flows that the newest holder gets, 0 to 100. */
+  percent: number;
+  /** Instance that gets the others. */
+  source: string;
+}
+
+/** Resets the connections that match, those that are idle first. */
+export interface CutOrder {
+  /** Unique within the drain. The agent reports it in `cuts_done`. */
+  id: number;
+  /** A prefix; empty: all clients. */
+  client: string;
+  /** Empty: all ports. */
+  ports: string[];
+  /** Time over which the resets are spread, milliseconds. */
+  overMs: bigint;
+  /** The agent has reported it, and must not repeat it. */
+  done: boolean;
 }
 
 export interface PortSelection {
@@ -477,6 +552,48 @@ export interface NodeStatus {
   devices: Device[];
   /** Addresses with traffic that the agent can't see. Agents only. */
   untracked: UntrackedReport[];
+  checks: CheckReport[];
+  /** Absent: not known. Agents only. */
+  listeners:
+    | Listeners
+    | undefined;
+  /** One for each address whose drain or snapshot is under way here. */
+  censuses: CensusReport[];
+  sides: SideReport[];
+  /** One for each host of the WatchOrder that has answered at least once. */
+  hosts: HostReport[];
+}
+
+export interface CheckReport {
+  result: CheckResult | undefined;
+  address: string;
+}
+
+/** Sockets and IPVS services that wait for clients. */
+export interface Listeners {
+  listeners: Listener[];
+}
+
+export interface Listener {
+  /** "tcp/443" */
+  port: string;
+  /** "0.0.0.0" and "::" stand for all addresses of their family. */
+  address: string;
+}
+
+export interface CensusReport {
+  address: string;
+  groups: FlowGroups | undefined;
+}
+
+export interface SideReport {
+  address: string;
+  counts: SideCounts | undefined;
+}
+
+export interface HostReport {
+  host: string;
+  answers: boolean;
 }
 
 /** Traffic that another program of the host exempts from connection tracking. */
@@ -579,6 +696,8 @@ export interface DrainReport {
     | undefined;
   /** Connections that ended while their packets were not answered, since the agent started. */
   timedOut: bigint;
+  /** Ids of the cut orders that are carried out. */
+  cutsDone: number[];
 }
 
 /** A sample of a source's old TCP connections: up to about 1,000 sockets and 1,000 translated connections. */
@@ -751,6 +870,9 @@ export const NodeDirective: MessageFns<NodeDirective> = {
       case "showReceipts":
         ShowReceipts.encode(message.directive.value, writer.uint32(42).fork()).join();
         break;
+      case "watch":
+        WatchOrder.encode(message.directive.value, writer.uint32(50).fork()).join();
+        break;
     }
     return writer;
   },
@@ -808,6 +930,14 @@ export const NodeDirective: MessageFns<NodeDirective> = {
             message.directive = { $case: "showReceipts", value: ShowReceipts.decode(reader, reader.uint32()) };
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.directive = { $case: "watch", value: WatchOrder.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -856,7 +986,171 @@ export const NodeDirective: MessageFns<NodeDirective> = {
         }
         break;
       }
+      case "watch": {
+        if (object.directive?.value !== undefined && object.directive?.value !== null) {
+          message.directive = { $case: "watch", value: WatchOrder.fromPartial(object.directive.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseWatchOrder(): WatchOrder {
+  return { hosts: [], checks: [], heartbeat: false };
+}
+
+export const WatchOrder: MessageFns<WatchOrder> = {
+  encode(message: WatchOrder, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.hosts) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.checks) {
+      CheckRequest.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.heartbeat !== false) {
+      writer.uint32(24).bool(message.heartbeat);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WatchOrder {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWatchOrder();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.hosts.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.checks.push(CheckRequest.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.heartbeat = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<WatchOrder>, I>>(base?: I): WatchOrder {
+    return WatchOrder.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<WatchOrder>, I>>(object: I): WatchOrder {
+    const message = createBaseWatchOrder();
+    message.hosts = object.hosts?.map((e) => e) || [];
+    message.checks = object.checks?.map((e) => CheckRequest.fromPartial(e)) || [];
+    message.heartbeat = object.heartbeat ?? false;
+    return message;
+  },
+};
+
+function createBaseCheckRequest(): CheckRequest {
+  return { check: "", address: "", privateAddress: "" };
+}
+
+export const CheckRequest: MessageFns<CheckRequest> = {
+  encode(message: CheckRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.check !== "") {
+      writer.uint32(10).string(message.check);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.privateAddress !== "") {
+      writer.uint32(26).string(message.privateAddress);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.check = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.privateAddress = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CheckRequest>, I>>(base?: I): CheckRequest {
+    return CheckRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CheckRequest>, I>>(object: I): CheckRequest {
+    const message = createBaseCheckRequest();
+    message.check = object.check ?? "";
+    message.address = object.address ?? "";
+    message.privateAddress = object.privateAddress ?? "";
     return message;
   },
 };
@@ -1260,6 +1554,7 @@ function createBaseNodeHello(): NodeHello {
     sshKey: Buffer.alloc(0),
     features: [],
     receiptCover: undefined,
+    checks: [],
   };
 }
 
@@ -1322,6 +1617,9 @@ export const NodeHello: MessageFns<NodeHello> = {
     }
     if (message.receiptCover !== undefined) {
       writer.uint32(170).bytes(message.receiptCover);
+    }
+    for (const v of message.checks) {
+      writer.uint32(178).string(v!);
     }
     return writer;
   },
@@ -1493,6 +1791,14 @@ export const NodeHello: MessageFns<NodeHello> = {
             message.receiptCover = Buffer.from(reader.bytes());
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.checks.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1528,6 +1834,7 @@ export const NodeHello: MessageFns<NodeHello> = {
     message.sshKey = object.sshKey ?? Buffer.alloc(0);
     message.features = object.features?.map((e) => e) || [];
     message.receiptCover = object.receiptCover ?? undefined;
+    message.checks = object.checks?.map((e) => e) || [];
     return message;
   },
 };
@@ -1728,6 +2035,8 @@ function createBaseAgentState(): AgentState {
     vacate: false,
     proofs: [],
     spares: [],
+    checks: [],
+    orphans: [],
   };
 }
 
@@ -1762,6 +2071,12 @@ export const AgentState: MessageFns<AgentState> = {
     }
     for (const v of message.spares) {
       writer.uint32(82).string(v!);
+    }
+    for (const v of message.checks) {
+      CheckRequest.encode(v!, writer.uint32(90).fork()).join();
+    }
+    for (const v of message.orphans) {
+      OrphanRequest.encode(v!, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -1859,6 +2174,22 @@ export const AgentState: MessageFns<AgentState> = {
             message.spares.push(reader.string());
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.checks.push(CheckRequest.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.orphans.push(OrphanRequest.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1886,6 +2217,87 @@ export const AgentState: MessageFns<AgentState> = {
     message.vacate = object.vacate ?? false;
     message.proofs = object.proofs?.map((e) => ProofRequest.fromPartial(e)) || [];
     message.spares = object.spares?.map((e) => e) || [];
+    message.checks = object.checks?.map((e) => CheckRequest.fromPartial(e)) || [];
+    message.orphans = object.orphans?.map((e) => OrphanRequest.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseOrphanRequest(): OrphanRequest {
+  return { id: "", address: "", owner: "" };
+}
+
+export const OrphanRequest: MessageFns<OrphanRequest> = {
+  encode(message: OrphanRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.owner !== "") {
+      writer.uint32(26).string(message.owner);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OrphanRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOrphanRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<OrphanRequest>, I>>(base?: I): OrphanRequest {
+    return OrphanRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<OrphanRequest>, I>>(object: I): OrphanRequest {
+    const message = createBaseOrphanRequest();
+    message.id = object.id ?? "";
+    message.address = object.address ?? "";
+    message.owner = object.owner ?? "";
     return message;
   },
 };
@@ -1908,6 +2320,10 @@ function createBaseAgentAddress(): AgentAddress {
     packetSize: 0,
     guarded: false,
     returning: false,
+    share: undefined,
+    compared: false,
+    cuts: [],
+    closeIdleMs: undefined,
   };
 }
 
@@ -1963,6 +2379,21 @@ export const AgentAddress: MessageFns<AgentAddress> = {
     }
     if (message.returning !== false) {
       writer.uint32(128).bool(message.returning);
+    }
+    if (message.share !== undefined) {
+      Share.encode(message.share, writer.uint32(138).fork()).join();
+    }
+    if (message.compared !== false) {
+      writer.uint32(144).bool(message.compared);
+    }
+    for (const v of message.cuts) {
+      CutOrder.encode(v!, writer.uint32(154).fork()).join();
+    }
+    if (message.closeIdleMs !== undefined) {
+      if (BigInt.asUintN(64, message.closeIdleMs) !== message.closeIdleMs) {
+        throw new globalThis.Error("value provided for field message.closeIdleMs of type uint64 too large");
+      }
+      writer.uint32(160).uint64(message.closeIdleMs);
     }
     return writer;
   },
@@ -2108,6 +2539,38 @@ export const AgentAddress: MessageFns<AgentAddress> = {
             message.returning = reader.bool();
             continue;
           }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.share = Share.decode(reader, reader.uint32());
+            continue;
+          }
+          case 18: {
+            if (tag !== 144) {
+              break;
+            }
+
+            message.compared = reader.bool();
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.cuts.push(CutOrder.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.closeIdleMs = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2147,6 +2610,185 @@ export const AgentAddress: MessageFns<AgentAddress> = {
     message.packetSize = object.packetSize ?? 0;
     message.guarded = object.guarded ?? false;
     message.returning = object.returning ?? false;
+    message.share = (object.share !== undefined && object.share !== null) ? Share.fromPartial(object.share) : undefined;
+    message.compared = object.compared ?? false;
+    message.cuts = object.cuts?.map((e) => CutOrder.fromPartial(e)) || [];
+    message.closeIdleMs = (object.closeIdleMs !== undefined && object.closeIdleMs !== null)
+      ? BigInt(object.closeIdleMs)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseShare(): Share {
+  return { percent: 0, source: "" };
+}
+
+export const Share: MessageFns<Share> = {
+  encode(message: Share, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.percent !== 0) {
+      writer.uint32(8).uint32(message.percent);
+    }
+    if (message.source !== "") {
+      writer.uint32(18).string(message.source);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Share {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShare();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.percent = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.source = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<Share>, I>>(base?: I): Share {
+    return Share.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Share>, I>>(object: I): Share {
+    const message = createBaseShare();
+    message.percent = object.percent ?? 0;
+    message.source = object.source ?? "";
+    return message;
+  },
+};
+
+function createBaseCutOrder(): CutOrder {
+  return { id: 0, client: "", ports: [], overMs: 0n, done: false };
+}
+
+export const CutOrder: MessageFns<CutOrder> = {
+  encode(message: CutOrder, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.client !== "") {
+      writer.uint32(18).string(message.client);
+    }
+    for (const v of message.ports) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.overMs !== 0n) {
+      if (BigInt.asUintN(64, message.overMs) !== message.overMs) {
+        throw new globalThis.Error("value provided for field message.overMs of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.overMs);
+    }
+    if (message.done !== false) {
+      writer.uint32(40).bool(message.done);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CutOrder {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCutOrder();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.ports.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.overMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.done = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CutOrder>, I>>(base?: I): CutOrder {
+    return CutOrder.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CutOrder>, I>>(object: I): CutOrder {
+    const message = createBaseCutOrder();
+    message.id = object.id ?? 0;
+    message.client = object.client ?? "";
+    message.ports = object.ports?.map((e) => e) || [];
+    message.overMs = (object.overMs !== undefined && object.overMs !== null) ? BigInt(object.overMs) : 0n;
+    message.done = object.done ?? false;
     return message;
   },
 };
@@ -3251,6 +3893,11 @@ function createBaseNodeStatus(): NodeStatus {
     progress: [],
     devices: [],
     untracked: [],
+    checks: [],
+    listeners: undefined,
+    censuses: [],
+    sides: [],
+    hosts: [],
   };
 }
 
@@ -3306,6 +3953,21 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.untracked) {
       UntrackedReport.encode(v!, writer.uint32(122).fork()).join();
+    }
+    for (const v of message.checks) {
+      CheckReport.encode(v!, writer.uint32(178).fork()).join();
+    }
+    if (message.listeners !== undefined) {
+      Listeners.encode(message.listeners, writer.uint32(186).fork()).join();
+    }
+    for (const v of message.censuses) {
+      CensusReport.encode(v!, writer.uint32(194).fork()).join();
+    }
+    for (const v of message.sides) {
+      SideReport.encode(v!, writer.uint32(202).fork()).join();
+    }
+    for (const v of message.hosts) {
+      HostReport.encode(v!, writer.uint32(210).fork()).join();
     }
     return writer;
   },
@@ -3459,6 +4121,46 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.untracked.push(UntrackedReport.decode(reader, reader.uint32()));
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.checks.push(CheckReport.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.listeners = Listeners.decode(reader, reader.uint32());
+            continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.censuses.push(CensusReport.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 25: {
+            if (tag !== 202) {
+              break;
+            }
+
+            message.sides.push(SideReport.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.hosts.push(HostReport.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3497,6 +4199,409 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.progress = object.progress?.map((e) => ProgressReport.fromPartial(e)) || [];
     message.devices = object.devices?.map((e) => Device.fromPartial(e)) || [];
     message.untracked = object.untracked?.map((e) => UntrackedReport.fromPartial(e)) || [];
+    message.checks = object.checks?.map((e) => CheckReport.fromPartial(e)) || [];
+    message.listeners = (object.listeners !== undefined && object.listeners !== null)
+      ? Listeners.fromPartial(object.listeners)
+      : undefined;
+    message.censuses = object.censuses?.map((e) => CensusReport.fromPartial(e)) || [];
+    message.sides = object.sides?.map((e) => SideReport.fromPartial(e)) || [];
+    message.hosts = object.hosts?.map((e) => HostReport.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseCheckReport(): CheckReport {
+  return { result: undefined, address: "" };
+}
+
+export const CheckReport: MessageFns<CheckReport> = {
+  encode(message: CheckReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.result !== undefined) {
+      CheckResult.encode(message.result, writer.uint32(10).fork()).join();
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.result = CheckResult.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CheckReport>, I>>(base?: I): CheckReport {
+    return CheckReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CheckReport>, I>>(object: I): CheckReport {
+    const message = createBaseCheckReport();
+    message.result = (object.result !== undefined && object.result !== null)
+      ? CheckResult.fromPartial(object.result)
+      : undefined;
+    message.address = object.address ?? "";
+    return message;
+  },
+};
+
+function createBaseListeners(): Listeners {
+  return { listeners: [] };
+}
+
+export const Listeners: MessageFns<Listeners> = {
+  encode(message: Listeners, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.listeners) {
+      Listener.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Listeners {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListeners();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.listeners.push(Listener.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<Listeners>, I>>(base?: I): Listeners {
+    return Listeners.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Listeners>, I>>(object: I): Listeners {
+    const message = createBaseListeners();
+    message.listeners = object.listeners?.map((e) => Listener.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseListener(): Listener {
+  return { port: "", address: "" };
+}
+
+export const Listener: MessageFns<Listener> = {
+  encode(message: Listener, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.port !== "") {
+      writer.uint32(10).string(message.port);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Listener {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListener();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.port = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<Listener>, I>>(base?: I): Listener {
+    return Listener.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Listener>, I>>(object: I): Listener {
+    const message = createBaseListener();
+    message.port = object.port ?? "";
+    message.address = object.address ?? "";
+    return message;
+  },
+};
+
+function createBaseCensusReport(): CensusReport {
+  return { address: "", groups: undefined };
+}
+
+export const CensusReport: MessageFns<CensusReport> = {
+  encode(message: CensusReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.groups !== undefined) {
+      FlowGroups.encode(message.groups, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CensusReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCensusReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.groups = FlowGroups.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CensusReport>, I>>(base?: I): CensusReport {
+    return CensusReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CensusReport>, I>>(object: I): CensusReport {
+    const message = createBaseCensusReport();
+    message.address = object.address ?? "";
+    message.groups = (object.groups !== undefined && object.groups !== null)
+      ? FlowGroups.fromPartial(object.groups)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseSideReport(): SideReport {
+  return { address: "", counts: undefined };
+}
+
+export const SideReport: MessageFns<SideReport> = {
+  encode(message: SideReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.counts !== undefined) {
+      SideCounts.encode(message.counts, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SideReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSideReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.counts = SideCounts.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<SideReport>, I>>(base?: I): SideReport {
+    return SideReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<SideReport>, I>>(object: I): SideReport {
+    const message = createBaseSideReport();
+    message.address = object.address ?? "";
+    message.counts = (object.counts !== undefined && object.counts !== null)
+      ? SideCounts.fromPartial(object.counts)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseHostReport(): HostReport {
+  return { host: "", answers: false };
+}
+
+export const HostReport: MessageFns<HostReport> = {
+  encode(message: HostReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.host !== "") {
+      writer.uint32(10).string(message.host);
+    }
+    if (message.answers !== false) {
+      writer.uint32(16).bool(message.answers);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HostReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHostReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.host = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.answers = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<HostReport>, I>>(base?: I): HostReport {
+    return HostReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<HostReport>, I>>(object: I): HostReport {
+    const message = createBaseHostReport();
+    message.host = object.host ?? "";
+    message.answers = object.answers ?? false;
     return message;
   },
 };
@@ -4194,6 +5299,7 @@ function createBaseDrainReport(): DrainReport {
     unresettable: 0n,
     longestSilenceMs: undefined,
     timedOut: 0n,
+    cutsDone: [],
   };
 }
 
@@ -4252,6 +5358,13 @@ export const DrainReport: MessageFns<DrainReport> = {
         throw new globalThis.Error("value provided for field message.timedOut of type uint64 too large");
       }
       writer.uint32(80).uint64(message.timedOut);
+    }
+    if (message.cutsDone.length !== 0) {
+      writer.uint32(90).fork();
+      for (const v of message.cutsDone) {
+        writer.uint32(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -4349,6 +5462,24 @@ export const DrainReport: MessageFns<DrainReport> = {
             message.timedOut = reader.uint64() as bigint;
             continue;
           }
+          case 11: {
+            if (tag === 88) {
+              message.cutsDone.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 90) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.cutsDone.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4384,6 +5515,7 @@ export const DrainReport: MessageFns<DrainReport> = {
       : 0n;
     message.longestSilenceMs = object.longestSilenceMs ?? undefined;
     message.timedOut = (object.timedOut !== undefined && object.timedOut !== null) ? BigInt(object.timedOut) : 0n;
+    message.cutsDone = object.cutsDone?.map((e) => e) || [];
     return message;
   },
 };

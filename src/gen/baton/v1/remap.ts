@@ -286,6 +286,24 @@ export namespace ErrorCode {
   export type ACCESS_DENIED = typeof ErrorCode.ACCESS_DENIED;
 }
 
+/** What happens when a check fails after the flip. */
+export const OnFailure = {
+  /** UNSPECIFIED - As ON_FAILURE_WAIT. */
+  UNSPECIFIED: 0,
+  /** WAIT - The remap does not end until the check passes again. */
+  WAIT: 1,
+  /** RETURN - A new remap moves the address back to the source. */
+  RETURN: 2,
+} as const;
+
+export type OnFailure = typeof OnFailure[keyof typeof OnFailure];
+
+export namespace OnFailure {
+  export type UNSPECIFIED = typeof OnFailure.UNSPECIFIED;
+  export type WAIT = typeof OnFailure.WAIT;
+  export type RETURN = typeof OnFailure.RETURN;
+}
+
 /** Who sends new connections to the target. */
 export const Steering = {
   /** UNSPECIFIED - As STEERING_GATEWAY. */
@@ -361,6 +379,29 @@ export interface RemapPolicy {
   steer: Steering;
   /** Only these ports move: "tcp/443". Empty: the address moves, except for ports with a mapping of their own. */
   ports: string[];
+  /**
+   * Checks that must pass at the target before the flip and at the end: "tcp:5432", "http:8080/healthz", or the name of
+   * a command in the configuration of the target's agent.
+   */
+  checks: string[];
+  onFailure: OnFailure;
+  /**
+   * The target's share of new connections and UDP flows, 0 to 100. The drain does not end below 100. Absent: 100, or
+   * with `ramp_ms` 0. In a Remap it is the present share.
+   */
+  sharePercent?:
+    | number
+    | undefined;
+  /** Time in which the share rises to 100, milliseconds. It stands still while a check does not pass. */
+  rampMs?:
+    | bigint
+    | undefined;
+  /** Time over which a cut is spread, milliseconds. Absent: a cut resets all connections at once. */
+  cutOverMs?:
+    | bigint
+    | undefined;
+  /** The source resets TCP connections that have carried no data for this time, milliseconds. */
+  closeIdleMs?: bigint | undefined;
 }
 
 export interface CreateRemapRequest {
@@ -414,6 +455,12 @@ export interface RemapPolicyRequest {
   /** Coordinators of version 0.1.0 ignore these two. The policy of a preview shows whether they were understood. */
   steer: Steering;
   ports: string[];
+  checks: string[];
+  onFailure: OnFailure;
+  sharePercent?: number | undefined;
+  rampMs?: bigint | undefined;
+  cutOverMs?: bigint | undefined;
+  closeIdleMs?: bigint | undefined;
 }
 
 export interface Remap {
@@ -465,7 +512,82 @@ export interface Remap {
   /** Further notes for the operator. Programs should not rely on their wording. */
   remarks: string[];
   /** Present while the old connections of a drain don't work. */
-  stall: RemapStall | undefined;
+  stall:
+    | RemapStall
+    | undefined;
+  /** The newest results of the policy's checks. A check without a result is left out. */
+  checks: CheckResult[];
+  /** What may harm clients, such as a port without a listener at the target. Programs should not rely on the wording. */
+  warnings: string[];
+  /** The share at which a ramp ends; absent: none is under way. */
+  rampToPercent?:
+    | number
+    | undefined;
+  /** Present for a remap with a share. */
+  sides:
+    | RemapSides
+    | undefined;
+  /** Who keeps the source busy; present while it drains and has flows. */
+  busy:
+    | FlowGroups
+    | undefined;
+  /** Absent in the first seconds of a drain, and while no flow is left. */
+  estimate:
+    | DrainEstimate
+    | undefined;
+  /** The course of the drain, oldest first, at most 120. The leader keeps them in memory. Lists leave them out. */
+  samples: DrainSample[];
+  /** Ids of the remaps that move the other addresses of the group. */
+  companions: string[];
+  /** Why the coordinators started this remap as a failover; empty: they did not. */
+  failover: string;
+}
+
+export interface CheckResult {
+  check: string;
+  passing: boolean;
+  message: string;
+}
+
+export interface RemapSides {
+  source: SideCounts | undefined;
+  target: SideCounts | undefined;
+}
+
+/** What an instance has sent to clients since the remap has had a share. */
+export interface SideCounts {
+  /** Answers that accept a new TCP connection. */
+  accepted: bigint;
+  /** Refusals of a new TCP connection or of a UDP datagram. */
+  refused: bigint;
+  /** Other TCP resets. */
+  resets: bigint;
+}
+
+/** Each list has its largest groups, the largest first. `ages` are in the order of time. */
+export interface FlowGroups {
+  /** Named like "tcp/443". */
+  ports: FlowGroup[];
+  /** Named like "198.51.100.0/24". IPv6 networks have 48 bits. */
+  networks: FlowGroup[];
+  /** Named "under 1m", "1m to 10m", "10m to 1h", "1h to 1d" and "over 1d". */
+  ages: FlowGroup[];
+}
+
+export interface FlowGroup {
+  name: string;
+  flows: bigint;
+}
+
+export interface DrainEstimate {
+  /** When the last flow will probably end, milliseconds since the Unix epoch. Absent: their number does not fall. */
+  endsAtMs?: bigint | undefined;
+}
+
+export interface DrainSample {
+  atMs: bigint;
+  remaining: bigint;
+  newAtTarget: bigint;
 }
 
 export interface RemapStall {
@@ -581,6 +703,25 @@ export interface SetDeadlineRequest {
   requestedBy: string;
 }
 
+/** At least one of `client` and `ports` must be set. The policy's `cut_over_ms` applies. */
+export interface CutConnectionsRequest {
+  id: string;
+  /** Only connections of this address or network: "198.51.100.0/24". */
+  client: string;
+  /** Only connections to these ports: "tcp/443". */
+  ports: string[];
+  requestedBy: string;
+}
+
+export interface SetShareRequest {
+  id: string;
+  /** 0 to 100. */
+  percent: number;
+  /** Time in which the share reaches `percent`, milliseconds; 0: at once. */
+  rampMs: bigint;
+  requestedBy: string;
+}
+
 export interface PreviewRemapRequest {
   address: string;
   target: string;
@@ -616,6 +757,10 @@ export interface RemapPreview {
   remarks: string[];
   /** Ports whose flows are missing in `flows`, because the source exempts them from connection tracking, as in "udp/53". */
   untrackedPorts: string[];
+  /** As in Remap. */
+  warnings: string[];
+  /** Other addresses of the group, which would move too. */
+  companions: string[];
 }
 
 /** Whether the packets of existing connections fit through the channel. */
@@ -740,6 +885,12 @@ function createBaseRemapPolicy(): RemapPolicy {
     clientAffinityMs: undefined,
     steer: 0,
     ports: [],
+    checks: [],
+    onFailure: 0,
+    sharePercent: undefined,
+    rampMs: undefined,
+    cutOverMs: undefined,
+    closeIdleMs: undefined,
   };
 }
 
@@ -789,6 +940,33 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
     }
     for (const v of message.ports) {
       writer.uint32(114).string(v!);
+    }
+    for (const v of message.checks) {
+      writer.uint32(122).string(v!);
+    }
+    if (message.onFailure !== 0) {
+      writer.uint32(128).int32(message.onFailure);
+    }
+    if (message.sharePercent !== undefined) {
+      writer.uint32(136).uint32(message.sharePercent);
+    }
+    if (message.rampMs !== undefined) {
+      if (BigInt.asUintN(64, message.rampMs) !== message.rampMs) {
+        throw new globalThis.Error("value provided for field message.rampMs of type uint64 too large");
+      }
+      writer.uint32(144).uint64(message.rampMs);
+    }
+    if (message.cutOverMs !== undefined) {
+      if (BigInt.asUintN(64, message.cutOverMs) !== message.cutOverMs) {
+        throw new globalThis.Error("value provided for field message.cutOverMs of type uint64 too large");
+      }
+      writer.uint32(152).uint64(message.cutOverMs);
+    }
+    if (message.closeIdleMs !== undefined) {
+      if (BigInt.asUintN(64, message.closeIdleMs) !== message.closeIdleMs) {
+        throw new globalThis.Error("value provided for field message.closeIdleMs of type uint64 too large");
+      }
+      writer.uint32(160).uint64(message.closeIdleMs);
     }
     return writer;
   },
@@ -902,6 +1080,54 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
             message.ports.push(reader.string());
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.checks.push(reader.string());
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.onFailure = reader.int32() as any;
+            continue;
+          }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.sharePercent = reader.uint32();
+            continue;
+          }
+          case 18: {
+            if (tag !== 144) {
+              break;
+            }
+
+            message.rampMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 19: {
+            if (tag !== 152) {
+              break;
+            }
+
+            message.cutOverMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.closeIdleMs = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -935,6 +1161,16 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
       : undefined;
     message.steer = object.steer ?? 0;
     message.ports = object.ports?.map((e) => e) || [];
+    message.checks = object.checks?.map((e) => e) || [];
+    message.onFailure = object.onFailure ?? 0;
+    message.sharePercent = object.sharePercent ?? undefined;
+    message.rampMs = (object.rampMs !== undefined && object.rampMs !== null) ? BigInt(object.rampMs) : undefined;
+    message.cutOverMs = (object.cutOverMs !== undefined && object.cutOverMs !== null)
+      ? BigInt(object.cutOverMs)
+      : undefined;
+    message.closeIdleMs = (object.closeIdleMs !== undefined && object.closeIdleMs !== null)
+      ? BigInt(object.closeIdleMs)
+      : undefined;
     return message;
   },
 };
@@ -1273,6 +1509,12 @@ function createBaseRemapPolicyRequest(): RemapPolicyRequest {
     clientAffinityMs: undefined,
     steer: 0,
     ports: [],
+    checks: [],
+    onFailure: 0,
+    sharePercent: undefined,
+    rampMs: undefined,
+    cutOverMs: undefined,
+    closeIdleMs: undefined,
   };
 }
 
@@ -1322,6 +1564,33 @@ export const RemapPolicyRequest: MessageFns<RemapPolicyRequest> = {
     }
     for (const v of message.ports) {
       writer.uint32(114).string(v!);
+    }
+    for (const v of message.checks) {
+      writer.uint32(122).string(v!);
+    }
+    if (message.onFailure !== 0) {
+      writer.uint32(128).int32(message.onFailure);
+    }
+    if (message.sharePercent !== undefined) {
+      writer.uint32(136).uint32(message.sharePercent);
+    }
+    if (message.rampMs !== undefined) {
+      if (BigInt.asUintN(64, message.rampMs) !== message.rampMs) {
+        throw new globalThis.Error("value provided for field message.rampMs of type uint64 too large");
+      }
+      writer.uint32(144).uint64(message.rampMs);
+    }
+    if (message.cutOverMs !== undefined) {
+      if (BigInt.asUintN(64, message.cutOverMs) !== message.cutOverMs) {
+        throw new globalThis.Error("value provided for field message.cutOverMs of type uint64 too large");
+      }
+      writer.uint32(152).uint64(message.cutOverMs);
+    }
+    if (message.closeIdleMs !== undefined) {
+      if (BigInt.asUintN(64, message.closeIdleMs) !== message.closeIdleMs) {
+        throw new globalThis.Error("value provided for field message.closeIdleMs of type uint64 too large");
+      }
+      writer.uint32(160).uint64(message.closeIdleMs);
     }
     return writer;
   },
@@ -1435,6 +1704,54 @@ export const RemapPolicyRequest: MessageFns<RemapPolicyRequest> = {
             message.ports.push(reader.string());
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.checks.push(reader.string());
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.onFailure = reader.int32() as any;
+            continue;
+          }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.sharePercent = reader.uint32();
+            continue;
+          }
+          case 18: {
+            if (tag !== 144) {
+              break;
+            }
+
+            message.rampMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 19: {
+            if (tag !== 152) {
+              break;
+            }
+
+            message.cutOverMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.closeIdleMs = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1470,6 +1787,16 @@ export const RemapPolicyRequest: MessageFns<RemapPolicyRequest> = {
       : undefined;
     message.steer = object.steer ?? 0;
     message.ports = object.ports?.map((e) => e) || [];
+    message.checks = object.checks?.map((e) => e) || [];
+    message.onFailure = object.onFailure ?? 0;
+    message.sharePercent = object.sharePercent ?? undefined;
+    message.rampMs = (object.rampMs !== undefined && object.rampMs !== null) ? BigInt(object.rampMs) : undefined;
+    message.cutOverMs = (object.cutOverMs !== undefined && object.cutOverMs !== null)
+      ? BigInt(object.cutOverMs)
+      : undefined;
+    message.closeIdleMs = (object.closeIdleMs !== undefined && object.closeIdleMs !== null)
+      ? BigInt(object.closeIdleMs)
+      : undefined;
     return message;
   },
 };
@@ -1498,6 +1825,15 @@ function createBaseRemap(): Remap {
     offline: undefined,
     remarks: [],
     stall: undefined,
+    checks: [],
+    warnings: [],
+    rampToPercent: undefined,
+    sides: undefined,
+    busy: undefined,
+    estimate: undefined,
+    samples: [],
+    companions: [],
+    failover: "",
   };
 }
 
@@ -1571,6 +1907,33 @@ export const Remap: MessageFns<Remap> = {
     }
     if (message.stall !== undefined) {
       RemapStall.encode(message.stall, writer.uint32(178).fork()).join();
+    }
+    for (const v of message.checks) {
+      CheckResult.encode(v!, writer.uint32(186).fork()).join();
+    }
+    for (const v of message.warnings) {
+      writer.uint32(194).string(v!);
+    }
+    if (message.rampToPercent !== undefined) {
+      writer.uint32(200).uint32(message.rampToPercent);
+    }
+    if (message.sides !== undefined) {
+      RemapSides.encode(message.sides, writer.uint32(210).fork()).join();
+    }
+    if (message.busy !== undefined) {
+      FlowGroups.encode(message.busy, writer.uint32(218).fork()).join();
+    }
+    if (message.estimate !== undefined) {
+      DrainEstimate.encode(message.estimate, writer.uint32(226).fork()).join();
+    }
+    for (const v of message.samples) {
+      DrainSample.encode(v!, writer.uint32(234).fork()).join();
+    }
+    for (const v of message.companions) {
+      writer.uint32(242).string(v!);
+    }
+    if (message.failover !== "") {
+      writer.uint32(250).string(message.failover);
     }
     return writer;
   },
@@ -1764,6 +2127,78 @@ export const Remap: MessageFns<Remap> = {
             message.stall = RemapStall.decode(reader, reader.uint32());
             continue;
           }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.checks.push(CheckResult.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.warnings.push(reader.string());
+            continue;
+          }
+          case 25: {
+            if (tag !== 200) {
+              break;
+            }
+
+            message.rampToPercent = reader.uint32();
+            continue;
+          }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.sides = RemapSides.decode(reader, reader.uint32());
+            continue;
+          }
+          case 27: {
+            if (tag !== 218) {
+              break;
+            }
+
+            message.busy = FlowGroups.decode(reader, reader.uint32());
+            continue;
+          }
+          case 28: {
+            if (tag !== 226) {
+              break;
+            }
+
+            message.estimate = DrainEstimate.decode(reader, reader.uint32());
+            continue;
+          }
+          case 29: {
+            if (tag !== 234) {
+              break;
+            }
+
+            message.samples.push(DrainSample.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.companions.push(reader.string());
+            continue;
+          }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.failover = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1819,6 +2254,558 @@ export const Remap: MessageFns<Remap> = {
     message.stall = (object.stall !== undefined && object.stall !== null)
       ? RemapStall.fromPartial(object.stall)
       : undefined;
+    message.checks = object.checks?.map((e) => CheckResult.fromPartial(e)) || [];
+    message.warnings = object.warnings?.map((e) => e) || [];
+    message.rampToPercent = object.rampToPercent ?? undefined;
+    message.sides = (object.sides !== undefined && object.sides !== null)
+      ? RemapSides.fromPartial(object.sides)
+      : undefined;
+    message.busy = (object.busy !== undefined && object.busy !== null)
+      ? FlowGroups.fromPartial(object.busy)
+      : undefined;
+    message.estimate = (object.estimate !== undefined && object.estimate !== null)
+      ? DrainEstimate.fromPartial(object.estimate)
+      : undefined;
+    message.samples = object.samples?.map((e) => DrainSample.fromPartial(e)) || [];
+    message.companions = object.companions?.map((e) => e) || [];
+    message.failover = object.failover ?? "";
+    return message;
+  },
+};
+
+function createBaseCheckResult(): CheckResult {
+  return { check: "", passing: false, message: "" };
+}
+
+export const CheckResult: MessageFns<CheckResult> = {
+  encode(message: CheckResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.check !== "") {
+      writer.uint32(10).string(message.check);
+    }
+    if (message.passing !== false) {
+      writer.uint32(16).bool(message.passing);
+    }
+    if (message.message !== "") {
+      writer.uint32(26).string(message.message);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckResult {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckResult();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.check = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.passing = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.message = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CheckResult>, I>>(base?: I): CheckResult {
+    return CheckResult.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CheckResult>, I>>(object: I): CheckResult {
+    const message = createBaseCheckResult();
+    message.check = object.check ?? "";
+    message.passing = object.passing ?? false;
+    message.message = object.message ?? "";
+    return message;
+  },
+};
+
+function createBaseRemapSides(): RemapSides {
+  return { source: undefined, target: undefined };
+}
+
+export const RemapSides: MessageFns<RemapSides> = {
+  encode(message: RemapSides, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.source !== undefined) {
+      SideCounts.encode(message.source, writer.uint32(10).fork()).join();
+    }
+    if (message.target !== undefined) {
+      SideCounts.encode(message.target, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RemapSides {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRemapSides();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.source = SideCounts.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.target = SideCounts.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RemapSides>, I>>(base?: I): RemapSides {
+    return RemapSides.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RemapSides>, I>>(object: I): RemapSides {
+    const message = createBaseRemapSides();
+    message.source = (object.source !== undefined && object.source !== null)
+      ? SideCounts.fromPartial(object.source)
+      : undefined;
+    message.target = (object.target !== undefined && object.target !== null)
+      ? SideCounts.fromPartial(object.target)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseSideCounts(): SideCounts {
+  return { accepted: 0n, refused: 0n, resets: 0n };
+}
+
+export const SideCounts: MessageFns<SideCounts> = {
+  encode(message: SideCounts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.accepted !== 0n) {
+      if (BigInt.asUintN(64, message.accepted) !== message.accepted) {
+        throw new globalThis.Error("value provided for field message.accepted of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.accepted);
+    }
+    if (message.refused !== 0n) {
+      if (BigInt.asUintN(64, message.refused) !== message.refused) {
+        throw new globalThis.Error("value provided for field message.refused of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.refused);
+    }
+    if (message.resets !== 0n) {
+      if (BigInt.asUintN(64, message.resets) !== message.resets) {
+        throw new globalThis.Error("value provided for field message.resets of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.resets);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SideCounts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSideCounts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.accepted = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.refused = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.resets = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<SideCounts>, I>>(base?: I): SideCounts {
+    return SideCounts.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<SideCounts>, I>>(object: I): SideCounts {
+    const message = createBaseSideCounts();
+    message.accepted = (object.accepted !== undefined && object.accepted !== null) ? BigInt(object.accepted) : 0n;
+    message.refused = (object.refused !== undefined && object.refused !== null) ? BigInt(object.refused) : 0n;
+    message.resets = (object.resets !== undefined && object.resets !== null) ? BigInt(object.resets) : 0n;
+    return message;
+  },
+};
+
+function createBaseFlowGroups(): FlowGroups {
+  return { ports: [], networks: [], ages: [] };
+}
+
+export const FlowGroups: MessageFns<FlowGroups> = {
+  encode(message: FlowGroups, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.ports) {
+      FlowGroup.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.networks) {
+      FlowGroup.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.ages) {
+      FlowGroup.encode(v!, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FlowGroups {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFlowGroups();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ports.push(FlowGroup.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.networks.push(FlowGroup.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.ages.push(FlowGroup.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<FlowGroups>, I>>(base?: I): FlowGroups {
+    return FlowGroups.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<FlowGroups>, I>>(object: I): FlowGroups {
+    const message = createBaseFlowGroups();
+    message.ports = object.ports?.map((e) => FlowGroup.fromPartial(e)) || [];
+    message.networks = object.networks?.map((e) => FlowGroup.fromPartial(e)) || [];
+    message.ages = object.ages?.map((e) => FlowGroup.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseFlowGroup(): FlowGroup {
+  return { name: "", flows: 0n };
+}
+
+export const FlowGroup: MessageFns<FlowGroup> = {
+  encode(message: FlowGroup, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.flows !== 0n) {
+      if (BigInt.asUintN(64, message.flows) !== message.flows) {
+        throw new globalThis.Error("value provided for field message.flows of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.flows);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FlowGroup {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFlowGroup();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.flows = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<FlowGroup>, I>>(base?: I): FlowGroup {
+    return FlowGroup.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<FlowGroup>, I>>(object: I): FlowGroup {
+    const message = createBaseFlowGroup();
+    message.name = object.name ?? "";
+    message.flows = (object.flows !== undefined && object.flows !== null) ? BigInt(object.flows) : 0n;
+    return message;
+  },
+};
+
+function createBaseDrainEstimate(): DrainEstimate {
+  return { endsAtMs: undefined };
+}
+
+export const DrainEstimate: MessageFns<DrainEstimate> = {
+  encode(message: DrainEstimate, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.endsAtMs !== undefined) {
+      if (BigInt.asIntN(64, message.endsAtMs) !== message.endsAtMs) {
+        throw new globalThis.Error("value provided for field message.endsAtMs of type int64 too large");
+      }
+      writer.uint32(8).int64(message.endsAtMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DrainEstimate {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDrainEstimate();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.endsAtMs = reader.int64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<DrainEstimate>, I>>(base?: I): DrainEstimate {
+    return DrainEstimate.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<DrainEstimate>, I>>(object: I): DrainEstimate {
+    const message = createBaseDrainEstimate();
+    message.endsAtMs = (object.endsAtMs !== undefined && object.endsAtMs !== null)
+      ? BigInt(object.endsAtMs)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseDrainSample(): DrainSample {
+  return { atMs: 0n, remaining: 0n, newAtTarget: 0n };
+}
+
+export const DrainSample: MessageFns<DrainSample> = {
+  encode(message: DrainSample, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.atMs !== 0n) {
+      if (BigInt.asIntN(64, message.atMs) !== message.atMs) {
+        throw new globalThis.Error("value provided for field message.atMs of type int64 too large");
+      }
+      writer.uint32(8).int64(message.atMs);
+    }
+    if (message.remaining !== 0n) {
+      if (BigInt.asUintN(64, message.remaining) !== message.remaining) {
+        throw new globalThis.Error("value provided for field message.remaining of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.remaining);
+    }
+    if (message.newAtTarget !== 0n) {
+      if (BigInt.asUintN(64, message.newAtTarget) !== message.newAtTarget) {
+        throw new globalThis.Error("value provided for field message.newAtTarget of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.newAtTarget);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DrainSample {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDrainSample();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.atMs = reader.int64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.remaining = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.newAtTarget = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<DrainSample>, I>>(base?: I): DrainSample {
+    return DrainSample.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<DrainSample>, I>>(object: I): DrainSample {
+    const message = createBaseDrainSample();
+    message.atMs = (object.atMs !== undefined && object.atMs !== null) ? BigInt(object.atMs) : 0n;
+    message.remaining = (object.remaining !== undefined && object.remaining !== null) ? BigInt(object.remaining) : 0n;
+    message.newAtTarget = (object.newAtTarget !== undefined && object.newAtTarget !== null)
+      ? BigInt(object.newAtTarget)
+      : 0n;
     return message;
   },
 };
@@ -3057,6 +4044,191 @@ export const SetDeadlineRequest: MessageFns<SetDeadlineRequest> = {
   },
 };
 
+function createBaseCutConnectionsRequest(): CutConnectionsRequest {
+  return { id: "", client: "", ports: [], requestedBy: "" };
+}
+
+export const CutConnectionsRequest: MessageFns<CutConnectionsRequest> = {
+  encode(message: CutConnectionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.client !== "") {
+      writer.uint32(18).string(message.client);
+    }
+    for (const v of message.ports) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(34).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CutConnectionsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCutConnectionsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.ports.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CutConnectionsRequest>, I>>(base?: I): CutConnectionsRequest {
+    return CutConnectionsRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CutConnectionsRequest>, I>>(object: I): CutConnectionsRequest {
+    const message = createBaseCutConnectionsRequest();
+    message.id = object.id ?? "";
+    message.client = object.client ?? "";
+    message.ports = object.ports?.map((e) => e) || [];
+    message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
+function createBaseSetShareRequest(): SetShareRequest {
+  return { id: "", percent: 0, rampMs: 0n, requestedBy: "" };
+}
+
+export const SetShareRequest: MessageFns<SetShareRequest> = {
+  encode(message: SetShareRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.percent !== 0) {
+      writer.uint32(16).uint32(message.percent);
+    }
+    if (message.rampMs !== 0n) {
+      if (BigInt.asUintN(64, message.rampMs) !== message.rampMs) {
+        throw new globalThis.Error("value provided for field message.rampMs of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.rampMs);
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(34).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetShareRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetShareRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.percent = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.rampMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<SetShareRequest>, I>>(base?: I): SetShareRequest {
+    return SetShareRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<SetShareRequest>, I>>(object: I): SetShareRequest {
+    const message = createBaseSetShareRequest();
+    message.id = object.id ?? "";
+    message.percent = object.percent ?? 0;
+    message.rampMs = (object.rampMs !== undefined && object.rampMs !== null) ? BigInt(object.rampMs) : 0n;
+    message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
 function createBasePreviewRemapRequest(): PreviewRemapRequest {
   return { address: "", target: "", policy: undefined };
 }
@@ -3153,6 +4325,8 @@ function createBaseRemapPreview(): RemapPreview {
     mtu: undefined,
     remarks: [],
     untrackedPorts: [],
+    warnings: [],
+    companions: [],
   };
 }
 
@@ -3205,6 +4379,12 @@ export const RemapPreview: MessageFns<RemapPreview> = {
     }
     for (const v of message.untrackedPorts) {
       writer.uint32(106).string(v!);
+    }
+    for (const v of message.warnings) {
+      writer.uint32(114).string(v!);
+    }
+    for (const v of message.companions) {
+      writer.uint32(122).string(v!);
     }
     return writer;
   },
@@ -3326,6 +4506,22 @@ export const RemapPreview: MessageFns<RemapPreview> = {
             message.untrackedPorts.push(reader.string());
             continue;
           }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.warnings.push(reader.string());
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.companions.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3364,6 +4560,8 @@ export const RemapPreview: MessageFns<RemapPreview> = {
     message.mtu = (object.mtu !== undefined && object.mtu !== null) ? MtuVerdict.fromPartial(object.mtu) : undefined;
     message.remarks = object.remarks?.map((e) => e) || [];
     message.untrackedPorts = object.untrackedPorts?.map((e) => e) || [];
+    message.warnings = object.warnings?.map((e) => e) || [];
+    message.companions = object.companions?.map((e) => e) || [];
     return message;
   },
 };
@@ -3459,6 +4657,7 @@ export const RemapServiceService = {
   /**
    * Checks the request, stores it, and starts the remap. A repeated idempotency key returns the remap of the
    * earlier request. FAILED_PRECONDITION: the request was refused, and nothing was started.
+   * The other addresses of a group move too, each by a remap that `companions` names.
    */
   createRemap: {
     path: "/baton.v1.RemapService/CreateRemap" as const,
@@ -3553,6 +4752,40 @@ export const RemapServiceService = {
     responseSerialize: (value: Remap): Buffer => Buffer.from(Remap.encode(value).finish()),
     responseDeserialize: (value: Buffer): Remap => Remap.decode(value),
   },
+  /** While draining: resets some of the remaining connections. The drain continues. */
+  cutConnections: {
+    path: "/baton.v1.RemapService/CutConnections" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CutConnectionsRequest): Buffer =>
+      Buffer.from(CutConnectionsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CutConnectionsRequest => CutConnectionsRequest.decode(value),
+    responseSerialize: (value: Remap): Buffer => Buffer.from(Remap.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Remap => Remap.decode(value),
+  },
+  /**
+   * While draining: changes the target's share of new connections, also for the remaps that started with this one
+   * because of a group. A ramp that is under way ends.
+   */
+  setShare: {
+    path: "/baton.v1.RemapService/SetShare" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: SetShareRequest): Buffer => Buffer.from(SetShareRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): SetShareRequest => SetShareRequest.decode(value),
+    responseSerialize: (value: Remap): Buffer => Buffer.from(Remap.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Remap => Remap.decode(value),
+  },
+  /** Like AbortRemap, but the remap back to the source resets the target's connections instead of following them. */
+  abortAndCutRemap: {
+    path: "/baton.v1.RemapService/AbortAndCutRemap" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: AbortRemapRequest): Buffer => Buffer.from(AbortRemapRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): AbortRemapRequest => AbortRemapRequest.decode(value),
+    responseSerialize: (value: Remap): Buffer => Buffer.from(Remap.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Remap => Remap.decode(value),
+  },
   /** Returns what a remap would do, and changes nothing. */
   previewRemap: {
     path: "/baton.v1.RemapService/PreviewRemap" as const,
@@ -3569,6 +4802,7 @@ export interface RemapServiceServer extends UntypedServiceImplementation {
   /**
    * Checks the request, stores it, and starts the remap. A repeated idempotency key returns the remap of the
    * earlier request. FAILED_PRECONDITION: the request was refused, and nothing was started.
+   * The other addresses of a group move too, each by a remap that `companions` names.
    */
   createRemap: handleUnaryCall<CreateRemapRequest, Remap>;
   /**
@@ -3590,6 +4824,15 @@ export interface RemapServiceServer extends UntypedServiceImplementation {
   /** While draining past a deadline with policy `keep`: stops forwarding the remaining connections, and finishes. */
   releaseRemap: handleUnaryCall<ReleaseRemapRequest, Remap>;
   setDeadline: handleUnaryCall<SetDeadlineRequest, Remap>;
+  /** While draining: resets some of the remaining connections. The drain continues. */
+  cutConnections: handleUnaryCall<CutConnectionsRequest, Remap>;
+  /**
+   * While draining: changes the target's share of new connections, also for the remaps that started with this one
+   * because of a group. A ramp that is under way ends.
+   */
+  setShare: handleUnaryCall<SetShareRequest, Remap>;
+  /** Like AbortRemap, but the remap back to the source resets the target's connections instead of following them. */
+  abortAndCutRemap: handleUnaryCall<AbortRemapRequest, Remap>;
   /** Returns what a remap would do, and changes nothing. */
   previewRemap: handleUnaryCall<PreviewRemapRequest, RemapPreview>;
 }
@@ -3598,6 +4841,7 @@ export interface RemapServiceClient extends Client {
   /**
    * Checks the request, stores it, and starts the remap. A repeated idempotency key returns the remap of the
    * earlier request. FAILED_PRECONDITION: the request was refused, and nothing was started.
+   * The other addresses of a group move too, each by a remap that `companions` names.
    */
   createRemap(
     request: CreateRemapRequest,
@@ -3726,6 +4970,54 @@ export interface RemapServiceClient extends Client {
   ): ClientUnaryCall;
   setDeadline(
     request: SetDeadlineRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Remap) => void,
+  ): ClientUnaryCall;
+  /** While draining: resets some of the remaining connections. The drain continues. */
+  cutConnections(
+    request: CutConnectionsRequest,
+    callback: (error: ServiceError | null, response: Remap) => void,
+  ): ClientUnaryCall;
+  cutConnections(
+    request: CutConnectionsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Remap) => void,
+  ): ClientUnaryCall;
+  cutConnections(
+    request: CutConnectionsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Remap) => void,
+  ): ClientUnaryCall;
+  /**
+   * While draining: changes the target's share of new connections, also for the remaps that started with this one
+   * because of a group. A ramp that is under way ends.
+   */
+  setShare(request: SetShareRequest, callback: (error: ServiceError | null, response: Remap) => void): ClientUnaryCall;
+  setShare(
+    request: SetShareRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Remap) => void,
+  ): ClientUnaryCall;
+  setShare(
+    request: SetShareRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Remap) => void,
+  ): ClientUnaryCall;
+  /** Like AbortRemap, but the remap back to the source resets the target's connections instead of following them. */
+  abortAndCutRemap(
+    request: AbortRemapRequest,
+    callback: (error: ServiceError | null, response: Remap) => void,
+  ): ClientUnaryCall;
+  abortAndCutRemap(
+    request: AbortRemapRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Remap) => void,
+  ): ClientUnaryCall;
+  abortAndCutRemap(
+    request: AbortRemapRequest,
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Remap) => void,

@@ -1,0 +1,59 @@
+/** Creates the agent's parts that watch its host's services, and that reset the clients of a lost host. */
+import type { AgentConfig } from "../../src/agent/config.ts";
+import { CensusWatch } from "../../src/agent/drain/census-watch.ts";
+import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
+import type { HostListings } from "../../src/agent/flows/host-listings.ts";
+import { Orphans } from "../../src/agent/follow/orphans.ts";
+import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
+import { CheckRunner } from "../../src/agent/services/check-runner.ts";
+import { Listeners } from "../../src/agent/services/listeners.ts";
+import { type ProbeHost, probe } from "../../src/agent/services/probes.ts";
+import { ServiceWatch } from "../../src/agent/services/service-watch.ts";
+import { EchoSocket } from "../../src/kernel/sockets/echo-socket.ts";
+import { RawIpSocket } from "../../src/kernel/sockets/raw-socket.ts";
+import { HostWatch } from "../../src/proof/host-watch.ts";
+import type { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
+import { systemClock as clock } from "../../src/runtime/clock.ts";
+import type { Logger } from "../../src/runtime/log.ts";
+
+interface Sources {
+  readonly config: AgentConfig;
+  readonly kernel: KernelState;
+  readonly listings: HostListings;
+  readonly observer: FlowObserver;
+  readonly trackers: TrackerClient;
+  readonly log: Logger;
+}
+
+/** Longest time for which the end of a failover waits for the trackers. */
+const listingDeadlineMs = 10_000;
+
+export function serviceParts(
+  { config, kernel, listings, observer, trackers, log }: Sources,
+  onChange: () => void,
+  resources: AsyncDisposableStack,
+): { readonly services: ServiceWatch; readonly orphans: Orphans } {
+  const host: ProbeHost = {
+    commands: config.checks ?? [],
+    has: (address) => kernel.devices().some(({ addresses }) => addresses.some((own) => own.address === address)),
+    isBound: (address, port) => listings.boundPorts(address).includes(port),
+  };
+  const checks = new CheckRunner({ probe: (request, signal) => probe(request, host, signal), onChange, clock, log });
+  const services = new ServiceWatch({
+    checks: resources.use(checks),
+    listeners: resources.use(new Listeners()),
+    census: resources.use(new CensusWatch({ flowsOf: (address) => observer.flowsOf(address), onChange, clock })),
+    hosts: new HostWatch(resources.use(new EchoSocket())),
+    kernel,
+    clock,
+  });
+  const raw = resources.use(new RawIpSocket());
+  const orphans = new Orphans({
+    list: (query, signal) => trackers.list(query, { signal, deadlineMs: listingDeadlineMs }),
+    send: (packet, destination) => raw.send(packet, destination),
+    onDone: onChange,
+    clock,
+    log,
+  });
+  return { services, orphans: resources.use(orphans) };
+}

@@ -1,0 +1,68 @@
+/** `baton addresses set`: changes the group, the standbys and the checks of an address. */
+import { type Command, InvalidArgumentError } from "commander";
+import type { AddressUpdate } from "../../../src/api/requests.ts";
+import type { IpAddress } from "../../../src/flow/address.ts";
+import { action, addCommand, addressArgument, type Host } from "../command.ts";
+import { exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { checkOption } from "../policy-options.ts";
+import { addressJson, addressTable } from "../render/inventory.ts";
+import { type CommonOptions, withCoordinators } from "../shell.ts";
+
+/** False: the option with "no-" was given. */
+interface SetOptions extends CommonOptions {
+  readonly group?: string | false;
+  readonly standby?: readonly string[] | false;
+  readonly check?: readonly string[] | false;
+}
+
+export function addSet(group: Command, host: Host): void {
+  const { shell } = host;
+  addCommand(group, {
+    usage: "set",
+    summary: "put an address into a group, or give it standbys to which it fails over",
+    details:
+      "Addresses of a group move together. An address with standbys moves to the first healthy one when its holder's host " +
+      "is dead, or one of its checks fails there. It never moves back by itself.",
+    examples: [
+      { command: "baton addresses set 203.0.113.10 --group web", what: "move it with the other addresses of web" },
+      { command: "baton addresses set 203.0.113.10 --standby vm-b,vm-c", what: "fail over when its host dies" },
+      { command: "baton addresses set 203.0.113.10 --check tcp:443", what: "also when its server fails" },
+    ],
+  })
+    .argument("<address>", "public address", addressArgument)
+    .option("--group <name>", "addresses with the same group move together")
+    .option("--no-group", "take the address out of its group")
+    .option("--standby <instances>", "instances to fail over to, in order: vm-b,vm-c", namesArgument)
+    .option("--no-standby", "never fail over")
+    .addOption(checkOption("fail over if it fails at the holder, and only to a standby at which it passes"))
+    .option("--no-check", "remove the checks")
+    .action(
+      action(host, (address: IpAddress, options: SetOptions) => {
+        const update = updateOf(options);
+        return withCoordinators(shell, options, async (coordinators) => {
+          const view = await coordinators.updateAddress(address, update);
+          if (options.json) shell.terminal.json(addressJson(view));
+          else shell.terminal.lines(addressTable([view]));
+          return exitCodes.done;
+        });
+      }),
+    );
+}
+
+function namesArgument(text: string, earlier: readonly string[] | false = []): readonly string[] {
+  const names = text.split(/[\s,]+/).filter((name) => name !== "");
+  if (names.length === 0)
+    throw new InvalidArgumentError("Expected names of instances. To remove them, use --no-standby.");
+  return [...(earlier || []), ...names];
+}
+
+function updateOf({ group, standby, check }: SetOptions): AddressUpdate {
+  if ((group ?? standby ?? check) === undefined)
+    throw new CommandFailed(exitCodes.wrongUsage, "no setting is given", "add --group, --standby or --check");
+  return {
+    ...(group !== undefined && { group: group || "" }),
+    ...(standby !== undefined && { standbys: standby || [] }),
+    ...(check !== undefined && { checks: check || [] }),
+  };
+}

@@ -1,0 +1,51 @@
+/** Renders the checks and the share of a remap, and who keeps its source busy, as pairs of a label and its content. */
+import type { FlowGroup, SideCounts } from "../../../src/api/drain.ts";
+import type { Remap } from "../../../src/api/remap.ts";
+import { formatDuration } from "../duration.ts";
+import { paint, type Span } from "./text.ts";
+import { counted, formatCount } from "./units.ts";
+
+export type Row = readonly [label: string, content: Span | readonly Span[]];
+
+const groupsShownMax = 5;
+
+export function steeringRows({ checks = [], policy, rampToPercent, sides, source, target }: Remap): Row[] {
+  const ramp = rampToPercent === undefined ? "" : `, on a ramp to ${rampToPercent}%`;
+  const share: Row = ["share", `${policy.sharePercent}% of new connections go to ${target}${ramp}`];
+  return [
+    ...checks.map(({ check, passing, message }): Row => {
+      return ["check", [`${check} `, passing ? paint("passes", "green") : paint("fails", "red"), `: ${message}`]];
+    }),
+    ...(policy.sharePercent === undefined ? [] : [share]),
+    ...(sides === undefined ? [] : [sideRow(source, sides.source), sideRow(target, sides.target)]),
+  ];
+}
+
+function sideRow(instance: string, { accepted, refused, resets }: SideCounts): Row {
+  const parts = [counted(accepted, "new TCP connection"), counted(refused, "refusal"), counted(resets, "reset")];
+  return [`at ${instance}`, parts.join(", ")];
+}
+
+export function busyRows({ busy, estimate }: Remap, nowMs: number): Row[] {
+  const groups: Row[] =
+    busy === undefined
+      ? []
+      : [
+          ["by port", groupsText(busy.ports)],
+          ["by network", groupsText(busy.networks)],
+          ["by age", groupsText(busy.ages)],
+        ];
+  const shown = groups.filter(([, text]) => text !== "");
+  if (estimate === undefined) return shown;
+  const { endsAtMs } = estimate;
+  const end =
+    endsAtMs === undefined
+      ? paint("not in sight: the number of connections does not fall", "yellow")
+      : `in about ${formatDuration(Math.max(1_000, Math.round((endsAtMs - nowMs) / 1_000) * 1_000))}, from how the connections have fallen`;
+  return [...shown, ["end", end]];
+}
+
+function groupsText(groups: readonly FlowGroup[]): string {
+  const shown = groups.slice(0, groupsShownMax).map(({ name, flows }) => `${name}: ${formatCount(flows)}`);
+  return [...shown, ...(groups.length > groupsShownMax ? ["and others"] : [])].join(", ");
+}

@@ -1,0 +1,74 @@
+/** Groups the flows of the addresses that are leaving this host. */
+import type { IpAddress } from "../../flow/address.ts";
+import { Census } from "../../flow/census.ts";
+import type { Flow } from "../../flow/flow.ts";
+import { isSelected } from "../../flow/port.ts";
+import type { AgentAddress, AgentState } from "../../node/state.ts";
+import type { CensusReport } from "../../node/status.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import { eachInSlices } from "../../runtime/slices.ts";
+
+export interface CensusWatchParts {
+  flowsOf(address: IpAddress): Iterable<Flow>;
+  readonly onChange: () => void;
+  readonly clock: Clock;
+}
+
+const intervalMs = 1_000;
+/** Largest share of the time that counting may take. */
+const countingShare = 0.02;
+
+export class CensusWatch implements Disposable {
+  readonly #parts: CensusWatchParts;
+  readonly #closed = new AbortController();
+  #reports: readonly CensusReport[] = [];
+  #dueMs = 0;
+
+  constructor(parts: CensusWatchParts) {
+    this.#parts = parts;
+  }
+
+  /** Starts a count if one is due. The owner's end of a link shows that an address is about to leave. */
+  count({ addresses, links }: AgentState): void {
+    const owned = new Set(links.flatMap(({ ownerEnd, localPrivate }) => (ownerEnd ? [localPrivate] : [])));
+    const leaving = addresses.filter(
+      ({ watchDrain, egress, private: own }) => watchDrain || (owned.has(own) && egress.kind !== "relayed"),
+    );
+    const startMs = this.#parts.clock.monotonicMs();
+    if (startMs < this.#dueMs || leaving.length + this.#reports.length === 0) return;
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    this.#countAll(leaving)
+      .catch(() => undefined)
+      .finally(() => {
+        const tookMs = this.#parts.clock.monotonicMs() - startMs;
+        this.#dueMs = leaving.length === 0 ? 0 : startMs + Math.max(intervalMs, tookMs / countingShare);
+      });
+  }
+
+  reports(): readonly CensusReport[] {
+    return this.#reports;
+  }
+
+  [Symbol.dispose](): void {
+    this.#closed.abort(new Error("the agent is stopping"));
+  }
+
+  async #countAll(leaving: readonly AgentAddress[]): Promise<void> {
+    const reports: CensusReport[] = [];
+    for (const { address, moving } of leaving) {
+      const census = new Census(this.#parts.clock.nowMs());
+      const take = (flow: Flow): void => {
+        if (isSelected(moving, flow.key.protocol, flow.key.port)) census.add(flow);
+      };
+      await eachInSlices(this.#parts.flowsOf(address), take, {
+        sliceMs: 2,
+        itemsPerLook: 64,
+        signal: this.#closed.signal,
+      });
+      reports.push({ address, ...census.groups() });
+    }
+    if (JSON.stringify(reports) === JSON.stringify(this.#reports)) return;
+    this.#reports = reports;
+    this.#parts.onChange();
+  }
+}

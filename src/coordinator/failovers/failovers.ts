@@ -1,0 +1,161 @@
+/** Starts a remap to a standby when the holder of a guarded address has failed. src/failover decides; this file acts. */
+import { defaultPolicy } from "../../api/policy.ts";
+import { Brake, type BrakeLimits } from "../../failover/brake.ts";
+import type { Guarded } from "../../failover/guarded.ts";
+import { type FailoverFacts, failureOf, obstacleAt, troubleOf, unheardMs } from "../../failover/verdict.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import { placementOf } from "../../remap/address-remaps.ts";
+import type { Failover } from "../../remap/record.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import type { EventPublisher } from "../dependencies.ts";
+import type { Reconciler } from "../reconciler.ts";
+import type { RemapRequests } from "../requests/remap-requests.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
+import { guardedAddresses, WatchedNodes } from "./watched-nodes.ts";
+
+export interface FailoversParts {
+  readonly cluster: ClusterState;
+  readonly reconciler: Pick<Reconciler, "ledMs">;
+  readonly remaps: Pick<RemapRequests, "create">;
+  readonly brake: BrakeLimits;
+  readonly events: Pick<EventPublisher, "audit">;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+const requestedBy = "failover";
+/** Time between two updates of the guarded addresses, and between two attempts for one of them. */
+const intervalMs = 1_000;
+/** A trouble is shown when it has lasted this long. Nodes need some seconds for their first results. */
+const troubleMs = 4_000;
+const namedMax = 10;
+
+interface Attempt {
+  readonly atMs: number;
+  /** Standbys whose remaps have started, and have not moved the address. They come last. */
+  readonly tried: readonly string[];
+  readonly refusal?: string | undefined;
+}
+
+export class Failovers {
+  readonly #parts: FailoversParts;
+  readonly #brake: Brake;
+  readonly #nodes = new WatchedNodes();
+  #guarded: readonly Guarded[] = [];
+  #updatedMs = Number.NEGATIVE_INFINITY;
+  /** For addresses whose holders fail now. */
+  #attempts = new Map<IpAddress, Attempt>();
+  #braked: readonly string[] = [];
+  #troubledSinceMs: ReadonlyMap<IpAddress, number> = new Map();
+
+  constructor(parts: FailoversParts) {
+    this.#parts = parts;
+    this.#brake = new Brake(parts.brake);
+  }
+
+  /** The leader calls this at intervals. */
+  advance(): void {
+    const { cluster, clock } = this.#parts;
+    const [facts, nowMs] = [this.#facts(), clock.monotonicMs()];
+    if (nowMs - this.#updatedMs >= intervalMs) this.#update(facts, nowMs);
+    const failing = this.#guarded.flatMap((guarded) => {
+      const failure = failureOf(guarded, facts);
+      const remaps = failure && cluster.addressRemaps(guarded.address);
+      const isCurrent = remaps !== undefined && placementOf(remaps).generation === guarded.holder.generation;
+      return failure && isCurrent ? [{ guarded, failure, isMoving: remaps.pending !== undefined }] : [];
+    });
+    const addresses = new Set(failing.map(({ guarded }) => guarded.address));
+    this.#attempts = new Map([...this.#attempts].filter(([address]) => addresses.has(address)));
+    const holders = failing.map(({ guarded }) => guarded.holder.instance);
+    this.#noteBrake(this.#brake.heldBy(holders, nowMs));
+    if (this.#braked.length > 0) return;
+    for (const { guarded, failure, isMoving } of failing) {
+      const { atMs = Number.NEGATIVE_INFINITY, tried = [] } = this.#attempts.get(guarded.address) ?? {};
+      if (!isMoving && nowMs - atMs >= intervalMs) void this.#failOver(guarded, failure, tried, facts);
+    }
+  }
+
+  #facts(): FailoverFacts {
+    const { cluster, reconciler, clock } = this.#parts;
+    const silentMs = (name: string): number => {
+      const lastSeenMs = cluster.nodes.get(name)?.lastSeenMs;
+      return lastSeenMs === undefined ? reconciler.ledMs : clock.nowMs() - lastSeenMs;
+    };
+    return { world: cluster.world, cordoned: cluster.inventory.cordoned, silentMs };
+  }
+
+  async #failOver(guarded: Guarded, failover: Failover, tried: readonly string[], facts: FailoverFacts): Promise<void> {
+    const { cluster, remaps, clock, log } = this.#parts;
+    const { address, holder, checks } = guarded;
+    const healthy = guarded.standbys
+      .filter((standby) => obstacleAt(standby, guarded, facts) === undefined)
+      .map(({ instance }) => instance)
+      .sort((a, b) => tried.indexOf(a) - tried.indexOf(b));
+    const attempt = { ...this.#attempts.get(address), atMs: clock.monotonicMs(), tried };
+    this.#attempts.set(address, attempt);
+    // A channel needs the holder's devices, which a leader learns when the agent connects.
+    const follow = cluster.world.agents.get(holder.instance)?.hello !== undefined;
+    const policy = { ...defaultPolicy, follow, ...(checks.length > 0 && { checks }) };
+    for (const target of healthy) {
+      const idempotencyKey = `failover.${clock.nowMs()}.${address}`;
+      const request = { address, target, policy, failover, requestedBy, idempotencyKey };
+      const created = await remaps.create(request, holder.instance);
+      if (created.ok) {
+        log.warn({ address, target, remap: created.value.id }, `failover: ${failover.reason}`);
+        this.#attempts.set(address, { atMs: attempt.atMs, tried: [...tried.filter((one) => one !== target), target] });
+        this.#brake.noteFailover(holder.instance, clock.monotonicMs());
+        this.#dropSilent(holder.instance);
+        return;
+      }
+      this.#attempts.set(address, { ...attempt, refusal: created.error.message });
+    }
+  }
+
+  /** The stream of a dead host would count as connected until its keep-alive fails. A living agent connects again. */
+  #dropSilent(name: string): void {
+    if (this.#facts().silentMs(name) < unheardMs / 2) return;
+    const message = `${name} did not answer, and its addresses have failed over: connect again`;
+    this.#parts.cluster.nodes.get(name)?.session?.end({ code: "INSTANCE_DOWN", message });
+  }
+
+  #noteBrake(hosts: readonly string[]): void {
+    const { events, clock, log } = this.#parts;
+    const begins = hosts.length > 0 && this.#braked.length === 0;
+    this.#braked = hosts;
+    if (!begins) return;
+    log.error({ hosts: hosts.length }, this.#brakeText());
+    const entry = { by: requestedBy, hosts: hosts.length, first: hosts.slice(0, namedMax).join() };
+    events.audit({ action: "failover-braked", entry, atMs: clock.nowMs() });
+  }
+
+  #brakeText(): string {
+    const hosts = `${this.#braked.length} holders (${this.#braked.slice(0, namedMax).join(", ")})`;
+    return `${hosts} have failed within a short time, so no address fails over: find the cause, or move addresses by hand`;
+  }
+
+  #update(facts: FailoverFacts, nowMs: number): void {
+    const { cluster } = this.#parts;
+    this.#updatedMs = nowMs;
+    this.#guarded = guardedAddresses(cluster);
+    this.#nodes.order(this.#guarded, cluster);
+    const [sinceMs, troubles] = [new Map<IpAddress, number>(), new Map<string, string[]>()];
+    for (const guarded of this.#guarded) {
+      const { address, holder } = guarded;
+      const trouble = this.#troubleOf(guarded, facts);
+      if (trouble === undefined) continue;
+      sinceMs.set(address, this.#troubledSinceMs.get(address) ?? nowMs);
+      const known = troubles.get(holder.instance) ?? [];
+      if (nowMs - (sinceMs.get(address) ?? nowMs) >= troubleMs && known.length < namedMax && !known.includes(trouble))
+        troubles.set(holder.instance, [...known, trouble]);
+    }
+    this.#troubledSinceMs = sinceMs;
+    cluster.failoverTroubles = troubles;
+  }
+
+  #troubleOf(guarded: Guarded, facts: FailoverFacts): string | undefined {
+    if (this.#braked.includes(guarded.holder.instance)) return this.#brakeText();
+    const refusal = this.#attempts.get(guarded.address)?.refusal;
+    return refusal === undefined ? troubleOf(guarded, facts) : `${guarded.address} can't fail over: ${refusal}`;
+  }
+}

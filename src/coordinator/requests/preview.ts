@@ -1,0 +1,72 @@
+/** Answers what a remap would do, from the leader's plan and the trackers' flows. */
+import type { Remap, RemapPreview } from "../../api/remap.ts";
+import type { MoveRequest } from "../../api/requests.ts";
+import { accept, type Result, reject } from "../../api/result.ts";
+import type { IpAddress } from "../../flow/address.ts";
+import type { PortSelection } from "../../flow/port.ts";
+import { listenerWarnings } from "../../remap/listeners.ts";
+import type { ClusterState } from "../state/cluster-state.ts";
+import type { RemapRequests } from "./remap-requests.ts";
+
+export interface FlowAges {
+  readonly flows: number;
+  readonly medianAgeMs?: number;
+  readonly oldestAgeMs?: number;
+  /** The owner's ports of these flows, those with the most flows first. */
+  readonly ports?: readonly string[];
+}
+
+export type CountFlows = (
+  address: IpAddress,
+  owner: string,
+  signal: AbortSignal,
+  part?: PortSelection,
+) => Promise<FlowAges>;
+
+export async function previewRemap(
+  request: MoveRequest,
+  { remaps, cluster }: { readonly remaps: RemapRequests; readonly cluster: ClusterState },
+  countFlows: CountFlows,
+  signal: AbortSignal,
+): Promise<Result<RemapPreview>> {
+  const same = remaps.underWay(request);
+  if (same !== undefined) return accept(previewOfRepeat(same));
+  const asked = { ...request, requestedBy: "", idempotencyKey: "" };
+  const plan = remaps.plan(asked);
+  if (plan.source === "")
+    return reject(plan.refusals[0] ?? { code: "INTERNAL", message: "the plan has neither a source nor a refusal" });
+  const companions = remaps.companionsOf([asked]);
+  const ofCompanions = companions.flatMap((other) =>
+    remaps.plan(other).refusals.map(({ code, message }) => ({ code, message: `${other.address}: ${message}` })),
+  );
+  const { address, target, policy } = request;
+  const { ports = [], ...ages } = await countFlows(address, plan.source, signal, plan.moving);
+  const { source, sourcePrivate, targetPrivate, channel, mtu, remarks, untrackedPorts } = plan;
+  const route = sourcePrivate && targetPrivate && { address, source, sourcePrivate, target, targetPrivate };
+  const warnings = route ? listenerWarnings(route, ports, cluster.world) : [];
+  return accept({
+    ...{ address, source, target, policy, remarks, ...ages },
+    refusals: [...plan.refusals, ...ofCompanions.slice(0, 1)],
+    ...(warnings.length > 0 && { warnings }),
+    ...(companions.length > 0 && { companions: companions.map((other) => other.address) }),
+    ...(untrackedPorts && { untrackedPorts }),
+    ...(mtu !== undefined && { mtu }),
+    ...(targetPrivate !== undefined && { targetPrivate }),
+    ...(channel !== undefined && {
+      channel: {
+        kind: channel.kind,
+        mtu: channel.mtu,
+        provenMtu: 0,
+        ...(channel.reason && { reason: channel.reason }),
+      },
+    }),
+  });
+}
+
+/** The request would return this remap instead of starting one. */
+function previewOfRepeat(remap: Remap): RemapPreview {
+  const { id, address, source, target, targetPrivate, policy, channel, flows } = remap;
+  const remarks = [`remap ${id} is under way already, so no other one starts`];
+  const route = { address, source, target, targetPrivate, ...(channel && { channel }) };
+  return { ...route, policy, flows: flows.remaining, refusals: [], remarks };
+}

@@ -1,0 +1,41 @@
+/** Plans the way back of an instance's addresses after its evacuation. */
+import type { Evacuation, EvacuationPlan, EvacuationQuery } from "../api/evacuation.ts";
+import { movesIn } from "../api/evacuation.ts";
+import { accept, type Result, refuse } from "../api/result.ts";
+import type { AddressView } from "../api/views.ts";
+import { type IpAddress, sortedIpAddresses } from "../flow/address.ts";
+import { impossible, type PlanFacts, queryRefusal } from "./plan.ts";
+
+/**
+ * `all`: the evacuations that the leader remembers, oldest first. An undo that is complete ends the claim of those before it,
+ * so one that has failed can be repeated.
+ */
+export function planUndo(
+  query: EvacuationQuery,
+  all: readonly Evacuation[],
+  facts: PlanFacts,
+  addressOf: (address: IpAddress) => AddressView | undefined,
+): Result<EvacuationPlan> {
+  const { source, to, policy } = query;
+  if (to.length > 0) return refuse("INVALID_ARGUMENT", `an undo moves addresses to ${source}, so it takes no targets`);
+  const refusal = queryRefusal(query, facts);
+  if (refusal !== undefined) return refusal;
+  const own = all.filter((evacuation) => evacuation.source === source);
+  const isDone = ({ undo, phase }: Evacuation): boolean =>
+    undo === true && (phase === "completed" || phase === "draining");
+  const undone = own.slice(own.findLastIndex(isDone) + 1).filter(({ undo }) => undo !== true);
+  const running = undone.find((one) => one.phase === "moving" && movesIn("waiting", one).length > 0);
+  if (running !== undefined) {
+    const next = `wait until it drains, or stop it: baton evacuations stop ${running.id}`;
+    return impossible("ADDRESS_BUSY", `evacuation ${running.id} is still moving addresses away from ${source}`, next);
+  }
+  const left = undone.flatMap(({ moves }) =>
+    moves.flatMap(({ address, remap }) => (remap === undefined ? [] : address)),
+  );
+  const moves = sortedIpAddresses(new Set(left))
+    .filter((address) => (addressOf(address)?.instance ?? source) !== source)
+    .map((address) => ({ address, target: source }));
+  if (moves.length > 0 && !facts.instances.some(({ name, connected }) => name === source && connected))
+    return impossible("INSTANCE_DOWN", `the agent of ${source} is not connected`, "start it, and try again");
+  return accept({ source, policy, moves, underWay: [], emptied: [], undo: true });
+}

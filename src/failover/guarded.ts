@@ -1,0 +1,53 @@
+/**
+ * An address with standbys is *guarded*. Its *witnesses* send echo requests to the holder from where its clients' packets
+ * come: the gateways, or for other edges the standbys. The holder and the standbys run its checks.
+ */
+import type { Check } from "../api/check.ts";
+import type { BatonError } from "../api/error.ts";
+import type { AddressView } from "../api/views.ts";
+import type { IpAddress } from "../flow/address.ts";
+import type { Holder, Place } from "../inventory/inventory.ts";
+import type { CheckRequest, WatchOrder } from "../node/state.ts";
+import { checkRefusals } from "../remap/checks.ts";
+import { lackOf, type World } from "../remap/world.ts";
+
+export interface Guarded {
+  readonly address: IpAddress;
+  readonly holder: Holder;
+  /** In order of preference. Instances without a free private address are missing, and so is the holder. */
+  readonly standbys: readonly Place[];
+  readonly checks: readonly Check[];
+  readonly hasGateways: boolean;
+}
+
+export function witnessesOf({ hasGateways, standbys }: Guarded, { gateways }: World): readonly string[] {
+  return hasGateways ? [...gateways.keys()] : standbys.map(({ instance }) => instance);
+}
+
+/** The order for each node that has something to watch. */
+export function watchOrders(all: readonly Guarded[], world: World): ReadonlyMap<string, WatchOrder> {
+  const drafts = new Map<string, { readonly hosts: Set<IpAddress>; readonly checks: CheckRequest[] }>();
+  const draftOf = (name: string) => {
+    const draft = drafts.get(name) ?? { hosts: new Set(), checks: [] };
+    drafts.set(name, draft);
+    return draft;
+  };
+  for (const guarded of all) {
+    const { address, holder, standbys, checks, hasGateways } = guarded;
+    for (const { instance, private: own } of [holder, ...standbys])
+      draftOf(instance).checks.push(...checks.map((check) => ({ check, address, private: own })));
+    for (const witness of witnessesOf(guarded, world))
+      for (const place of hasGateways ? [holder, ...standbys] : [holder]) draftOf(witness).hosts.add(place.private);
+  }
+  return new Map(
+    [...drafts].map(([name, { hosts, checks }]) => [name, { hosts: [...hosts], checks, heartbeat: true }]),
+  );
+}
+
+/** Why the nodes can't watch an address with these settings. */
+export function standbyRefusals(view: AddressView, world: World): BatonError[] {
+  const { instance, standbys = [], checks = [], edge } = view;
+  const instances = [instance, ...standbys];
+  const watching = standbys.length === 0 ? [] : [...instances, ...(edge === undefined ? world.gateways.keys() : [])];
+  return [...lackOf("failover", watching, world), ...instances.flatMap((name) => checkRefusals(checks, name, world))];
+}

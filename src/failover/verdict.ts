@@ -1,0 +1,84 @@
+/**
+ * Decides whether the holder of a guarded address has failed, and which standbys are healthy.
+ *
+ * Only fresh reports count, so a coordinator that is cut off concludes nothing. A kernel answers echo requests without its
+ * agent, so a killed agent is no failure. A host that has never answered proves nothing, because a firewall may be the cause.
+ */
+import type { IpAddress } from "../flow/address.ts";
+import type { Place } from "../inventory/inventory.ts";
+import type { HostReport } from "../node/status.ts";
+import { resultsAt } from "../remap/checks.ts";
+import type { Failover } from "../remap/record.ts";
+import type { World } from "../remap/world.ts";
+import { type Guarded, witnessesOf } from "./guarded.ts";
+
+export interface FailoverFacts {
+  readonly world: World;
+  readonly cordoned: ReadonlySet<string>;
+  /** Time since the leader has heard from the node, or since it began to lead. */
+  silentMs(name: string): number;
+}
+
+/** Three missed heartbeats. */
+export const unheardMs = 1_400;
+
+/** Undefined: the holder works, or nothing proves that it does not. */
+export function failureOf(guarded: Guarded, facts: FailoverFacts): Failover | undefined {
+  const { address, holder, checks, hasGateways } = guarded;
+  const all = witnessesOf(guarded, facts.world);
+  // Every gateway carries clients. A standby that is down says nothing about the holder.
+  const witnesses = hasGateways ? all : all.filter((name) => isHeard(name, facts));
+  const isSilent = witnesses.length > 0 && witnesses.every((name) => answers(name, holder.private, facts) === false);
+  // The way from a standby is not that of the clients, so the coordinator is the second witness.
+  if (isSilent && (hasGateways || facts.silentMs(holder.instance) >= unheardMs))
+    return { reason: `${holder.instance} does not answer ${witnesses.join(", ")}`, unattended: true };
+  if (!isHeard(holder.instance, facts)) return undefined;
+  const failed = resultsAt(facts.world.agents.get(holder.instance), address, checks).find(({ passing }) => !passing);
+  return failed && { reason: `the check ${failed.check} fails at ${holder.instance}: ${failed.message}` };
+}
+
+/** Why the address can't move to the standby; undefined if it is healthy. */
+export function obstacleAt(standby: Place, guarded: Guarded, facts: FailoverFacts): string | undefined {
+  const { instance } = standby;
+  const { address, checks, hasGateways } = guarded;
+  if (facts.cordoned.has(instance)) return `${instance} is cordoned`;
+  if (!isHeard(instance, facts)) return `the agent of ${instance} does not report`;
+  const gateways = hasGateways ? witnessesOf(guarded, facts.world) : [];
+  const deaf = gateways.find((name) => answers(name, standby.private, facts) === false);
+  if (deaf !== undefined) return `${instance} does not answer ${deaf}`;
+  const results = resultsAt(facts.world.agents.get(instance), address, checks);
+  const open = checks.find((check) => !results.some((result) => result.check === check && result.passing));
+  return open && `the check ${open} does not pass at ${instance}`;
+}
+
+/** What would keep the address from failing over, in words; undefined if nothing would. */
+export function troubleOf(guarded: Guarded, facts: FailoverFacts): string | undefined {
+  const { address, holder, standbys } = guarded;
+  const obstacles = standbys.map((standby) => obstacleAt(standby, guarded, facts));
+  if (obstacles.every((obstacle) => obstacle !== undefined)) {
+    const why = obstacles.join("; ") || "no other standby has a free private address";
+    return `${address} has no healthy standby: ${why}`;
+  }
+  const heard = witnessesOf(guarded, facts.world).filter((name) => isHeard(name, facts));
+  const blind = heard.find((name) => answers(name, holder.private, facts) !== true);
+  return (
+    blind &&
+    `${holder.private} does not answer echo requests of ${blind}, so baton can't tell whether ${address} must fail over: check the network, and allow ICMP between them`
+  );
+}
+
+function isHeard(name: string, { world, silentMs }: FailoverFacts): boolean {
+  return (world.agents.get(name) ?? world.gateways.get(name))?.connected === true && silentMs(name) < unheardMs;
+}
+
+/** A witness may watch a thousand hosts, and is asked about each. */
+const indexes = new WeakMap<readonly HostReport[], ReadonlyMap<IpAddress, boolean>>();
+
+/** Undefined if the witness does not report, or the host has never answered it. */
+function answers(witness: string, host: IpAddress, facts: FailoverFacts): boolean | undefined {
+  const reports = (facts.world.agents.get(witness) ?? facts.world.gateways.get(witness))?.status.hosts;
+  if (reports === undefined || !isHeard(witness, facts)) return undefined;
+  const index = indexes.get(reports) ?? new Map(reports.map((report) => [report.host, report.answers]));
+  indexes.set(reports, index);
+  return index.get(host);
+}

@@ -1,0 +1,65 @@
+/** The checks of a remap: what the target's agent is asked to run, what it has found, and what the remap then waits for. */
+import { type Check, type CheckResult, partsOfCheck } from "../api/check.ts";
+import type { BatonError } from "../api/error.ts";
+import type { IpAddress } from "../flow/address.ts";
+import type { CheckRequest } from "../node/state.ts";
+import type { AddressRemaps } from "./address-remaps.ts";
+import { hasEnded } from "./phase.ts";
+import type { RemapState, Wait } from "./record.ts";
+import { amend } from "./transition.ts";
+import type { View } from "./waits.ts";
+import { type AgentFacts, lackOf, type World } from "./world.ts";
+
+export function checkRequests(name: string, { pending, flipped: [newest] }: AddressRemaps): CheckRequest[] {
+  return [pending, newest].flatMap((state) => {
+    if (state?.record.target !== name || hasEnded(state.record)) return [];
+    const { policy, address, targetPrivate } = state.record;
+    return (policy.checks ?? []).map((check) => ({ check, address, private: targetPrivate }));
+  });
+}
+
+/** Leaves out checks without a result. An agent that is not connected has none. */
+export function resultsAt(agent: AgentFacts | undefined, address: IpAddress, checks: readonly Check[]): CheckResult[] {
+  const reports = (agent?.connected === true && agent.status.checks) || [];
+  return checks.flatMap((check) => {
+    const report = reports.find((one) => one.address === address && one.check === check);
+    return report === undefined ? [] : [{ check, passing: report.passing, message: report.message }];
+  });
+}
+
+/** The checks end when a later remap has moved the address on. */
+export function noteChecks<S extends RemapState>(state: S, { world, later }: View): S {
+  const { policy, target, address } = state.record;
+  if (policy.checks === undefined) return state;
+  return amend(state, {
+    checks: later.exists ? undefined : resultsAt(world.agents.get(target), address, policy.checks),
+  });
+}
+
+/** Call {@link noteChecks} first. */
+export function checkWaits({ record: { policy, target }, live: { checks } }: RemapState): Wait[] {
+  if (checks === undefined) return [];
+  const open = (policy.checks ?? []).flatMap((check) => {
+    const result = checks.find((one) => one.check === check);
+    return result?.passing ? [] : [`${check} (${result?.message ?? "no result yet"})`];
+  });
+  return open.length === 0 ? [] : [{ node: target, what: `to pass the check ${open.join(", ")}`, kind: "check" }];
+}
+
+/** The check because of which the address must go back now; undefined if there is none. */
+export function reasonToReturn({ record: { policy, phase }, live }: RemapState): CheckResult | undefined {
+  const isOpen = phase.kind === "draining" || (phase.kind === "finalizing" && phase.offline !== true);
+  return isOpen && policy.onFailure === "return" ? live.checks?.find(({ passing }) => !passing) : undefined;
+}
+
+/** A caller can only name a command. The agent's own configuration says what it is. */
+export function checkRefusals(checks: readonly Check[], instance: string, world: World): BatonError[] {
+  const hello = world.agents.get(instance)?.hello;
+  if (checks.length === 0 || hello === undefined) return [];
+  const tooOld = lackOf("checks", [instance], world);
+  const unknown = checks.filter((check) => partsOfCheck(check)?.kind === "command" && !hello.checks?.includes(check));
+  if (tooOld.length > 0 || unknown.length === 0) return tooOld;
+  const known = hello.checks?.join(", ") ?? "none";
+  const message = `the agent of ${instance} has no check ${unknown.join(", ")} (it has: ${known}): add it to checks in its configuration`;
+  return [{ code: "INVALID_ARGUMENT", message }];
+}
