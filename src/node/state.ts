@@ -110,8 +110,8 @@ export interface AgentAddress {
   readonly returning?: true;
   /** Present at the instance that decides about new flows. */
   readonly share?: Share;
-  /** The agent counts this host's answers to clients. */
-  readonly compared?: true;
+  /** The agent counts this host's answers to clients for the remap of this generation. */
+  readonly compared?: bigint;
   readonly cuts?: readonly CutOrder[];
   /** The agent resets TCP connections that have carried no data for this time. */
   readonly closeIdleMs?: number;

@@ -171,6 +171,13 @@ export type DriverReport =
   | { readonly kind: "moved"; readonly isCertain: boolean }
   | { readonly kind: "refused"; readonly why: string; readonly isCertain: boolean };
 
+/** A port at which the source has had clients, and the target has no listener. */
+export interface UnservedPort {
+  readonly port: string;
+  /** The source had one. If not, NAT rules may serve the port at both instances. */
+  readonly hadListener: boolean;
+}
+
 export interface RemapLive {
   /** When this coordinator started to wait in the current phase, monotonic milliseconds; absent before that. */
   readonly enteredMs?: number;
@@ -216,8 +223,7 @@ export interface RemapLive {
   /** Fault that a node reports after the flip. */
   readonly trouble?: BatonError;
   readonly checks?: readonly CheckResult[] | undefined;
-  /** Ports at which the source has had clients during this remap. */
-  readonly clientPorts?: readonly string[];
+  readonly unserved?: readonly UnservedPort[];
   readonly warnings?: readonly string[] | undefined;
   /** When the ramp made its last step, monotonic milliseconds; absent while it stands still. */
   readonly rampedMs?: number | undefined;

@@ -39,7 +39,7 @@ export function shareAt(name: string, remaps: AddressRemaps): Pick<AgentAddress,
   const percent = isCutOrdered(record) ? 100 : (policy.sharePercent ?? 100);
   return {
     ...(entryOf(record).instance === name && { share: { percent, source } }),
-    ...((name === source || name === target) && { compared: true }),
+    ...((name === source || name === target) && { compared: record.generation }),
   };
 }
 

@@ -1,7 +1,9 @@
 /** `npm run bench -- NAME [--json]`: benchmarks on this machine. */
+
 import { parseArgs } from "node:util";
 import { armDefaults, armTable, benchArm } from "./arm.ts";
 import { benchEvents, eventsDefaults, eventsTable } from "./events.ts";
+import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
 import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
 import { loads } from "./follow/loads.ts";
 import { benchFollow, followTable } from "./follow.ts";
@@ -23,6 +25,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --pairs ${defaultPairs}  --seconds ${defaultSeconds}  --only ${Object.keys(loads).join("|")}
   floating floating addresses: processor time of packets, the agent's memory, resets after a peer's death
              --rounds ${floatingDefaults.rounds}  --seconds ${floatingDefaults.seconds} (of the idle agent)  --deaths ${floatingDefaults.deaths}
+  failover time until new connections work after the holder's death, compared with keepalived
+             --deaths ${failoverDefaults.deaths}
   arm      a target that loads many flows: time, memory, verdicts on unknown packets
              --flows ${armDefaults.flows}
   udp      cost of many UDP flows in a remap, compared with as many TCP connections
@@ -80,6 +84,16 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchFloating({ rounds, seconds, deaths, ...surroundings });
         return { result, table: floatingTable(result) };
+      };
+    },
+  },
+  failover: {
+    options: ["deaths"],
+    of: (values) => {
+      const deaths = Math.trunc(within(values["deaths"] ?? failoverDefaults.deaths, 1, 100));
+      return async (surroundings) => {
+        const result = await benchFailover({ deaths, ...surroundings });
+        return { result, table: failoverTable(result) };
       };
     },
   },

@@ -3,11 +3,11 @@
 import { appendFileSync } from "node:fs";
 import { expect } from "vitest";
 import { runCommand } from "../../services/lab/command.ts";
-import { outsideEndpoints } from "../../services/lab/config-files.ts";
+import { admin, outsideEndpoints } from "../../services/lab/config-files.ts";
 import { hostOf, serviceOf, setCut, untilReady } from "../../services/lab/lab.ts";
 import type { LabOptions } from "../../services/lab/options.ts";
 import type { Service } from "../../services/lab/plan.ts";
-import { killService, startService } from "../../services/lab/services.ts";
+import { killService, serviceState, startService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import type { Remap } from "../../src/api/remap.ts";
 import { BatonClient } from "../../src/rpc/client/baton-client.ts";
@@ -93,7 +93,7 @@ export class OperatedLab implements AsyncDisposable {
 
   async restart(host: string): Promise<void> {
     const { lab } = this.fixture;
-    await this.kill(host);
+    if (serviceState(lab, this.#serviceAt(host)) === "running") await this.kill(host);
     startService(lab, this.#serviceAt(host));
     await untilReady(lab, [this.#serviceAt(host)], AbortSignal.timeout(2 * withinMs));
   }
@@ -124,11 +124,18 @@ export class OperatedLab implements AsyncDisposable {
     return setCut(lab, hostOf(lab, one), hostOf(lab, other), isCut);
   }
 
-  /** Takes the host's port from the switch, or puts it back. The host itself notices nothing but its carrier. */
-  async setCable(host: string, state: "up" | "down"): Promise<void> {
-    const { lab } = this.fixture;
-    for (const { port } of hostOf(lab, host).cables)
-      await runCommand("ip", ["-n", lab.plan.fabricNamespace, "link", "set", port, state]);
+  setCable(host: string, state: "up" | "down"): Promise<void> {
+    return setCable(this.fixture, host, state);
+  }
+
+  /** The host of the coordinator that leads. */
+  async leader(): Promise<string> {
+    for (const { name, role } of this.fixture.lab.plan.hosts) {
+      if (role !== "coordinator") continue;
+      const metrics = await this.fixture.exec(name, "curl", "-s", "--noproxy", "*", `${admin.listen}/metrics`);
+      if (/^baton_leading\S* 1$/m.test(metrics)) return name;
+    }
+    throw new Error("no coordinator leads");
   }
 
   /** Gives the address standbys, and waits until each witness has had answers of the holder. */
@@ -141,4 +148,10 @@ export class OperatedLab implements AsyncDisposable {
     const before = await replies();
     await until("answers to echo requests", withinMs, async () => (await replies()) >= before + 20);
   }
+}
+
+/** Takes the host's ports from their switch, or puts them back. */
+export async function setCable({ lab }: LabFixture, host: string, state: "up" | "down"): Promise<void> {
+  for (const { port } of hostOf(lab, host).cables)
+    await runCommand("ip", ["-n", lab.plan.fabricNamespace, "link", "set", port, state]);
 }

@@ -105,6 +105,7 @@ describe("a remap with checks", { timeout: 180_000 }, () => {
     await ended(second.id);
     expect((await lab.open(client, 1)).servers).toEqual({ "vm-a": 1 });
     for (const { group } of [old, meanwhile]) expect((await client.ping(group))[0]?.states).toEqual({ open: 5 });
+    await lab.remapWhere(back.id, "drains", ({ phase }) => phase === "draining");
     await lab.calls.cutRemap(back.id);
     expect(await ended(back.id)).toMatchObject({ outcome: "cut", flows: { cut: 5 } });
     await lab.setSick("vm-b", false);
@@ -244,7 +245,7 @@ describe("a group of addresses", { timeout: 180_000 }, () => {
     await lab.baton("instances", "cordon", "vm-a");
     await lab.baton("evacuate", "vm-c", "--linger", "200ms", "--wait", "completed");
     expect(await both()).toEqual(["vm-b", "vm-b"]);
-    await lab.restart("coord1");
+    await lab.restart("coordinator1");
     expect(await calls.listInstances()).toMatchObject([{ cordoned: true }, {}, {}]);
     await lab.baton("evacuate", "vm-c", "--undo", "--linger", "200ms");
     expect(await both()).toEqual(["vm-c", "vm-c"]);

@@ -22,6 +22,14 @@ const listen = (instance: string): Step[] => [
   retry(`baton lab exec ${instance} -- ss -ltn`, /:80 /),
 ];
 
+const serveHealth = (instance: string): Step[] => [
+  start(`baton lab exec ${instance} -- node -e 'http.createServer((_, response) => response.end()).listen(8080)'`),
+  retry(`baton lab exec ${instance} -- ss -ltn`, /:8080 /),
+];
+
+const newestRemap = run(`id=$(baton remaps --json | grep -oP '"id":"\\K[^"]+' | head -n 1); echo $id`, /^\S+$/);
+const allEnded = retry("baton remaps --open --json", /^\[\]$/);
+
 const connect: readonly Step[] = [
   start("baton lab exec client1 -- bash -c 'cat </dev/tcp/203.0.113.10/80'"),
   retry("baton lab exec client1 -- ss -tn state established", /203\.0\.113\.10:80/),
@@ -154,6 +162,45 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     run("baton remaps abort $id"),
     isAt("vm-a"),
     run("baton remaps list", /vm-b.*vm-a/),
+  ],
+  "check, share and end gently": [
+    ...up("--instances 2 --trackers 1"),
+    ...["vm-a", "vm-b"].flatMap(listen),
+    ...["vm-a", "vm-b"].flatMap(serveHealth),
+    run("baton remap 203.0.113.10 --to vm-b --check http:8080/healthz --ramp 10m --on-failure return"),
+    isAt("vm-b"),
+    newestRemap,
+    retry("baton remaps show $id", /healthz passes.*ramp to 100%/s),
+    run("baton remaps abort $id --cut"),
+    isAt("vm-a"),
+    allEnded,
+    run("baton remap 203.0.113.10 --to vm-b --share 10%"),
+    newestRemap,
+    retry("baton remaps share $id 50%", /50% of new connections/),
+    run("baton remaps share $id 0% --ramp 1m", /ramp to 0%/),
+    run("baton remaps abort $id --cut"),
+    isAt("vm-a"),
+    allEnded,
+    ...connect,
+    run("baton remap 203.0.113.10 --to vm-b --deadline 30m --on-deadline cut --cut-over 30s --close-idle 5m"),
+    newestRemap,
+    retry("baton remaps show $id", /by port +tcp\/80: 1/),
+    run("baton remaps cut $id --port tcp/1883"),
+    run("baton remaps cut $id --client 198.51.100.0/24"),
+    run("baton remaps watch $id", /cut/),
+  ],
+  "set groups and standbys": [
+    ...up("--trackers 1 --family dual"),
+    run("baton addresses set 203.0.113.10 --group web"),
+    run("baton addresses set 2001:db8:f::10 --group web"),
+    ...["vm-a", "vm-b"].flatMap(serveHealth),
+    run("baton addresses set 203.0.113.10 --standby vm-b,vm-c --check http:8080/healthz", /vm-b,vm-c/),
+    run("baton instances cordon vm-c", /is cordoned/),
+    run("baton lab exec vm-a -- ss -K -l sport = :8080"),
+    isAt("vm-b"),
+    retry("baton addresses", /2001:db8:f::10 +vm-b/),
+    run("baton instances uncordon vm-c", /is uncordoned/),
+    run("baton evacuate vm-c --undo", /0 addresses to bring back/),
   ],
   "take hosts out of service": [
     ...up("--trackers 1 --gateways 2"),

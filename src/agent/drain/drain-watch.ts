@@ -47,6 +47,8 @@ export interface DrainWatchParts extends Pick<PartialCutsParts, "silences"> {
 
 /** Largest share of the time that listings may take. */
 const listingShare = 0.05;
+/** The same during a gradual cut, whose resets are only as even as the listings are frequent. */
+const cuttingShare = 0.4;
 /** Counting translated connections requires reading the whole connection table, so it happens less often. */
 const translatedIntervalMs = 2_000;
 
@@ -193,7 +195,8 @@ export class DrainWatch {
     }
     const beginsCut = address.cut && !drain.cutting;
     drain.cutting = address.cut;
-    drain.socketsDueMs = startMs + (clock.monotonicMs() - startMs) / listingShare;
+    const share = drain.partial.isBusy(address) ? cuttingShare : listingShare;
+    drain.socketsDueMs = startMs + (clock.monotonicMs() - startMs) / share;
     if (beginsCut || startMs >= drain.translatedDueMs) {
       await this.#listTranslated(address, state, sockets);
       const cutFlows = (keys: readonly FlowKey[]): readonly FlowKey[] => {
@@ -204,7 +207,7 @@ export class DrainWatch {
       drain.datagrams = await this.#parts.datagrams.count(address, state, address.cuts && cutFlows);
       const isUrgent = address.cut ? drain.translated > 0 : drain.partial.isBusy(address);
       const intervalMs = isUrgent ? 0 : translatedIntervalMs;
-      drain.translatedDueMs = startMs + Math.max(intervalMs, (clock.monotonicMs() - startMs) / listingShare);
+      drain.translatedDueMs = startMs + Math.max(intervalMs, (clock.monotonicMs() - startMs) / share);
     }
     // A cut drops the owner's datagrams, so nothing is left to wait for.
     if (beginsCut) drain.cut += drain.datagrams;

@@ -59,10 +59,10 @@ export class ServiceWatch {
     const compared = addresses.filter((address) => address.compared);
     if (compared.length + this.#sides.length === 0) return false;
     const [before, counters] = [this.#sides, this.#parts.kernel.counters()];
-    this.#sides = compared.map(({ address, private: own }) => {
+    this.#sides = compared.map((entry) => {
       const read = (kind: Parameters<typeof answerCounter>[0]) =>
-        Number(counters.get(answerCounter(kind, own))?.packets ?? 0);
-      return { address, accepted: read("accepted"), refused: read("refused"), resets: read("resets") };
+        Number(counters.get(answerCounter(kind, entry))?.packets ?? 0);
+      return { address: entry.address, accepted: read("accepted"), refused: read("refused"), resets: read("resets") };
     });
     return JSON.stringify(before) !== JSON.stringify(this.#sides);
   }

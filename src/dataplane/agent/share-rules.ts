@@ -4,7 +4,6 @@
  * A hash decides, so a repeated first packet takes the same way. Only the first packet gets here: a flow that either side has
  * answered is known, whatever the share is by then.
  */
-import type { IpAddress } from "../../flow/address.ts";
 import type { Protocol } from "../../flow/flow.ts";
 import type { AgentAddress, AgentState, LinkId } from "../../node/state.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
@@ -48,13 +47,13 @@ export function mayReopen(scope: RuleScope, address: AgentAddress, link: LinkId)
 
 const answerKinds = ["accepted", "refused", "resets"] as const;
 
-export function answerCounter(kind: (typeof answerKinds)[number], own: IpAddress): string {
-  return `${kind}_packets_${addressKey(own)}`;
+export function answerCounter(kind: (typeof answerKinds)[number], address: AgentAddress): string {
+  return `${kind}_packets_${addressKey(address.private)}_${address.compared}`;
 }
 
 export function answerCounters({ addresses }: AgentState): string[] {
   return addresses.flatMap((address) =>
-    address.compared ? answerKinds.map((kind) => answerCounter(kind, address.private)) : [],
+    address.compared ? answerKinds.map((kind) => answerCounter(kind, address)) : [],
   );
 }
 
@@ -65,9 +64,9 @@ export function countAnswers(scope: RuleScope): Chain {
   const returned = compared
     .flatMap(({ follows }) => follows)
     .map(({ link }) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link))} accept`);
-  const counts = compared.flatMap(({ private: own }) => {
+  const counts = compared.flatMap((address) => {
     const count = (packet: string, kind: (typeof answerKinds)[number]): string =>
-      `${packet} ${saddr} ${own} ${daddr} != ${scope.fabric} counter name ${answerCounter(kind, own)} accept`;
+      `${packet} ${saddr} ${address.private} ${daddr} != ${scope.fabric} counter name ${answerCounter(kind, address)} accept`;
     return [
       count(synAck, "accepted"),
       count(synRefusal, "refused"),

@@ -186,7 +186,7 @@ export function agentAddressToProto(address: AgentAddress): AgentAddressMessage 
     guarded: address.guarded ?? false,
     returning: address.returning ?? false,
     share: address.share,
-    compared: address.compared ?? false,
+    compared: address.compared ?? 0n,
     cuts: (address.cuts ?? []).map(({ id, client = "", ports = [], overMs, done = false }) => ({
       ...{ id, client, done },
       ports: [...ports],
@@ -284,7 +284,7 @@ function readAgentAddress(message: AgentAddressMessage, field: string): AgentAdd
         source: readName(`${field}.share.source`, message.share.source),
       },
     }),
-    ...(message.compared && { compared: true }),
+    ...(message.compared > 0n && { compared: message.compared }),
     ...(message.cuts.length > 0 && { cuts: readList(`${field}.cuts`, message.cuts, cutOrdersMax, readCutOrder) }),
     ...(message.closeIdleMs !== undefined && {
       closeIdleMs: readDuration(`${field}.close_idle_ms`, message.closeIdleMs),

@@ -54,7 +54,10 @@ describe("a configuration in the documents", () => {
     expect(parse(whole(service))).toHaveProperty("name");
   });
 
-  it.each(inLanguage("yaml"))("at %s is accepted by the service that it names", (at, { info, text }) => {
+  // test/soak/fleet.test.ts runs the play.
+  const configurations = inLanguage("yaml").filter(([, { info }]) => info[0] !== "ansible");
+
+  it.each(configurations)("at %s is accepted by the service that it names", (at, { info, text }) => {
     const [service = "", part] = info;
     const schema = service === "floating" ? floatingConfigSchema : schemas[service];
     if (schema === undefined) throw new Error(`${at}: write \`\`\`yaml SERVICE, or \`\`\`yaml SERVICE part`);

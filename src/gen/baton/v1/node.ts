@@ -334,8 +334,11 @@ export interface AgentAddress {
   share:
     | Share
     | undefined;
-  /** Count the answers to clients, and report them in `sides`. */
-  compared: boolean;
+  /**
+   * Count the answers to clients, and report them in `sides`. It is the generation of the remap, so that the next one
+   * counts anew. 0: don't count.
+   */
+  compared: bigint;
   cuts: CutOrder[];
   /** Reset TCP connections that have carried no data for this time, milliseconds. */
   closeIdleMs?: bigint | undefined;
@@ -2321,7 +2324,7 @@ function createBaseAgentAddress(): AgentAddress {
     guarded: false,
     returning: false,
     share: undefined,
-    compared: false,
+    compared: 0n,
     cuts: [],
     closeIdleMs: undefined,
   };
@@ -2383,8 +2386,11 @@ export const AgentAddress: MessageFns<AgentAddress> = {
     if (message.share !== undefined) {
       Share.encode(message.share, writer.uint32(138).fork()).join();
     }
-    if (message.compared !== false) {
-      writer.uint32(144).bool(message.compared);
+    if (message.compared !== 0n) {
+      if (BigInt.asUintN(64, message.compared) !== message.compared) {
+        throw new globalThis.Error("value provided for field message.compared of type uint64 too large");
+      }
+      writer.uint32(144).uint64(message.compared);
     }
     for (const v of message.cuts) {
       CutOrder.encode(v!, writer.uint32(154).fork()).join();
@@ -2552,7 +2558,7 @@ export const AgentAddress: MessageFns<AgentAddress> = {
               break;
             }
 
-            message.compared = reader.bool();
+            message.compared = reader.uint64() as bigint;
             continue;
           }
           case 19: {
@@ -2611,7 +2617,7 @@ export const AgentAddress: MessageFns<AgentAddress> = {
     message.guarded = object.guarded ?? false;
     message.returning = object.returning ?? false;
     message.share = (object.share !== undefined && object.share !== null) ? Share.fromPartial(object.share) : undefined;
-    message.compared = object.compared ?? false;
+    message.compared = (object.compared !== undefined && object.compared !== null) ? BigInt(object.compared) : 0n;
     message.cuts = object.cuts?.map((e) => CutOrder.fromPartial(e)) || [];
     message.closeIdleMs = (object.closeIdleMs !== undefined && object.closeIdleMs !== null)
       ? BigInt(object.closeIdleMs)
