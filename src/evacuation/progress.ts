@@ -131,14 +131,15 @@ export function withoutRemap(source: string, move: EvacuationMove, facts: Progre
   const view = facts.address(move.address);
   if (view === undefined) return { ...move, state: "completed" };
   const open = facts.openRemapsOf(move.address);
+  const isHeld = view.instance === source;
   // An undo brings the address to the instance.
   if (move.target === source) {
-    const coming = open.find((remap) => remap.target === source && isLeaving(remap));
-    return coming ? moveOf(coming) : view.instance === source ? { ...move, state: "completed" } : undefined;
+    // A remap that once brought the address may still drain.
+    const coming = open.find((remap) => remap.target === source && isLeaving(remap) && (isHeld || isBeforeFlip(remap)));
+    return coming ? moveOf(coming) : isHeld ? { ...move, state: "completed" } : undefined;
   }
   const obstacle = obstacleAt(source, [view], open);
   if (obstacle !== undefined) return failed(move, obstacle.error);
-  const isHeld = view.instance === source;
   const other = open.find((remap) => remap.source === source && isLeaving(remap) && (!isHeld || isBeforeFlip(remap)));
   if (other !== undefined) return moveOf(other);
   return isHeld ? undefined : { ...move, target: view.instance, state: "completed" };

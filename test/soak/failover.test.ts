@@ -48,11 +48,11 @@ describe.each([
   }, 240_000);
   afterAll(() => lab?.[Symbol.asyncDispose]());
 
-  it.each(cuts)("stays if %s and %s can't reach each other (H1)", (one, other) =>
+  it.each(cuts)("stays if %s and %s can't reach each other (W1)", (one, other) =>
     expectNoMove(lab, lab.fixture.client(), one, other),
   );
 
-  it("moves if clients can't reach the holder, and keeps its connections (H1, H3)", async () => {
+  it("moves if clients can't reach the holder, and keeps its connections (W1, W3)", async () => {
     const client = lab.fixture.client();
     if (edge === "gateways") await expectFailover(lab, client, () => lab.cut("gw1", "vm-a", true));
     else
@@ -66,7 +66,7 @@ describe.each([
 });
 
 describe("failover", { timeout: 300_000 }, () => {
-  it.each(["bgp", "cloud"] as const)("works with edge %s, for a group of addresses (H3, R25)", async (edge) => {
+  it.each(["bgp", "cloud"] as const)("works with edge %s, for a group of addresses (W3, R25)", async (edge) => {
     await using lab = await OperatedLab.start("failover-edge", { edge }, { BATON_BOUNDS_FAILOVER_LOST_MS: "120000" });
     const second = (await lab.calls.listAddresses()).find(({ address }) => address !== lab.address)?.address ?? "";
     await lab.baton("remap", second, "--to", "vm-a", "--no-follow", "--wait", "completed");
@@ -81,7 +81,7 @@ describe("failover", { timeout: 300_000 }, () => {
     await expect.poll(() => lab.holder(second), { timeout: withinMs }).toBe("vm-b");
   });
 
-  it("is stopped by the brake while too many holders fail, and goes on afterwards (H5)", async () => {
+  it("is stopped by the brake while too many holders fail, and goes on afterwards (W5)", async () => {
     await using lab = await OperatedLab.start("failover-brake", { instances: 3 }, { BATON_FAILOVER_HOSTS_MAX: "1" });
     await lab.baton("addresses", "set", "203.0.113.11", "--standby", "vm-c");
     await lab.guard("vm-c", "gw1");

@@ -9,7 +9,9 @@ import {
   type AgentState,
   type GatewayState,
   hasSwitched,
+  noWatch,
   type ShardPosition,
+  type WatchOrder,
 } from "../../src/node/state.ts";
 import {
   emptyStatus,
@@ -73,6 +75,12 @@ export class FakeNode {
   /** Whether it probes the kernels behind its channels. */
   probes = true;
   readonly #probes = new Map<number, { sent: bigint; answered: bigint }>();
+  watched: WatchOrder = noWatch;
+  /** Watched hosts that do not answer this node. */
+  readonly silentHosts = new Set<IpAddress>();
+  failsChecks = false;
+  /** Ids of the cut orders that it reports as done. */
+  cutsDone: readonly number[] = [];
   packets = 0n;
   opened = 0;
   /** Positions of its snapshots and barriers in the event stream. */
@@ -196,10 +204,16 @@ export class FakeNode {
   status(): NodeStatus {
     const agent = this.agentState;
     const gateway = this.gatewayState;
+    const checks = [...(agent?.checks ?? []), ...this.watched.checks];
+    const { hosts } = this.watched;
     return {
       ...emptyStatus,
       ...(this.held && { applied: this.held }),
       faults: this.faults,
+      ...(checks.length > 0 && {
+        checks: checks.map(({ check, address }) => ({ check, address, passing: !this.failsChecks, message: "said" })),
+      }),
+      ...(hosts.length > 0 && { hosts: hosts.map((host) => ({ host, answers: !this.silentHosts.has(host) })) }),
       ...(this.devices && { devices: this.devices }),
       barriers: (agent?.barriers ?? []).map(({ id }) => ({ id, positions: this.positions, flows: 0 })),
       loads: (agent?.addresses ?? []).flatMap(({ follows }) =>
@@ -213,6 +227,7 @@ export class FakeNode {
           generation: entry.generation,
           open: movesFlows(entry) ? this.flowsOf(entry.address) : 0,
           opened: this.opened,
+          ...(entry.cuts && { cutsDone: this.cutsDone }),
           ...(entry.cut && !this.resetsConnections && { unresettable: this.flowsOf(entry.address) }),
           cut: this.#cut.get(`${entry.address} ${entry.generation}`) ?? 0,
           ...(this.#atSwitch.has(`${entry.address} ${entry.generation}`) && {

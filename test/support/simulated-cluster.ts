@@ -2,10 +2,12 @@
  * Several real coordinators with a store in memory and fake nodes, in simulated time. Election, lease, takeover and remaps
  * are those of the product. The same seed gives the same run.
  */
+
 import type { Result } from "../../src/api/result.ts";
 import type { Coordinator } from "../../src/coordinator/coordinator.ts";
 import type { TrackerQueries } from "../../src/coordinator/dependencies.ts";
 import { ReceiptBook } from "../../src/node/receipts.ts";
+import { heartbeatMs } from "../../src/node/state.ts";
 import type { NodeListener, NodeStream } from "../../src/rpc/server/node-stream.ts";
 import { Random } from "../simulation/random.ts";
 import type { FakeNode } from "./fake-node.ts";
@@ -59,6 +61,9 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
     this.clock.every(exchangeMs, () => {
       for (const node of this.nodes) this.#exchange(node);
       this.prove();
+    });
+    this.clock.every(heartbeatMs, () => {
+      for (const node of this.nodes) if (node.watched.heartbeat) node.report();
     });
   }
 
@@ -149,7 +154,7 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
       welcome: () => node.report(),
       send: (desired) => node.session === stream && node.inbox.push(desired),
       pace: () => undefined,
-      watch: () => undefined,
+      watch: (order) => deliveries.push(() => Object.assign(node, { watched: order }).report()),
       sendReceipts({ addresses, read, cover, reset }) {
         const receipts = Array.from(addresses, (address) => ({ address, data: read(address) }));
         deliveries.push(() => node.receipts?.add({ receipts, cover, reset, more: false }));

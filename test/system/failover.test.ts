@@ -23,7 +23,7 @@ async function failoverFrom(source: string) {
 }
 
 describe("an address with standbys", { timeout: 180_000 }, () => {
-  it("stays when only the holder's agent is killed (H1)", async () => {
+  it("stays when only the holder's agent is killed (W1)", async () => {
     await lab.kill("vm-a");
     await client.visit(lab.address, 100);
     await until("visits for four seconds", withinMs, async () => (await client.report()).visits.length >= 40);
@@ -33,7 +33,7 @@ describe("an address with standbys", { timeout: 180_000 }, () => {
     expect(await lab.calls.listRemaps()).toEqual([]);
   });
 
-  it("leaves a sick holder for the first healthy standby, keeps its connections, and does not return (H2, H3)", async () => {
+  it("leaves a sick holder for the first healthy standby, keeps its connections, and does not return (W2, W3)", async () => {
     const { group } = await lab.open(client, 20);
     await lab.calls.cordonInstance("vm-b");
     await lab.setSick("vm-a", true);
@@ -50,7 +50,7 @@ describe("an address with standbys", { timeout: 180_000 }, () => {
     expect(await lab.holder()).toBe("vm-c");
   });
 
-  it("keeps the connections of a holder that was unreachable for a moment (H3)", async () => {
+  it("keeps the connections of a holder that was unreachable for a moment (W3)", async () => {
     const idle = await lab.open(client, 20);
     await client.open({ group: "pushed", kind: "push", to: lab.address, count: 5, intervalMs: 100 });
     await lab.setCable("vm-c", "down");
@@ -64,7 +64,7 @@ describe("an address with standbys", { timeout: 180_000 }, () => {
     await lab.remapWhere(remap.id, "ends", hasEnded);
   });
 
-  it("resets the clients of a holder that stays dead, also those that only listen (H4)", async () => {
+  it("resets the clients of a holder that stays dead, also those that only listen (W4)", async () => {
     const { group } = await lab.open(client, 20);
     const tracked = async () => (await lab.calls.previewRemap({ address: lab.address, target: "vm-a" })).flows;
     await expect.poll(tracked, { timeout: withinMs }).toBeGreaterThanOrEqual(20);

@@ -216,7 +216,8 @@ describe("the end of a drain", { timeout: 180_000 }, () => {
       "--cut-over",
       "6s",
     );
-    expect(await ended(id)).toMatchObject({ outcome: "cut", flows: { cut: 200 } });
+    expect(await ended(id)).toMatchObject({ outcome: "cut", flows: { remaining: 0, lost: 0 } });
+    for (const group of [idle.group, "active"]) await expect.poll(() => statesOf(group)).toEqual({ failed: 100 });
     const endsOf = async (group: string) =>
       (await client.report({ group, records: true })).records
         .map(({ endedAtMs = Number.NaN }) => endedAtMs)

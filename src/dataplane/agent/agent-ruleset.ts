@@ -81,6 +81,7 @@ import {
 import {
   answerAsAsked,
   datagramChains,
+  dropCutDatagrams,
   noteHeardDatagrams,
   noteOwnDatagrams,
   noteSentDatagrams,
@@ -305,6 +306,7 @@ function linkChains(scope: RuleScope, link: Link): Chain[] {
     const rules = [
       scope.setMark(arrivedMark(scope.host.marks)),
       `${saddr} ${scope.state.probeSource} notrack accept`,
+      ...dropCutDatagrams(scope, link.id),
       `counter name ${counterName("followed", link.id)} accept`,
     ];
     return [{ name: chainFor.arrival(link.id), rules }];

@@ -91,7 +91,7 @@ export function sentFlows(
   );
 }
 
-/** Drops this owner's datagrams in these UDP flows for some seconds. */
+/** Has this owner drop the datagrams of these UDP flows for some seconds. */
 export function cutFlows(link: LinkId, flows: readonly FlowTuple[]): SetChange {
   return changeOf(["add", "udp_cut"], link, flows);
 }

@@ -178,6 +178,12 @@ export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): stri
   return [...cut, ...inFlow.map((match) => `meta l4proto udp ${ports}${match} ${renew} accept`), refused];
 }
 
+/** Owner, before connection tracking: a datagram that was under way during the cut must not begin its flow again. */
+export function dropCutDatagrams({ state, words }: RuleScope, link: LinkId): string[] {
+  const isCutting = state.addresses.some(({ cuts, egress }) => cuts && hasSwitched(egress) && egress.link === link);
+  return isCutting ? [`${words.inboundDatagram} @${setName.ofLink("udp_cut", link)} drop`] : [];
+}
+
 /** Owner: notes an untracked datagram of a client, by which it recognises the answer. */
 export function noteHeardDatagrams(scope: RuleScope, { egress }: AgentAddress): string[] {
   if (!hasSwitched(egress)) return [];

@@ -1,0 +1,43 @@
+import { expect, test } from "vitest";
+import { CheckRunner } from "../../../src/agent/services/check-runner.ts";
+import { type ProbeHost, probe } from "../../../src/agent/services/probes.ts";
+import { SimulatedClock } from "../../support/simulated-clock.ts";
+import { quietLog } from "../../support/tracker.ts";
+import { ip } from "../rpc/remap-samples.ts";
+
+const request = { check: "ready", address: ip("203.0.113.10"), private: ip("127.0.0.1") };
+
+test.each([
+  ["+", "+"],
+  ["--+", "+"],
+  ["+--+--+", "+"],
+  ["+---+-+-", "+-"],
+  ["---++", "-+"],
+])("the results %s are reported as %s", async (results, expected) => {
+  using clock = new SimulatedClock();
+  const [left, reported] = [[...results], [] as string[]];
+  using runner: CheckRunner = new CheckRunner({
+    probe: async () => ({ passing: (left.shift() ?? results.at(-1)) === "+", message: "" }),
+    onChange: () => reported.push(runner.reports()[0]?.passing ? "+" : "-"),
+    clock,
+    log: quietLog,
+  });
+  runner.sync([request]);
+  await clock.advance(20_000);
+  expect(reported.join("")).toBe(expected);
+  runner.sync([]);
+  expect(runner.reports()).toEqual([]);
+});
+
+test.each([
+  ["ready", ["sh", "-c", 'test "$BATON_ADDRESS $BATON_PRIVATE_ADDRESS" = "203.0.113.10 127.0.0.1"'], true],
+  ["ready", ["false"], false],
+  ["ready", ["sleep", "60"], false],
+  ["ready", ["/no/such/program"], false],
+  ["true", ["true"], false],
+  ["/bin/true", ["true"], false],
+])("the check %s, where the agent's check is %j, passes: %s (R23)", async (check, command, passing) => {
+  const timeoutMs = command[0] === "sleep" ? 50 : 10_000;
+  const host: ProbeHost = { commands: [{ name: "ready", command, timeoutMs }], has: () => true, isBound: () => false };
+  expect(await probe({ ...request, check }, host, new AbortController().signal)).toMatchObject({ passing });
+});
