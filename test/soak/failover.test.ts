@@ -25,9 +25,10 @@ async function expectFailover(lab: OperatedLab, client: Client, fail: () => Prom
   await fail();
   const { id } = await lab.nextRemap(({ requestedBy }) => requestedBy === "failover");
   await lab.remapWhere(id, "drains", ({ phase }) => phase === "draining");
-  expect((await lab.open(client, 5)).servers).toEqual({ "vm-b": 5 });
+  const meanwhile = await lab.open(client, 5);
   await mend?.();
   expect((await client.ping(group))[0]).toMatchObject({ states: { open: 20 }, servers: { "vm-a": 20 } });
+  expect((await client.ping(meanwhile.group))[0]).toMatchObject({ states: { open: 5 }, servers: { "vm-b": 5 } });
   expect((await lab.open(client, 5)).servers).toEqual({ "vm-b": 5 });
 }
 
@@ -40,30 +41,35 @@ const harmless = [
 describe.each([
   { edge: "gateways", family: "ipv6", witness: "gw1", cuts: [...harmless, ["coordinator1", "gw1"], ["gw1", "vm-b"]] },
   { edge: "lan", family: "ipv4", witness: "vm-b", cuts: harmless },
-] as const)("an address of edge $edge with a standby", { timeout: 300_000 }, ({ edge, family, witness, cuts }) => {
-  let lab: OperatedLab;
-  beforeAll(async () => {
-    lab = await OperatedLab.start("failover-cuts", { edge, family });
-    await lab.guard("vm-b", witness);
-  }, 240_000);
-  afterAll(() => lab?.[Symbol.asyncDispose]());
+  { edge: "lan", family: "ipv6", witness: "vm-b", cuts: [harmless[0]] },
+] as const)(
+  "an address of edge $edge and $family with a standby",
+  { timeout: 300_000 },
+  ({ edge, family, witness, cuts }) => {
+    let lab: OperatedLab;
+    beforeAll(async () => {
+      lab = await OperatedLab.start("failover-cuts", { edge, family });
+      await lab.guard("vm-b", witness);
+    }, 240_000);
+    afterAll(() => lab?.[Symbol.asyncDispose]());
 
-  it.each(cuts)("stays if %s and %s can't reach each other (W1)", (one, other) =>
-    expectNoMove(lab, lab.fixture.client(), one, other),
-  );
+    it.each(cuts)("stays if %s and %s can't reach each other (W1)", (one, other) =>
+      expectNoMove(lab, lab.fixture.client(), one, other),
+    );
 
-  it("moves if clients can't reach the holder, and keeps its connections (W1, W3)", async () => {
-    const client = lab.fixture.client();
-    if (edge === "gateways") await expectFailover(lab, client, () => lab.cut("gw1", "vm-a", true));
-    else
-      await expectFailover(
-        lab,
-        client,
-        () => lab.setCable("vm-a", "down"),
-        () => lab.setCable("vm-a", "up"),
-      );
-  });
-});
+    it("moves if clients can't reach the holder, and keeps its connections (W1, W3)", async () => {
+      const client = lab.fixture.client();
+      if (edge === "gateways") await expectFailover(lab, client, () => lab.cut("gw1", "vm-a", true));
+      else
+        await expectFailover(
+          lab,
+          client,
+          () => lab.setCable("vm-a", "down"),
+          () => lab.setCable("vm-a", "up"),
+        );
+    });
+  },
+);
 
 describe("failover", { timeout: 300_000 }, () => {
   it.each(["bgp", "cloud"] as const)("works with edge %s, for a group of addresses (W3, R25)", async (edge) => {

@@ -18,10 +18,13 @@ export interface AnnouncerParts {
 const firstPausesMs = [250, 500, 1_000, 2_000];
 /** Later ones win back neighbours that have missed these, or that a returning host has misled. */
 const refreshMs = 10_000;
+/** A former holder that still has connections may return at any moment. */
+const followingMs = 1_000;
 
 interface Held {
   readonly hostAddress: IpAddress;
   readonly generation: bigint;
+  readonly laterPauseMs: number;
   sent: number;
   dueMs: number;
 }
@@ -37,11 +40,12 @@ export class Announcer {
 
   /** Takes a state that a coordinator has just sent. A saved one may be outdated, and is never announced. */
   sync({ addresses }: AgentState): void {
-    const held = addresses.flatMap(({ address, generation, onHost }) => {
+    const held = addresses.flatMap(({ address, generation, onHost, follows }) => {
       if (onHost?.announce !== "lan") return [];
       const known = this.#held.get(address);
       const fresh = { hostAddress: onHost.hostAddress, generation, sent: 0, dueMs: 0 };
-      return [[address, known?.generation === generation ? known : fresh] as const];
+      const laterPauseMs = follows.length > 0 ? followingMs : refreshMs;
+      return [[address, { ...(known?.generation === generation ? known : fresh), laterPauseMs }] as const];
     });
     this.#held = new Map(held);
     this.#isConfirmed = true;
@@ -57,7 +61,7 @@ export class Announcer {
     const nowMs = this.#parts.clock.monotonicMs();
     for (const [address, held] of this.#held) {
       if (nowMs < held.dueMs || (held.sent > firstPausesMs.length && !this.#isConfirmed)) continue;
-      held.dueMs = nowMs + (firstPausesMs[held.sent++] ?? refreshMs);
+      held.dueMs = nowMs + (firstPausesMs[held.sent++] ?? held.laterPauseMs);
       this.#send(address, held);
     }
   }

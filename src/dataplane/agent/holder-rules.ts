@@ -15,7 +15,7 @@ import { learnOpened, learnQuestion } from "./own-opens.ts";
 import { freeResetPorts } from "./port-clashes.ts";
 import { fromHolder, relaySegments } from "./relay-rules.ts";
 import { type Chain, isTracked, openSeconds, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
-import { mayReopen } from "./share-rules.ts";
+import { freeEndedPorts, mayReopen } from "./share-rules.ts";
 import { datagramsFromOwner } from "./udp-rules.ts";
 
 /** Unknown packets above this rate are dropped. Real connections retransmit theirs, and those of scans don't matter. */
@@ -107,6 +107,7 @@ function decide(scope: RuleScope, address: AgentAddress): string[] {
     `${pureSyn} goto ${chainFor.syn(address.private)}`,
     ...to("follow"),
     ...freeResetPorts(scope, address),
+    ...freeEndedPorts(scope, address),
     ...taken(scope, address),
     `${inbound} @${setName.ofAddress("own_open", address.private)} ${scope.keep}`,
     ...to("opened"),

@@ -4,7 +4,7 @@
  * Packets keep the address in the channel, so any number of addresses can share the hosts' own ones. The holder's kernel
  * would not forward a packet to or from an address of its own. So the packet has the owner's address while it is routed.
  */
-import { parsePrefix } from "../../flow/address.ts";
+import { familyOf, parsePrefix } from "../../flow/address.ts";
 import type { AgentAddress, AgentState, Link } from "../../node/state.ts";
 import { formatMark, keptMark, packetMark } from "../nft/mark.ts";
 import { chainFor, setName } from "../nft/names.ts";
@@ -52,7 +52,7 @@ export function onHostChains(scope: RuleScope): Chain[] {
     {
       name: "postrouting_followed",
       hook: "type filter hook postrouting priority srcnat + 10",
-      rules: held.flatMap((link) => restoreDestination(scope, link)),
+      rules: [...held.flatMap((link) => restoreDestination(scope, link)), ...addresses.flatMap(askAsHost)],
     },
   ];
 }
@@ -86,6 +86,15 @@ function followOwn({ words }: RuleScope, { address, follows }: AgentAddress): st
         `${words.daddr} ${address} ${words.saddr} != ${address} ${keys[kind]} @${setName.ofLink(kind, link)} goto ${chainFor.handOver(link)}`,
     ),
   );
+}
+
+/**
+ * Asks for neighbours from the host's own address. A question from the announced one would draw its packets to a holder that
+ * returns after a failover, and does not know of it yet. IPv4 has a sysctl for this.
+ */
+function askAsHost({ address, onHost }: AgentAddress): string[] {
+  const applies = onHost?.announce === "lan" && familyOf(address) === 6;
+  return applies ? [`icmpv6 type nd-neighbor-solicit ip6 saddr ${address} ip6 saddr set ${onHost.hostAddress}`] : [];
 }
 
 function restoreSource(scope: RuleScope, { id, localPrivate, peerPrivate }: Link): string {

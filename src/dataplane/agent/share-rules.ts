@@ -15,6 +15,7 @@ import { type Chain, openingTtl, type RuleScope, synAck } from "./rule-scope.ts"
 
 /** Fixed, so that a flow keeps its side when the rules are written again. */
 const seed = "0x6261746f";
+const endedSeconds = 2;
 
 export function shareRules(
   scope: RuleScope,
@@ -43,6 +44,17 @@ export function shareRules(
 export function mayReopen(scope: RuleScope, address: AgentAddress, link: LinkId): string {
   const to = shareOf(address)?.to;
   return to !== "relay" && to?.link === link ? `${scope.words.ttl} set ${openingTtl} ` : "";
+}
+
+/**
+ * Forgets the holder's handshake soon after the client has ended the connection. Otherwise a client that reuses its ports
+ * would stay with the holder for minutes after the share has fallen.
+ */
+export function freeEndedPorts({ words: { inbound } }: RuleScope, address: AgentAddress): string[] {
+  const to = shareOf(address)?.to;
+  if (to === undefined || to === "relay") return [];
+  const taken = `@${setName.ofLink("own_syn", to.link)}`;
+  return [`tcp flags & (fin | rst) != 0 ${inbound} ${taken} update ${taken} { ${inbound} timeout ${endedSeconds}s }`];
 }
 
 const answerKinds = ["accepted", "refused", "resets"] as const;

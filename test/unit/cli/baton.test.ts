@@ -148,6 +148,8 @@ describe("baton remap", () => {
     expect(request).toMatchObject({ address, target: "vm-b", requestedBy: expect.stringMatching(/^tester@/) });
     expect(request?.policy).toEqual({
       ports: [],
+      checks: [],
+      onFailure: 0,
       steer: 0,
       deadlineMs: undefined,
       onDeadline: 0,
@@ -178,6 +180,8 @@ describe("baton remap", () => {
     expect(started.out).toBe(`${remapToText(freshRemap)}\n`);
     expect(setup.cluster.requests<CreateRemapRequest>("createRemap")[0]?.policy).toEqual({
       ports: [],
+      checks: [],
+      onFailure: 0,
       steer: 0,
       deadlineMs: 5_400_000n,
       onDeadline: 1,

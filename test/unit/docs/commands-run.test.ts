@@ -11,7 +11,7 @@ import { measuring } from "../../walkthrough/measuring.ts";
 import { firstSteps, operating, pairSteps } from "../../walkthrough/operating.ts";
 import { blockWith } from "../../walkthrough/quotes.ts";
 import { tutorial } from "../../walkthrough/tutorial.ts";
-import { commandsOf, documentedCommands, isTypedAs } from "./documented-commands.ts";
+import { commandsOf, type DocumentedCommand, documentedCommands, isTypedAs } from "./documented-commands.ts";
 import { pageAt } from "./pages.ts";
 
 const [twoMachines, drivers] = ["test/system/edge-two-machines.test.ts", "test/soak/edge-drivers.test.ts"];
@@ -57,6 +57,9 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];
 
+/** Pages whose commands one test reads and runs. */
+const wholePages = { "docs/fleet.md": "test/soak/fleet.test.ts" };
+
 const notRun = [
   // It starts the walkthroughs, so they can't run it.
   "npm run soak",
@@ -79,7 +82,8 @@ const exceptions = [...elsewhere.map(([command]) => command), ...notRun];
 describe("a command in the README or in docs", () => {
   it("is run by a test", () => {
     const typed = [...steps.map(({ command }) => command), ...exceptions];
-    const missing = documentedCommands.filter((command) => !typed.some(isTypedAs(command)));
+    const isRunWhole = ({ page, place }: DocumentedCommand) => place === "block" && page in wholePages;
+    const missing = documentedCommands.filter((command) => !isRunWhole(command) && !typed.some(isTypedAs(command)));
     expect(
       missing.map(({ page, text }) => `${page}: ${text}`),
       "add a step in test/walkthrough",

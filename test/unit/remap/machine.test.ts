@@ -2,7 +2,20 @@ import { describe, expect, it } from "vitest";
 import { remapPhases } from "../../../src/api/remap.ts";
 import { transitions } from "../../../src/remap/machine.ts";
 
-const kinds = ["observed", "committed", "barrier", "counted", "owned", "driven", "abort", "cut", "release", "deadline"];
+const kinds = [
+  "observed",
+  "committed",
+  "barrier",
+  "counted",
+  "owned",
+  "driven",
+  "abort",
+  "cut",
+  "release",
+  "deadline",
+  "share",
+  "cut-some",
+];
 
 describe("the table of transitions", () => {
   it("has an entry for every phase and event", () => {
