@@ -40,6 +40,7 @@ async function expectUpgrade(command: string, ...args: readonly string[]): Promi
     PATH: `${directory}:${join(repositoryRoot, "bin")}:${process.env["PATH"]}`,
     BATON_ENDPOINT: outsideEndpoints(plan, files).join(),
     ANSIBLE_HOME: directory,
+    ANSIBLE_TRANSPORT: "local",
     ANSIBLE_REMOTE_TEMP: directory,
     LC_ALL: "C.UTF-8",
   };
@@ -63,7 +64,7 @@ describe("the upgrade of a fleet (V7)", { timeout: 600_000 }, () => {
   it("works as an Ansible play", async () => {
     writeFileSync(join(directory, "play.yaml"), blockWith("docs/fleet.md", "serial: 1"));
     const variables = { upgrade: "ssh {{ inventory_hostname }}", ansible_python_interpreter: "/usr/bin/python3" };
-    const inventory = ["--inventory", hosts.join(), "--connection", "local"];
+    const inventory = ["--inventory", hosts.join()];
     await expectUpgrade("ansible-playbook", ...inventory, "--extra-vars", JSON.stringify(variables), "play.yaml");
   });
 });
