@@ -1,4 +1,4 @@
-/** A ramp up and down under many connections, while the leader and both agents are killed. */
+/** A ramp up and down under many connections, while the leader and both agents are killed; shares behind each edge. */
 import { expect, it } from "vitest";
 import type { Visit } from "../../services/lab/traffic/protocol.ts";
 import { hasEnded } from "../../src/api/goal.ts";
@@ -72,4 +72,25 @@ it("a ramp from 0 to 100 % and back breaks no connection, and keeps the ordered 
     outcome: "completed",
     flows: { cut: 0, lost: 0 },
   });
+});
+
+it.each([
+  { edge: "lan", family: "ipv4" },
+  { edge: "lan", family: "ipv6" },
+  { edge: "bgp", family: "ipv4" },
+  { edge: "cloud", family: "ipv4" },
+  { edge: "gateways", family: "ipv6" },
+] as const)("a share works with edge $edge and $family (D40)", { timeout: 300_000 }, async (options) => {
+  await using lab = await OperatedLab.start("share-edge", options);
+  const client = lab.fixture.client();
+  const old = await lab.open(client, 10);
+  const { id } = await lab.fixture.remap("vm-b", "draining", "--share", "25%", "--check", "tcp:7000");
+  const shared = await lab.open(client, 400);
+  expect(shared.servers["vm-b"]).toSatisfy((count: number) => count > 60 && count < 140);
+  await lab.calls.setShare(id, 100);
+  for (const { group } of [old, shared]) {
+    expect((await client.ping(group))[0]?.failures).toEqual({});
+    await client.close(group);
+  }
+  expect(await lab.remapWhere(id, "ends", hasEnded)).toMatchObject({ outcome: "completed" });
 });

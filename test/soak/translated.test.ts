@@ -56,3 +56,39 @@ describe("resets of translated connections", () => {
     for (const report of reports) expect(report).toMatchObject({ outcome: "cut", flows: { cut: 2 }, remarks });
   });
 });
+
+describe("a gradual remap of translated connections", () => {
+  const [container, pod] = [kinds["a container"], kinds["a pod of a third machine"]];
+  const overTcp = { over: ["tcp"] } as const;
+  let lab: PassingLab;
+
+  beforeAll(async () => {
+    lab = await PassingLab.start("natgradual");
+  }, setUpMs);
+
+  afterAll(() => lab?.[Symbol.asyncDispose]());
+
+  it("keeps new ones at the source by a share, cuts those of one port, and then the others gradually (D40, R24)", async () => {
+    const { fixture } = lab.dual;
+    const first = await Conversations.open(lab.client, servers("vm-a", [container]), overTcp);
+    await first.expectAnswers("before");
+    await lab.dual.remap("vm-b", "--share", "0%", "--cut-over", "2s");
+    const others = await Conversations.open(lab.client, servers("vm-a", [pod]), overTcp);
+    await others.expectAnswers("with a share");
+    for (const id of lab.dual.remaps) await fixture.baton("remaps", "cut", id, "--port", `tcp/${container.port}`);
+    await first.expectReset();
+    await expectServerReset(lab.backend("vm-a", container), serverOf("vm-a", container));
+    await others.expectAnswers("after the first cut");
+    const reports = await cutAll(fixture, lab.dual.remaps);
+    await others.expectReset();
+    for (const report of reports) expect(report).toMatchObject({ outcome: "cut", flows: { cut: 2, lost: 0 } });
+  });
+
+  it("closes idle ones at both ends (R24)", async () => {
+    const idle = await Conversations.open(lab.client, servers("vm-b", [container]), overTcp);
+    await idle.expectAnswers("before");
+    await lab.dual.remap("vm-a", "--close-idle", "2s");
+    await idle.expectReset();
+    await expectServerReset(lab.backend("vm-b", container), serverOf("vm-b", container));
+  });
+});

@@ -4,7 +4,7 @@ import type { Remap } from "../../../src/api/remap.ts";
 import { remapMessage, remapOfMessage, remapToText } from "../../../src/api/remap-json.ts";
 import { defaultUdpPolicy } from "../../../src/api/udp-policy.ts";
 import { parseIpAddress } from "../../../src/flow/address.ts";
-import { abortedRemap, cutRemap, drainingRemap, freshRemap } from "../rpc/remap-samples.ts";
+import { abortedRemap, cutRemap, drainingRemap, freshRemap, gradualRemap } from "../rpc/remap-samples.ts";
 
 const ip = (text: string) => parseIpAddress(text) ?? expect.fail(text);
 const startMs = Date.UTC(2030, 0, 2, 3, 4, 5, 6);
@@ -27,19 +27,22 @@ const fresh: Remap = {
 };
 
 describe("the JSON of a remap", () => {
-  it.each([freshRemap, drainingRemap, cutRemap, abortedRemap])("is read back as the same remap ($phase)", (sample) => {
-    const channel = {
-      kind: "gre",
-      mtu: 1_476,
-      provenMtu: 0,
-      reason: "no route",
-      fastPathObstacle: "a bridge",
-    } as const;
-    for (const remap of [sample, { ...sample, channel }]) {
-      const read = remapOfMessage(remapMessage.parse(JSON.parse(remapToText(remap))), parseIpAddress);
-      expect(read).toEqual({ ...remap, policy: { ...remap.policy, udp: defaultUdpPolicy } });
-    }
-  });
+  it.each([freshRemap, drainingRemap, gradualRemap, cutRemap, abortedRemap])(
+    "is read back as the same remap ($phase)",
+    (sample) => {
+      const channel = {
+        kind: "gre",
+        mtu: 1_476,
+        provenMtu: 0,
+        reason: "no route",
+        fastPathObstacle: "a bridge",
+      } as const;
+      for (const remap of [sample, { ...sample, channel }]) {
+        const read = remapOfMessage(remapMessage.parse(JSON.parse(remapToText(remap))), parseIpAddress);
+        expect(read).toEqual({ ...remap, policy: { ...remap.policy, udp: defaultUdpPolicy } });
+      }
+    },
+  );
 
   it("is one line that includes zeros and omits what was not measured", () => {
     expect(remapToText(fresh)).toBe(

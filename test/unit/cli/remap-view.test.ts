@@ -5,7 +5,7 @@ import { type Line, renderLines } from "../../../services/cli/render/text.ts";
 import { hasReached } from "../../../src/api/goal.ts";
 import { defaultPolicy } from "../../../src/api/policy.ts";
 import type { Remap, RemapPreview } from "../../../src/api/remap.ts";
-import { abortedRemap, cutRemap, drainingRemap, freshRemap, ip, startMs } from "../rpc/remap-samples.ts";
+import { abortedRemap, cutRemap, drainingRemap, freshRemap, gradualRemap, ip, startMs } from "../rpc/remap-samples.ts";
 
 const plainText = { colours: false, width: 0 };
 const text = (lines: readonly Line[]) => `\n${renderLines(lines, plainText).join("\n")}\n`;
@@ -22,6 +22,30 @@ describe("the live view", () => {
       203.0.113.10  vm-a → vm-b  remap r1, generation 2
       ⠹ preparing 250 ms  · arming  · switching  · draining  · finalizing  · completed
       waiting for   gw1, 250 ms: the proof of link 5
+      "
+    `);
+  });
+
+  it("shows checks, both sides of a share, and who keeps the source busy", () => {
+    expect(frame(gradualRemap, startMs + 30_000)).toMatchInlineSnapshot(`
+      "
+      203.0.113.10  vm-a → vm-b  remap r1, generation 2
+      ✓ preparing 400 ms  ✓ arming 120 ms  ✓ switching 23 ms  ⠋ draining 29.5 s  · finalizing  · completed
+      drained       █████████████████████░░░░░░░░░ 71%, 57 still open
+      connections   200 at the switch, 57 still open, 141 closed by client or server, 2 superseded
+      followed      1.20 GB in 34,123 packets
+      new at vm-b   1,204 connections
+      measured      switch 12 ms, longest silence 4 ms
+      channel       direct, packets of up to 1500 bytes, tested with 1500 bytes
+      check         primary fails: the command exited with code 1
+      share         0% of new connections go to vm-b, on a ramp to 0%
+      at vm-a       1,804 new TCP connections, 0 refusals, 2 resets
+      at vm-b       196 new TCP connections, 1 refusal, 41 resets
+      by port       tcp/1883: 57
+      by network    198.51.100.0/24: 57
+      by age        over 1d: 57
+      end           in about 1m, from how the connections have fallen
+      warning       vm-a has clients at tcp/8080, but nothing listens there at vm-b
       "
     `);
   });

@@ -10,7 +10,7 @@ import {
   publishedSchemas,
 } from "../../../src/events/messages.ts";
 import { repositoryRoot } from "../../check/files.ts";
-import { abortedRemap, cutRemap, drainingRemap, freshRemap } from "../rpc/remap-samples.ts";
+import { abortedRemap, cutRemap, drainingRemap, freshRemap, gradualRemap } from "../rpc/remap-samples.ts";
 
 const at = "2026-01-31T12:00:00.000Z";
 const names = Object.keys(publishedSchemas) as (keyof typeof publishedSchemas)[];
@@ -21,10 +21,13 @@ describe("the schemas of messages on NATS", () => {
     await expect(`${JSON.stringify(jsonSchemaOf(name), null, 2)}\n`).toMatchFileSnapshot(file);
   });
 
-  it.each([freshRemap, drainingRemap, cutRemap, abortedRemap])("names every field of a remap ($phase)", (remap) => {
-    const published: unknown = JSON.parse(JSON.stringify(remapToJson(remap)));
-    expect(remapMessage.parse(published)).toEqual(published);
-  });
+  it.each([freshRemap, drainingRemap, gradualRemap, cutRemap, abortedRemap])(
+    "names every field of a remap ($phase)",
+    (remap) => {
+      const published: unknown = JSON.parse(JSON.stringify(remapToJson(remap)));
+      expect(remapMessage.parse(published)).toEqual(published);
+    },
+  );
 
   it("keeps what an operator's action was about", () => {
     const action = { action: "deadline", at, by: "ops@host", remap: "r1", deadlineMs: null };

@@ -6,7 +6,7 @@ import { Remap as RemapMessage } from "../../../src/gen/baton/v1/remap.ts";
 import { decode } from "../../../src/rpc/codec/fields.ts";
 import { policyRequestToProto, readPolicy } from "../../../src/rpc/codec/policy-codec.ts";
 import { previewFromProto, previewToProto, remapFromProto, remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
-import { abortedRemap, cutRemap, drainingRemap, freshRemap, ip } from "./remap-samples.ts";
+import { abortedRemap, cutRemap, drainingRemap, freshRemap, gradualRemap, ip } from "./remap-samples.ts";
 
 const decodePolicyRequest = (message: Parameters<typeof readPolicy>[0]) => decode(() => readPolicy(message));
 
@@ -23,7 +23,7 @@ const unusual: RemapPolicy = {
 };
 
 describe("a remap on the wire", () => {
-  it.each([freshRemap, drainingRemap, cutRemap, abortedRemap])(
+  it.each([freshRemap, drainingRemap, gradualRemap, cutRemap, abortedRemap])(
     "is the same after encoding and decoding ($phase)",
     (remap) => {
       const bytes = RemapMessage.encode(remapToProto(remap)).finish();

@@ -60,3 +60,28 @@ export const abortedRemap: Remap = {
   phaseAtMs: { preparing: startMs, aborting: startMs + 1_000, aborted: startMs + 1_500 },
   error: { code: "CHANNEL_UNPROVEN", message: "no proof came back: check the firewall between vm-a and vm-b" },
 };
+
+export const gradualRemap: Remap = {
+  ...drainingRemap,
+  policy: {
+    ...defaultPolicy,
+    checks: ["tcp:5432", "primary"],
+    onFailure: "return",
+    sharePercent: 0,
+    rampMs: 600_000,
+    cutOverMs: 30_000,
+    closeIdleMs: 300_000,
+  },
+  warnings: ["vm-a has clients at tcp/8080, but nothing listens there at vm-b"],
+  checks: [{ check: "primary", passing: false, message: "the command exited with code 1" }],
+  rampToPercent: 0,
+  sides: { source: { accepted: 1_804, refused: 0, resets: 2 }, target: { accepted: 196, refused: 1, resets: 41 } },
+  busy: {
+    ports: [{ name: "tcp/1883", flows: 57 }],
+    networks: [{ name: "198.51.100.0/24", flows: 57 }],
+    ages: [{ name: "over 1d", flows: 57 }],
+  },
+  estimate: { endsAtMs: startMs + 90_000 },
+  companions: ["r2"],
+  failover: "vm-a does not answer gw1",
+};
