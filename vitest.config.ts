@@ -114,6 +114,8 @@ const slowUnits = [
   "unit/cli/doctor",
   "unit/cli/evacuate-command",
   "unit/coordinator/evacuations",
+  "unit/coordinator/failovers",
+  "unit/coordinator/gradual",
   "unit/coordinator/power-cut",
   "unit/cli/unknown-outcomes",
   "unit/cluster/events",
