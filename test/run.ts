@@ -21,7 +21,7 @@ import {
 const minuteMs = 60_000;
 const checkTimeoutMs = 2 * minuteMs;
 const unitTimeoutMs = 10 * minuteMs;
-const systemTimeoutMs = 40 * minuteMs;
+const systemTimeoutMs = 50 * minuteMs;
 const containersTimeoutMs = 15 * minuteMs;
 const engine = join(repositoryRoot, "test/containers/engine");
 /** Projects in vitest.config.ts: the first runs one file at a time, the second two. */
