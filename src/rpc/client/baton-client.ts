@@ -75,6 +75,8 @@ import {
   valid,
 } from "./leader-calls.ts";
 import { PersonEndpoints } from "./person-endpoints.ts";
+import { readCounts } from "./shard-client.ts";
+import type { FlowCounts } from "./tracker-queries.ts";
 
 export interface ClientOptions {
   /** Who makes the changes, for the audit log. Default: USER@HOST of this process. */
@@ -418,6 +420,14 @@ export class BatonClient implements Disposable {
     const bounds = { ...options, resumable: false };
     for await (const page of this.#calls.stream(TrackerServiceClient, "listFlows", request, bounds))
       yield page.flows.map((flow) => valid(decode(() => readFlow("flow", flow))));
+  }
+
+  /** The numbers of flows by address and owner, of one address or of all. */
+  async countFlows(address = "", options?: CallOptions): Promise<Pick<FlowCounts, "counts" | "complete">> {
+    const request = { address, atLeast: [], shards: [], of: undefined, buckets: 0 };
+    const answer = await this.#calls.ask(TrackerServiceClient, "countFlows", request, options);
+    const { counts, complete } = valid(decode(() => readCounts(answer, new Set())));
+    return { counts, complete };
   }
 
   async listMembers(options?: CallOptions): Promise<MemberView[]> {

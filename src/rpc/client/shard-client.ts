@@ -154,7 +154,7 @@ function largerOf(now: FlowCounts, formerly: FlowCounts): FlowCounts {
 }
 
 /** Reads a tracker's answer. Keeps only positions of these shards, because the tracker may hold others as a standby. */
-function readCounts(response: CountFlowsResponse, wanted: ReadonlySet<number>): FlowCounts {
+export function readCounts(response: CountFlowsResponse, wanted: ReadonlySet<number>): FlowCounts {
   const counts = readList("counts", response.counts, countsMax, (count, field) => ({
     address: readAddress(`${field}.address`, count.address),
     owner: readName(`${field}.owner`, count.owner),
