@@ -33,11 +33,15 @@ export interface SubscribeOptions {
   /**
    * The first message: the next one (`new`, the default), the newest of every remap, action, event or shard (`latest`), or
    * the oldest one that NATS still has (`all`). To continue after an interruption, pass the sequence of the last message
-   * that was handled as `after`.
+   * that was handled as `after`. `last` begins that many messages before the end of the stream.
    */
-  readonly from?: "new" | "latest" | "all" | { readonly after: number } | { readonly since: Date };
+  readonly from?: "new" | "latest" | "all" | { readonly after: number } | { readonly since: Date } | Last;
   /** Ends the subscription. The iterator then throws the signal's reason. */
   readonly signal?: AbortSignal;
+}
+
+interface Last {
+  readonly last: number;
 }
 
 type Start = NonNullable<SubscribeOptions["from"]>;
@@ -47,6 +51,8 @@ export interface Received<T> {
   /** Position in the stream. */
   readonly sequence: number;
   readonly subject: string;
+  /** When NATS stored it: milliseconds since the Unix epoch. */
+  readonly atMs: number;
 }
 
 /** Rows can be iterated once more: they are decoded on each pass. */
@@ -157,7 +163,8 @@ export class BatonEvents implements AsyncDisposable {
       for await (const received of messages) {
         signal?.throwIfAborted();
         const message = valid(stream, received, read);
-        if (message !== undefined) yield { message, sequence: received.seq, subject: received.subject };
+        const atMs = Math.round(received.info.timestampNanos / 1e6);
+        if (message !== undefined) yield { message, sequence: received.seq, subject: received.subject, atMs };
       }
       signal?.throwIfAborted();
       const failure = this.#connection.isClosed() ? await this.#connection.closed() : undefined;
@@ -177,7 +184,9 @@ export class BatonEvents implements AsyncDisposable {
   async #consume(stream: string, subject: string, from: Start): Promise<ConsumerMessages> {
     try {
       // A sequence, not the policy `new`: that would skip what is published while the connection is lost.
-      const start = from === "new" ? { after: await this.#lastSequence(stream) } : from;
+      const wanted = from === "new" ? { last: 0 } : from;
+      const isCounted = typeof wanted === "object" && "last" in wanted;
+      const start = isCounted ? { after: Math.max(0, (await this.#lastSequence(stream)) - wanted.last) } : wanted;
       const options = { filterSubjects: subject, ...startOptions(start) };
       const consumer = await this.#connection.jetstream().consumers.get(stream, options);
       return await consumer.consume();
@@ -209,7 +218,7 @@ async function connectToAny(
   }
 }
 
-function startOptions(from: Exclude<Start, "new">): Partial<OrderedConsumerOptions> {
+function startOptions(from: Exclude<Start, "new" | Last>): Partial<OrderedConsumerOptions> {
   if (from === "latest") return { deliver_policy: DeliverPolicy.LastPerSubject };
   // The client's default. It adds a start sequence, which servers refuse together with the policy `all`.
   if (from === "all") return {};
