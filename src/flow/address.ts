@@ -34,6 +34,8 @@ const octetTexts = Array.from({ length: 256 }, (_, octet) => String(octet));
 const [dot, digitZero, colon, letterA] = [0x2e, 0x30, 0x3a, 0x61];
 /** The IPv6 address that is being converted. It is reused, because a target converts a million in a few seconds. */
 const groups = new Uint16Array(8);
+/** The address whose network is being computed. It is reused, because a list of instances checks every private address. */
+const maskedWords = new Uint32Array(4);
 
 export function parseIpAddress(text: string): IpAddress | undefined {
   if (isIPv4(text)) return text as IpAddress;
@@ -168,10 +170,13 @@ function ipv4Text(word: number): IpAddress {
 }
 
 export function networkOf(address: IpAddress, length: number): IpAddress {
-  const bytes = ipAddressToBytes(address);
+  writeIpAddressWords(address, maskedWords);
   const kept = length + (familyOf(address) === 4 ? 96 : 0);
-  const masked = bytes.map((byte, index) => byte & (0xff00 >> Math.min(8, Math.max(0, kept - 8 * index))));
-  return ipAddressFromBytes(masked);
+  for (let index = 0; index < 4; index++) {
+    const bits = Math.min(32, kept - 32 * index);
+    maskedWords[index] = bits <= 0 ? 0 : (maskedWords[index] ?? 0) & (-1 << (32 - bits));
+  }
+  return ipAddressFromWords(maskedWords);
 }
 
 /** The text of {@link groups}. Abbreviates the longest run of two or more zero groups as "::" (RFC 5952, section 4.2). */
