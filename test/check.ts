@@ -22,7 +22,7 @@ interface Step {
 const fileLinesMax = 400;
 
 const steps: readonly Step[] = [
-  { name: "types", about: "tsc, all strict flags", run: () => tool("tsc", ["-p", ".", "--noEmit"]) },
+  { name: "types", about: "tsc, all strict flags", run: checkTypes },
   { name: "style", about: "biome: format and lint", run: () => tool("biome", ["check", "--error-on-warnings", "."]) },
   { name: "layers", about: "which folders import which", run: checkLayers },
   { name: "proto", about: "buf lint", run: () => tool("buf", ["lint"]) },
@@ -37,6 +37,12 @@ function tool(name: string, args: readonly string[]): string {
   const result = spawnSync(path, [...args], { cwd: repositoryRoot, env, encoding: "utf8" });
   if (result.error !== undefined) return `${name}: ${result.error.message}; run  sh bin/setup test`;
   return result.status === 0 ? "" : `${result.stdout}${result.stderr}`.trim() || `${name}: exit code ${result.status}`;
+}
+
+/** The console's page has a project of its own, so that no other code can use a browser's names. */
+function checkTypes(): string {
+  const faults = [".", "services/cli/console/page"].map((project) => tool("tsc", ["-p", project, "--noEmit"]));
+  return faults.join("\n").trim();
 }
 
 function checkLayers(): string {

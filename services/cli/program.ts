@@ -7,6 +7,7 @@ import { registerBackup } from "./commands/backup.ts";
 import { registerCluster } from "./commands/cluster.ts";
 import { registerCompletion } from "./commands/completion.ts";
 import { registerConfig } from "./commands/config.ts";
+import { registerConsole } from "./commands/console.ts";
 import { registerDoctor } from "./commands/doctor.ts";
 import { registerEdges } from "./commands/edges.ts";
 import { registerEvacuate } from "./commands/evacuate.ts";
@@ -33,6 +34,7 @@ export function buildProgram(host: Host): Command {
     { command: "baton remaps", what: "list remaps" },
   ]);
   registerStatus(program, host);
+  registerConsole(program, host);
   registerAddresses(program, host);
   registerInstances(program, host);
   registerGateways(program, host);

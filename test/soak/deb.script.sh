@@ -48,6 +48,18 @@ until baton instances --json 2>/dev/null | grep -q '"connected":true'; do
   fi
   sleep 1
 done
+# Root needs no options: the console finds the coordinator's socket.
+(unset BATON_ENDPOINT && exec baton console --no-open >/tmp/console.log 2>&1) &
+console=$!
+curl --silent --retry 30 --retry-delay 1 --retry-connrefused --output /dev/null --write-out 'console %{content_type}\n' \
+  http://127.0.0.1:7480/main.js
+kill "$console"
+wait "$console" || true
+baton console --listen 0.0.0.0:7480 --read-only >/tmp/console.log 2>&1 &
+console=$!
+curl --silent --retry 30 --retry-delay 1 --retry-connrefused --output /dev/null --write-out 'wall-without-token %{http_code}\n' \
+  "http://$address:7480/api/events"
+kill "$console"
 echo "members $(baton cluster members --json | grep -o '"state":"alive"' | wc -l)"
 echo "tables $(nft list tables | grep -c baton)"
 # The agent and the coordinator are set above, by name.

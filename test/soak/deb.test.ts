@@ -33,6 +33,8 @@ it("the Debian package runs a cluster, and is removed cleanly", { timeout: 15 * 
     const { stdout } = await run("unshare", isolated, { timeout: 5 * minuteMs });
     expect(stdout.trimEnd().split("\n")).toEqual([
       expect.stringMatching(/^node .*"found":"v24\./),
+      "console text/javascript; charset=utf-8",
+      "wall-without-token 401",
       // The coordinator and the tracker by their gossip, the agent by its connection.
       "members 3",
       expect.stringMatching(/^tables [1-9]/),

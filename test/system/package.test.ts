@@ -1,8 +1,12 @@
 /** The npm package runs a cluster, and programs that use its types control and follow that cluster. */
+import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { repositoryRoot } from "../check/files.ts";
+import { launchBrowser } from "../support/browser.ts";
+import { killed } from "../support/killed.ts";
 import { PackedPackage } from "../support/packed-package.ts";
 
 const name = "baton-t-package";
@@ -43,6 +47,7 @@ describe("the npm package", () => {
         "schemas/remap.schema.json",
         "packaging/systemd/agent-gate.nft",
         "packaging/monitoring/alerts.yaml",
+        "dist/console/LICENSE.preact",
         "bin/get-nats-server",
         "bin/start-nats-server",
       ]),
@@ -70,5 +75,34 @@ describe("the npm package", () => {
     const script = `BATON_NATS_SERVERS=10.77.0.21:4222 timeout 30 "${process.execPath}" "${follower}" | head -n 1`;
     const followed = await lab("exec", "nats1", "--", "sh", "-c", script);
     expect(followed).toMatch(/^\d+ \S+ 203\.0\.113\.10 completed\n$/);
+  });
+
+  it("serves the console, which shows the cluster through a Unix socket and without NATS", async () => {
+    const endpoint = /BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] ?? "";
+    const served = spawn(installed.baton, ["console", "--no-open", "--listen", "127.0.0.1:0", "--endpoint", endpoint]);
+    await using _served = { [Symbol.asyncDispose]: () => killed(served) };
+    const { value: line = "" } = await createInterface(served.stdout)[Symbol.asyncIterator]().next();
+    await using browser = await launchBrowser();
+    const page = await browser.newPage();
+    await page.goto(/http:\S+/.exec(line)?.[0] ?? line);
+    await page.getByRole("row", { name: "vm-a free" }).waitFor();
+    await baton(
+      "remap",
+      address,
+      "--to",
+      "vm-a",
+      "--linger",
+      "0s",
+      "--yes",
+      "--wait",
+      "completed",
+      "--endpoint",
+      endpoint,
+    );
+    await page.getByRole("row", { name: `vm-a serving ${address}` }).waitFor();
+    await page.getByRole("link", { name: "Audit" }).click();
+    await page.getByText("no NATS server is known").waitFor();
+    await page.getByRole("link", { name: "Cluster" }).click();
+    await page.getByText("The cluster has no certificates.").waitFor();
   });
 });

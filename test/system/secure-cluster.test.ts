@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type CommandResult, tryCommand } from "../../services/lab/command.ts";
 import { hostOf } from "../../services/lab/lab.ts";
 import { repositoryRoot } from "../check/files.ts";
+import { killed } from "../support/killed.ts";
 import { type Initialized, TypedCluster, waitMs } from "./secure/typed-cluster.ts";
 
 const revokedMs = 60_000;
@@ -83,6 +84,30 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
       stderr: expect.stringContaining("characters of a-z, 0-9 and -"),
     });
     expect((await run("gw1", ["nodes", "add", "vm-b"])).stderr).toContain("has a certificate already");
+  });
+
+  it("shows root's console on the control host the audit, without further options", async () => {
+    const env = { BATON_DIRECTORY: at("gw1"), BATON_CONSOLE_TOKEN: "the-token-of-this-test" };
+    const [program, ...prefix] = cluster.inside("gw1", { env });
+    await using processes = new AsyncDisposableStack();
+    processes.adopt(spawn(program, [...prefix, baton, "console", "--no-open"], { stdio: "ignore" }), killed);
+    const curl = [
+      "curl",
+      "-sN",
+      "--retry",
+      "30",
+      "--retry-delay",
+      "1",
+      "--retry-connrefused",
+      "--oauth2-bearer",
+      env.BATON_CONSOLE_TOKEN,
+    ];
+    const page = processes.adopt(spawn(program, [...prefix, ...curl, "http://127.0.0.1:7480/api/events"]), killed);
+    let events = "";
+    page.stdout.on("data", (piece: Buffer) => {
+      events += String(piece);
+    });
+    await expect.poll(() => events, { timeout: waitMs }).toContain('"action":"address-add"');
   });
 
   it("lets a person do what the role allows, from any host", async () => {

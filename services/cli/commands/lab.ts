@@ -16,6 +16,7 @@ const programs: readonly LabProgram[] = [
     examples: [
       { command: "baton demo", what: "takes about 40 s; needs root" },
       { command: "baton demo floating", what: "keepalived without baton and with it" },
+      { command: "baton demo --console", what: "move an address yourself, in a browser" },
     ],
     run: async (args) => await (await import("../../lab/demo/program.ts")).runDemo(args),
   },

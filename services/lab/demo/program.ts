@@ -1,4 +1,5 @@
 /** `baton demo [NAME]`: chooses a demo, and ends it in order after an error or Ctrl-C. */
+import { runConsoleDemo } from "./console.ts";
 import { runRemapDemo } from "./demo.ts";
 import { runFloatingDemo } from "./floating/demo.ts";
 import { Screen } from "./screen.ts";
@@ -9,6 +10,7 @@ const interrupted = 130;
 const demos = [
   { name: "remap", run: runRemapDemo, summary: "a cluster moves an address under open connections (default)" },
   { name: "floating", run: runFloatingDemo, summary: "keepalived moves an address, without baton and with it" },
+  { name: "console", run: runConsoleDemo, summary: "you move an address in a browser; also as --console" },
 ] as const;
 
 const usage = [
@@ -20,7 +22,7 @@ const usage = [
 
 /** Returns the exit code. */
 export async function runDemo(args: readonly string[]): Promise<number> {
-  const wanted = args.join(" ") || demos[0].name;
+  const wanted = args.join(" ").replace(/^--console$/, "console") || demos[0].name;
   const demo = demos.find(({ name }) => name === wanted);
   if (demo === undefined) return explainUsage(wanted);
   const controller = new AbortController();

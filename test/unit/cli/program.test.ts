@@ -39,6 +39,7 @@ describe("the command tree", () => {
   it("has the commands that scripts use", () => {
     expect(commands.map(([name]) => name)).toEqual([
       "baton status",
+      "baton console",
       "baton addresses list",
       "baton addresses add",
       "baton addresses set",

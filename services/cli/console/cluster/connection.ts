@@ -1,0 +1,45 @@
+/** The console's clients of one cluster. All of them use the identity of this process. */
+import type { BatonEvents } from "../../../../src/events/subscription.ts";
+import { AuthorityClient, type Credentials } from "../../../../src/rpc/client/authority-client.ts";
+import type { BatonClient } from "../../../../src/rpc/client/baton-client.ts";
+import { CallFailed } from "../../../../src/rpc/client/failover.ts";
+import type { Clock } from "../../../../src/runtime/clock.ts";
+import { explainFailure } from "../../failure.ts";
+import type { Fault, Owners } from "../model/tables.ts";
+
+export interface Connection {
+  readonly client: BatonClient;
+  readonly clock: Clock;
+  endpoints(): readonly string[];
+  /** Absent: no NATS server is known. */
+  readonly connectEvents: (() => Promise<BatonEvents>) | undefined;
+}
+
+/** A new leader lists its nodes only when they have had ten seconds to connect. */
+export const readTimeoutMs = 20_000;
+
+export function faultOf(error: unknown): Fault {
+  if (error instanceof Error && error.name === "TimeoutError")
+    return { message: "no leading coordinator has answered in time" };
+  const [message = "", next] = explainFailure(error).lines.map((line) => line.replace(/^\w+: /, ""));
+  return { message, ...(next !== undefined && { next }), ...(error instanceof CallFailed && { code: error.code }) };
+}
+
+/** Fails in a cluster without certificates. */
+export async function readCredentials({ endpoints, clock }: Connection, signal: AbortSignal): Promise<Credentials> {
+  using authority = new AuthorityClient({ endpoints: endpoints(), signal: clock.timeout(readTimeoutMs, signal) });
+  return await authority.credentials();
+}
+
+/** Open connections by address, of one address or of all. */
+export async function countOwners(
+  client: BatonClient,
+  address: string | undefined,
+  signal: AbortSignal,
+): Promise<{ readonly byAddress: ReadonlyMap<string, Owners>; readonly complete: boolean }> {
+  const { counts, complete } = await client.countFlows(address, { signal, timeoutMs: readTimeoutMs });
+  const byAddress = new Map<string, Owners>();
+  for (const count of counts)
+    byAddress.set(count.address, { ...byAddress.get(count.address), [count.owner]: count.flows });
+  return { byAddress, complete };
+}
