@@ -2,6 +2,7 @@
 
 import { parseArgs } from "node:util";
 import { armDefaults, armTable, benchArm } from "./arm.ts";
+import { benchConsole, consoleDefaults, consoleTable } from "./console.ts";
 import { benchEvents, eventsDefaults, eventsTable } from "./events.ts";
 import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
 import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
@@ -41,6 +42,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
   scale    coordinators with many simulated nodes: takeover, remaps, memory
              --agents ${scaleDefaults.agents}  --addresses ${scaleDefaults.addresses}  --finished ${scaleDefaults.finished} (remaps that ended before)
              --coordinators ${scaleDefaults.coordinators}  --nats ${scaleDefaults.nats} (servers)
+  console  the console beside many simulated nodes: time until it is usable and until a change shows, cost for the leader
+             --agents ${consoleDefaults.agents}  --addresses ${consoleDefaults.addresses}  --seconds ${consoleDefaults.seconds} (with ten consoles)
   store    whether three copies of the store stay equal while NATS servers fail
              --faults ${storeDefaults.faults}
   tls      cost of TLS for batched look-ups and for the switch of a remap
@@ -152,6 +155,18 @@ const measurements: Readonly<
         finished: count("finished", 0, 1_000_000),
       };
       return (surroundings) => scale({ ...size, ...scaleMeasurements, ...surroundings });
+    },
+  },
+  console: {
+    options: ["agents", "addresses", "seconds"],
+    of: (values) => {
+      const agents = Math.trunc(within(values["agents"] ?? consoleDefaults.agents, 250, 20_000));
+      const addresses = Math.trunc(within(values["addresses"] ?? consoleDefaults.addresses, agents, 65_000));
+      const seconds = within(values["seconds"] ?? consoleDefaults.seconds, 4, 3_600);
+      return async (surroundings) => {
+        const result = await benchConsole({ agents, addresses, seconds, ...surroundings });
+        return { result, table: consoleTable(result) };
+      };
     },
   },
   store: {

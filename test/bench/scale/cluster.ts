@@ -38,7 +38,7 @@ interface Moment {
   readonly atMs: number;
 }
 
-const shards = 32;
+export const shards = 32;
 const startedAtOnce = 100;
 const writesAtOnce = 200;
 const program = new URL("../../../bin/baton", import.meta.url).pathname;
@@ -114,7 +114,7 @@ export class ScaleCluster implements AsyncDisposable {
       name,
       listen: [endpoint, this.socketOf(name)],
       trackers: [`127.0.0.1:${this.#trackerQueries}`],
-      nats: { servers: this.#servers() },
+      nats: { servers: this.natsServers },
       fabric: ["10.0.0.0/8"],
       publicPrefixes: ["198.18.0.0/15"],
       store: { replicas: this.size.nats > 1 ? 3 : 1 },
@@ -228,10 +228,10 @@ export class ScaleCluster implements AsyncDisposable {
     this.#coordinatorPorts = await ports(coordinators);
     [this.#trackerQueries = 0, this.#gossipPort = 0] = await ports(2);
     for (const { name, args } of this.#nats) this.#spawn(name, "nats-server", args);
-    this.bus = connectBus({ servers: this.#servers(), name: "scale" });
+    this.bus = connectBus({ servers: this.natsServers, name: "scale" });
     // Some connections for all nodes, as many nodes would have many.
     this.#nodeBuses = Array.from({ length: 4 }, (_, index) =>
-      connectBus({ servers: this.#servers(), name: `nodes ${index}` }),
+      connectBus({ servers: this.natsServers, name: `nodes ${index}` }),
     );
     this.calls = new BatonClient(this.endpoints, { requestedBy: "bench", signal: this.signal });
     await this.#store();
@@ -270,7 +270,7 @@ export class ScaleCluster implements AsyncDisposable {
       name: "tracker1",
       listen: [endpoint],
       trackers: [{ name: "tracker1", endpoint }],
-      nats: { servers: this.#servers() },
+      nats: { servers: this.natsServers },
       dataDirectory: join(this.directory, "tracker"),
       rebuild: { settleMs: 100 },
       gossip: { listen: `127.0.0.1:${this.#gossipPort}` },
@@ -294,7 +294,7 @@ export class ScaleCluster implements AsyncDisposable {
     this.#processes.set(name, spawn(command, args, { ...options, stdio: [...options.stdio] }));
   }
 
-  #servers(): string[] {
+  get natsServers(): string[] {
     return this.#nats.map(({ endpoint }) => endpoint);
   }
 
