@@ -49,10 +49,18 @@ export class RemapWatch {
     }
   }
 
+  /** Tries again until the page is closed, because NATS may not be connected yet. */
   async #readStored(id: string, signal: AbortSignal): Promise<void> {
-    for await (const samples of this.#mirror.events.samples(id, signal)) {
-      this.#stored = merged(this.#stored, samples);
-      this.#sendSoon();
+    while (this.#connection.connectEvents !== undefined) {
+      try {
+        for await (const samples of this.#mirror.events.samples(id, signal)) {
+          this.#stored = merged(this.#stored, samples);
+          this.#sendSoon();
+        }
+      } catch {
+        // The event feed tells the page why NATS can't be read.
+      }
+      await this.#connection.clock.sleep(retryMs, signal);
     }
   }
 
