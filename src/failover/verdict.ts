@@ -56,7 +56,7 @@ export function troubleOf(guarded: Guarded, facts: FailoverFacts): string | unde
   const { address, holder, standbys } = guarded;
   const obstacles = standbys.map((standby) => obstacleAt(standby, guarded, facts));
   if (obstacles.every((obstacle) => obstacle !== undefined)) {
-    const why = obstacles.join("; ") || "no other standby has a free private address";
+    const why = obstacles.join("; ") || "name one besides its holder, with a free private address of its family";
     return `${address} has no healthy standby: ${why}`;
   }
   const heard = witnessesOf(guarded, facts.world).filter((name) => isHeard(name, facts));

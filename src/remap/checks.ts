@@ -60,6 +60,8 @@ export function checkRefusals(checks: readonly Check[], instance: string, world:
   const unknown = checks.filter((check) => partsOfCheck(check)?.kind === "command" && !hello.checks?.includes(check));
   if (tooOld.length > 0 || unknown.length === 0) return tooOld;
   const known = hello.checks?.join(", ") ?? "none";
-  const message = `the agent of ${instance} has no check ${unknown.join(", ")} (it has: ${known}): add it to checks in its configuration`;
+  const port = unknown.find((check) => /^\d+$/.test(check));
+  const next = port === undefined ? "add it to checks in its configuration" : `for a port, write tcp:${port}`;
+  const message = `the agent of ${instance} has no check ${unknown.join(", ")} (it has: ${known}): ${next}`;
   return [{ code: "INVALID_ARGUMENT", message }];
 }

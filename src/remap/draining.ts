@@ -44,7 +44,7 @@ const releaseMaxMs = 10_000;
 export function observeDraining(state: Draining, _event: EventOf<"observed">, context: Context): Step {
   const { later } = context.view;
   if (later.returned) {
-    if (later.settled) return enter(state, { kind: "finalizing", outcome: endOutcome(state) }, context);
+    if (later.settled) return endAsReturned(state, context);
     return stay(awaiting(state, [{ node: later.holder, what: "to take the address over", kind: "node" }], context));
   }
   if (state.record.phase.retiring === true) return observeRetiring(state, context);
@@ -79,6 +79,14 @@ function steer(before: Draining, context: Context): Step {
   const cuts = isDue(state, context) && state.record.policy.onDeadline === "cut" && !isCutOrdered(state.record);
   if (cuts && checkWaits(state).length === 0) return beginCut(state, context);
   return noteCutsDone(state, context) ?? advanceRamp(state, context);
+}
+
+/** A remap with checks or a share is a trial of the target, so its report says that the address did not stay there. */
+function endAsReturned(state: RemapState, context: Context): Step {
+  const { address, source, policy, remarks = [] } = state.record;
+  const isTrial = policy.checks !== undefined || policy.sharePercent !== undefined;
+  const change = isTrial ? { remarks: [...remarks, `a later remap has moved ${address} back to ${source}`] } : {};
+  return enter(state, { kind: "finalizing", outcome: endOutcome(state) }, context, change);
 }
 
 function endAsLost(state: RemapState, why: string, context: Context): Step {

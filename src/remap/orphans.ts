@@ -6,8 +6,8 @@ import { orphansId, type RemapRecord, type RemapState, type Wait } from "./recor
 import { agentWait, type View } from "./waits.ts";
 
 function hasOrphans(record: RemapRecord): boolean {
-  const isGivenUp = isSourceLost(record) || !record.policy.follow;
-  return record.failover?.unattended === true && record.phase.kind === "finalizing" && isGivenUp;
+  const isGivenUp = isSourceLost(record) || (record.failover?.unattended === true && !record.policy.follow);
+  return record.failover !== undefined && record.phase.kind === "finalizing" && isGivenUp;
 }
 
 export function orphanRequests(name: string, { flipped: [newest] }: AddressRemaps): OrphanRequest[] {

@@ -54,7 +54,8 @@ export function orderShare(state: StateIn<"draining">, event: EventOf<"share">, 
   if (view.later.exists) return refused(state, "WRONG_PHASE", `a later remap has moved ${record.address} on`);
   if (isCutOrdered(record) || record.phase.retiring === true)
     return refused(state, "WRONG_PHASE", `the drain of ${record.source} is ending, so it takes no new connections`);
-  return store(amend({ ...state, record }, { rampedMs: undefined }), towards(record.policy, percent, rampMs));
+  const waits = state.live.waits.filter(({ kind }) => kind !== "share");
+  return store(amend({ ...state, record }, { rampedMs: undefined, waits }), towards(record.policy, percent, rampMs));
 }
 
 /** A rising share stands still while a check does not pass, and every ramp does while nobody can apply it. */
@@ -79,8 +80,8 @@ export function shareWaits({ record }: RemapState, { later }: View): Wait[] {
   const { target, ramp, policy } = record;
   const { sharePercent = 100 } = policy;
   if ((sharePercent === 100 && ramp === undefined) || later.exists || isCutOrdered(record)) return [];
-  const next = ramp === undefined ? "raise it with baton remaps share" : `a ramp takes it to ${ramp.toPercent} %`;
-  return [{ node: target, what: `to get all new connections: its share is ${sharePercent} %; ${next}`, kind: "share" }];
+  const next = ramp === undefined ? "raise it with baton remaps share" : `a ramp takes it to ${ramp.toPercent}%`;
+  return [{ node: target, what: `to get all new connections: its share is ${sharePercent}%; ${next}`, kind: "share" }];
 }
 
 export function noteSides<S extends RemapState>(state: S, { world, later }: View): S {

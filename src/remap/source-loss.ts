@@ -47,10 +47,10 @@ export function lossOf(state: RemapState, context: Context): string | undefined 
   return `neither the agent nor the kernel of ${source} answered for ${lostMs(state, context) / 1000} s`;
 }
 
-/** A source that has not answered through its channel since a failover was silent before, so it gets less time. */
+/** The source of a failover has failed before, so it gets less time. */
 function lostMs(state: RemapState, context: Context): number {
   const { sourceLostMs, failoverLostMs = sourceLostMs } = context.bounds;
-  return hasAnswered(state, context) ? sourceLostMs : failoverLostMs;
+  return state.record.failover === undefined ? sourceLostMs : failoverLostMs;
 }
 
 /** Describes a source whose agent is not connected. */

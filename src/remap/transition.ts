@@ -66,7 +66,7 @@ export interface Bounds {
   readonly armingMs: number;
   /** How long the source of a draining remap may be silent before its connections count as lost. */
   readonly sourceLostMs: number;
-  /** The same after a failover from a host that did not answer. Default: `sourceLostMs`. */
+  /** The same after a failover. Default: `sourceLostMs`. */
   readonly failoverLostMs?: number;
   /**
    * Time that the trackers have to apply the snapshot once nothing else is missing; absent: no limit. No limit is safe,

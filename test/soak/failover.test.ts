@@ -87,6 +87,21 @@ describe("failover", { timeout: 300_000 }, () => {
     await expect.poll(() => lab.holder(second), { timeout: withinMs }).toBe("vm-b");
   });
 
+  it("resets the clients of a sick holder that dies later (W4)", async () => {
+    await using lab = await OperatedLab.start("failover-late", {}, { BATON_BOUNDS_FAILOVER_LOST_MS: "5000" });
+    for (const instance of ["vm-a", "vm-b"]) await lab.addCheck(instance);
+    await lab.guard("vm-b", "gw1", "--check", "healthy");
+    const client = lab.fixture.client();
+    await client.open({ group: "pushed", kind: "push", to: lab.address, count: 5, intervalMs: 100 });
+    await lab.setSick("vm-a", true);
+    const { id } = await lab.nextRemap(({ requestedBy }) => requestedBy === "failover");
+    await lab.remapWhere(id, "has drained for some seconds", ({ estimate }) => estimate);
+    await lab.setCable("vm-a", "down");
+    await lab.remapWhere(id, "ends", ({ outcome }) => outcome === "source-lost");
+    const states = async () => (await client.report({ group: "pushed" })).kinds[0]?.states;
+    await expect.poll(states, { timeout: withinMs }).toEqual({ failed: 5 });
+  });
+
   it("is stopped by the brake while too many holders fail, and goes on afterwards (W5)", async () => {
     await using lab = await OperatedLab.start("failover-brake", { instances: 3 }, { BATON_FAILOVER_HOSTS_MAX: "1" });
     await lab.baton("addresses", "set", "203.0.113.11", "--standby", "vm-c");

@@ -167,7 +167,7 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     ...up("--instances 2 --trackers 1"),
     ...["vm-a", "vm-b"].flatMap(listen),
     ...["vm-a", "vm-b"].flatMap(serveHealth),
-    run("baton remap 203.0.113.10 --to vm-b --check http:8080/healthz --ramp 10m --on-failure return"),
+    run("baton remap 203.0.113.10 --to vm-b --check http:8080/healthz --ramp 10m --on-failure return --wait draining"),
     isAt("vm-b"),
     newestRemap,
     retry("baton remaps show $id", /healthz passes.*ramp to 100%/s),

@@ -31,7 +31,7 @@ export function addSet(group: Command, host: Host): void {
     ],
   })
     .argument("<address>", "public address", addressArgument)
-    .option("--group <name>", "addresses with the same group move together")
+    .option("--group <name>", "addresses with the same group move together", groupArgument)
     .option("--no-group", "take the address out of its group")
     .option("--standby <instances>", "instances to fail over to, in order: vm-b,vm-c", namesArgument)
     .option("--no-standby", "never fail over")
@@ -48,6 +48,11 @@ export function addSet(group: Command, host: Host): void {
         });
       }),
     );
+}
+
+function groupArgument(text: string): string {
+  if (text.trim() === "") throw new InvalidArgumentError("Expected a name. To leave the group, use --no-group.");
+  return text;
 }
 
 function namesArgument(text: string, earlier: readonly string[] | false = []): readonly string[] {

@@ -1,5 +1,7 @@
 /** Renders the checks and the share of a remap, and who keeps its source busy, as pairs of a label and its content. */
+
 import type { FlowGroup, SideCounts } from "../../../src/api/drain.ts";
+import { hasEnded } from "../../../src/api/goal.ts";
 import type { Remap } from "../../../src/api/remap.ts";
 import { formatDuration } from "../duration.ts";
 import { paint, type Span } from "./text.ts";
@@ -9,14 +11,15 @@ export type Row = readonly [label: string, content: Span | readonly Span[]];
 
 const groupsShownMax = 5;
 
-export function steeringRows({ checks = [], policy, rampToPercent, sides, source, target }: Remap): Row[] {
+export function steeringRows(remap: Remap): Row[] {
+  const { checks = [], policy, rampToPercent, sides, source, target } = remap;
   const ramp = rampToPercent === undefined ? "" : `, on a ramp to ${rampToPercent}%`;
   const share: Row = ["share", `${policy.sharePercent}% of new connections go to ${target}${ramp}`];
   return [
     ...checks.map(({ check, passing, message }): Row => {
       return ["check", [`${check} `, passing ? paint("passes", "green") : paint("fails", "red"), `: ${message}`]];
     }),
-    ...(policy.sharePercent === undefined ? [] : [share]),
+    ...(policy.sharePercent === undefined || hasEnded(remap) ? [] : [share]),
     ...(sides === undefined ? [] : [sideRow(source, sides.source), sideRow(target, sides.target)]),
   ];
 }

@@ -245,6 +245,7 @@ export function previewDetails(preview: RemapPreview): Line[] {
     ...(preview.oldestAgeMs === undefined ? [] : [`oldest ${formatDuration(preview.oldestAgeMs)}`]),
   ];
   const { channel, mtu } = preview;
+  const ofChecks = preview.policy.checks === undefined ? "" : "; its checks run only then";
   return [
     [paint(movedText(preview), "bold"), `  ${preview.source} → ${preview.target}`],
     ...(preview.targetPrivate === undefined ? [] : [labelled("private", preview.targetPrivate)]),
@@ -256,7 +257,7 @@ export function previewDetails(preview: RemapPreview): Line[] {
     ...remarkLines(preview.remarks),
     ...warningLines(preview.warnings),
     ...preview.refusals.map(({ code, message }) => labelled("refused", [paint(code, "red"), `: ${message}`])),
-    ...(preview.refusals.length === 0 ? [labelled("result", paint("the remap can start", "green"))] : []),
+    ...(preview.refusals.length === 0 ? [labelled("result", [paint("the remap can start", "green"), ofChecks])] : []),
   ];
 }
 

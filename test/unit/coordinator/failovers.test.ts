@@ -115,6 +115,7 @@ describe("a guarded address", () => {
   it.each([
     [{ standbys: ["gw1"] }, "unknown instance gw1"],
     [{ checks: ["mine"] }, "the agent of vm-a has no check mine"],
+    [{ checks: ["8080"] }, "for a port, write tcp:8080"],
   ])("refuses the settings %j", async (update, cause) => {
     const cluster = await guarded({ standbys });
     const answer = await answerTo(cluster, (leader) => leader.updateAddress(publicA, update, "ops"));

@@ -58,6 +58,18 @@ describe("a check (R22)", () => {
     expect(await remapsAfter(cluster, 5_000)).toMatchObject([{ outcome: "completed" }]);
   });
 
+  it("that fails moves the address back on request, and the first remap says so", async () => {
+    const cluster = await twoAddresses();
+    cluster.node("vm-a").open(publicA, 1);
+    await start(cluster, { checks: ["tcp:443"], onFailure: "return" });
+    await cluster.clock.advance(2_000);
+    setSick(cluster, true);
+    expect(await remapsAfter(cluster, 10_000)).toMatchObject([
+      { remarks: ["a later remap has moved 203.0.113.10 back to vm-a"] },
+      { requestedBy: "check tcp:443", target: "vm-a", outcome: "completed" },
+    ]);
+  });
+
   it.each([{ checks: ["tcp:443"] }, { sharePercent: 10 }, { cutOverMs: 1_000 }, { closeIdleMs: 60_000 }])(
     "or another option, as in %j, is refused for an older agent",
     async (policy) => {
