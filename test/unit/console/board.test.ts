@@ -1,29 +1,24 @@
 /** How the console keeps its pages current, and how often it asks the leader. */
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { Board } from "../../../services/cli/console/cluster/board.ts";
 import { Poll } from "../../../services/cli/console/cluster/poll.ts";
 import { emptySnapshot, type Patch, patched } from "../../../services/cli/console/model/tables.ts";
-import { type Clock, systemClock } from "../../../src/runtime/clock.ts";
+import { SimulatedClock } from "../../support/simulated-clock.ts";
 import { instance } from "./rows.ts";
 
-const clock: Clock = { ...systemClock, sleep: (ms) => new Promise((resolve) => setTimeout(resolve, ms)) };
-
-beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }));
-afterEach(() => void vi.useRealTimers());
-
 describe("the board", () => {
-  it("sends a page everything once, and then only what has changed", () => {
+  it("sends a page everything once, and then only what has changed", async () => {
+    using clock = new SimulatedClock();
     using board = new Board(clock);
     const list = (...rows: ReturnType<typeof instance>[]) => new Map(rows.map((row) => [row.name, row]));
     board.replace("instances", list(instance("a"), instance("b"), instance("c")));
-    vi.runAllTimers();
+    await clock.advance(1_000);
     const patches: Patch[] = [];
     using _page = board.follow((text) => patches.push(JSON.parse(text) as Patch));
     const later = list(instance("a"), instance("b", { connected: false }));
     for (let read = 0; read < 2; read++) {
       board.replace("instances", later);
-      vi.runAllTimers();
+      await clock.advance(1_000);
     }
     expect(patches.map(({ rows }) => rows.instances?.map(([key]) => key))).toEqual([
       ["a", "b", "c"],
@@ -36,18 +31,18 @@ describe("the board", () => {
 describe("a poll", () => {
   /** The number of reads in ten seconds. */
   async function reads(read: () => Promise<number>, isHurried = false): Promise<number> {
+    using clock = new SimulatedClock();
     const counted = vi.fn(read);
     const poll = new Poll({ pauseMs: 1_000, rowMs: 10, read: counted }, clock);
     const end = new AbortController();
     const running = poll.run(end.signal);
-    await nextTurn();
+    await clock.advance(0);
     for (let step = 0; step < 99; step++) {
       if (isHurried) poll.hurry();
-      await vi.advanceTimersByTimeAsync(100);
+      await clock.advance(100);
     }
     end.abort();
-    await vi.runAllTimersAsync();
-    await running;
+    await clock.finish("the end of the poll", running);
     return counted.mock.calls.length;
   }
 
