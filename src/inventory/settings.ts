@@ -5,7 +5,7 @@ import { type IpAddress, sortedIpAddresses } from "../flow/address.ts";
 import { type Inventory, unknownAddress, unknownInstance } from "./inventory.ts";
 
 /** Maximum number of addresses in a group. */
-export const groupSizeMax = 64;
+const groupSizeMax = 64;
 
 /** The settings after the update, without empty ones. */
 export function planSettings(inventory: Inventory, address: IpAddress, update: AddressUpdate): Result<AddressUpdate> {

@@ -199,6 +199,7 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     run("baton lab exec vm-a -- ss -K -l sport = :8080"),
     isAt("vm-b"),
     retry("baton addresses", /2001:db8:f::10 +vm-b/),
+    run("baton addresses set 203.0.113.10 --no-standby --json", /^(?!.*standbys).*"group":"web"/s),
     run("baton instances uncordon vm-c", /is uncordoned/),
     run("baton evacuate vm-c --undo", /0 addresses to bring back/),
   ],

@@ -131,6 +131,8 @@ describe("the brake (W5)", () => {
     for (const name of ["vm-a", "vm-b", "vm-c"]) silence(cluster, name);
     expect(await holdersAfter(cluster, 10_000)).toEqual(["vm-a", "vm-b", "vm-c"]);
     expect(await troubles(cluster)).toContain("3 holders (vm-a, vm-b, vm-c) have failed within a short time");
+    const { audits } = await cluster.leader();
+    expect(audits.filter(({ action }) => action === "failover-braked")).toMatchObject([{ entry: { hosts: 3 } }]);
     for (const node of cluster.nodes) node.silentHosts.delete(ip("10.77.0.13"));
     expect(await holdersAfter(cluster, 5_000)).toEqual(["vm-d", "vm-e", "vm-c"]);
   });

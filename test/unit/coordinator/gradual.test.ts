@@ -47,15 +47,20 @@ describe("a check (R22)", () => {
 
   it("that fails keeps the source from being taken offline, also at the next leader", async () => {
     const cluster = await twoAddresses();
+    await cluster.ask((leader) => leader.removeAddress(publicB, "ops"));
+    // The coordinator learns of the hook when the agent connects again.
+    Object.assign(cluster.node("vm-a"), { offlineHook: true, session: undefined });
+    await cluster.clock.advance(1_000);
     cluster.node("vm-a").open(publicA, 1);
-    await start(cluster, { checks: ["tcp:443"] });
+    await start(cluster, { checks: ["tcp:443"], offlineSource: true });
     await cluster.clock.advance(2_000);
     setSick(cluster, true);
     cluster.node("vm-a").close(publicA);
     (await cluster.leader()).crash();
     expect(await remapsAfter(cluster, 60_000)).toMatchObject([{ phase: "draining", checks: [{ passing: false }] }]);
+    expect(cluster.node("vm-a").agentState?.offline).toBeUndefined();
     setSick(cluster, false);
-    expect(await remapsAfter(cluster, 5_000)).toMatchObject([{ outcome: "completed" }]);
+    expect(await remapsAfter(cluster, 5_000)).toMatchObject([{ outcome: "completed", offline: { outcome: "done" } }]);
   });
 
   it("that fails moves the address back on request, and the first remap says so", async () => {
@@ -118,6 +123,7 @@ describe("a cut (R24)", () => {
     const { id } = await start(cluster, { cutOverMs: 30_000 });
     await cluster.clock.advance(2_000);
     for (const _repeat of [1, 2]) await order(cluster, id, { kind: "cut-some", ports: ["tcp/22"] });
+    expect(storedAudits(cluster, "remap.")).toContain("remap-cut-some by ops");
     await order(cluster, id, { kind: "cut" });
     Object.assign(source, { cutsDone: [1] }).report();
     expect(await remapsAfter(cluster, 5_000)).toMatchObject([{ phase: "draining", flows: { remaining: 4 } }]);
@@ -159,6 +165,9 @@ describe("a group (R25)", () => {
     expect(await holders(cluster)).toEqual(["vm-c", "vm-c"]);
     (await cluster.leader()).crash();
     await cluster.ask((leader) => leader.evacuations.start(evacuationOrder({ undo: true, idempotencyKey: "back" })));
+    expect(storedAudits(cluster, "evacuation.")).toContain("evacuation-undo by ops");
+    await cluster.ask((leader) => leader.cordonInstance("vm-b", false, "ops"));
+    expect(storedAudits(cluster, "")).toContain("instance-uncordon by ops");
     await cluster.clock.advance(5_000);
     expect(await holders(cluster)).toEqual(["vm-a", "vm-a"]);
   });

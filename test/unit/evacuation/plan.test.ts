@@ -46,6 +46,12 @@ test("an evacuation gives each address to a connected instance with a private ad
   expect(plan([], { addresses: twoFamilies })).toMatchObject(going("four", "six"));
 });
 
+test("an evacuation keeps an instance's only IPv4 and only IPv6 address together", () => {
+  const dual = { ...instance("with-both", "10.0.0.6"), privateAddresses: [ip("10.0.0.6"), ip("fd00::6")] };
+  const facts = { addresses: twoFamilies, instances: [...instances, dual] };
+  expect(plan([], facts)).toMatchObject(going("with-both", "with-both"));
+});
+
 test.each([
   ["four", "1 IPv6 addresses, but the targets have room for 0"],
   ["off", "no target is connected"],

@@ -8,7 +8,7 @@ import { plain, type RemapRow } from "../model/tables.ts";
 import type { Board } from "./board.ts";
 import { type Connection, faultOf } from "./connection.ts";
 
-export const auditRowsMax = 1_000;
+const auditRowsMax = 1_000;
 const retryMs = 3_000;
 
 export interface Listeners {
