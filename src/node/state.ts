@@ -134,6 +134,13 @@ export interface CutOrder extends FlowSelection {
 /** Maximum number of cut orders that a drain remembers. */
 export const cutOrdersMax = 16;
 
+/** Whether the instance takes part in no remap and is no end of a relay. */
+export function isAtRest({ links, addresses, discards }: AgentState): boolean {
+  const isSteady = ({ egress, follows, holdOpens, watchDrain, cut, compared }: AgentAddress): boolean =>
+    egress.kind === "normal" && follows.length === 0 && !holdOpens && !watchDrain && !cut && compared === undefined;
+  return links.length === 0 && discards === undefined && addresses.every(isSteady);
+}
+
 /** Whether the agent may reset connections of the address while others go on. */
 export function cutsSome({ cuts, closeIdleMs }: AgentAddress): boolean {
   return cuts !== undefined || closeIdleMs !== undefined;

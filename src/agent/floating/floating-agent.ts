@@ -5,7 +5,7 @@
 import { type FloatingLayout, peersOf } from "../../dataplane/floating/layout.ts";
 import { defaultMarks, markLayout } from "../../dataplane/nft/mark.ts";
 import type { IpAddress } from "../../flow/address.ts";
-import { othersNeedTracking } from "../../kernel/nftables/tracking-rules.ts";
+import { readForeignTracking } from "../../kernel/nftables/tracking-rules.ts";
 import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
 import type { SavedSysctls } from "../../kernel/sysctl.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -108,7 +108,7 @@ export class FloatingAgent implements Disposable {
     const { peers, faults } = preparePeers(this.census.routes, addresses, this.#layout?.peers ?? []);
     this.#tunnelFaults = faults;
     // A firewall that reloads its rules tracks nothing for a moment.
-    const isTracking = this.#layout?.isTracking === true || othersNeedTracking(this.census.netfilter);
+    const isTracking = this.#layout?.isTracking === true || readForeignTracking(this.census.netfilter).needs;
     const layout = {
       addresses,
       peers,

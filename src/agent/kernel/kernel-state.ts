@@ -32,7 +32,7 @@ import { type Counter, listObjects, readCounters } from "../../kernel/nftables/n
 import { Nftables } from "../../kernel/nftables/nftables.ts";
 import { commit, transactionsOf } from "../../kernel/nftables/set-changes.ts";
 import { TableWatch } from "../../kernel/nftables/table-watch.ts";
-import { othersNeedTracking } from "../../kernel/nftables/tracking-rules.ts";
+import { readForeignTracking } from "../../kernel/nftables/tracking-rules.ts";
 import { openRouteSocket } from "../../kernel/routing/rtnetlink.ts";
 import { separateLocalTable } from "../../kernel/routing/rule.ts";
 import { SavedSysctls } from "../../kernel/sysctl.ts";
@@ -110,7 +110,7 @@ export class KernelState implements Disposable {
     this.#routes = this.#resources.use(openRouteSocket());
     const sockets = { routes: this.#routes, wireguard: this.#resources.use(new Wireguard(options.wireguardKeys)) };
     this.#netfilter = this.#resources.use(openConntrack());
-    this.#trackExternalOnly = options.trackExternalOnly && !othersNeedTracking(this.#netfilter);
+    this.#trackExternalOnly = options.trackExternalOnly && !readForeignTracking(this.#netfilter).needs;
     const sysctls = new SavedSysctls(options.sysctlFile, options.onSysctlsLost);
     this.#guard = this.#resources.use(new Guard());
     this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, tableNames));
@@ -207,7 +207,7 @@ export class KernelState implements Disposable {
 
   /** Tracks connections within the fabric, too, if a stateful firewall or address translation has started. */
   #followFirewall(): void {
-    if (!this.#trackExternalOnly || !othersNeedTracking(this.#netfilter)) return;
+    if (!this.#trackExternalOnly || !readForeignTracking(this.#netfilter).needs) return;
     const scope = this.#scope;
     if (scope !== undefined) this.#write(this.#state ?? scope.state, { ...scope.host, trackExternalOnly: false }, "");
     this.#trackExternalOnly = false;
@@ -431,6 +431,7 @@ export class KernelState implements Disposable {
       ...rulesOf,
       deviceOf: lost.length === 0 ? deviceOf : new Map([...deviceOf, ...lost]),
       defaultSource,
+      othersUntrack: readForeignTracking(this.#netfilter).exempts,
       passing: this.#passing.of(state),
       neighbours: this.#neighbours.found,
       filteringBridges: links.length === 0 ? [] : filteringBridges(bridges),

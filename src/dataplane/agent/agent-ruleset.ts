@@ -70,6 +70,7 @@ import { catchAnswers, forwardAnswers } from "./proof-rules.ts";
 import { relayOthers } from "./relay-rules.ts";
 import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
 import { answerCounters, countAnswers } from "./share-rules.ts";
+import { exemptions, trackingChain } from "./tracking-rules.ts";
 import {
   afterTranslation,
   catchCut,
@@ -88,7 +89,7 @@ import {
   ownerDatagramChains,
   rememberAsked,
 } from "./udp-rules.ts";
-import { toUntracked, untrackedChain } from "./untracked-ports.ts";
+import { toUntracked, untrackedChains } from "./untracked-ports.ts";
 
 export interface Ruleset {
   /** Commands of one nft transaction. */
@@ -108,7 +109,8 @@ export function renderAgentRuleset(state: AgentState, host: AgentHost, present: 
   const sets = new Map([...translated, ...hosted].flatMap((scope) => [...setsOf(scope)]));
   const ofLinks = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
   const counters = [...ofLinks, ...answerCounters(state)];
-  const content = { chains: [...chains, ...guardSshServers(state.links)], sets, counters };
+  const ofHost = [...guardSshServers(state.links), trackingChain(new RuleScope(state, host))];
+  const content = { chains: [...chains, ...ofHost], sets, counters };
   return { text: renderUpdate(tableName, content, present), objects: objectsOf(content) };
 }
 
@@ -228,16 +230,6 @@ function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
   return chains.filter(({ rules }) => rules.length > 0);
 }
 
-function trackScope(scope: RuleScope): string[] {
-  const { saddr, daddr, loopback } = scope.words;
-  if (!scope.host.trackExternalOnly || scope.state.fabric.length === 0) return [];
-  // Only this address: containers reach Docker's DNS server at 127.0.0.11 through address translation.
-  return [
-    `${saddr} ${loopback} ${daddr} ${loopback} notrack`,
-    `${saddr} ${scope.fabric} ${daddr} ${scope.fabric} notrack`,
-  ];
-}
-
 function outputRaw(scope: RuleScope): string[] {
   const { saddr, daddr, icmp } = scope.words;
   const { links, probeSource } = scope.state;
@@ -245,7 +237,7 @@ function outputRaw(scope: RuleScope): string[] {
   const probes = links.some((link) => !link.ownerEnd) ? [`${saddr} ${probeSource} notrack`] : [];
   // The holder sends packets out of the device on which they arrived. No sysctl keeps IPv6 from redirecting their senders.
   const redirects = scope.family === 6 && probes.length > 0 ? [`${icmp} type nd-redirect drop`] : [];
-  return [...redirects, ...proofs, ...probes, ...untrackSegments(scope), ...trackScope(scope)];
+  return [...redirects, ...proofs, ...probes, ...untrackSegments(scope), ...exemptions(scope, "sport")];
 }
 
 function prerouting(scope: RuleScope): string[] {
@@ -269,7 +261,7 @@ function prerouting(scope: RuleScope): string[] {
         `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
       ]),
     ...state.addresses.flatMap((address) => trackRefusals(scope, address)),
-    ...trackScope(scope),
+    ...exemptions(scope, "dport"),
     ...deciding.flatMap((address) => newFlowRules(scope, address, "first")),
     ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`),
     ...deciding.flatMap(decideErrors),
@@ -324,7 +316,7 @@ function addressChains(scope: RuleScope): Chain[] {
     ...clashChains(scope, address),
     ...sentChains(scope, address),
     ...resendChains(scope, address),
-    untrackedChain(scope, address, noteHeardDatagrams(scope, address)),
+    ...untrackedChains(scope, address, noteHeardDatagrams(scope, address)),
     ...offerChains(scope, address),
     ...otherProtocolChains(scope, address),
     ...datagramChains(scope, address),
@@ -381,9 +373,7 @@ function tracked(scope: RuleScope): string[] {
     ...(owners.length === 0
       ? []
       : [`tcp flags & (syn | rst) == 0 ${arrived} accept`, `meta l4proto udp ${arrived} ct state != untracked accept`]),
-    // The kernel tracks connections only while a rule uses `ct`. These rules start tracking with the agent, long before
-    // a remap needs it.
-    ...(state.addresses.length === 0 ? ["ct state invalid counter"] : toUntracked(scope)),
+    ...toUntracked(scope),
     ...state.addresses.flatMap((address) => takeRefusals(scope, address)),
     ...state.addresses.flatMap((address) => countSuperseded(scope, address)),
     ...noOpen.flatMap((address) => neverOpen(scope, address)),

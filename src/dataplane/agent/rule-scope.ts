@@ -11,6 +11,7 @@ import {
   prefixesOf,
 } from "../../flow/address.ts";
 import type { Protocol } from "../../flow/flow.ts";
+import type { Port } from "../../flow/port.ts";
 import type { AgentAddress, AgentState, Link, LinkId } from "../../node/state.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
 import { formatMark, keptMark, type MarkLayout } from "../nft/mark.ts";
@@ -74,6 +75,10 @@ export interface AgentHost {
    * Track only connections with external peers; false if other rules of the host need all connections to be tracked.
    */
   readonly trackExternalOnly: boolean;
+  /** Set while the kernel is to track only the UDP flows of these ports, which may be none. Never set during a remap. */
+  readonly trackedAtRest?: readonly Port[] | undefined;
+  /** Whether rules of other programs may exempt packets from connection tracking. */
+  readonly othersUntrack?: boolean;
   /** Addresses of coordinators, trackers and NATS servers. Connections to them are never held. */
   readonly controlPeers?: readonly IpAddress[];
   /** Ports of the agent and its tracker that only the fabric may reach. */
@@ -150,6 +155,12 @@ export class RuleScope {
     const prefixes = [...state.fabric, ...(this.family === 6 ? linkScopes : [])].map(formatPrefix);
     this.fabric = prefixes.length === 1 ? `${prefixes[0]}` : `{ ${prefixes.join(", ")} }`;
     this.#followed = new Set(state.addresses.flatMap((address) => address.follows.map((follow) => follow.link)));
+  }
+
+  /** Which connections the kernel tracks because of these rules. */
+  get tracks(): "all" | "ports" | "nothing" {
+    const ports = this.host.trackedAtRest;
+    return ports === undefined ? "all" : ports.length > 0 ? "ports" : "nothing";
   }
 
   follows(link: Link): boolean {

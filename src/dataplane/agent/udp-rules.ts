@@ -213,10 +213,13 @@ export function rememberAsked(scope: RuleScope): string[] {
   return ambiguous(scope).flatMap(({ own, contacted }) => {
     const external = `${saddr} != ${scope.fabric}`;
     const remember = `update ${contacted} { ${inboundDatagram} timeout ${answerSeconds}s }`;
-    return [
+    const tracked = [
       `${daddr} ${own} ${external} ct direction original ${remember}`,
       // The server has sent first after connection tracking had lost the flow.
       `${daddr} ${own} ${external} meta l4proto udp ct direction reply ${inboundDatagram} ${contacted} ${remember}`,
+    ];
+    return [
+      ...(scope.tracks === "all" ? tracked : [`${daddr} ${own} ${external} ${remember}`]),
       `${daddr} != ${own} ${external} ${inboundDatagram} ${contacted} delete ${contacted} { ${inboundDatagram} }`,
     ];
   });

@@ -1,32 +1,41 @@
-/** Finds out whether rules of other programs on this host depend on connection tracking. */
+/** Finds out what the rules of other programs on this host do with connection tracking. */
 import { readFileSync } from "node:fs";
 import { decodeAttributes, textAttribute } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { nftHeaderBytes, nftMessage } from "./nft-message.ts";
+
+export interface ForeignTracking {
+  /** True for a stateful firewall and for address translation. Both break connections that are not tracked. */
+  readonly needs: boolean;
+  /** True if some packets may be exempt from tracking. */
+  readonly exempts: boolean;
+}
 
 /** All zero: rules of every family. */
 const header = new Uint8Array(nftHeaderBytes);
 const ruleField = { table: 1, expressions: 4 } as const;
 /** Expressions of nftables, and matches and targets of iptables, all have their name in this attribute. */
 const nameField = 1;
-const ofNftables = ["ct", "nat", "masq", "redir"];
-const ofIptables = ["conntrack", "state", "connmark", "SNAT", "DNAT", "MASQUERADE", "REDIRECT"];
-const encodedNames = [...ofNftables, ...ofIptables].map((name) => Buffer.from(textAttribute(nameField, name)));
+const encoded = (names: readonly string[]): Buffer[] =>
+  names.map((name) => Buffer.from(textAttribute(nameField, name)));
+const needing = encoded([
+  ...["ct", "nat", "masq", "redir", "connlimit", "synproxy"],
+  ...["conntrack", "state", "connmark", "CONNMARK", "connbytes", "SNAT", "DNAT", "MASQUERADE", "REDIRECT", "NETMAP"],
+]);
+const exempting = encoded(["notrack", "CT", "NOTRACK"]);
 
-/**
- * True for a stateful firewall and for address translation. Both break connections that are not tracked.
- * @param socket of the family netfilter
- */
-export function othersNeedTracking(socket: NetlinkSocket): boolean {
-  if (hasLegacyTables()) return true;
+/** @param socket of the family netfilter */
+export function readForeignTracking(socket: NetlinkSocket): ForeignTracking {
+  if (hasLegacyTables()) return { needs: true, exempts: true };
   const rules = socket.tryDump(nftMessage.getRule, header, "list the rules of nftables");
-  if (!rules.ok) return false;
-  return rules.messages.some(({ payload }) => {
+  const foreign = (rules.ok ? rules.messages : []).flatMap(({ payload }) => {
     const rule = decodeAttributes(payload.subarray(header.length));
-    if (rule === undefined || rule.text(ruleField.table)?.startsWith("baton")) return false;
-    const expressions = Buffer.from(rule.bytes(ruleField.expressions) ?? []);
-    return encodedNames.some((name) => expressions.includes(name));
+    if (rule === undefined || rule.text(ruleField.table)?.startsWith("baton")) return [];
+    return [Buffer.from(rule.bytes(ruleField.expressions) ?? [])];
   });
+  const hasAny = (names: readonly Buffer[]): boolean =>
+    foreign.some((expressions) => names.some((name) => expressions.includes(name)));
+  return { needs: hasAny(needing), exempts: hasAny(exempting) };
 }
 
 /** Netlink does not list the rules of iptables-legacy, so each of its tables counts. */
