@@ -101,6 +101,7 @@ const unmeasured = [
   "shard-loss",
   "store-keys",
   "stream-snapshot",
+  "tracking-on-demand",
 ].map((name) => `test/system/${name}.test.ts`);
 
 /** Unit tests that take seconds, because they simulate hours, start processes or wait for real timers. */

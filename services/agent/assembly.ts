@@ -3,9 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { Agent, type AgentDesired, type AgentParts } from "../../src/agent/agent.ts";
-import { resendFirstPackets } from "../../src/agent/channels/first-packets.ts";
 import { LinkProbes } from "../../src/agent/channels/link-probes.ts";
-import { answerProof } from "../../src/agent/channels/proof-echo.ts";
 import { SshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
 import { DeviceReport } from "../../src/agent/device-report.ts";
@@ -24,19 +22,20 @@ import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import { HostListings } from "../../src/agent/flows/host-listings.ts";
 import { IpvsEntries } from "../../src/agent/flows/ipvs-entries.ts";
 import { externalActivity, KernelConnections } from "../../src/agent/flows/open-connections.ts";
+import type { Tracking } from "../../src/agent/flows/tracking.ts";
 import { FollowSets } from "../../src/agent/follow/follow-sets.ts";
 import { RelayClients } from "../../src/agent/follow/relay-clients.ts";
 import { untrackedPorts, visitEntries } from "../../src/agent/follow/set-entries.ts";
-import { UnknownPackets, unknownPacketLog } from "../../src/agent/follow/unknown-packets.ts";
+import { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
 import { HostHealth } from "../../src/agent/host-health.ts";
 import type { Hosting } from "../../src/agent/hosting/hosting.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
+import { Pace } from "../../src/agent/pace.ts";
+import { Listeners } from "../../src/agent/services/listeners.ts";
 import type { ChannelKind } from "../../src/api/policy.ts";
 import { muteSockets } from "../../src/dataplane/agent/flow-sets.ts";
-import { logGroups } from "../../src/dataplane/nft/names.ts";
 import type { FlowKey } from "../../src/flow/flow.ts";
 import {
-  ConntrackEvents,
   closeConntrack,
   conntrackUsage,
   entryTimeouts,
@@ -44,14 +43,13 @@ import {
   setConntrackMark,
 } from "../../src/kernel/conntrack/conntrack.ts";
 import { networkIdentity } from "../../src/kernel/network-identity.ts";
-import { NflogSubscription } from "../../src/kernel/nftables/nflog.ts";
-import type { LoggedPacket } from "../../src/kernel/nftables/nflog-source.ts";
 import { Removals } from "../../src/kernel/removals.ts";
 import { defaultHops } from "../../src/kernel/routing/default-route.ts";
 import { RawIpSocket } from "../../src/kernel/sockets/raw-socket.ts";
 import { canDestroyTcpSockets, openSockDiag } from "../../src/kernel/sockets/sock-diag.ts";
 import { countTcpSockets, listTcpActivity } from "../../src/kernel/sockets/tcp-activity.ts";
 import type { Fence } from "../../src/node/fence.ts";
+import type { WatchOrder } from "../../src/node/state.ts";
 import type { NodeHello } from "../../src/node/status.ts";
 import { NodeClient, type NodeClientEvent } from "../../src/rpc/client/node-client.ts";
 import { ReceiptFile } from "../../src/rpc/client/receipt-file.ts";
@@ -64,6 +62,7 @@ import type { Logger } from "../../src/runtime/log.ts";
 import { writeStateFile } from "../../src/runtime/state-file.ts";
 import { version } from "../../src/runtime/version.ts";
 import type { ClusterFloating } from "./cluster-floating.ts";
+import { trackingOf } from "./kernel-events.ts";
 import { serviceParts } from "./service-parts.ts";
 
 export interface Surroundings {
@@ -88,8 +87,8 @@ export interface Parts {
   readonly observer: FlowObserver;
   readonly flowEvents: FlowEvents;
   readonly trackers: TrackerClient;
-  /** Size of the kernel's buffer for connection events. */
-  readonly eventBufferBytes: number;
+  readonly tracking: Tracking;
+  readonly pace: Pace;
   readonly unknownPackets: UnknownPackets;
   readonly datagrams: DatagramFlows;
   readonly translatedResets: TranslatedResets;
@@ -97,9 +96,6 @@ export interface Parts {
 }
 
 export const stateCodec = desiredStateCodec("agent");
-
-/** Proof packets are captured in full, because their size is part of the proof. */
-const proofSnapBytes = 65_535;
 
 export function assemble(surroundings: Surroundings, resources: AsyncDisposableStack): Parts {
   const { config, kernel, floating, log } = surroundings;
@@ -109,7 +105,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   kernel.reservePorts(channels);
   const resets = canReset();
   warnWithoutTunnels(channels, log);
-  const listings = resources.use(new HostListings(surroundings.fail));
+  const listings = resources.use(new HostListings());
   const endpoints = liveEndpoints("coordinators", config.coordinators);
   const trackers = resources.use(new TrackerClient(liveEndpoints("trackers", config.trackers), endpoints));
   const flowEvents = openFlowEvents({ config, boot, listings, listed: floating?.flows(listings), log }, resources);
@@ -127,13 +123,17 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const devices = new DeviceReport(() => kernel.devices(), config);
   const duties = { instance: config.name, kernel, onProven: () => agent.report(), fail: surroundings.fail };
   const edges: EdgeDuties = resources.use(new EdgeDuties({ ...duties, clock: systemClock, log }));
-  const watching = serviceParts({ ...surroundings, ...sources }, (): void => agent.report(), resources);
+  const listeners = resources.use(new Listeners());
+  const tracking = resources.use(trackingOf({ ...surroundings, ...sources, listeners }));
+  const pace = new Pace();
+  const watching = serviceParts({ ...surroundings, ...sources, listeners }, (): void => agent.report(), resources);
   const agent: Agent = new Agent({
     ...watching,
     kernel,
     edges,
+    tracking,
     devices,
-    health: healthOf(surroundings, flowEvents),
+    health: healthOf(surroundings, flowEvents, tracking),
     observer,
     followSets: resources.use(followSets),
     relayClients: resources.use(relayClientsOf(surroundings, trackers, listings)),
@@ -165,18 +165,27 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   if (surroundings.hosting !== undefined) surroundings.hosting.onChange = () => agent.report();
   const hello = (held: Fence | undefined = agent.standing): NodeHello =>
     helloOf(surroundings, { boot, channels, resets, sshTunnels, devices }, held);
-  const onEvent = (event: NodeClientEvent): void => {
-    if (event.kind === "lost") edges.disconnected();
-    log.info(event, "coordinator connection event");
-  };
   const connect = (): NodeClient<"agent"> => {
     const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
-    const onWatch = watching.services.watch.bind(watching.services);
-    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, onEvent, onWatch }));
+    const handlers = clientHandlers({ agent, edges, pace, log });
+    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, ...handlers }));
     agent.report();
     return client;
   };
-  return { ...config.conntrack, ...sources, agent, connect, flowEvents, unknownPackets, log };
+  return { ...sources, agent, tracking, pace, connect, flowEvents, unknownPackets, log };
+}
+
+function clientHandlers({ agent, edges, pace, log }: Pick<Parts, "agent" | "pace" | "log"> & { edges: EdgeDuties }) {
+  return {
+    onEvent(event: NodeClientEvent): void {
+      if (event.kind === "lost") edges.disconnected();
+      log.info(event, "coordinator connection event");
+    },
+    onWatch(order: WatchOrder): void {
+      agent.watch(order);
+      pace.wake();
+    },
+  };
 }
 
 function openSshTunnels({ config, log }: Surroundings, resources: AsyncDisposableStack): SshTunnels | undefined {
@@ -250,9 +259,9 @@ function relayClientsOf(
   });
 }
 
-function healthOf({ config, kernel, floating }: Surroundings, { bus }: FlowEvents): HostHealth {
+function healthOf({ config, kernel, floating }: Surroundings, { bus }: FlowEvents, tracking: Tracking): HostHealth {
   const { privateAddresses } = config;
-  const others = (): readonly string[] => floating?.agent.troubles() ?? [];
+  const others = (): readonly string[] => [...tracking.troubles, ...(floating?.agent.troubles() ?? [])];
   return new HostHealth({
     privateAddresses,
     devices: () => kernel.devices(),
@@ -346,48 +355,4 @@ function translatedResetsOf({ kernel: { marks } }: Surroundings, resources: Asyn
 function canReset(): boolean {
   using diag = openSockDiag();
   return canDestroyTcpSockets(diag);
-}
-
-/**
- * Subscribes to kernel events before the first state is applied, so that no event is lost between the first listing and
- * the subscription.
- */
-export async function subscribe(
-  parts: Parts,
-  fail: (error: Error) => void,
-  resources: AsyncDisposableStack,
-): Promise<void> {
-  const { agent, observer, unknownPackets, log } = parts;
-  const raw = resources.use(new RawIpSocket());
-  resources.use(
-    await ConntrackEvents.open({
-      handle: (rows) => observer.onConnections(rows),
-      overflow: () => observer.onOverflow(),
-      fail,
-      receiveBufferBytes: parts.eventBufferBytes,
-    }),
-  );
-  const unknown = (packets: readonly LoggedPacket[]) => {
-    for (const packet of packets) unknownPackets.onPacket(packet.payload);
-  };
-  resources.use(await NflogSubscription.open({ ...unknownPacketLog, handle: unknown, fail }));
-  const endings = (packets: readonly LoggedPacket[]) => {
-    for (const { group, payload } of packets)
-      if (group === logGroups.cut) parts.translatedResets.onPacket(payload);
-      else parts.datagrams.onRefusal(payload, agent.state);
-  };
-  resources.use(await NflogSubscription.open({ groups: [logGroups.refused, logGroups.cut], handle: endings, fail }));
-  resources.use(await resendFirstPackets(raw, fail));
-  const proofs = (packets: readonly LoggedPacket[]) => echo(packets, agent, raw, log);
-  const groups = [logGroups.proofAtOwner];
-  resources.use(await NflogSubscription.open({ groups, snapBytes: proofSnapBytes, handle: proofs, fail }));
-}
-
-function echo(packets: readonly LoggedPacket[], agent: Agent, raw: RawIpSocket, log: Logger): void {
-  for (const packet of packets) {
-    const answer = agent.state === undefined ? undefined : answerProof(packet.payload, agent.state);
-    if (answer === undefined) continue;
-    const outcome = raw.send(answer.packet, answer.destination);
-    if (!outcome.ok) log.warn({ errno: outcome.errno }, "could not answer a channel proof");
-  }
 }

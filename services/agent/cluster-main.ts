@@ -28,19 +28,16 @@ import { serveAdmin } from "../../src/runtime/admin.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { onDrainSignal } from "../../src/runtime/lifetime.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
-import { isAbort, sleep } from "../../src/runtime/retry.ts";
+import { isAbort } from "../../src/runtime/retry.ts";
 import { ServiceError } from "../../src/runtime/service-error.ts";
 import { prepareStateDirectory, readStateFile } from "../../src/runtime/state-file.ts";
-import { assemble, stateCodec, subscribe } from "./assembly.ts";
+import { assemble, type Parts, stateCodec } from "./assembly.ts";
 import { ClusterFloating } from "./cluster-floating.ts";
 import { floatingMetrics } from "./floating-metrics.ts";
 import { hostingMetrics } from "./hosting-metrics.ts";
+import { subscribePackets } from "./kernel-events.ts";
 import { agentMetrics } from "./metrics.ts";
 import type { RunOptions } from "./run-options.ts";
-
-const tickMs = 250;
-/** How often the agent looks for notifications that the kernel's rules or routing have changed. */
-const kernelCheckMs = 25;
 
 export async function run(options: RunOptions): Promise<number> {
   const loaded = loadConfig(agentConfigSchema, options.configFile, process.env);
@@ -105,6 +102,8 @@ function openKernel(config: AgentConfig, controlPeers: ControlPeers, log: Logger
   return new KernelState({
     marks,
     trackExternalOnly: config.conntrack.scope === "external",
+    tracking: config.tracking,
+    trackedPorts: config.conntrack.ports,
     hostedPorts: config.hosting.enabled ? hostedPorts(planHosting(config)) : [],
     controlPeers: () => controlPeers.addresses,
     fastPath: config.fastPath,
@@ -139,7 +138,7 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
     { config, kernel, log, stateFile: agentStateFile(config), hosting, floating, fail },
     resources,
   );
-  await subscribe(parts, fail, resources);
+  await subscribePackets(parts, fail, resources);
   await resume(parts.agent, kernel, agentStateFile(config), log);
   // Fail only now: if the gossip port is taken or the identity can't be used, followed connections must still be forwarded (SPEC H14).
   if (fault !== undefined) throw fault;
@@ -157,9 +156,8 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
   log.info({ privateAddresses: config.privateAddresses }, "agent started");
 
   const work = [
-    take(parts.agent, client, ended),
-    tick(parts.agent, ended),
-    guardKernel(parts.agent, ended),
+    take(parts, client, ended),
+    parts.pace.run(parts.agent, ended),
     parts.unknownPackets.run(ended),
     floating?.run({ ...parts, report: () => parts.agent.report() }, ended),
     Promise.resolve(floating?.ready(ended)).then(() => notifyReady(log)),
@@ -232,20 +230,9 @@ function notReady(agent: Agent, client: NodeClient<"agent">): string[] {
   ];
 }
 
-async function take(agent: Agent, client: NodeClient<"agent">, signal: AbortSignal): Promise<void> {
-  for await (const desired of client.states(signal)) await agent.take(desired);
-}
-
-async function tick(agent: Agent, signal: AbortSignal): Promise<void> {
-  for (;;) {
-    await sleep(tickMs, signal);
-    agent.tick();
-  }
-}
-
-async function guardKernel(agent: Agent, signal: AbortSignal): Promise<void> {
-  for (;;) {
-    await sleep(kernelCheckMs, signal);
-    agent.restore();
+async function take({ agent, pace }: Parts, client: NodeClient<"agent">, signal: AbortSignal): Promise<void> {
+  for await (const desired of client.states(signal)) {
+    await agent.take(desired);
+    pace.wake();
   }
 }

@@ -2,13 +2,17 @@ import { Gauge, type Registry } from "prom-client";
 import type { Agent } from "../../src/agent/agent.ts";
 import { registerCount } from "../../src/agent/counts.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
+import type { Tracking } from "../../src/agent/flows/tracking.ts";
 import type { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
+import type { Pace } from "../../src/agent/pace.ts";
 import { conntrackUsage } from "../../src/kernel/conntrack/conntrack.ts";
 
 export interface AgentMetricsParts {
   readonly agent: Agent;
   readonly observer: FlowObserver;
   readonly unknownPackets: UnknownPackets;
+  readonly tracking: Tracking;
+  readonly pace: Pace;
   readonly connected: () => boolean;
 }
 
@@ -40,6 +44,17 @@ export function agentMetrics(registry: Registry, parts: AgentMetricsParts): void
     "lookups_dropped",
     "Unknown packets that were not looked up, because too many were waiting.",
     () => parts.unknownPackets.dropped,
+  );
+  gauge(
+    "event_loop_delay_max_seconds",
+    "Longest delay of the event loop since the last scrape.",
+    () => parts.pace.takeDelayMs() / 1_000,
+  );
+  gauge("tracking", "1 while the agent publishes flow events.", () => Number(parts.tracking.isOn));
+  count(
+    "tracking_pauses",
+    "Times that the agent paused tracking because the connection table was nearly full.",
+    () => parts.tracking.pauses,
   );
   gauge("conntrack_entries", "Entries in the connection table.", () => conntrackUsage()?.count ?? 0);
   gauge(

@@ -6,7 +6,7 @@ import type { HostListings } from "../../src/agent/flows/host-listings.ts";
 import { Orphans } from "../../src/agent/follow/orphans.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import { CheckRunner } from "../../src/agent/services/check-runner.ts";
-import { Listeners } from "../../src/agent/services/listeners.ts";
+import type { Listeners } from "../../src/agent/services/listeners.ts";
 import { type ProbeHost, probe } from "../../src/agent/services/probes.ts";
 import { ServiceWatch } from "../../src/agent/services/service-watch.ts";
 import { EchoSocket } from "../../src/kernel/sockets/echo-socket.ts";
@@ -20,6 +20,7 @@ interface Sources {
   readonly config: AgentConfig;
   readonly kernel: KernelState;
   readonly listings: HostListings;
+  readonly listeners: Listeners;
   readonly observer: FlowObserver;
   readonly trackers: TrackerClient;
   readonly log: Logger;
@@ -29,7 +30,7 @@ interface Sources {
 const listingDeadlineMs = 10_000;
 
 export function serviceParts(
-  { config, kernel, listings, observer, trackers, log }: Sources,
+  { config, kernel, listings, listeners, observer, trackers, log }: Sources,
   onChange: () => void,
   resources: AsyncDisposableStack,
 ): { readonly services: ServiceWatch; readonly orphans: Orphans } {
@@ -41,7 +42,7 @@ export function serviceParts(
   const checks = new CheckRunner({ probe: (request, signal) => probe(request, host, signal), onChange, clock, log });
   const services = new ServiceWatch({
     checks: resources.use(checks),
-    listeners: resources.use(new Listeners()),
+    listeners: listeners,
     census: resources.use(new CensusWatch({ flowsOf: (address) => observer.flowsOf(address), onChange, clock })),
     hosts: new HostWatch(resources.use(new EchoSocket())),
     kernel,

@@ -108,13 +108,16 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     (await openAuthority({ config, bus, membership, endpoint, hasLeader, audit, log })) ?? {};
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
   const ready = (): string[] => [...identityTroubles(), ...reasonsNotReady(store, coordinator)];
+  const snapshot = (address: IpAddress) => coordinator.leader?.snapshots.take(address);
   const sources = { ...parts, coordinator, epochs, calls, ready };
   await using _server = await serveGrpc({
     endpoints: config.listen,
     services: [
       nodeService((hello, stream) => coordinator.greet(hello, stream)),
       ...coordinatorServices(calls.api(), onBug).map((service) => proxy.wrap(service)),
-      coordinatorFlowService({ trackers, assignment: () => calls.assignment(), onBug }),
+      proxy.wrap(coordinatorFlowService({ trackers, assignment: () => calls.assignment(), snapshot, onBug }), [
+        "listFlows",
+      ]),
       statusService(() => controlStatus({ ...sources, membership, authority, control }, signal), onBug),
       ...(authority === undefined ? [] : [authorityService(authority, onBug)]),
       ...(control === undefined ? [] : [controlService(control.hosts, onBug)]),

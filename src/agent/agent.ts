@@ -11,11 +11,19 @@ import { withinFabric } from "../dataplane/agent/address-faults.ts";
 import { checkAgentState } from "../dataplane/agent/agent-check.ts";
 import { portOf } from "../dataplane/agent/channel-ports.ts";
 import { beginSettling } from "../dataplane/agent/elements.ts";
+import { crowdedShare } from "../dataplane/agent/tracking-plan.ts";
 import type { ConntrackUsage } from "../kernel/conntrack/conntrack.ts";
 import type { Removals } from "../kernel/removals.ts";
 import { PortTaken } from "../kernel/sockets/taken-port.ts";
 import { type Fence, type FenceVerdict, judgeFence, withUnknownState } from "../node/fence.ts";
-import type { AgentAddress, AgentState, Link, LinkId } from "../node/state.ts";
+import {
+  type AgentAddress,
+  type AgentState,
+  isAtRest,
+  type Link,
+  type LinkId,
+  type WatchOrder,
+} from "../node/state.ts";
 import { faultText, type NodeFault, type NodeStatus } from "../node/status.ts";
 import type { DesiredStateOf } from "../rpc/codec/desired-state.ts";
 import type { KeptState } from "../runtime/kept-state.ts";
@@ -32,6 +40,7 @@ import type { EdgeDuties } from "./edges/edge-duties.ts";
 import type { Barriers } from "./flows/barriers.ts";
 import type { FlowObserver } from "./flows/flow-observer.ts";
 import type { IpvsEntries } from "./flows/ipvs-entries.ts";
+import type { Tracking } from "./flows/tracking.ts";
 import { EmptiedSets } from "./follow/emptied-sets.ts";
 import type { FollowSets } from "./follow/follow-sets.ts";
 import type { Orphans } from "./follow/orphans.ts";
@@ -49,6 +58,7 @@ export type AgentDesired = DesiredStateOf<"agent">;
 export interface AgentParts extends OwnConnectionsParts {
   readonly kernel: KernelState;
   readonly observer: FlowObserver;
+  readonly tracking: Tracking;
   readonly followSets: FollowSets;
   readonly relayClients: Pick<RelayClients, "sync" | "forget">;
   readonly unknownPackets: UnknownPackets;
@@ -60,7 +70,7 @@ export interface AgentParts extends OwnConnectionsParts {
   /** Undefined if this agent does not host a tracker. */
   readonly hosting: Pick<Hosting, "report" | "vacate"> | undefined;
   readonly linkProbes: LinkProbes;
-  readonly services: Pick<ServiceWatch, "sync" | "tick" | "count" | "reports">;
+  readonly services: Pick<ServiceWatch, "sync" | "watch" | "isWatching" | "tick" | "count" | "reports">;
   readonly orphans: Pick<Orphans, "sync" | "reports">;
   readonly edges: Pick<EdgeDuties, "sync" | "tick" | "reports">;
   /** Undefined if this host does not support channels of kind `ssh`. */
@@ -77,11 +87,6 @@ export interface AgentParts extends OwnConnectionsParts {
   readonly log: Logger;
 }
 
-/**
- * The agent refuses to start following while the connection table is fuller than this. After the switch all new
- * connections arrive here and need entries.
- */
-const trackedShareMax = 0.75;
 /** Ticks between complete comparisons of the kernel with the applied state: two seconds. */
 const repairTicks = 8;
 /** Ticks between checks of the host and its surroundings: two seconds. */
@@ -161,6 +166,21 @@ export class Agent {
     return this.#state;
   }
 
+  /** Whether the agent must look at its host many times a second. */
+  get isBusy(): boolean {
+    const { observer, services } = this.#parts;
+    const isMending = this.#pending !== undefined || this.#unrestored !== undefined || this.#unserved.faults.length > 0;
+    return (
+      isMending || observer.isBehind || services.isWatching || (this.#state !== undefined && !isAtRest(this.#state))
+    );
+  }
+
+  watch(order: WatchOrder): void {
+    this.#parts.services.watch(order);
+    this.#parts.tracking.guard(order.heartbeat);
+    this.#parts.barriers.sync(order.snapshots ?? [], "order");
+  }
+
   /**
    * Applies the saved state at process start. If the kernel has a newer state than the disk, the kernel keeps it until
    * a coordinator sends that state again. If the host is not ready yet, for example because it has none of its addresses,
@@ -200,21 +220,25 @@ export class Agent {
     this.#parts.kept.keep(desired);
   }
 
-  /** Checks everything that changes without a new state: connections, counters, listeners and the rules themselves. */
-  tick(): void {
+  /**
+   * Checks everything that changes without a new state: connections, counters, listeners and the rules themselves.
+   * @param ticks quarters of a second since the last call
+   */
+  tick(ticks = 1): void {
     this.#parts.observer.tick();
     this.#parts.edges.tick();
-    this.#ticks++;
-    this.restore(this.#ticks % repairTicks === 0 || this.#unrestored !== undefined ? "everything" : "sysctls");
-    if (this.#pending !== undefined && this.#ticks % resumeRetryTicks === 0) this.#resumePending();
+    this.#ticks += ticks;
+    const isDue = (every: number): boolean => this.#ticks % every < ticks;
+    this.restore(isDue(repairTicks) || this.#unrestored !== undefined ? "everything" : "sysctls");
+    if (this.#pending !== undefined && isDue(resumeRetryTicks)) this.#resumePending();
     const state = this.state;
-    if (this.#ticks % healthTicks === 0 && this.#parts.health.check(state ?? { fabric: [], addresses: [] }))
-      this.report();
+    if (isDue(healthTicks) && this.#parts.health.check(state ?? { fabric: [], addresses: [] })) this.report();
     if (this.#parts.devices.check()) this.report();
     if (this.#parts.services.tick(state)) this.report();
+    if (this.#parts.tracking.tick()) this.report();
     if (this.#held !== undefined && this.#unserved.check(this.#held)) this.report();
     if (state === undefined) return;
-    this.#parts.ipvsEntries.tick(state);
+    if (this.#parts.tracking.isOn) this.#parts.ipvsEntries.tick(state);
     try {
       this.#own.syncBoundPorts(state);
       const drained = this.#parts.drainWatch.count(state);
@@ -236,8 +260,10 @@ export class Agent {
 
   report(): void {
     const { barriers, followSets, drainWatch, offlineHook, hosting, health, devices } = this.#parts;
+    const tracking = this.#parts.tracking.report;
     this.#parts.report({
       ...health.report,
+      ...(tracking !== undefined && { tracking }),
       ...this.#parts.services.reports(),
       ...(this.fence !== undefined && { applied: this.fence }),
       faults: [...(this.#fault === undefined ? [] : [this.#fault]), ...this.#unserved.faults],
@@ -330,7 +356,11 @@ export class Agent {
   #apply(desired: AgentDesired): boolean {
     const { fence } = desired;
     const state = withinFabric(desired.state);
-    const fault = checkAgentState(desired.state) ?? this.#tableFault(state) ?? this.#write(state, fence);
+    const fault =
+      checkAgentState(desired.state) ??
+      this.#parts.tracking.refusal(state) ??
+      this.#tableFault(state) ??
+      this.#write(state, fence);
     if (fault !== undefined) {
       this.#refuse(fault, fence);
       return false;
@@ -380,7 +410,9 @@ export class Agent {
     const { observer, followSets, unknownPackets, barriers, drainWatch, offlineHook, hosting, sshTunnels } =
       this.#parts;
     this.#own.syncBoundPorts(state);
+    this.#parts.tracking.sync(state);
     observer.watch(state);
+    if (this.#parts.tracking.isOn) this.#parts.ipvsEntries.tick(state);
     unknownPackets.watch(state);
     followSets.sync(state.addresses, state.links);
     barriers.sync(state.barriers);
@@ -419,8 +451,9 @@ function portFault({ links, addresses }: AgentState, { port, message }: PortTake
   return { code: "CHANNEL_UNAVAILABLE", message, ...(address === undefined ? link && { link: link.id } : { address }) };
 }
 
+/** After the switch all new connections arrive here and need entries. */
 function checkConnectionTable(usage: ConntrackUsage | undefined): BatonError | undefined {
-  if (usage === undefined || usage.count <= usage.max * trackedShareMax) return undefined;
+  if (usage === undefined || usage.count <= usage.max * crowdedShare) return undefined;
   const message = `the kernel's connection table is too full to take over an address: ${usage.count} of ${usage.max} entries are in use; raise net.netfilter.nf_conntrack_max and try again`;
   return { code: "LIMIT_EXCEEDED", message };
 }

@@ -2,9 +2,19 @@
 import { join } from "node:path";
 import { z } from "zod";
 import { defaultBufferedMax } from "../bus/flow-publisher.ts";
+import { trackingKinds } from "../dataplane/agent/tracking-plan.ts";
 import { defaultFlushLimits } from "../flow/flush-window.ts";
-import { conntrackReceiveBufferBytes } from "../kernel/conntrack/conntrack.ts";
-import { addressField, endpointField, identityField, listenField, nameField, natsField } from "../rpc/config-fields.ts";
+import { portsPerAddressMax } from "../flow/port.ts";
+import { conntrackReceiveBufferBytes } from "../kernel/conntrack/conntrack-events.ts";
+import {
+  addressField,
+  endpointField,
+  identityField,
+  listenField,
+  nameField,
+  natsField,
+  udpPortField,
+} from "../rpc/config-fields.ts";
 import { logLevels } from "../runtime/log.ts";
 import { floatingFields } from "./floating/config.ts";
 import { hostingField, seedsOf } from "./hosting/config.ts";
@@ -61,6 +71,8 @@ const settings = z.strictObject({
    * possible.
    */
   fastPath: z.boolean().default(true),
+  /** `on-demand`: the agent tracks connections and publishes their events only while it takes part in a remap. */
+  tracking: z.enum(trackingKinds).default("always"),
   conntrack: z
     .strictObject({
       /** `all`: also tracks connections within the fabric, for hosts whose own rules rely on that. */
@@ -70,6 +82,10 @@ const settings = z.strictObject({
        * connections again.
        */
       eventBufferBytes: z.int().min(65_536).max(1_073_741_824).default(conntrackReceiveBufferBytes),
+      /** UDP ports that are tracked all the time with `tracking: on-demand`, so that their silent flows are known. */
+      ports: z.array(udpPortField).max(portsPerAddressMax).default([]),
+      /** Time for which a remap lets this host watch its other UDP servers, if it has not tracked them. */
+      watchMs: z.int().min(0).max(600_000).default(30_000),
     })
     .prefault({}),
   /** Takes this host offline at the end of a remap with `--offline-source`. Without it, such remaps are refused. */

@@ -64,6 +64,8 @@ export interface InstanceView {
   readonly troubles?: readonly string[];
   /** Trackers may not know all connections of the instance. */
   readonly flowsUnknown?: boolean;
+  /** The agent publishes no flow events at present. Trackers have its connections as of its last snapshot. */
+  readonly flowsOnDemand?: boolean;
   /** Evacuations and failovers do not choose it. */
   readonly cordoned?: boolean;
 }

@@ -30,6 +30,7 @@ import { TermHistory } from "./election/term-history.ts";
 import { Evacuations } from "./evacuations/evacuations.ts";
 import { Failovers } from "./failovers/failovers.ts";
 import { FailureReturns } from "./failovers/failure-returns.ts";
+import { WatchedNodes } from "./failovers/watched-nodes.ts";
 import { paceNodes, paceOf } from "./nodes/node-pace.ts";
 import { Reconciler } from "./reconciler.ts";
 import type { FirstAddress } from "./requests/first-addresses.ts";
@@ -37,6 +38,7 @@ import { addFirstAddresses } from "./requests/first-addresses.ts";
 import { InventoryRequests } from "./requests/inventory-requests.ts";
 import { RemapRequests } from "./requests/remap-requests.ts";
 import { SerialQueue } from "./requests/serial-queue.ts";
+import { Snapshots } from "./requests/snapshots.ts";
 import { ClusterState } from "./state/cluster-state.ts";
 import type { Mirror } from "./store/mirror.ts";
 import { removeObsoleteKeys } from "./store/obsolete-keys.ts";
@@ -81,6 +83,7 @@ export interface Leader {
   readonly drift: DriftWatch;
   readonly failovers: Failovers;
   readonly returns: FailureReturns;
+  readonly snapshots: Snapshots;
 }
 
 /**
@@ -143,9 +146,11 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const adoption = new Adoption({ ...adopting, cluster, reconciler, store, term, clock, log });
   log.info({ term: String(term.term), remaps: cluster.openRemaps().length }, "leading");
   const drift = new DriftWatch({ ...parts, calls, events, clock, log });
-  const failovers = new Failovers({ ...parts, brake: options.brake ?? defaultBrake, events, clock, log });
+  const nodes = new WatchedNodes(cluster);
+  const snapshots = new Snapshots({ ...options, cluster, nodes, signal });
+  const failovers = new Failovers({ ...parts, nodes, brake: options.brake ?? defaultBrake, events, clock, log });
   const returns = new FailureReturns({ ...parts, clock, log });
-  return { term: term.term, ...parts, evacuations, adoption, drift, failovers, returns };
+  return { term: term.term, ...parts, evacuations, adoption, drift, failovers, returns, snapshots };
 }
 
 async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore, options: LeaderOptions) {

@@ -1,11 +1,12 @@
 /**
  * Sockets that Node.js does not support, through the C library.
  *
- * Each {@link KernelSocket} owns one file descriptor. All calls are synchronous. Only {@link KernelSocket.receive}
- * waits, on a socket with a timeout. Supports Linux on x64 and arm64, which are little-endian and have 64 bits.
+ * Each {@link KernelSocket} owns one file descriptor. Only {@link KernelSocket.receive} blocks, on a socket with a
+ * timeout. Supports Linux on x64 and arm64, which are little-endian and have 64 bits.
  */
 import koffi from "koffi";
 import { type ErrnoName, errnoName, KernelError } from "./kernel-error.ts";
+import { readable } from "./readiness.ts";
 
 const libc = koffi.load(null);
 const cSocket = libc.func("int socket(int domain, int type, int protocol)");
@@ -91,6 +92,11 @@ export class KernelSocket implements Disposable {
       if (errno !== "EINTR") throw new KernelError(`receive on ${this.#what}`, errno);
     }
     return "empty";
+  }
+
+  /** Waits until {@link receive} may return something. Abort the wait before the socket is closed. */
+  readable(signal: AbortSignal): Promise<void> {
+    return readable(this.#fd, signal);
   }
 
   /**

@@ -58,13 +58,15 @@ export interface OrphanRequest {
   readonly owner: string;
 }
 
-/** What a node observes for failovers. It is no part of the desired state, because it changes nothing in the kernel. */
+/** What a node observes for failovers and for lists of flows. It is no part of the desired state, because it changes nothing in the kernel. */
 export interface WatchOrder {
   /** Private addresses to which the node sends echo requests. */
   readonly hosts: readonly IpAddress[];
   readonly checks: readonly CheckRequest[];
   /** The node reports at least every {@link heartbeatMs}. */
   readonly heartbeat: boolean;
+  /** Snapshots that an agent without continuous events is to publish. */
+  readonly snapshots?: readonly BarrierRequest[];
 }
 
 export const noWatch: WatchOrder = { hosts: [], checks: [], heartbeat: false };

@@ -98,6 +98,19 @@ export interface NodeStatus {
   readonly sides?: readonly SideReport[];
   /** The watched hosts that have answered at least once. */
   readonly hosts?: readonly HostReport[];
+  /** Absent while the agent publishes flow events and knows all UDP flows. */
+  readonly tracking?: TrackingReport;
+}
+
+export interface TrackingReport {
+  /** The agent publishes no events, only snapshots. */
+  readonly bySnapshot: boolean;
+  /** Time of tracking after which `unwatchedPorts` is empty. */
+  readonly watchMs: number;
+  /** Ports of UDP servers whose silent flows the agent does not know. */
+  readonly unwatchedPorts: readonly Port[];
+  /** UDP ports that are tracked all the time. */
+  readonly trackedPorts: readonly Port[];
 }
 
 export interface CheckReport extends CheckResult {

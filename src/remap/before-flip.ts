@@ -33,19 +33,18 @@ import {
   stay,
   waitedMs,
 } from "./transition.ts";
+import { watchMsOf, watchWaits } from "./watching.ts";
 import { isUnheard } from "./world.ts";
 
 export function observePreparing(before: StateIn<"preparing">, _event: EventOf<"observed">, context: Context): Step {
   const { view } = context;
   const state = noteListeners(noteChecks(before, view), view);
   const linksUp = state.live.linksUp || linkWaits(state, view).length === 0;
-  const waiting = restartTimeLimit(
-    state,
-    awaitingNodes(amend(state, { linksUp }), [...preparingWaits(state, view), ...checkWaits(state)], context),
-    context,
-  );
+  const waits = [...preparingWaits(state, view), ...checkWaits(state), ...watchWaits(state.record, view.world)];
+  const waiting = restartTimeLimit(state, awaitingNodes(amend(state, { linksUp }), waits, context), context);
   const { preparingMs, trackersMs = Number.POSITIVE_INFINITY } = context.bounds;
-  const failure = failureOf(waiting, context, areTrackersAlone(waiting) ? trackersMs : preparingMs);
+  const nodesMs = preparingMs + watchMsOf(state.record, view.world);
+  const failure = failureOf(waiting, context, areTrackersAlone(waiting) ? trackersMs : nodesMs);
   const others = failure && withNextChannels(waiting, view, failure);
   if (others !== undefined)
     return enter(amend(waiting, { linksUp: false }), { kind: "preparing" }, context, { owners: others });

@@ -4,6 +4,7 @@ import { type Port, partsOfPort } from "../flow/port.ts";
 import { placementOf } from "./address-remaps.ts";
 import type { Edge } from "./edge.ts";
 import type { Proposal } from "./proposal.ts";
+import { watchRemarks } from "./watching.ts";
 
 export function remarksOf(proposal: Proposal, edge: Edge): string[] {
   const { policy, remaps } = proposal;
@@ -14,6 +15,7 @@ export function remarksOf(proposal: Proposal, edge: Edge): string[] {
     ...directRemarks(policy),
     ...sourceRemarks(proposal),
     ...untrackedRemarks(proposal),
+    ...watchRemarks(proposal, proposal.world),
   ];
 }
 

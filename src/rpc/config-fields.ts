@@ -2,9 +2,10 @@
 import { z } from "zod";
 import { type NameUse, nameFault } from "../api/name.ts";
 import { formatPrefix, type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../flow/address.ts";
+/** A name that is unique in the cluster. File, device and subject names contain it. */
+import { type Port, parsePort } from "../flow/port.ts";
 import { endpointForms, parseEndpoint } from "./endpoint.ts";
 
-/** A name that is unique in the cluster. File, device and subject names contain it. */
 export const nameField = nameOf("node");
 
 export function nameOf(use: NameUse) {
@@ -39,6 +40,12 @@ export const prefixField = textField<Prefix>({
   expected: "a network prefix like 203.0.113.0/24, or one address with /32",
   read: (text) => (/^[^/]*(\.0|::)$/.test(text) ? undefined : parsePrefix(text)),
   write: formatPrefix,
+});
+
+export const udpPortField = textField<Port>({
+  expected: "a UDP port like udp/51820",
+  read: (text) => [parsePort(text)].find((port) => port?.startsWith("udp/")),
+  write: (port) => port,
 });
 
 /** A setting that is text in the file and a parsed value in the program, and can be converted back to text. */

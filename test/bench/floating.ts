@@ -1,9 +1,10 @@
 /** What the agent for floating addresses and its rules cost, beside the same hosts without baton. */
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { sleep } from "../../src/runtime/retry.ts";
 import { Actor } from "../system/kernel/actor.ts";
 import { type LoadName, loads } from "./cost/loads.ts";
 import { Meter } from "./cost/meter.ts";
+import { processorNsOf } from "./cost/process-time.ts";
 import { type Cost, formatQuartiles } from "./cost/rounds.ts";
 import { Installation } from "./floating/installation.ts";
 import type { ResetCalls } from "./floating/resets.script.ts";
@@ -121,13 +122,6 @@ function memoryOf(pid: number): Memory {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   const bytes = (field: string): number => Number(new RegExp(`^${field}:\\s*(\\d+)`, "m").exec(status)?.[1]) * 1_024;
   return { residentBytes: bytes("VmRSS"), anonymousBytes: bytes("RssAnon"), peakBytes: bytes("VmHWM") };
-}
-
-/** The sum over the process's threads. /proc/PID/stat counts in steps of 10 ms, which is too coarse for an idle process. */
-function processorNsOf(pid: number): number {
-  const ofThread = (thread: string): number =>
-    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8"), 10);
-  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + ofThread(thread), 0);
 }
 
 export function floatingTable({ atRest, handedOn, idle, draining, resetMs }: FloatingResult): string {

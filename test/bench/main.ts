@@ -2,6 +2,7 @@
 
 import { parseArgs } from "node:util";
 import { armDefaults, armTable, benchArm } from "./arm.ts";
+import { atRestDefaults, atRestTable, benchAtRest } from "./at-rest.ts";
 import { benchConsole, consoleDefaults, consoleTable } from "./console.ts";
 import { benchEvents, eventsDefaults, eventsTable } from "./events.ts";
 import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
@@ -26,6 +27,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --pairs ${defaultPairs}  --seconds ${defaultSeconds}  --only ${Object.keys(loads).join("|")}
   floating floating addresses: processor time of packets, the agent's memory, resets after a peer's death
              --rounds ${floatingDefaults.rounds}  --seconds ${floatingDefaults.seconds} (of the idle agent)  --deaths ${floatingDefaults.deaths}
+  at-rest  an agent without a remap: processor time of a short connection, memory and processor time while idle
+             --rounds ${atRestDefaults.rounds}  --rate ${atRestDefaults.rate} (connections per second)  --seconds ${atRestDefaults.seconds} (of the idle agent)
   failover time until new connections work after the holder's death, compared with keepalived
              --deaths ${failoverDefaults.deaths}
   arm      a target that loads many flows: time, memory, verdicts on unknown packets
@@ -87,6 +90,18 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchFloating({ rounds, seconds, deaths, ...surroundings });
         return { result, table: floatingTable(result) };
+      };
+    },
+  },
+  "at-rest": {
+    options: ["rounds", "rate", "seconds"],
+    of: (values) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? atRestDefaults.rounds, 1, 1_000));
+      const rate = Math.trunc(within(values["rate"] ?? atRestDefaults.rate, 10, 20_000));
+      const seconds = within(values["seconds"] ?? atRestDefaults.seconds, 1, 600);
+      return async (surroundings) => {
+        const result = await benchAtRest({ rounds, rate, seconds, ...surroundings });
+        return { result, table: atRestTable(result) };
       };
     },
   },

@@ -101,10 +101,12 @@ export class OperatedLab implements AsyncDisposable {
   /** Gives the agent the check `healthy`, which passes while its host has no device `sick`. */
   async addCheck(instance: string): Promise<void> {
     const check = { name: "healthy", command: ["sh", "-c", "! ip link show sick"] };
-    appendFileSync(
-      this.fixture.lab.directory.config(this.#serviceAt(instance).name),
-      `checks: [${JSON.stringify(check)}]\n`,
-    );
+    await this.configure(instance, `checks: [${JSON.stringify(check)}]`);
+  }
+
+  /** Adds a line to the agent's configuration, and restarts it. */
+  async configure(instance: string, line: string): Promise<void> {
+    appendFileSync(this.fixture.lab.directory.config(this.#serviceAt(instance).name), `${line}\n`);
     await this.restart(instance);
     await this.connected(instance);
   }

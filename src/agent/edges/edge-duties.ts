@@ -27,7 +27,7 @@ export class EdgeDuties implements AsyncDisposable {
   readonly #resources = new AsyncDisposableStack();
   readonly #announcer: Announcer;
   readonly #prover: Prover;
-  /** Begins with the first proof, because it costs a thread. */
+  /** Begins with the first proof. */
   #subscription: Promise<unknown> | undefined;
 
   constructor(parts: EdgeDutiesParts) {

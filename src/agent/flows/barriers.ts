@@ -21,12 +21,16 @@ interface Barrier {
 export class Barriers implements Disposable {
   readonly #parts: BarriersParts;
   readonly #barriers = new Map<string, Barrier>();
+  readonly #asked: Record<"state" | "order", readonly BarrierRequest[]> = { state: [], order: [] };
 
   constructor(parts: BarriersParts) {
     this.#parts = parts;
   }
 
-  sync(requests: readonly BarrierRequest[]): void {
+  /** States and watch orders both ask for barriers. */
+  sync(asked: readonly BarrierRequest[], by: "state" | "order" = "state"): void {
+    this.#asked[by] = asked;
+    const requests = [...this.#asked.state, ...this.#asked.order];
     for (const [id, barrier] of this.#barriers) {
       if (requests.some((request) => request.id === id)) continue;
       barrier.stop.abort();

@@ -1,5 +1,4 @@
 /** Creates the parts that publish an agent's flow events (bus, publisher, observer), and their metrics. */
-import { monitorEventLoopDelay } from "node:perf_hooks";
 import { Gauge, type Registry } from "prom-client";
 import { FlowPublisher } from "../../bus/flow-publisher.ts";
 import { connectBus, type NatsBus } from "../../bus/nats.ts";
@@ -66,9 +65,6 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
   return { bus, observer, publisher };
 }
 
-const delayResolutionMs = 5;
-const nanosecondsPerSecond = 1e9;
-
 export function flowEventMetrics(registry: Registry, { observer, publisher }: FlowEvents): void {
   const gauge = (name: string, help: string, read: () => number): void => {
     new Gauge({
@@ -104,11 +100,4 @@ export function flowEventMetrics(registry: Registry, { observer, publisher }: Fl
     "Flow event messages a second of the whole cluster, estimated from this agent's own messages.",
     () => publisher.clusterMessagesPerSecond,
   );
-  const delay = monitorEventLoopDelay({ resolution: delayResolutionMs });
-  delay.enable();
-  gauge("event_loop_delay_max_seconds", "Longest delay of the event loop since the last scrape.", () => {
-    const longest = delay.max / nanosecondsPerSecond - delayResolutionMs / 1_000;
-    delay.reset();
-    return Math.max(0, longest);
-  });
 }

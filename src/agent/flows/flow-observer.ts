@@ -151,6 +151,11 @@ export class FlowObserver {
     return this.#table.size;
   }
 
+  /** Whether {@link tick} has snapshots to publish. */
+  get isBehind(): boolean {
+    return this.#watching && this.#outdated.size > 0;
+  }
+
   /** Connections opened here since the agent started. */
   get openedEver(): number {
     return this.#openedEver;
@@ -205,7 +210,11 @@ export class FlowObserver {
   /** Called when connection events were lost: lists all connections and publishes them in full. */
   onOverflow(): void {
     this.#overflows++;
-    for (const shard of this.#ownShards()) this.publishShard(shard, "connection events were lost");
+    this.publishAll("connection events were lost");
+  }
+
+  publishAll(reason: string): void {
+    for (const shard of this.#ownShards()) this.publishShard(shard, reason);
   }
 
   /** Lists the flows that no event reports, and publishes their changes. Rejects if the listing fails. */

@@ -11,12 +11,7 @@ export class HostListings implements Listings, Disposable {
   readonly #resources = new DisposableStack();
   readonly #conntrack = this.#resources.use(openConntrack());
   readonly #sockets = this.#resources.use(openSockDiag());
-  readonly #listing: KernelListing;
-
-  /** @param fail called once if connections can no longer be listed */
-  constructor(fail: (error: Error) => void) {
-    this.#listing = this.#resources.use(new KernelListing(fail));
-  }
+  readonly #listing = this.#resources.use(new KernelListing());
 
   walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
     return this.#listing.walk(local, {
@@ -42,6 +37,17 @@ export class HostListings implements Listings, Disposable {
     if (conntrackUsage()?.count === 0) return;
     for (const record of dumpConntrack(this.#conntrack, { protocol: "tcp", localAddress: local }))
       if (isEndedConnection(record)) deleteConntrack(this.#conntrack, record);
+  }
+
+  /** Deletes the tracking entries of all other TCP connections. A listing that is asked for later runs afterwards. */
+  forgetOpen(): Promise<void> {
+    return this.#listing.walk(undefined, {
+      connections: (rows) => {
+        for (const record of rows)
+          if (record.protocol === "tcp" && !isEndedConnection(record)) deleteConntrack(this.#conntrack, record);
+      },
+      sockets: () => undefined,
+    });
   }
 
   /** Ports with a listener bound to exactly this address. */

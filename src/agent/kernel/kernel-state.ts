@@ -32,15 +32,15 @@ import { type Counter, listObjects, readCounters } from "../../kernel/nftables/n
 import { Nftables } from "../../kernel/nftables/nftables.ts";
 import { commit, transactionsOf } from "../../kernel/nftables/set-changes.ts";
 import { TableWatch } from "../../kernel/nftables/table-watch.ts";
-import { readForeignTracking } from "../../kernel/nftables/tracking-rules.ts";
 import { openRouteSocket } from "../../kernel/routing/rtnetlink.ts";
 import { separateLocalTable } from "../../kernel/routing/rule.ts";
 import { SavedSysctls } from "../../kernel/sysctl.ts";
 import type { Fence } from "../../node/fence.ts";
-import { type AgentState, hostAddressOf, type Link, type LinkId, localEndOf } from "../../node/state.ts";
+import { type AgentState, hostAddressOf, isAtRest, type Link, type LinkId, localEndOf } from "../../node/state.ts";
 import { filteringBridges } from "./bridges.ts";
 import { canForwardAtIngress, FastPathKernel } from "./fast-path-kernel.ts";
 import { HostNetwork, hasRecreatedDevice, type NetworkListing } from "./host-network.ts";
+import { HostTracking, type TrackingOptions } from "./host-tracking.ts";
 import { MasqueradedTables, masqueradedTableNames } from "./masqueraded-tables.ts";
 import { PassingFacts } from "./passing-facts.ts";
 import { PeerNeighbours } from "./peer-neighbours.ts";
@@ -49,9 +49,8 @@ import { type CheckDepth, RoutingState } from "./routing-state.ts";
 
 const tableNames = [tableName, fastTableName, ...masqueradedTableNames];
 
-export interface KernelStateOptions {
+export interface KernelStateOptions extends TrackingOptions {
   readonly marks: MarkLayout;
-  readonly trackExternalOnly: boolean;
   readonly hostedPorts: readonly HostedPort[];
   /** Addresses of coordinators, trackers and NATS servers, asked whenever rules are written. */
   readonly controlPeers?: () => readonly IpAddress[];
@@ -73,6 +72,7 @@ export interface KernelDamage {
 }
 
 export class KernelState implements Disposable {
+  readonly tracking: HostTracking;
   readonly #options: KernelStateOptions;
   readonly #resources = new DisposableStack();
   readonly #nftables: Nftables;
@@ -97,8 +97,6 @@ export class KernelState implements Disposable {
   #restorations = 0;
   /** A write has created sets anew that another program had removed with their elements. */
   #emptied = false;
-  /** Stays false once another program has needed all connections tracked, because firewalls reload their rules. */
-  #trackExternalOnly: boolean;
   /** Fence of the rules written last. */
   #written: Fence | undefined;
   /** Sets that existed before this process started and still exist. */
@@ -110,16 +108,17 @@ export class KernelState implements Disposable {
     this.#routes = this.#resources.use(openRouteSocket());
     const sockets = { routes: this.#routes, wireguard: this.#resources.use(new Wireguard(options.wireguardKeys)) };
     this.#netfilter = this.#resources.use(openConntrack());
-    this.#trackExternalOnly = options.trackExternalOnly && !readForeignTracking(this.#netfilter).needs;
+    this.tracking = new HostTracking(options, this.#netfilter);
     const sysctls = new SavedSysctls(options.sysctlFile, options.onSysctlsLost);
     this.#guard = this.#resources.use(new Guard());
     this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, tableNames));
     this.#network = this.#resources.use(new HostNetwork(this.#routes));
     this.#passing = this.#resources.use(new PassingFacts(this.#routes, this.#network));
+    const tracking = (state: AgentState | undefined) => this.tracking.plan(state).sysctls;
     const balances = (): boolean => this.#passing.balanced.length > 0;
     this.#neighbours = new PeerNeighbours(this.#routes);
     this.#routing = this.#resources.use(
-      new RoutingState({ marks: options.marks, sockets, network: this.#network, sysctls, balances }),
+      new RoutingState({ marks: options.marks, sockets, network: this.#network, sysctls, balances, tracking }),
     );
     this.#objects = this.#listObjects(tableName) ?? noObjects;
     const canForward = options.fastPath && this.#tableWatch.during(() => canForwardAtIngress(this.#nftables));
@@ -138,6 +137,10 @@ export class KernelState implements Disposable {
   /** How often rules were restored. Sets may have lost their elements each time. */
   get restorations(): number {
     return this.#restorations;
+  }
+
+  get isAtRest(): boolean {
+    return this.#state === undefined || isAtRest(this.#state);
   }
 
   /** Public, base64. */
@@ -180,7 +183,7 @@ export class KernelState implements Disposable {
 
   /** Adapts the rules if the host's devices, neighbours or routes have changed, and connection tracking if its firewall has. */
   followRoutes(depth: CheckDepth): void {
-    if (this.#tableWatch.wasDisturbed || depth === "everything") this.#followFirewall();
+    if ((this.#tableWatch.wasDisturbed || depth === "everything") && this.tracking.reread()) this.retrack();
     if (depth === "everything" && this.#passing.refresh()) this.#routing.restore(this.#state);
     this.#followHost(depth);
     if (
@@ -205,12 +208,13 @@ export class KernelState implements Disposable {
     return ok;
   }
 
-  /** Tracks connections within the fabric, too, if a stateful firewall or address translation has started. */
-  #followFirewall(): void {
-    if (!this.#trackExternalOnly || !readForeignTracking(this.#netfilter).needs) return;
+  /** Writes the rules and sysctls that follow from {@link tracking}, after it has changed. */
+  retrack(): void {
     const scope = this.#scope;
-    if (scope !== undefined) this.#write(this.#state ?? scope.state, { ...scope.host, trackExternalOnly: false }, "");
-    this.#trackExternalOnly = false;
+    const state = this.#state ?? scope?.state;
+    if (scope !== undefined && state !== undefined)
+      this.#write(state, { ...scope.host, ...this.tracking.of(state) }, "");
+    this.#routing.restore(this.#state);
   }
 
   /** The kernel does not notify this process of neighbours and of the bridges' sysctls. */
@@ -296,7 +300,7 @@ export class KernelState implements Disposable {
   }
 
   /**
-   * Starts connection tracking if baton has no table yet. Existing rules, including those of the boot gate, stay
+   * Writes the rules of an empty state if baton has no table yet. Existing rules, including those of the boot gate, stay
    * unchanged.
    */
   begin(): void {
@@ -423,7 +427,7 @@ export class KernelState implements Disposable {
   #host(state: AgentState, routing: Routing | undefined): AgentHost {
     const { addresses, links } = state;
     const { marks, hostedPorts, controlPeers = () => [] } = this.#options;
-    const rulesOf = { marks, trackExternalOnly: this.#trackExternalOnly, hostedPorts, controlPeers: controlPeers() };
+    const rulesOf = { marks, ...this.tracking.of(state), hostedPorts, controlPeers: controlPeers() };
     const { deviceOf, bridges, defaultSource } = this.#network.current();
     const needed = [...addresses.map(hostAddressOf), ...links.map(localEndOf)];
     const lost = needed.filter((own) => !deviceOf.has(own)).map((own) => [own, absentDevice] as const);
@@ -431,7 +435,6 @@ export class KernelState implements Disposable {
       ...rulesOf,
       deviceOf: lost.length === 0 ? deviceOf : new Map([...deviceOf, ...lost]),
       defaultSource,
-      othersUntrack: readForeignTracking(this.#netfilter).exempts,
       passing: this.#passing.of(state),
       neighbours: this.#neighbours.found,
       filteringBridges: links.length === 0 ? [] : filteringBridges(bridges),

@@ -28,6 +28,8 @@ export interface RoutingStateParts {
   readonly sysctls: SavedSysctls;
   /** Whether IPVS translates connections of a private address. */
   balances(): boolean;
+  /** The timeouts of connection tracking. Those that a channel needs take precedence. */
+  tracking(state: AgentState | undefined): readonly Sysctl[];
 }
 
 /** Without this setting, connections that were opened while no agent was listening would never cause an event. */
@@ -115,7 +117,7 @@ export class RoutingState implements Disposable {
   /** Without a state, only sets the sysctls that an agent always needs. @throws KernelError */
   restore(state: AgentState | undefined): void {
     this.#completeIn = undefined;
-    if (state === undefined) this.#parts.sysctls.add(this.#standingSysctls());
+    if (state === undefined) this.#parts.sysctls.add([...this.#standingSysctls(), ...this.#timeoutsWithoutState()]);
     else this.apply(state, () => undefined);
   }
 
@@ -135,7 +137,11 @@ export class RoutingState implements Disposable {
     const { deviceOf, rules } = network.current();
     const links = state.links.filter((link) => this.failureOf(link) === undefined);
     const originalSysctl = (path: string) => sysctls.originalValue(path);
-    return renderRouting({ ...state, links }, { marks, deviceOf, rules, originalSysctl });
+    const routing = renderRouting({ ...state, links }, { marks, deviceOf, rules, originalSysctl });
+    const timeouts = this.#parts
+      .tracking(state)
+      .filter(({ path }) => !routing.sysctls.some((own) => own.path === path));
+    return { ...routing, sysctls: [...timeouts, ...routing.sysctls] };
   }
 
   /** Adds the routing of all links that the kernel accepts, and returns it. */
@@ -183,6 +189,12 @@ export class RoutingState implements Disposable {
     const tracking = [connectionEvents, ...(this.#parts.balances() ? [ipvsTracking] : [])];
     if (reserved === undefined) return tracking;
     return [...tracking, { path: reservedPortsPath, value: withChannelPorts(reserved, this.#reserving) }];
+  }
+
+  /** A state that an earlier run has applied may need other timeouts, so they stay if any are set. */
+  #timeoutsWithoutState(): readonly Sysctl[] {
+    const { tracking, sysctls } = this.#parts;
+    return tracking(undefined).filter(({ path }) => sysctls.foundValue(path) === undefined);
   }
 
   #isWritten(routing: Routing): boolean {

@@ -2,7 +2,7 @@
 import { clientPortMin } from "../../dataplane/agent/rule-scope.ts";
 import type { IpAddress } from "../../flow/address.ts";
 import type { Protocol } from "../../flow/flow.ts";
-import { partsOfPort } from "../../flow/port.ts";
+import { type Port, partsOfPort, sortedPorts } from "../../flow/port.ts";
 import { listIpvsServices } from "../../kernel/ipvs.ts";
 import { KernelError } from "../../kernel/kernel-error.ts";
 import { listTcpListeners, listUdpListeners, openSockDiag, type TcpListener } from "../../kernel/sockets/sock-diag.ts";
@@ -10,14 +10,23 @@ import { type Listener, listenersMax } from "../../node/status.ts";
 
 const wildcards = { 4: "0.0.0.0" as IpAddress, 6: "::" as IpAddress } as const;
 
+/** UDP ports at which a host has sockets for its own needs: DHCP, NTP, multicast DNS and LLMNR. */
+const housekeepingPorts = [68, 123, 546, 5353, 5355];
+
 export class Listeners implements Disposable {
   readonly #diag = openSockDiag();
   #seen: ReadonlySet<string> = new Set();
   #report: readonly Listener[] | undefined;
+  #udpPorts: readonly Port[] = [];
 
   /** Undefined before the first listing, and if there are too many. */
   get report(): readonly Listener[] | undefined {
     return this.#report;
+  }
+
+  /** The ports of UDP servers, without those of `own`. */
+  udpServers(own: readonly number[]): readonly Port[] {
+    return this.#udpPorts.filter((port) => ![...housekeepingPorts, ...own].includes(partsOfPort(port).number));
   }
 
   /** Lists again. Returns whether the report has changed. */
@@ -30,6 +39,7 @@ export class Listeners implements Disposable {
       return protocol === "tcp" || number < clientPortMin || this.#seen.has(key);
     });
     this.#seen = new Set(all.keys());
+    this.#udpPorts = sortedPorts(lasting.flatMap(([, { port }]) => (partsOfPort(port).protocol === "udp" ? port : [])));
     const next = lasting.length > listenersMax ? undefined : lasting.sort().map(([, listener]) => listener);
     const changed = JSON.stringify(next) !== JSON.stringify(this.#report);
     this.#report = next;

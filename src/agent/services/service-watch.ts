@@ -44,6 +44,11 @@ export class ServiceWatch {
     this.#parts.hosts.watch(order);
   }
 
+  /** Whether a failover needs reports several times a second. */
+  get isWatching(): boolean {
+    return this.#order.heartbeat || this.#order.hosts.length > 0;
+  }
+
   /** Returns whether the agent must report. */
   tick(state: AgentState | undefined): boolean {
     const { listeners, census, hosts, clock } = this.#parts;

@@ -12,12 +12,13 @@ import type { EventPublisher } from "../dependencies.ts";
 import type { Reconciler } from "../reconciler.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
-import { guardedAddresses, WatchedNodes } from "./watched-nodes.ts";
+import { guardedAddresses, type WatchedNodes } from "./watched-nodes.ts";
 
 export interface FailoversParts {
   readonly cluster: ClusterState;
   readonly reconciler: Pick<Reconciler, "ledMs">;
   readonly remaps: Pick<RemapRequests, "create">;
+  readonly nodes: Pick<WatchedNodes, "order">;
   readonly brake: BrakeLimits;
   readonly events: Pick<EventPublisher, "audit">;
   readonly clock: Clock;
@@ -41,7 +42,6 @@ interface Attempt {
 export class Failovers {
   readonly #parts: FailoversParts;
   readonly #brake: Brake;
-  readonly #nodes = new WatchedNodes();
   #guarded: readonly Guarded[] = [];
   #updatedMs = Number.NEGATIVE_INFINITY;
   /** For addresses whose holders fail now. */
@@ -138,7 +138,7 @@ export class Failovers {
     const { cluster } = this.#parts;
     this.#updatedMs = nowMs;
     this.#guarded = guardedAddresses(cluster);
-    this.#nodes.order(this.#guarded, cluster);
+    this.#parts.nodes.order(this.#guarded);
     const [sinceMs, troubles] = [new Map<IpAddress, number>(), new Map<string, string[]>()];
     for (const guarded of this.#guarded) {
       const { address, holder } = guarded;

@@ -1,7 +1,7 @@
-/** Finds the guarded addresses, and tells the nodes what to watch for them. */
+/** Finds the guarded addresses, and tells the nodes what to watch for them and which snapshots to publish. */
 import { type Guarded, watchOrders } from "../../failover/guarded.ts";
 import { choosePrivate } from "../../inventory/inventory.ts";
-import { noWatch } from "../../node/state.ts";
+import { type BarrierRequest, noWatch, type WatchOrder } from "../../node/state.ts";
 import { placementOf } from "../../remap/address-remaps.ts";
 import type { NodeSession } from "../nodes/fenced-node.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
@@ -23,20 +23,41 @@ export function guardedAddresses(cluster: ClusterState): Guarded[] {
 }
 
 export class WatchedNodes {
+  readonly #cluster: ClusterState;
   /** The last order of each stream, as text. */
   readonly #sent = new WeakMap<NodeSession, string>();
+  #orders: ReadonlyMap<string, WatchOrder> = new Map();
+  /** The agent of each requested snapshot. */
+  readonly #snapshots = new Map<BarrierRequest, string>();
+
+  constructor(cluster: ClusterState) {
+    this.#cluster = cluster;
+  }
+
+  order(guarded: readonly Guarded[]): void {
+    this.#orders = watchOrders(guarded, this.#cluster.world);
+    for (const name of this.#cluster.nodes.keys()) this.#send(name);
+  }
+
+  /** Adds a snapshot to an agent's order, until the result is disposed of. */
+  ask(name: string, request: BarrierRequest): Disposable {
+    this.#snapshots.set(request, name);
+    this.#send(name);
+    return { [Symbol.dispose]: () => void this.#snapshots.delete(request) };
+  }
 
   /** A node keeps its order across streams, so one that still reports about it gets the empty order. */
-  order(guarded: readonly Guarded[], { nodes, world }: ClusterState): void {
-    const orders = watchOrders(guarded, world);
-    for (const { name, session } of nodes.values()) {
-      if (session === undefined) continue;
-      const { hosts, checks } = (world.agents.get(name) ?? world.gateways.get(name))?.status ?? {};
-      const order = orders.get(name) ?? (this.#sent.has(session) || hosts || checks ? noWatch : undefined);
-      const text = order && JSON.stringify(order);
-      if (order === undefined || text === undefined || text === this.#sent.get(session)) continue;
-      this.#sent.set(session, text);
-      session.watch?.(order);
-    }
+  #send(name: string): void {
+    const { nodes, world } = this.#cluster;
+    const session = nodes.get(name)?.session;
+    if (session === undefined) return;
+    const { hosts, checks } = (world.agents.get(name) ?? world.gateways.get(name))?.status ?? {};
+    const snapshots = [...this.#snapshots].flatMap(([request, asked]) => (asked === name ? request : []));
+    if (!(this.#orders.has(name) || this.#sent.has(session) || hosts || checks || snapshots.length > 0)) return;
+    const order = { ...(this.#orders.get(name) ?? noWatch), ...(snapshots.length > 0 && { snapshots }) };
+    const text = JSON.stringify(order);
+    if (text === this.#sent.get(session)) return;
+    this.#sent.set(session, text);
+    session.watch?.(order);
   }
 }

@@ -194,6 +194,7 @@ export class InventoryRequests {
   #instanceView({ name, privateAddresses, version }: NodeRecord, claims: HostClaims): InstanceView {
     const node = this.#cluster.nodes.get(name);
     const addresses = sortedIpAddresses(this.#cluster.heldBy(name));
+    const status = this.#cluster.world.agents.get(name)?.status;
     const ofEdges = addresses.flatMap((address) => this.#cluster.edges.troubleOf(address) ?? []);
     return {
       name,
@@ -210,7 +211,8 @@ export class InventoryRequests {
         ...(this.#cluster.failoverTroubles.get(name) ?? []),
       ],
       ...(this.#cluster.inventory.cordoned.has(name) && { cordoned: true }),
-      flowsUnknown: node?.connected !== true || this.#cluster.world.agents.get(name)?.status.flowsUnpublished === true,
+      flowsUnknown: node?.connected !== true || status?.flowsUnpublished === true,
+      ...(status?.tracking?.bySnapshot && { flowsOnDemand: true }),
     };
   }
 

@@ -7,6 +7,7 @@ import type { PortSelection } from "../../flow/port.ts";
 import { listenerWarnings } from "../../remap/listeners.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { RemapRequests } from "./remap-requests.ts";
+import type { Snapshots } from "./snapshots.ts";
 
 export interface FlowAges {
   readonly flows: number;
@@ -23,9 +24,15 @@ export type CountFlows = (
   part?: PortSelection,
 ) => Promise<FlowAges>;
 
+interface PreviewParts {
+  readonly remaps: RemapRequests;
+  readonly cluster: ClusterState;
+  readonly snapshots: Snapshots;
+}
+
 export async function previewRemap(
   request: MoveRequest,
-  { remaps, cluster }: { readonly remaps: RemapRequests; readonly cluster: ClusterState },
+  { remaps, cluster, snapshots }: PreviewParts,
   countFlows: CountFlows,
   signal: AbortSignal,
 ): Promise<Result<RemapPreview>> {
@@ -40,6 +47,8 @@ export async function previewRemap(
     remaps.plan(other).refusals.map(({ code, message }) => ({ code, message: `${other.address}: ${message}` })),
   );
   const { address, target, policy } = request;
+  const snapshot = await snapshots.take(address);
+  if (!snapshot.ok) return snapshot;
   const { ports = [], ...ages } = await countFlows(address, plan.source, signal, plan.moving);
   const { source, sourcePrivate, targetPrivate, channel, mtu, remarks, untrackedPorts } = plan;
   const route = sourcePrivate && targetPrivate && { address, source, sourcePrivate, target, targetPrivate };

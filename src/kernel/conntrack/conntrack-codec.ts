@@ -22,6 +22,7 @@ export const conntrackMessage = {
   new: subsystem << 8,
   get: (subsystem << 8) | 1,
   delete: (subsystem << 8) | 2,
+  statistics: (subsystem << 8) | 5,
 } as const;
 export const conntrackAttribute = {
   original: 1,

@@ -1,14 +1,12 @@
 /**
- * The kernel's connection tracking table: its events, its entries and their marks.
+ * The kernel's connection tracking table: its entries and their marks.
  *
  * A network namespace tracks connections only if one of its rules uses `ct`. The end of a TCP connection is visible as
  * a change of its TCP state; the `destroy` event comes seconds to minutes later.
  */
 import { readFileSync } from "node:fs";
 import type { EntryTimeouts } from "../../flow/progress.ts";
-import { siblingModule } from "../../runtime/installation.ts";
 import { messageFlags, NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
-import { EventWorker } from "../netlink/worker-stream.ts";
 import { ConntrackRowWriter, conntrackMessage } from "./conntrack-codec.ts";
 import {
   type ConntrackFilter,
@@ -21,72 +19,16 @@ import {
   rowFilter,
   setMarkRequest,
 } from "./conntrack-request.ts";
-import { ConntrackRows, type PackedConntrackRows } from "./conntrack-row.ts";
-import type { ConntrackSourceOptions } from "./conntrack-source.ts";
-
-/** Has room for about 100,000 events while the worker can't read. */
-export const conntrackReceiveBufferBytes = 32 * 1024 * 1024;
-
-export interface ConntrackEventsStart {
-  /**
-   * Called on the main thread with the events of a few milliseconds, in order. The caller must handle
-   * {@link ConntrackRows.malformed}.
-   */
-  readonly handle: (rows: ConntrackRows) => void;
-  /** Called when events were lost after the rows handled so far. The caller must list the entries again. */
-  readonly overflow: () => void;
-  /** Called when the subscription has ended unexpectedly. No other call follows. */
-  readonly fail: (error: Error) => void;
-  readonly receiveBufferBytes?: number;
-}
-
-/**
- * Subscription to events of TCP and UDP entries in the network namespace. It starts before {@link ConntrackEvents.open}
- * returns.
- *
- * With the kernel's default (net.netfilter.nf_conntrack_events=2), an entry that was created without a subscriber never
- * causes an event, not even when it ends. List the entries after subscribing, and set the sysctl to 1 if subscribers
- * may restart.
- */
-export class ConntrackEvents implements AsyncDisposable {
-  readonly #worker: EventWorker;
-
-  private constructor(worker: EventWorker) {
-    this.#worker = worker;
-  }
-
-  /** @throws KernelError without CAP_NET_ADMIN, or if the kernel does not support ctnetlink */
-  static async open(start: ConntrackEventsStart): Promise<ConntrackEvents> {
-    const options: ConntrackSourceOptions = {
-      receiveBufferBytes: start.receiveBufferBytes ?? conntrackReceiveBufferBytes,
-    };
-    const worker = await EventWorker.open<PackedConntrackRows>({
-      module: siblingModule("conntrack-source", import.meta.url),
-      options,
-      handle: (event) => {
-        switch (event.kind) {
-          case "records":
-            return start.handle(new ConntrackRows(event.records));
-          case "overflow":
-            return start.overflow();
-          case "failed":
-            return start.fail(event.error);
-          default:
-            return event satisfies never;
-        }
-      },
-    });
-    return new ConntrackEvents(worker);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#worker[Symbol.asyncDispose]();
-  }
-}
+import { ConntrackRows } from "./conntrack-row.ts";
 
 /** Opens the socket for the functions below. It belongs to the network namespace of the calling thread. */
 export function openConntrack(): NetlinkSocket {
   return new NetlinkSocket(netlinkFamily.netfilter);
+}
+
+/** Makes the kernel load its modules for tracking, which have the sysctls. That alone tracks no packet. */
+export function loadConntrack(netlink: NetlinkSocket): void {
+  netlink.tryRequest(conntrackMessage.statistics, 0, listRequest({}), "load connection tracking");
 }
 
 /**

@@ -1,48 +1,37 @@
-/**
- * Entry point of the listing thread, which reads the kernel's tables on request and posts the results.
- *
- * It is a separate thread because one kernel call may scan a whole table before it returns anything.
- */
+/** Entry point of the thread of a large listing. */
 import "../../runtime/standard-library.ts";
 import { parentPort, workerData } from "node:worker_threads";
 import { KernelError } from "../kernel-error.ts";
-import { openSockDiag, streamTcpSocketHeads } from "../sockets/sock-diag.ts";
-import { openConntrack, streamConntrack } from "./conntrack.ts";
-import {
-  chunksAheadMax,
-  type ListingChunk,
-  type ListingOrder,
-  type ListingStart,
-  socketsPerChunk,
-} from "./listing-protocol.ts";
+import { openSockDiag } from "../sockets/sock-diag.ts";
+import { openConntrack } from "./conntrack.ts";
+import { listingChunks } from "./listing-chunks.ts";
+import { abandoned, type ListingMessage, type ListingStart } from "./listing-thread.ts";
 
-const { taken } = workerData as ListingStart;
-const conntrack = openConntrack();
-const sockets = openSockDiag();
+/** Maximum number of messages that the main thread has not taken yet: some hundred kilobytes. */
+const aheadMax = 32;
+const { local, taken } = workerData as ListingStart;
 let posted = 0;
 
-function post(chunk: ListingChunk, transfer: readonly ArrayBuffer[] = []): void {
-  for (let seen = Atomics.load(taken, 0); posted - seen >= chunksAheadMax; seen = Atomics.load(taken, 0))
+/** Returns false if the main thread takes no more messages. */
+function post(message: ListingMessage, transfer: readonly ArrayBuffer[] = []): boolean {
+  for (let seen = Atomics.load(taken, 0); seen !== abandoned; seen = Atomics.load(taken, 0)) {
+    if (posted - seen < aheadMax) {
+      parentPort?.postMessage(message, transfer);
+      posted++;
+      return true;
+    }
     Atomics.wait(taken, 0, seen);
-  parentPort?.postMessage(chunk, transfer);
-  posted++;
+  }
+  return false;
 }
 
-function list({ local }: ListingOrder): void {
-  for (const rows of streamConntrack(conntrack, local && { localAddress: local })) {
-    const packed = rows.packed;
-    if (packed.count > 0) post({ kind: "connections", rows: packed }, [packed.bytes.buffer]);
-  }
-  for (const heads of streamTcpSocketHeads(sockets, local, socketsPerChunk))
-    post({ kind: "sockets", heads }, [heads.buffer]);
+try {
+  using conntrack = openConntrack();
+  using diag = openSockDiag();
+  for (const chunk of listingChunks({ conntrack, diag }, local))
+    if (!post(chunk, [(chunk.kind === "sockets" ? chunk.heads : chunk.rows.bytes).buffer])) break;
   post({ kind: "end" });
+} catch (error) {
+  if (!(error instanceof KernelError)) throw error;
+  post({ kind: "failed", operation: error.operation, errno: error.errno, detail: error.detail });
 }
-
-parentPort?.on("message", (order: ListingOrder) => {
-  try {
-    list(order);
-  } catch (error) {
-    if (!(error instanceof KernelError)) throw error;
-    post({ kind: "failed", operation: error.operation, errno: error.errno, detail: error.detail });
-  }
-});

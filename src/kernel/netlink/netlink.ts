@@ -192,9 +192,9 @@ export class NetlinkSocket implements Disposable {
     return this.#socket.receive(buffer, flags);
   }
 
-  /** How long {@link receive} waits for a datagram. */
-  setReceiveTimeout(timeoutMs: number): void {
-    this.#socket.setReceiveTimeout(timeoutMs);
+  /** Waits for events. Abort the wait before the socket is closed. */
+  readable(signal: AbortSignal): Promise<void> {
+    return this.#socket.readable(signal);
   }
 
   /** Attaches a classic BPF program (array of struct sock_filter) that filters datagrams of events. */

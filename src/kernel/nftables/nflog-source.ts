@@ -1,6 +1,6 @@
 /**
- * The event source for packets that nftables logs to nflog groups, in the receiving worker: subscribes to them and
- * decodes them (linux/netfilter/nfnetlink_log.h).
+ * The event source for packets that nftables logs to nflog groups: subscribes to them and decodes them
+ * (linux/netfilter/nfnetlink_log.h).
  */
 import { readFileSync } from "node:fs";
 import { KernelError } from "../kernel-error.ts";
@@ -14,8 +14,8 @@ import {
   u8Attribute,
   viewOf,
 } from "../netlink/attributes.ts";
+import type { EventSource } from "../netlink/event-reader.ts";
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
-import type { EventSource } from "../netlink/worker-protocol.ts";
 
 export interface NflogOptions {
   readonly groups: readonly number[];
@@ -69,18 +69,14 @@ export function openEventSource(options: NflogOptions): EventSource<readonly Log
     throw error;
   }
   let packets: LoggedPacket[] = [];
-  let transfer: ArrayBuffer[] = [];
   return {
     socket,
     add(datagram) {
-      const kept = datagram.slice();
-      transfer.push(kept.buffer);
-      packets.push(...decodeLoggedPackets(kept));
+      packets.push(...decodeLoggedPackets(datagram.slice()));
     },
     take() {
-      const taken = { records: packets, transfer };
+      const taken = packets;
       packets = [];
-      transfer = [];
       return taken;
     },
     [Symbol.dispose]: () => socket[Symbol.dispose](),

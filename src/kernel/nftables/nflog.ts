@@ -1,16 +1,15 @@
 /**
- * Subscribes to packets that nftables logs to nflog groups, and receives them in a worker thread.
+ * Subscribes to packets that nftables logs to nflog groups.
  *
  * Lost packets are counted by the sequence numbers that the kernel gives to the packets of a group. A process may have
  * several subscriptions, but a group has only one subscriber in a network namespace.
  */
-import { siblingModule } from "../../runtime/installation.ts";
-import { EventWorker } from "../netlink/worker-stream.ts";
-import type { LoggedPacket, NflogOptions } from "./nflog-source.ts";
+import { EventReader } from "../netlink/event-reader.ts";
+import { type LoggedPacket, type NflogOptions, openEventSource } from "./nflog-source.ts";
 
 export interface NflogStart extends Partial<NflogOptions> {
   readonly groups: readonly number[];
-  /** Called on the main thread with a few packets at a time. */
+  /** Called with a few packets at a time. */
   readonly handle: (packets: readonly LoggedPacket[]) => void;
   /** Called when the subscription has ended unexpectedly. No other call follows. */
   readonly fail: (error: Error) => void;
@@ -24,7 +23,7 @@ const defaultReceiveBufferBytes = 4 * 1024 * 1024;
 
 export class NflogSubscription implements AsyncDisposable {
   readonly #nextSequence = new Map<number, number>();
-  #worker: EventWorker | undefined;
+  #reader: Disposable | undefined;
   #lost = 0;
 
   private constructor() {}
@@ -42,15 +41,13 @@ export class NflogSubscription implements AsyncDisposable {
       gatherMs: start.gatherMs ?? defaultGatherMs,
       receiveBufferBytes: start.receiveBufferBytes ?? defaultReceiveBufferBytes,
     };
-    self.#worker = await EventWorker.open<readonly LoggedPacket[]>({
-      module: siblingModule("nflog-source", import.meta.url),
-      options,
-      handle: (event) => {
-        if (event.kind === "failed") return start.fail(event.error);
-        if (event.kind === "overflow") return;
-        for (const packet of event.records) self.#count(packet);
-        if (event.records.length > 0) start.handle(event.records);
+    self.#reader = new EventReader(openEventSource(options), {
+      handle: (packets) => {
+        for (const packet of packets) self.#count(packet);
+        if (packets.length > 0) start.handle(packets);
       },
+      overflow: () => undefined,
+      fail: start.fail,
     });
     return self;
   }
@@ -63,7 +60,7 @@ export class NflogSubscription implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#worker?.[Symbol.asyncDispose]();
+    this.#reader?.[Symbol.dispose]();
   }
 
   #count(packet: LoggedPacket): void {

@@ -52,6 +52,11 @@ export class RoutingEvents implements Disposable {
     return changed;
   }
 
+  /** Waits until {@link take} has something to report. Throws the abort reason. */
+  next(signal: AbortSignal): Promise<void> {
+    return this.#socket.readable(signal);
+  }
+
   [Symbol.dispose](): void {
     this.#socket[Symbol.dispose]();
   }

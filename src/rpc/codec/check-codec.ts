@@ -2,9 +2,9 @@
 import { type Check, type CheckResult, checkForms, checksMax, parseCheck } from "../../api/check.ts";
 import type { Result } from "../../api/result.ts";
 import type * as proto from "../../gen/baton/v1/node.ts";
-import type { CheckRequest, WatchOrder } from "../../node/state.ts";
+import type { BarrierRequest, CheckRequest, WatchOrder } from "../../node/state.ts";
 import { nodesMax, requestsMax } from "../limits.ts";
-import { decode, FieldFault, readAddress, readList, readText } from "./fields.ts";
+import { decode, FieldFault, readAddress, readId, readList, readText } from "./fields.ts";
 
 function readCheck(text: string, field: string): Check {
   const check = parseCheck(text);
@@ -32,14 +32,23 @@ export function readCheckRequests(messages: readonly proto.CheckRequest[]): read
   }));
 }
 
-export function watchToProto({ hosts, checks, heartbeat }: WatchOrder): proto.WatchOrder {
-  return { hosts: [...hosts], checks: checks.map(checkRequestToProto), heartbeat };
+export function readBarrierRequests(field: string, messages: readonly proto.MarkRequest[]): readonly BarrierRequest[] {
+  return readList(field, messages, requestsMax, ({ id, address, snapshot }, at) => ({
+    id: readId(`${at}.id`, id),
+    address: readAddress(`${at}.address`, address),
+    snapshot,
+  }));
 }
 
-export function watchFromProto({ hosts, checks, heartbeat }: proto.WatchOrder): Result<WatchOrder, string> {
+export function watchToProto({ hosts, checks, heartbeat, snapshots = [] }: WatchOrder): proto.WatchOrder {
+  return { hosts: [...hosts], checks: checks.map(checkRequestToProto), heartbeat, snapshots: [...snapshots] };
+}
+
+export function watchFromProto({ hosts, checks, heartbeat, snapshots }: proto.WatchOrder): Result<WatchOrder, string> {
   return decode(() => ({
     hosts: readList("hosts", hosts, nodesMax, (text, field) => readAddress(field, text)),
     checks: readCheckRequests(checks),
     heartbeat,
+    ...(snapshots.length > 0 && { snapshots: readBarrierRequests("snapshots", snapshots) }),
   }));
 }

@@ -123,6 +123,7 @@ export function instanceToProto(view: InstanceView): InstanceMessage {
     heldBack: view.heldBack ?? "",
     troubles: [...(view.troubles ?? [])],
     flowsUnknown: view.flowsUnknown ?? false,
+    flowsOnDemand: view.flowsOnDemand ?? false,
     cordoned: view.cordoned ?? false,
   };
 }
@@ -140,6 +141,7 @@ export function instanceFromProto(message: InstanceMessage): Result<InstanceView
     ...readHeldBack(message.heldBack),
     ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),
     ...(message.flowsUnknown && { flowsUnknown: true }),
+    ...(message.flowsOnDemand && { flowsOnDemand: true }),
     ...(message.cordoned && { cordoned: true }),
   }));
 }

@@ -36,7 +36,7 @@ import {
   type ShardPosition,
 } from "../../node/state.ts";
 import * as limits from "../limits.ts";
-import { checkRequestToProto, readCheckRequests } from "./check-codec.ts";
+import { checkRequestToProto, readBarrierRequests, readCheckRequests } from "./check-codec.ts";
 import { readFlowSelection, readPercent } from "./drain-codec.ts";
 import { channelKinds, egressKinds, readEnum, readOptionalEnum, returnPaths, unknownPolicies } from "./enums.ts";
 import {
@@ -228,11 +228,7 @@ function readAgentState(message: AgentStateMessage): AgentState {
     probeSource: readAddress("probe_source", message.probeSource),
     addresses: readList("addresses", message.addresses, limits.addressesMax, readAgentAddress),
     links: readList("links", message.links, limits.linksMax, readLink),
-    barriers: readList("marks", message.marks, limits.requestsMax, (barrier, field) => ({
-      id: readId(`${field}.id`, barrier.id),
-      address: readAddress(`${field}.address`, barrier.address),
-      snapshot: barrier.snapshot,
-    })),
+    barriers: readBarrierRequests("marks", message.marks),
     ...(message.offline !== "" && { offline: readId("offline", message.offline) }),
     ...(message.vacate && { vacate: true }),
     ...(message.discards.length > 0 && {

@@ -133,6 +133,11 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
     links: status.links.map((link) => ({ ...link })),
     retired: [...status.retired],
     ...serviceReportsToProto(status),
+    tracking: status.tracking && {
+      ...status.tracking,
+      unwatchedPorts: [...status.tracking.unwatchedPorts],
+      trackedPorts: [...status.tracking.trackedPorts],
+    },
     hooks: (status.hooks ?? []).map(({ id, outcome, message }) => ({
       id,
       outcome: hookOutcomeNumbers[outcome],
@@ -176,6 +181,13 @@ export function statusFromProto(message: NodeStatusMessage): Result<NodeStatus, 
     links: readList("links", message.links, limits.linksMax, readLinkReport),
     retired: readList("retired", message.retired, limits.addressesMax, (text, field) => readAddress(field, text)),
     ...readServiceReports(message),
+    ...(message.tracking && {
+      tracking: {
+        ...message.tracking,
+        unwatchedPorts: readPorts("tracking.unwatched_ports", message.tracking.unwatchedPorts),
+        trackedPorts: readPorts("tracking.tracked_ports", message.tracking.trackedPorts),
+      },
+    }),
     ...(message.hooks.length > 0 && { hooks: readList("hooks", message.hooks, max, readHook) }),
     ...(message.hosting && { hosting: readHosting("hosting", message.hosting) }),
     ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),

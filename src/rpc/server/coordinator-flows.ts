@@ -2,7 +2,7 @@
 
 import type { DetailedError } from "../../api/error.ts";
 import type { Result } from "../../api/result.ts";
-import { parseIpAddress } from "../../flow/address.ts";
+import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
 import { shardsMax } from "../../flow/events.ts";
 import {
   type Assignment,
@@ -41,10 +41,12 @@ const trackersOnly: DetailedError = {
 export interface FlowFrontOptions {
   readonly trackers: TrackerClient;
   readonly assignment: (signal: AbortSignal) => Promise<ShardAssignment>;
+  /** Has the instances that publish no events publish a snapshot of the address. */
+  readonly snapshot?: ((address: IpAddress) => Promise<Result<void>> | undefined) | undefined;
   readonly onBug: OnBug;
 }
 
-export function coordinatorFlowService({ trackers, assignment, onBug }: FlowFrontOptions): Service {
+export function coordinatorFlowService({ trackers, assignment, snapshot, onBug }: FlowFrontOptions): Service {
   return [
     TrackerServiceService,
     {
@@ -53,7 +55,7 @@ export function coordinatorFlowService({ trackers, assignment, onBug }: FlowFron
         onBug,
       ),
       listFlows: streamHandler(
-        (request: ListFlowsRequest, context) => streamed(list(trackers, request, context)),
+        (request: ListFlowsRequest, context) => streamed(list({ trackers, snapshot }, request, context)),
         onBug,
       ),
       watchFlows: streamHandler(
@@ -92,7 +94,7 @@ async function lookup(
 }
 
 async function* list(
-  trackers: TrackerClient,
+  { trackers, snapshot }: Pick<FlowFrontOptions, "trackers" | "snapshot">,
   request: ListFlowsRequest,
   context: CallContext,
 ): AsyncGenerator<FlowPage, void, undefined> {
@@ -103,6 +105,8 @@ async function* list(
     ...(request.limit > 0 && { limit: request.limit }),
     atLeast: readPositions("at_least", request.atLeast),
   };
+  const taken = await snapshot?.(query.address);
+  if (taken?.ok === false) throw new Refusal(taken.error);
   for await (const flows of trackers.list(query, optionsOf(context)))
     yield { flows: flows.map(flowToProto), positions: [] };
 }

@@ -36,11 +36,11 @@ export class LeaderProxy implements Disposable {
     this.#leader = leader;
   }
 
-  /** The service, with calls forwarded where it can't answer them. */
-  wrap([definition, implementation]: Service): Service {
+  /** The service, with calls forwarded where it can't answer them. `only`: the names of these calls; default: all. */
+  wrap([definition, implementation]: Service, only?: readonly string[]): Service {
     const handlers = Object.entries(definition).map(([name, method]) => {
       const own = implementation[name];
-      if (own === undefined || method.requestStream) return [name, own];
+      if (own === undefined || method.requestStream || only?.includes(name) === false) return [name, own];
       return [name, method.responseStream ? this.#stream(method, own as Stream) : this.#unary(method, own as Unary)];
     });
     return [definition, Object.fromEntries(handlers) as Record<string, UntypedHandleCall>];

@@ -13,7 +13,7 @@ export class Installation implements Disposable {
 
   build(): void {
     execFileSync("sh", [join(repositoryRoot, "packaging/build")]);
-    for (const path of ["bin/baton", "dist", "package.json"])
+    for (const path of ["bin/baton", "dist", "package.json", "packaging/systemd", "proto", "schemas"])
       cpSync(join(repositoryRoot, path), join(this.directory, path), { recursive: true });
     symlinkSync(join(repositoryRoot, "node_modules"), join(this.directory, "node_modules"));
   }

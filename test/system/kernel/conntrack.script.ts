@@ -11,13 +11,13 @@ import {
   observeConntrack,
 } from "../../../src/flow/observe.ts";
 import {
-  ConntrackEvents,
   conntrackUsage,
   deleteConntrack,
   dumpConntrack,
   openConntrack,
   setConntrackMark,
 } from "../../../src/kernel/conntrack/conntrack.ts";
+import { subscribeConntrack } from "../../../src/kernel/conntrack/conntrack-events.ts";
 import type { ConntrackFilter } from "../../../src/kernel/conntrack/conntrack-request.ts";
 import { serveCalls } from "./actor.ts";
 import { socketCalls } from "./sockets.ts";
@@ -31,7 +31,7 @@ const vantage = createVantage(new Map([[privateAddress, { address: publicAddress
 const table = new FlowTable("vm-a");
 const changes: ObservedChange[] = [];
 const flowStates = new Map<number, FlowState[]>();
-let subscription: ConntrackEvents | undefined;
+let subscription: Disposable | undefined;
 let overflows = 0;
 let malformed = 0;
 let udpEvents = 0;
@@ -55,10 +55,10 @@ function entryOf(port: number): ConntrackRecord | undefined {
 
 const conntrackCalls = {
   subscribe: async (receiveBufferBytes?: number): Promise<void> => {
-    await subscription?.[Symbol.asyncDispose]();
+    subscription?.[Symbol.dispose]();
     overflows = 0;
     udpEvents = 0;
-    subscription = await ConntrackEvents.open({
+    subscription = subscribeConntrack({
       handle: (rows) => {
         malformed += rows.malformed;
         for (const record of rows) take(record);

@@ -52,9 +52,7 @@ const calls = {
    */
   async publish(own: IpAddress, wasKnown: boolean): Promise<Published> {
     await using bus = await memoryBus(signal);
-    using listings = new HostListings((error) => {
-      throw error;
-    });
+    using listings = new HostListings();
     const layouts = new Layouts(shards);
     await using publisher = new FlowPublisher({
       bus,

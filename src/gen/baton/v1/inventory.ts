@@ -160,6 +160,8 @@ export interface Instance {
   flowsUnknown: boolean;
   /** Evacuations and failovers do not choose it. */
   cordoned: boolean;
+  /** The agent publishes no flow events at present. Trackers have its connections as of its last snapshot. */
+  flowsOnDemand: boolean;
 }
 
 export interface ListInstancesRequest {
@@ -1434,6 +1436,7 @@ function createBaseInstance(): Instance {
     troubles: [],
     flowsUnknown: false,
     cordoned: false,
+    flowsOnDemand: false,
   };
 }
 
@@ -1471,6 +1474,9 @@ export const Instance: MessageFns<Instance> = {
     }
     if (message.cordoned !== false) {
       writer.uint32(80).bool(message.cordoned);
+    }
+    if (message.flowsOnDemand !== false) {
+      writer.uint32(88).bool(message.flowsOnDemand);
     }
     return writer;
   },
@@ -1568,6 +1574,14 @@ export const Instance: MessageFns<Instance> = {
             message.cordoned = reader.bool();
             continue;
           }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.flowsOnDemand = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1597,6 +1611,7 @@ export const Instance: MessageFns<Instance> = {
     message.troubles = object.troubles?.map((e) => e) || [];
     message.flowsUnknown = object.flowsUnknown ?? false;
     message.cordoned = object.cordoned ?? false;
+    message.flowsOnDemand = object.flowsOnDemand ?? false;
     return message;
   },
 };

@@ -116,6 +116,8 @@ export interface WatchOrder {
   checks: CheckRequest[];
   /** Send the status that often even if both lists are empty. */
   heartbeat: boolean;
+  /** Snapshots that an agent without continuous events is to publish. It reports them in NodeStatus.marks. */
+  snapshots: MarkRequest[];
 }
 
 /** Asks an agent to repeat a check of its own host. */
@@ -565,6 +567,20 @@ export interface NodeStatus {
   sides: SideReport[];
   /** One for each host of the WatchOrder that has answered at least once. */
   hosts: HostReport[];
+  /** Absent while the agent publishes flow events and knows all UDP flows. */
+  tracking: TrackingReport | undefined;
+}
+
+/** What an agent does not know because it tracks on demand, or has paused tracking. */
+export interface TrackingReport {
+  /** The agent publishes no events, only snapshots. */
+  bySnapshot: boolean;
+  /** Time of tracking after which unwatched_ports is empty. */
+  watchMs: number;
+  /** Ports of UDP servers whose silent flows the agent does not know, as in "udp/443". At most 64. */
+  unwatchedPorts: string[];
+  /** UDP ports that are tracked all the time. */
+  trackedPorts: string[];
 }
 
 export interface CheckReport {
@@ -1001,7 +1017,7 @@ export const NodeDirective: MessageFns<NodeDirective> = {
 };
 
 function createBaseWatchOrder(): WatchOrder {
-  return { hosts: [], checks: [], heartbeat: false };
+  return { hosts: [], checks: [], heartbeat: false, snapshots: [] };
 }
 
 export const WatchOrder: MessageFns<WatchOrder> = {
@@ -1014,6 +1030,9 @@ export const WatchOrder: MessageFns<WatchOrder> = {
     }
     if (message.heartbeat !== false) {
       writer.uint32(24).bool(message.heartbeat);
+    }
+    for (const v of message.snapshots) {
+      MarkRequest.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -1055,6 +1074,14 @@ export const WatchOrder: MessageFns<WatchOrder> = {
             message.heartbeat = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.snapshots.push(MarkRequest.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1075,6 +1102,7 @@ export const WatchOrder: MessageFns<WatchOrder> = {
     message.hosts = object.hosts?.map((e) => e) || [];
     message.checks = object.checks?.map((e) => CheckRequest.fromPartial(e)) || [];
     message.heartbeat = object.heartbeat ?? false;
+    message.snapshots = object.snapshots?.map((e) => MarkRequest.fromPartial(e)) || [];
     return message;
   },
 };
@@ -3904,6 +3932,7 @@ function createBaseNodeStatus(): NodeStatus {
     censuses: [],
     sides: [],
     hosts: [],
+    tracking: undefined,
   };
 }
 
@@ -3974,6 +4003,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.hosts) {
       HostReport.encode(v!, writer.uint32(210).fork()).join();
+    }
+    if (message.tracking !== undefined) {
+      TrackingReport.encode(message.tracking, writer.uint32(218).fork()).join();
     }
     return writer;
   },
@@ -4167,6 +4199,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.hosts.push(HostReport.decode(reader, reader.uint32()));
             continue;
           }
+          case 27: {
+            if (tag !== 218) {
+              break;
+            }
+
+            message.tracking = TrackingReport.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4212,6 +4252,100 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.censuses = object.censuses?.map((e) => CensusReport.fromPartial(e)) || [];
     message.sides = object.sides?.map((e) => SideReport.fromPartial(e)) || [];
     message.hosts = object.hosts?.map((e) => HostReport.fromPartial(e)) || [];
+    message.tracking = (object.tracking !== undefined && object.tracking !== null)
+      ? TrackingReport.fromPartial(object.tracking)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseTrackingReport(): TrackingReport {
+  return { bySnapshot: false, watchMs: 0, unwatchedPorts: [], trackedPorts: [] };
+}
+
+export const TrackingReport: MessageFns<TrackingReport> = {
+  encode(message: TrackingReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.bySnapshot !== false) {
+      writer.uint32(8).bool(message.bySnapshot);
+    }
+    if (message.watchMs !== 0) {
+      writer.uint32(16).uint32(message.watchMs);
+    }
+    for (const v of message.unwatchedPorts) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.trackedPorts) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TrackingReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTrackingReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.bySnapshot = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.watchMs = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.unwatchedPorts.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.trackedPorts.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<TrackingReport>, I>>(base?: I): TrackingReport {
+    return TrackingReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<TrackingReport>, I>>(object: I): TrackingReport {
+    const message = createBaseTrackingReport();
+    message.bySnapshot = object.bySnapshot ?? false;
+    message.watchMs = object.watchMs ?? 0;
+    message.unwatchedPorts = object.unwatchedPorts?.map((e) => e) || [];
+    message.trackedPorts = object.trackedPorts?.map((e) => e) || [];
     return message;
   },
 };

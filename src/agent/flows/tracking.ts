@@ -1,0 +1,176 @@
+/**
+ * Starts and stops the agent's subscription to connection events, and keeps room in the kernel's connection table.
+ *
+ * With `tracking: on-demand` the agent subscribes while it takes part in a remap. With either kind it pauses tracking if the
+ * table is nearly full and no remap needs it. A snapshot follows each start.
+ */
+import type { BatonError } from "../../api/error.ts";
+import { crowdedShare, type TrackingKind } from "../../dataplane/agent/tracking-plan.ts";
+import { type Port, portsPerAddressMax } from "../../flow/port.ts";
+import type { ConntrackUsage } from "../../kernel/conntrack/conntrack.ts";
+import { type AgentState, isAtRest } from "../../node/state.ts";
+import type { TrackingReport } from "../../node/status.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import type { HostTracking } from "../kernel/host-tracking.ts";
+
+export interface TrackingParts {
+  readonly kind: TrackingKind;
+  readonly ports: readonly Port[];
+  readonly watchMs: number;
+  readonly host: Pick<HostTracking, "plan" | "isShared" | "isPaused" | "isCrowded" | "isGuarded">;
+  /** Writes the rules and sysctls that follow from `host`. */
+  retrack(): void;
+  /** `onEvents` is called after each batch. */
+  subscribe(onEvents: () => void): Disposable;
+  /** Publishes snapshots, because events were missed. */
+  catchUp(reason: string): void;
+  /** Deletes the entries of open TCP connections. Without tracking they would stay for days. */
+  forgetOpen(): Promise<void>;
+  usage(): ConntrackUsage | undefined;
+  countSockets(): number | undefined;
+  /** Ports of this host's UDP servers. */
+  servedPorts(): readonly Port[];
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly log: Logger;
+}
+
+/** Longer than the entries of UDP questions stay. */
+export const pauseMs = 60_000;
+/** Shortest time between two looks at the table. */
+const usageCheckMs = 40;
+
+export class Tracking implements Disposable {
+  readonly #parts: TrackingParts;
+  #state: AgentState | undefined;
+  #subscription: Disposable | undefined;
+  /** From this time on, the kernel knows the UDP flows of all ports. */
+  #watchedFromMs: number;
+  #pause: { readonly untilMs: number; readonly trouble: string } | undefined;
+  #checkedMs = Number.NEGATIVE_INFINITY;
+  #hasForgotten = false;
+  #pauses = 0;
+  #reported = "";
+
+  /** Subscribes before the first state is applied, so that no event is lost after the first listing. */
+  constructor(parts: TrackingParts) {
+    this.#parts = parts;
+    this.#watchedFromMs = parts.kind === "always" ? 0 : Number.POSITIVE_INFINITY;
+    if (parts.kind === "always") this.#subscription = parts.subscribe(() => this.#checkTable());
+  }
+
+  /** Whether the agent takes connection events. */
+  get isOn(): boolean {
+    return this.#subscription !== undefined;
+  }
+
+  /** How often tracking was paused. */
+  get pauses(): number {
+    return this.#pauses;
+  }
+
+  get troubles(): readonly string[] {
+    return this.#pause === undefined ? [] : [this.#pause.trouble];
+  }
+
+  /** Undefined while the trackers and the kernel know all flows. */
+  get report(): TrackingReport | undefined {
+    const { host, ports, watchMs, clock } = this.#parts;
+    const isWatched = host.isShared || clock.monotonicMs() >= this.#watchedFromMs;
+    if (this.isOn && isWatched) return undefined;
+    const trackedPorts = this.#pause === undefined ? ports : [];
+    const unwatched = isWatched ? [] : this.#parts.servedPorts().filter((port) => !trackedPorts.includes(port));
+    return { bySnapshot: !this.isOn, watchMs, unwatchedPorts: unwatched.slice(0, portsPerAddressMax), trackedPorts };
+  }
+
+  /** Why tracking can't begin for this state. Each open connection gets an entry with its next packet. */
+  refusal(state: AgentState): BatonError | undefined {
+    if (this.isOn || this.#state === undefined || this.#parts.host.isShared || isAtRest(state)) return undefined;
+    const [sockets = 0, max = 0] = [this.#parts.countSockets(), this.#parts.usage()?.max];
+    if (sockets <= max * crowdedShare) return undefined;
+    const message = `the kernel's connection table is too small to track this host's ${sockets} connections: it has room for ${max} entries; raise net.netfilter.nf_conntrack_max and try again`;
+    return { code: "LIMIT_EXCEEDED", message };
+  }
+
+  /** Takes the state that the kernel has. */
+  sync(state: AgentState): void {
+    const wasMoving = this.#isMoving();
+    this.#state = state;
+    const { isPaused, isCrowded } = this.#parts.host;
+    if (this.#isMoving() !== wasMoving && (isPaused || isCrowded)) this.#setCrowded(false);
+    else this.#follow();
+  }
+
+  /** Whether this host takes part in failovers. */
+  guard(isGuarded: boolean): void {
+    if (this.#parts.host.isGuarded === isGuarded) return;
+    this.#parts.host.isGuarded = isGuarded;
+    this.#parts.retrack();
+    this.#follow();
+  }
+
+  /** Returns whether the report has changed. */
+  tick(): boolean {
+    const { host, clock } = this.#parts;
+    if (this.#pause !== undefined && (host.isShared || clock.monotonicMs() >= this.#pause.untilMs))
+      this.#setCrowded(false);
+    this.#checkTable();
+    const before = this.#reported;
+    this.#reported = JSON.stringify(this.report ?? {});
+    return this.#reported !== before;
+  }
+
+  [Symbol.dispose](): void {
+    this.#subscription?.[Symbol.dispose]();
+  }
+
+  #isMoving(): boolean {
+    return this.#state !== undefined && !isAtRest(this.#state);
+  }
+
+  #checkTable(): void {
+    const { host, clock, log } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    if (host.isShared || host.isPaused || host.isCrowded || nowMs - this.#checkedMs < usageCheckMs) return;
+    this.#checkedMs = nowMs;
+    if (host.plan(this.#state).trackedAtRest?.length === 0) return;
+    const { count = 0, max = 0 } = this.#parts.usage() ?? {};
+    if (count <= max * crowdedShare) return;
+    const found = `the kernel's connection table is nearly full (${count} of ${max} entries)`;
+    if (this.#isMoving()) log.warn(`${found}: the kernel forgets UDP questions sooner until the remap has ended`);
+    else {
+      const trouble = `${found}, so connection tracking is paused and flow events are lost; for continuous events raise net.netfilter.nf_conntrack_max`;
+      this.#pause = { untilMs: nowMs + pauseMs, trouble };
+      this.#pauses++;
+      this.#hasForgotten = false;
+      log.warn(trouble);
+    }
+    this.#setCrowded(true);
+  }
+
+  #setCrowded(isCrowded: boolean): void {
+    this.#parts.host.isPaused = isCrowded && !this.#isMoving();
+    this.#parts.host.isCrowded = isCrowded && this.#isMoving();
+    if (!isCrowded) this.#pause = undefined;
+    this.#parts.retrack();
+    this.#follow();
+  }
+
+  #follow(): void {
+    const { host, watchMs, clock, log } = this.#parts;
+    if (host.plan(this.#state).trackedAtRest === undefined) {
+      if (this.isOn) return;
+      this.#subscription = this.#parts.subscribe(() => this.#checkTable());
+      this.#watchedFromMs = clock.monotonicMs() + watchMs;
+      this.#hasForgotten = false;
+      this.#parts.catchUp("connection tracking began");
+      return;
+    }
+    this.#subscription?.[Symbol.dispose]();
+    this.#subscription = undefined;
+    this.#watchedFromMs = Number.POSITIVE_INFINITY;
+    if (this.#hasForgotten || host.isShared || this.#state === undefined) return;
+    this.#hasForgotten = true;
+    this.#parts.forgetOpen().catch((error: unknown) => log.warn({ error }, "could not delete old tracking entries"));
+  }
+}

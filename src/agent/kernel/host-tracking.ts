@@ -1,0 +1,70 @@
+/** The facts from which the agent's part in connection tracking follows. tracking-plan.ts decides. */
+import type { AgentHost } from "../../dataplane/agent/rule-scope.ts";
+import { planTracking, type TrackingKind, type TrackingPlan } from "../../dataplane/agent/tracking-plan.ts";
+import type { Port } from "../../flow/port.ts";
+import { conntrackUsage, loadConntrack } from "../../kernel/conntrack/conntrack.ts";
+import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
+import { readForeignTracking } from "../../kernel/nftables/tracking-rules.ts";
+import { type AgentState, isAtRest } from "../../node/state.ts";
+
+export interface TrackingOptions {
+  readonly trackExternalOnly: boolean;
+  /** Default: `always`. */
+  readonly tracking?: TrackingKind;
+  readonly trackedPorts?: readonly Port[];
+}
+
+export class HostTracking {
+  readonly #options: TrackingOptions;
+  readonly #netfilter: NetlinkSocket;
+  #isShared: boolean;
+  #othersUntrack = false;
+  #entriesMax = 0;
+  /** As in the plan. */
+  isPaused = false;
+  isCrowded = false;
+  /** A failover needs the trackers to know the connections of a host that has died. */
+  isGuarded = false;
+
+  constructor(options: TrackingOptions, netfilter: NetlinkSocket) {
+    this.#options = options;
+    this.#netfilter = netfilter;
+    this.#isShared = !options.trackExternalOnly;
+    loadConntrack(netfilter);
+    this.reread();
+  }
+
+  /** Whether other programs need tracking. It stays true, because firewalls reload their rules. */
+  get isShared(): boolean {
+    return this.#isShared;
+  }
+
+  /** Reads the rules of other programs and the size of the table. Returns whether that has changed anything. */
+  reread(): boolean {
+    const before = `${this.#isShared} ${this.#othersUntrack} ${this.#entriesMax}`;
+    const { needs, exempts } = readForeignTracking(this.#netfilter);
+    this.#isShared ||= needs;
+    this.#othersUntrack ||= exempts;
+    this.#entriesMax = conntrackUsage()?.max ?? 0;
+    return before !== `${this.#isShared} ${this.#othersUntrack} ${this.#entriesMax}`;
+  }
+
+  plan(state: AgentState | undefined): TrackingPlan {
+    const { tracking = "always", trackedPorts = [] } = this.#options;
+    return planTracking({
+      isMoving: state !== undefined && !isAtRest(state),
+      isContinuous: tracking === "always" || this.isGuarded,
+      isShared: this.#isShared,
+      isPaused: this.isPaused,
+      isCrowded: this.isCrowded,
+      ports: trackedPorts,
+      entriesMax: this.#entriesMax,
+    });
+  }
+
+  /** What the rules depend on. */
+  of(state: AgentState): Pick<AgentHost, "trackExternalOnly" | "trackedAtRest" | "othersUntrack"> {
+    const { trackedAtRest } = this.plan(state);
+    return { trackExternalOnly: !this.#isShared, trackedAtRest, othersUntrack: this.#othersUntrack };
+  }
+}
