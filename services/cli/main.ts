@@ -1,24 +1,8 @@
-/** Entry point of `baton`. Each command loads its modules on demand. */
+/** Entry point of `baton`. It loads only what the command needs: the code of other commands would stay in a service's memory. */
 import "../../src/runtime/standard-library.ts";
-import { systemClock } from "../../src/runtime/clock.ts";
-import { runLabProgram } from "./commands/lab.ts";
-import { runProgram } from "./run-program.ts";
-import { createShell } from "./shell.ts";
-import { processTerminal } from "./terminal.ts";
+import { plainStart, startService } from "./services.ts";
 
-const controller = new AbortController();
-const interrupt = (): void => {
-  if (controller.signal.aborted) process.exit(130);
-  controller.abort();
-};
-process.on("SIGINT", interrupt);
-
-const shell = createShell(processTerminal(process.env), process.env, systemClock, controller.signal);
-const handOver = (): void => void process.off("SIGINT", interrupt);
 const args = process.argv.slice(2);
-// The arguments contain a token. Setting the title replaces them in the list of processes.
-if (args[0] === "join") process.title = "baton join";
-const code = (await runLabProgram(args, handOver)) ?? (await runProgram(shell, args, handOver));
-// Exiting before the streams are flushed would truncate output to a pipe.
-await Promise.all([process.stdout, process.stderr].map((stream) => new Promise((done) => stream.write("", done))));
-process.exit(code);
+const start = plainStart(args);
+if (start === undefined) await (await import("./run-process.ts")).runProcess(args);
+else await startService(start.service, { configFile: start.configFile, printConfig: false, cleanup: false });
