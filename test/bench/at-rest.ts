@@ -2,6 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { appendFileSync, cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { outsideEndpoints } from "../../services/lab/config-files.ts";
 import { hostOf, openLab, serviceOf, untilReady } from "../../services/lab/lab.ts";
 import { sleep } from "../../src/runtime/retry.ts";
 import { Actor } from "../system/kernel/actor.ts";
@@ -70,6 +71,9 @@ export async function benchAtRest(options: AtRestOptions): Promise<AtRestResult>
   say("starting a lab");
   labCommand("up", "--trackers", "1", "--instances", "4");
   const lab = openLab(labName);
+  const endpoint = outsideEndpoints(lab.plan, lab.directory).join(",");
+  for (const { host, address } of variants.filter(({ hasAgent }) => !hasAgent))
+    run(installation.baton, "addresses", "add", address, "--instance", host, "--endpoint", endpoint);
   appendFileSync(lab.directory.config("agent-vm-b"), "tracking: on-demand\n");
   for (const { host, hasAgent } of variants) {
     labCommand("stop", `agent-${host}`);

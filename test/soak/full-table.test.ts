@@ -29,7 +29,8 @@ async function flood(protocol: Burst["protocol"], host: string, seconds: number,
   let [sent, elapsedMs, entries] = [0, 0, 0];
   while (elapsedMs < seconds * 1_000 || sent < 2 * entriesMax) {
     const burst = { protocol, count: perSecond, perSecond };
-    elapsedMs += (await flows.call("burst", { name: host, client, server, address: publicAddress }, burst)).elapsedMs;
+    const path = { name: host, client, server, address: publicAddress };
+    elapsedMs += (await flows.call("burst", path, burst)).elapsedMs;
     sent += burst.count;
     const table = await readTable(at(host));
     expect(table.drops).toBe(0);
@@ -67,8 +68,8 @@ describe("a full connection table never makes the kernel drop a connection (D41)
     const client = lab.fixture.client();
     const { group } = await lab.open(client, 20);
     await lab.fixture.remap("vm-b", "draining", "--udp", "move");
-    await flood("udp", "vm-b", 45);
     await flood("tcp", "vm-b", 45);
+    await flood("udp", "vm-b", 45);
     for (const { failures } of await client.close(group)) expect(failures).toEqual({});
   });
 });
