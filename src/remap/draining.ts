@@ -18,6 +18,7 @@ import { beginCut, isCutGradually, isCutOrdered, noteCutsDone } from "./cuts.ts"
 import { drainReportOf, followingLink, linkReportOf, measure, ownerReportOf, withClosed } from "./figures.ts";
 import { noteListeners } from "./listeners.ts";
 import type { RemapState, Wait } from "./record.ts";
+import { noteRetired, retirementWaits } from "./retirement.ts";
 import { answersDirectly } from "./return-path.ts";
 import { advanceRamp, noteSides, shareWaits } from "./share.ts";
 import { absenceText, lossOf, noteSilence } from "./source-loss.ts";
@@ -49,6 +50,8 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
   }
   if (state.record.phase.retiring === true) return observeRetiring(state, context);
   if (state.record.phase.released === true) return observeReleased(state, context);
+  const retired = noteRetired(state, context);
+  if (retired !== undefined) return retired;
   const watched = noteSilence(state, context);
   const loss = lossOf(watched, context);
   if (loss !== undefined) return endAsLost(watched, loss, context);
@@ -63,6 +66,7 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
   const waits = [
     ...ofTarget,
     ...withInterruption(drainWaits(looked, state.record.phase.cut, context), looked, context),
+    ...retirementWaits(looked, context),
   ];
   if (waits.length === 0)
     return answersDirectly(state.record)

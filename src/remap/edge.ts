@@ -26,6 +26,8 @@ export interface Edge {
   readonly storesReturn: boolean;
   /** Before the flip, the target must open no connection from its private address (invariant D10). */
   readonly holdsOpens: boolean;
+  /** Clients need nothing of step `retire`, and the edge keeps its orders while a record has `sourceRetiring`. */
+  readonly retiresInDrain: boolean;
   /** The network checks source addresses, so `auto` does not try a direct channel. */
   readonly needsTunnel: boolean;
   /** Why this edge can't carry out the request. */
@@ -65,9 +67,9 @@ export interface AgentOrders {
 /**
  * - `prepare`: the edge can take orders
  * - `arm`: it accepts replies from the new entry
- * - `retire`: at the end of the switch, it no longer accepts replies from the previous entry
+ * - `retire`: after the switch, it no longer accepts replies from the previous entry
  * - `drained`: it no longer accepts replies from a source with direct return whose drain is complete
- * - `finalize`: the same for such a source that was lost or released
+ * - `finalize`: the same for a source that was lost or released before that
  * - `abort`: it no longer accepts replies from the target
  */
 export type EdgeStep = "prepare" | "arm" | "retire" | "drained" | "finalize" | "abort";

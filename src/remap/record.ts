@@ -53,7 +53,7 @@ export interface OwnerLink {
  * - `return`: all gateways have done so; the source replies by its return path, and the target may open connections
  * - `barrier`: the source publishes a barrier after the switch, and the trackers apply everything up to it
  * - `settle`: the target applies the policy for packets of unknown connections
- * - `retire`: the gateways stop translating the source's private address
+ * - `retire`: the gateways stop translating the source's private address. The drain may begin meanwhile
  */
 export const switchStages = ["flip", "return", "barrier", "settle", "retire"] as const;
 export type SwitchStage = (typeof switchStages)[number];
@@ -107,6 +107,8 @@ export interface RemapRecord {
   readonly policy: RemapPolicy;
   readonly owners: readonly OwnerLink[];
   readonly phase: PhaseState;
+  /** The drain has begun, and the edge has not confirmed stage `retire` yet; see retirement.ts. */
+  readonly sourceRetiring?: true;
   readonly phaseAtMs: Partial<Readonly<Record<RemapPhase, number>>>;
   /** Packet size that every gateway has proven through the remap's channels; 0: not proven yet. */
   readonly provenMtu: number;

@@ -23,7 +23,8 @@ import { onlyEndsRelay } from "./entry.ts";
 import { measure } from "./figures.ts";
 import { observeFlip } from "./flip.ts";
 import { hasReached } from "./phase.ts";
-import { type RemapState, type SwitchStage, switchBarrierId, type Wait } from "./record.ts";
+import { type RemapRecord, type RemapState, type SwitchStage, switchBarrierId, type Wait } from "./record.ts";
+import { mayRetireInDrain } from "./retirement.ts";
 import {
   amend,
   awaiting,
@@ -57,6 +58,8 @@ export function observeSwitching(state: Switching, _event: EventOf<"observed">, 
   const measured = stage === "return" ? measureSwitch(troubled, context) : troubled;
   const waiting = awaiting(measured, stageWaits[stage](measured, context.view), context);
   if (waiting.live.waits.length === 0) return nextStage(waiting, stage, context);
+  if (stage === "retire" && mayRetireInDrain(waiting, context))
+    return afterSwitch(waiting, context, { sourceRetiring: true });
   if (waiting.live.unstored && waitedMs(waiting, context) >= unstoredMaxMs) return store(waiting);
   return stay(waiting, stage === "barrier" ? switchBarrier(waiting, context) : []);
 }
@@ -85,11 +88,11 @@ function nextStage(state: RemapState, stage: AfterFlip, context: Context): Step 
   }
 }
 
-function afterSwitch(state: RemapState, context: Context): Step {
+function afterSwitch(state: RemapState, context: Context, more: Partial<RemapRecord> = {}): Step {
   const record = placementOf(context.view.remaps);
   const effects: readonly Effect[] = [{ kind: "place", record }, { kind: "store" }];
   if (state.record.policy.follow && !onlyEndsRelay(state.record))
-    return enter(state, { kind: "draining", cut: false }, context, {}, effects);
+    return enter(state, { kind: "draining", cut: false }, context, more, effects);
   const outcome = state.live.flows.cut > 0 ? "cut" : "completed";
   return enter(state, { kind: "finalizing", outcome }, context, {}, effects);
 }

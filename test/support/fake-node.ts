@@ -70,6 +70,8 @@ export class FakeNode {
   kernel = 0;
   /** Whether its kernel answers probes through channels. */
   answers = true;
+  /** If false, a gateway still sees packets of the translations that retire. */
+  retires = true;
   /** The node was cut off and has received no state since, so it does not know what happened to its connections. */
   estranged = false;
   /** Whether it probes the kernels behind its channels. */
@@ -249,7 +251,9 @@ export class FakeNode {
       })),
       hooks: this.#hooks(),
       ...(this.hosting && { hosting: this.hosting }),
-      retired: (gateway?.accepts ?? []).filter(({ retiring }) => retiring).map((accept) => accept.private),
+      retired: (gateway?.accepts ?? [])
+        .filter(({ retiring }) => retiring && this.retires)
+        .map((accept) => accept.private),
     };
   }
 

@@ -5,6 +5,7 @@ import type { Receipt } from "../../node/receipts.ts";
 import type { NodeHello, NodeKind } from "../../node/status.ts";
 import { hasEnded, isFlipped, isSourceLost } from "../../remap/phase.ts";
 import type { RemapRecord } from "../../remap/record.ts";
+import { withRetirementAsStage } from "../../remap/retirement.ts";
 import type { Mark } from "../election/mark.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import { decodeAddressRecords, encode, StoredValueError } from "../store/stored.ts";
@@ -29,7 +30,9 @@ export function recordsOf(cluster: ClusterState, address: IpAddress): AddressRec
 export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: NodeKind, seal: Seal): Uint8Array {
   const { entry = { kind: "address-removed", address, generation: 0n }, remaps: all } = recordsOf(cluster, address);
   // Earlier versions refuse a record with warnings.
-  const remaps = remapsToKeep(all, generationOf(entry), kind).map(({ warnings: _warnings, ...record }) => record);
+  const remaps = remapsToKeep(all, generationOf(entry), kind).map(({ warnings: _warnings, ...record }) =>
+    withRetirementAsStage(record),
+  );
   const gateways = remaps.every(hasEnded) ? [] : [...cluster.world.gateways.keys()];
   return seal.close(`receipt ${address}`, encode({ entry, remaps, gateways }));
 }

@@ -18,6 +18,7 @@ import type { EvacuationRecord } from "../../evacuation/progress.ts";
 import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
 import type { InventoryEntry } from "../../inventory/inventory.ts";
 import { type RemapRecord, switchStages } from "../../remap/record.ts";
+import { withRetirementAsStage, withRetirementInDrain } from "../../remap/retirement.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import { compatibleRemap } from "./compatible-remap.ts";
 import type { StoredStep } from "./stored-steps.ts";
@@ -220,7 +221,11 @@ const history = z.object({
 export type History = z.infer<typeof history>;
 
 /** The records about one address; see ../adoption/receipt.ts. */
-const addressRecords = z.object({ entry: inventoryEntry, remaps: z.array(remapRecord), gateways: z.array(text) });
+const addressRecords = z.object({
+  entry: inventoryEntry,
+  remaps: z.array(remapRecord.transform(withRetirementInDrain)),
+  gateways: z.array(text),
+});
 
 export const leaseKey = (term: bigint): string => `lease.${term}`;
 export const acceptedKey = (term: bigint): string => `accepted.${term}`;
@@ -249,16 +254,17 @@ export function encodeEntry(value: unknown, writer: string, audit?: StoredAudit,
 }
 
 /**
- * Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions ignore `group` and
- * `warnings`.
+ * Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions ignore `group`,
+ * `warnings` and `sourceRetiring`.
  */
 export function encodeRemap(
-  { warnings, ...record }: RemapRecord,
+  remap: RemapRecord,
   writer: string,
   audit?: StoredAudit,
   group?: readonly string[],
   write?: number,
 ): Uint8Array {
+  const { warnings, ...record } = withRetirementAsStage(remap);
   const value = compatibleRemap(record);
   return encode({
     writer,
@@ -267,6 +273,7 @@ export function encodeRemap(
     group,
     write,
     warnings,
+    sourceRetiring: remap.sourceRetiring,
     ...(!isDeepStrictEqual(value, record) && { whole: record }),
   });
 }
@@ -294,6 +301,7 @@ const envelopeForm = z
     /** Number of the write among those about addresses and remaps in its term. Versions up to 0.2.0 leave it out. */
     write: z.exactOptional(count),
     warnings: z.exactOptional(z.array(text)),
+    sourceRetiring: mark,
   })
   .transform(({ whole, ...envelope }) => ({ ...envelope, value: whole ?? envelope.value }));
 
@@ -309,8 +317,9 @@ export function decodeLease(key: string, data: Uint8Array): Lease {
 }
 
 export function decodeRemap(key: string, data: Uint8Array): RemapRecord {
-  const { value, warnings } = readEnvelope(key, data);
-  return { ...readable(key, () => remapRecord.parse(value)), ...(warnings && { warnings }) };
+  const { value, warnings, sourceRetiring } = readEnvelope(key, data);
+  const record = withRetirementInDrain(readable(key, () => remapRecord.parse(value)));
+  return { ...record, ...(warnings && { warnings }), ...(sourceRetiring && { sourceRetiring }) };
 }
 
 export function decodeEvacuation(key: string, data: Uint8Array): EvacuationRecord {

@@ -27,6 +27,7 @@ export function foreignEdge(edge: AddressEdge): Omit<Edge, "flip"> {
     entry: "target",
     storesReturn: true,
     holdsOpens: false,
+    retiresInDrain: false,
     needsTunnel: edge.tunnel === true,
     refusals: (proposal) => refusals(edge, proposal),
     remarks: none,

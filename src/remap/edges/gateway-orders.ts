@@ -41,6 +41,7 @@ export function acceptsOf(remaps: AddressRemaps): Accept[] {
     else add(record.relay.private, retires);
   }
   for (const { record } of remaps.flipped) {
+    if (record.sourceRetiring === true && stillHolds(record)) add(record.sourcePrivate, true);
     if (!answersDirectly(record) || !stillHolds(record) || hasReturnedTo(remaps, record.source, record.generation))
       continue;
     add(record.sourcePrivate, record.phase.kind === "draining" && record.phase.retiring === true);

@@ -36,7 +36,8 @@ export const gatewayWaits: Edge["waits"] = {
   // The private address is free only when no gateway translates it.
   finalize: ({ record }, view) => {
     const isWanted = acceptsOf(view.remaps).some((accept) => accept.private === record.sourcePrivate);
-    return answersDirectly(record) && !isWanted ? untranslated(record.address, record.sourcePrivate, view) : [];
+    const mayRemain = answersDirectly(record) || record.sourceRetiring === true;
+    return mayRemain && !isWanted ? untranslated(record.address, record.sourcePrivate, view) : [];
   },
 
   abort: ({ record: { address, targetPrivate } }, view) =>

@@ -16,6 +16,7 @@ export const gateways: Edge = {
   entry: "target",
   storesReturn: false,
   holdsOpens: true,
+  retiresInDrain: true,
   needsTunnel: false,
   refusals: (proposal) => [...portRefusals(proposal), ...connectionRefusals(proposal.world)],
   remarks,

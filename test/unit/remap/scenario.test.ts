@@ -872,8 +872,8 @@ describe("the stages return and barrier (R2)", () => {
     const cluster = await openWatched();
     const { id } = await cluster.created(publicA, "vm-b");
     await cluster.settle();
-    // preparing, arming, flip, settle, retire, draining
-    expect(cluster.stored().get(id)).toMatchObject({ step: 6, phase: { kind: "draining" }, switchMs: 0 });
+    // preparing, arming, flip, settle, retire, draining, and the end of the source's translation
+    expect(cluster.stored().get(id)).toMatchObject({ step: 7, phase: { kind: "draining" }, switchMs: 0 });
   });
 
   it("are stored if they last, and the wait keeps its start", async () => {
