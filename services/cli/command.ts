@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { type IpAddress, parseIpAddress } from "../../src/flow/address.ts";
 import { durationForms, parseDuration } from "./duration.ts";
+import { type Example, withExamples } from "./examples.ts";
 import type { ExitCode } from "./exit-code.ts";
 import type { Shell } from "./shell.ts";
 
@@ -12,11 +13,6 @@ export interface Host {
   finish(code: ExitCode): void;
   /** Called when a service starts. From then on the service handles the signals and the exit of the process. */
   handOver(): void;
-}
-
-export interface Example {
-  readonly command: string;
-  readonly what: string;
 }
 
 export interface CommandText {
@@ -61,12 +57,6 @@ function withText(command: Command, { summary, details, exitCodes, examples }: C
     examples,
   );
   return exitCodes === undefined ? command : command.addHelpText("after", `\nExit codes: ${exitCodes}.`);
-}
-
-export function withExamples(command: Command, examples: readonly Example[]): Command {
-  const width = Math.max(...examples.map((example) => example.command.length));
-  const lines = examples.map((example) => `  ${example.command.padEnd(width)}  ${example.what}`);
-  return command.addHelpText("after", `\nExamples:\n${lines.join("\n")}`);
 }
 
 /** Wraps the action of a command, which returns the exit code. */

@@ -2,7 +2,13 @@
 import "../../src/runtime/standard-library.ts";
 import { plainStart, startService } from "./services.ts";
 
+const overviewFlags = ["--help", "-h", "--version", "-V"];
+
 const args = process.argv.slice(2);
+const [first = ""] = args;
 const start = plainStart(args);
-if (start === undefined) await (await import("./run-process.ts")).runProcess(args);
-else await startService(start.service, { configFile: start.configFile, printConfig: false, cleanup: false });
+if (start !== undefined)
+  await startService(start.service, { configFile: start.configFile, printConfig: false, cleanup: false });
+else if (args.length === 1 && overviewFlags.includes(first)) (await import("./overview.ts")).showOverview(first);
+else if (first === "remap") await (await import("./run-remap.ts")).run(args);
+else await (await import("./run-command.ts")).run(args);

@@ -1,61 +1,63 @@
-/** The tree of all commands. */
-
+/** Builds the tree of commands, or the branch that one command needs. */
 import type { Command } from "commander";
-import { type Host, withExamples } from "./command.ts";
-import { registerAddresses } from "./commands/addresses.ts";
-import { registerBackup } from "./commands/backup.ts";
-import { registerCluster } from "./commands/cluster.ts";
-import { registerCompletion } from "./commands/completion.ts";
-import { registerConfig } from "./commands/config.ts";
-import { registerConsole } from "./commands/console.ts";
-import { registerDoctor } from "./commands/doctor.ts";
-import { registerEdges } from "./commands/edges.ts";
-import { registerEvacuate } from "./commands/evacuate.ts";
-import { registerEvacuations } from "./commands/evacuations.ts";
-import { registerFloating } from "./commands/floating.ts";
-import { registerFlows } from "./commands/flows.ts";
+import type { CommandName } from "./catalogue.ts";
+import type { Host } from "./command.ts";
 import { registerLab } from "./commands/lab.ts";
-import { registerMembers } from "./commands/members.ts";
-import { registerGateways, registerInstances } from "./commands/nodes.ts";
-import { registerRemap } from "./commands/remap.ts";
-import { registerRemaps } from "./commands/remaps.ts";
 import { registerServices } from "./commands/services.ts";
-import { registerStatus } from "./commands/status.ts";
 import { rootCommand } from "./root-command.ts";
+import type { ProgramOf } from "./run-program.ts";
+import { services } from "./services.ts";
 
-export function buildProgram(host: Host): Command {
+type Load = () => Promise<(program: Command, host: Host) => void>;
+
+const edges: Load = async () => (await import("./commands/edges.ts")).registerEdges;
+const members: Load = async () => (await import("./commands/members.ts")).registerMembers;
+const backup: Load = async () => (await import("./commands/backup.ts")).registerBackup;
+
+/** In the order of the catalogue. */
+const loaders: Readonly<Record<CommandName, Load>> = {
+  status: async () => (await import("./commands/status.ts")).registerStatus,
+  console: async () => (await import("./commands/console.ts")).registerConsole,
+  addresses: async () => (await import("./commands/addresses.ts")).registerAddresses,
+  instances: async () => (await import("./commands/nodes.ts")).registerInstances,
+  gateways: async () => (await import("./commands/nodes.ts")).registerGateways,
+  remap: async () => (await import("./commands/remap.ts")).registerRemap,
+  evacuate: async () => (await import("./commands/evacuate.ts")).registerEvacuate,
+  remaps: async () => (await import("./commands/remaps.ts")).registerRemaps,
+  evacuations: async () => (await import("./commands/evacuations.ts")).registerEvacuations,
+  edges,
+  rehearse: edges,
+  floating: async () => (await import("./commands/floating.ts")).registerFloating,
+  flows: async () => (await import("./commands/flows.ts")).registerFlows,
+  cluster: async () => (await import("./commands/cluster.ts")).registerCluster,
+  init: members,
+  join: members,
+  nodes: members,
+  users: members,
+  gossip: members,
+  backup,
+  restore: backup,
+  reconnect: backup,
+  doctor: async () => (await import("./commands/doctor.ts")).registerDoctor,
+  config: async () => (await import("./commands/config.ts")).registerConfig,
+  completion: async () => (await import("./commands/completion.ts")).registerCompletion,
+};
+
+export async function buildProgram(host: Host): Promise<Command> {
   const program = rootCommand();
-  withExamples(program, [
-    { command: "baton addresses", what: "list public addresses and their instances" },
-    {
-      command: "baton remap 203.0.113.10 --to vm-b --wait completed",
-      what: "move an address, and wait until the old instance is free",
-    },
-    { command: "baton remaps", what: "list remaps" },
-  ]);
-  registerStatus(program, host);
-  registerConsole(program, host);
-  registerAddresses(program, host);
-  registerInstances(program, host);
-  registerGateways(program, host);
-  registerRemap(program, host);
-  registerEvacuate(program, host);
-  registerRemaps(program, host);
-  registerEvacuations(program, host);
-  registerEdges(program, host);
-  registerFloating(program, host);
-  registerFlows(program, host);
-  registerCluster(program, host);
-  registerMembers(program, host);
-  registerBackup(program, host);
-  registerDoctor(program, host);
-  registerConfig(program, host);
-  registerCompletion(program, host);
+  const registers = await Promise.all([...new Set(Object.values(loaders))].map((load) => load()));
+  for (const register of registers) register(program, host);
   registerServices(program, host);
   registerLab(program);
-  program.addHelpText(
-    "after",
-    "\nExit codes: 0 success, 1 failure, 2 wrong usage, 3 refused because of the cluster's state, 4 no leading coordinator reachable, 130 stopped by Ctrl-C.",
-  );
   return program;
 }
+
+/** Only the named command. Completion, `help` and the answer to an unknown name need all of them. */
+export const programFor: ProgramOf = async (host, name = "") => {
+  const load = Object.entries(loaders).find(([known]) => known === name && name !== "completion")?.[1];
+  if (load === undefined && !services.some((service) => service.name === name)) return await buildProgram(host);
+  const program = rootCommand();
+  const register = load === undefined ? registerServices : await load();
+  register(program, host);
+  return program;
+};

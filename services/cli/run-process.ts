@@ -1,11 +1,11 @@
 /** Runs a command as this process: with its terminal, its signals and its exit code. */
 import { systemClock } from "../../src/runtime/clock.ts";
-import { runLabProgram } from "./commands/lab.ts";
-import { runProgram } from "./run-program.ts";
+import { exitAfterOutput } from "./process-end.ts";
+import { type ProgramOf, runProgram } from "./run-program.ts";
 import { createShell } from "./shell.ts";
 import { processTerminal } from "./terminal.ts";
 
-export async function runProcess(args: readonly string[]): Promise<never> {
+export async function runProcess(programOf: ProgramOf, args: readonly string[]): Promise<never> {
   const controller = new AbortController();
   const interrupt = (): void => {
     if (controller.signal.aborted) process.exit(130);
@@ -17,8 +17,6 @@ export async function runProcess(args: readonly string[]): Promise<never> {
   const handOver = (): void => void process.off("SIGINT", interrupt);
   // The arguments contain a token. Setting the title replaces them in the list of processes.
   if (args[0] === "join") process.title = "baton join";
-  const code = (await runLabProgram(args, handOver)) ?? (await runProgram(shell, args, handOver));
-  // Exiting before the streams are flushed would truncate output to a pipe.
-  await Promise.all([process.stdout, process.stderr].map((stream) => new Promise((done) => stream.write("", done))));
-  process.exit(code);
+  const code = await runProgram(programOf, shell, args, handOver);
+  return await exitAfterOutput(code);
 }

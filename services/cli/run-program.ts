@@ -1,21 +1,27 @@
 /** Runs one command. */
 import { type Command, CommanderError } from "commander";
 import type { Host } from "./command.ts";
-import { isService, registerServices } from "./commands/services.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { explainFailure } from "./failure.ts";
-import { rootCommand } from "./root-command.ts";
 import type { Shell } from "./shell.ts";
+
+/** Returns a tree of commands that has at least the one of this name. */
+export type ProgramOf = (host: Host, name: string | undefined) => Promise<Command>;
 
 const helpCodes = new Set(["commander.helpDisplayed", "commander.version"]);
 
-export async function runProgram(shell: Shell, args: readonly string[], handOver: () => void): Promise<ExitCode> {
+export async function runProgram(
+  programOf: ProgramOf,
+  shell: Shell,
+  args: readonly string[],
+  handOver: () => void,
+): Promise<ExitCode> {
   let code: ExitCode = exitCodes.done;
   const finish = (ended: ExitCode): void => {
     code = ended;
   };
   try {
-    const program = await programFor(args[0], { shell, finish, handOver });
+    const program = await programOf({ shell, finish, handOver }, args[0]);
     await program.parseAsync(args, { from: "user" });
     return code;
   } catch (error) {
@@ -25,12 +31,4 @@ export async function runProgram(shell: Shell, args: readonly string[], handOver
     for (const line of failure.lines) shell.terminal.note(line);
     return failure.exitCode;
   }
-}
-
-/** A service does not load the other commands, because their code would stay in its memory. */
-async function programFor(name: string | undefined, host: Host): Promise<Command> {
-  if (!isService(name)) return (await import("./program.ts")).buildProgram(host);
-  const program = rootCommand();
-  registerServices(program, host);
-  return program;
 }

@@ -54,7 +54,8 @@ export function plainStart([name, ...rest]: readonly string[]): { service: Servi
   const service = services.find((candidate) => candidate.name === name);
   if (service === undefined) return undefined;
   const [flag = "--config", configFile = defaultConfigFile(service)] = rest;
-  return flag === "--config" && (rest.length === 0 || rest.length === 2) ? { service, configFile } : undefined;
+  const isPlain = flag === "--config" && (rest.length === 0 || rest.length === 2) && !configFile.startsWith("-");
+  return isPlain ? { service, configFile } : undefined;
 }
 
 /** The service ends the process. `handOver` is called before it begins to handle signals. */

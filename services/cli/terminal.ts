@@ -1,6 +1,6 @@
 /** Output of a command, and questions to its user. */
-import { createInterface } from "node:readline/promises";
 import type { Json } from "../../src/api/json.ts";
+import { endAtClosedPipe } from "./process-end.ts";
 import { type Line, renderLines, type TextStyle } from "./render/text.ts";
 
 export interface Terminal {
@@ -20,11 +20,7 @@ export interface Terminal {
 
 export function processTerminal(env: NodeJS.ProcessEnv): Terminal {
   const live = process.stdout.isTTY === true;
-  // A reader such as `head` that closes the pipe early is not an error.
-  process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-    if (error.code !== "EPIPE") throw error;
-    process.exit(0);
-  });
+  endAtClosedPipe();
   const style = (): TextStyle => ({
     colours: live && (env["NO_COLOR"] ?? "") === "" && env["TERM"] !== "dumb",
     width: live ? process.stdout.columns : 0,
@@ -44,6 +40,7 @@ export function processTerminal(env: NodeJS.ProcessEnv): Terminal {
     json: (value) => write(`${JSON.stringify(value)}\n`),
     note: (text) => void process.stderr.write(`${text}\n`),
     confirm: async (question, signal) => {
+      const { createInterface } = await import("node:readline/promises");
       // Reads lines without raw mode, so that Ctrl-C still sends SIGINT.
       const questions = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
       const closed = new Promise<string>((resolve) => questions.once("close", () => resolve("")));

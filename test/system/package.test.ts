@@ -48,6 +48,8 @@ describe("the npm package", () => {
         "packaging/systemd/agent-gate.nft",
         "packaging/monitoring/alerts.yaml",
         "dist/console/LICENSE.preact",
+        "dist/services/cli/remap.cjs",
+        "dist/services/cli/remap-bundle.LICENSES",
         "bin/get-nats-server",
         "bin/start-nats-server",
       ]),

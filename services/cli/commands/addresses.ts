@@ -3,6 +3,7 @@
 import type { Command } from "commander";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, addressArgument, type Host, removeAliases } from "../command.ts";
 import { printListing } from "../empty-listing.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -27,7 +28,7 @@ export function registerAddresses(program: Command, host: Host): void {
   const { terminal } = shell;
   const group = addGroup(program, {
     usage: "addresses",
-    summary: "list, add, change and remove public addresses",
+    summary: catalogue.addresses.summary,
     examples: [
       { command: "baton addresses", what: "list all public addresses" },
       { command: "baton addresses add 203.0.113.10 --instance vm-a", what: "map a new address to vm-a" },

@@ -1,5 +1,6 @@
 /** `baton backup`, `baton restore` and `baton reconnect`: the way back from the loss of all control hosts. */
 import type { Command } from "commander";
+import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type CommandText, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { personIdentityFile, type Shell } from "../shell.ts";
@@ -21,7 +22,7 @@ export function registerBackup(program: Command, host: Host): void {
   add(
     {
       usage: "backup",
-      summary: "save the running cluster in one file",
+      summary: catalogue.backup.summary,
       details: "Run it as root on a coordinator's host. The file contains the key of the cluster's authority.",
       examples: [{ command: "baton backup /var/backups/baton.backup", what: "replace the earlier backup" }],
     },
@@ -30,7 +31,7 @@ export function registerBackup(program: Command, host: Host): void {
   add(
     {
       usage: "restore",
-      summary: "make this empty host the control host of the cluster in a backup",
+      summary: catalogue.restore.summary,
       details: "Members continue without joining again. The command refuses while the saved cluster still runs.",
       examples: [{ command: "baton restore baton.backup", what: "best on a host with the address of the lost one" }],
     },
@@ -42,7 +43,7 @@ export function registerBackup(program: Command, host: Host): void {
   add(
     {
       usage: "reconnect",
-      summary: "point this member at a control host that was restored with another address",
+      summary: catalogue.reconnect.summary,
       examples: [{ command: "baton reconnect 10.77.0.42", what: "the line that `baton restore` has printed" }],
     },
     reconnect,

@@ -5,6 +5,7 @@ import type { IpAddress } from "../../../src/flow/address.ts";
 import { bucketsMax } from "../../../src/flow/layout.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { sleep } from "../../../src/runtime/retry.ts";
+import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, addressArgument, type Host, integerArgument } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -30,7 +31,7 @@ export function registerCluster(program: Command, host: Host): void {
   const { terminal } = shell;
   const group = addGroup(program, {
     usage: "cluster",
-    summary: "show cluster members and manage the shards of the flow table",
+    summary: catalogue.cluster.summary,
     examples: [
       { command: "baton cluster", what: "list the members" },
       { command: "baton cluster shards", what: "list the shards and the trackers that hold them" },

@@ -1,5 +1,6 @@
 /** `baton completion`: prints a completion script that is generated from the command tree. */
 import { Argument, type Command } from "commander";
+import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type Host } from "../command.ts";
 import { completionScripts, type ShellName, shellNames } from "../completion/scripts.ts";
 import { describeTree } from "../completion/tree.ts";
@@ -8,7 +9,7 @@ import { exitCodes } from "../exit-code.ts";
 export function registerCompletion(program: Command, host: Host): void {
   addGroup(program, {
     usage: "completion",
-    summary: "print a completion script for a shell",
+    summary: catalogue.completion.summary,
     examples: [
       { command: "baton completion bash > /etc/bash_completion.d/baton", what: "install it for all users of bash" },
       {

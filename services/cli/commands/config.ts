@@ -3,6 +3,7 @@ import { writeFile } from "node:fs/promises";
 import { Argument, type Command, InvalidArgumentError } from "commander";
 import { type Prefix, parseIpAddress, parsePrefix } from "../../../src/flow/address.ts";
 import { bareHost } from "../../../src/rpc/endpoint.ts";
+import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type Host } from "../command.ts";
 import { type DraftedService, draftConfig, draftedServices } from "../config/draft.ts";
 import { readHostFacts } from "../config/host-facts.ts";
@@ -19,7 +20,7 @@ interface ConfigOptions {
 export function registerConfig(program: Command, host: Host): void {
   addGroup(program, {
     usage: "config",
-    summary: "write a configuration of a service for this host",
+    summary: catalogue.config.summary,
     details: "It detects addresses, devices and the default route, and explains each setting in a comment.",
     examples: [
       { command: "baton config agent --control 10.77.0.41", what: "print it" },

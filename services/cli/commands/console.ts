@@ -1,12 +1,13 @@
 /** `baton console` */
 import type { Command } from "commander";
+import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import type { ConsoleOptions } from "../console/serve.ts";
 
 export function registerConsole(program: Command, host: Host): void {
   addCommand(program, {
     usage: "console",
-    summary: "show the cluster and its remaps in a browser, and move addresses there",
+    summary: catalogue.console.summary,
     details: "It serves the page on this machine until Ctrl-C, and calls the cluster with your identity.",
     examples: [
       { command: "baton console", what: "open the console" },

@@ -2,6 +2,7 @@
 
 import { type Command, Option } from "commander";
 import { withoutLogin } from "../../../src/rpc/endpoint.ts";
+import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import type { CheckResult } from "../doctor/check.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -18,7 +19,7 @@ export function registerDoctor(program: Command, host: Host): void {
   const { terminal, signal, env } = shell;
   addCommand(program, {
     usage: "doctor",
-    summary: "check whether this host meets baton's requirements",
+    summary: catalogue.doctor.summary,
     details:
       "It checks the kernel, the installed programs, other programs' firewall and routing rules, the configuration files " +
       "of baton's services on this host, and whether coordinators and NATS servers can be reached and have enough storage.",

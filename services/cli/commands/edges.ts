@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { ports } from "../../../src/api/ports.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
+import { catalogue } from "../catalogue.ts";
 import { action, addGroup, addressArgument, durationArgument, type Host, integerArgument } from "../command.ts";
 import type { RehearseOptions } from "../edges/rehearse.ts";
 import type { TestOptions } from "../edges/test.ts";
@@ -9,7 +10,7 @@ import type { TestOptions } from "../edges/test.ts";
 export function registerEdges(program: Command, host: Host): void {
   const group = addGroup(program, {
     usage: "edges",
-    summary: "test and run the drivers that move addresses at a provider",
+    summary: catalogue.edges.summary,
     examples: [{ command: "baton edges test aws 203.0.113.10", what: "check the driver and its credentials" }],
   });
 
@@ -58,7 +59,7 @@ export function registerEdges(program: Command, host: Host): void {
 function registerRehearse(program: Command, host: Host): void {
   addGroup(program, {
     usage: "rehearse",
-    summary: "hold connections through a remap of a spare address, and say whether the network keeps them",
+    summary: catalogue.rehearse.summary,
     details: "Run it on any machine that reaches the address as clients do. The agents need the setting rehearsalPort.",
     exitCodes: "0 all were kept, 1 some broke or the address did not move, 4 no agent answers",
     examples: [{ command: "baton rehearse 203.0.113.11", what: "then remap that address in another terminal" }],

@@ -3,6 +3,7 @@ import { type Command, Option } from "commander";
 import { parallelDefault, parallelMax } from "../../../src/api/evacuation.ts";
 import type { RemapGoal } from "../../../src/api/goal.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host, integerArgument } from "../command.ts";
 import { withEvacuations } from "../evacuation/calls.ts";
 import { watchEvacuation } from "../evacuation/watch.ts";
@@ -23,7 +24,7 @@ interface EvacuateOptions extends CommonOptions, PolicyOptions {
 export function registerEvacuate(program: Command, host: Host): void {
   const command = addCommand(program, {
     usage: "evacuate",
-    summary: "move every address of an instance to other instances",
+    summary: catalogue.evacuate.summary,
     details:
       "Each address goes to the target that has the fewest addresses. Groups stay together, and so do an instance's only IPv4 and only IPv6 address. " +
       "Cordoned instances get none. Without --to, instances that remaps have emptied come last. " +

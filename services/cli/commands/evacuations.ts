@@ -3,6 +3,7 @@
 import type { Command } from "commander";
 import { type Evacuation, evacuationToJson } from "../../../src/api/evacuation.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, type CommandText, type Host } from "../command.ts";
 import { printListing } from "../empty-listing.ts";
 import { withEvacuations } from "../evacuation/calls.ts";
@@ -50,7 +51,7 @@ export function registerEvacuations(program: Command, host: Host): void {
   const { shell } = host;
   const group = addGroup(program, {
     usage: "evacuations",
-    summary: "list, watch and stop evacuations",
+    summary: catalogue.evacuations.summary,
     examples: [
       { command: "baton evacuations", what: "list evacuations, newest first" },
       { command: `baton evacuations stop ${exampleId}`, what: "start no further remaps" },

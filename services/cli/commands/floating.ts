@@ -3,6 +3,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import type { ChannelSettings } from "../../../src/dataplane/floating/layout.ts";
 import { tunnelKinds } from "../../../src/dataplane/floating/tunnel.ts";
 import { type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
+import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type CommandText, durationArgument, type Host, removeAliases } from "../command.ts";
 import type { RemoveOptions } from "../floating/edit.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
@@ -15,7 +16,7 @@ export function registerFloating(program: Command, host: Host): void {
   const { shell } = host;
   const group = addGroup(program, {
     usage: "floating",
-    summary: "keep the connections of an address that keepalived or other software moves",
+    summary: catalogue.floating.summary,
     examples: [
       { command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "once on each host" },
       { command: "baton floating", what: "list the addresses, their holders and the peers' health" },

@@ -4,6 +4,7 @@ import type { FlowFilter } from "../../../src/api/requests.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
 import type { Flow } from "../../../src/flow/flow.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addressArgument, type Host, integerArgument } from "../command.ts";
 import { exitCodes } from "../exit-code.ts";
 import { flowJson, flowTable } from "../render/flows.ts";
@@ -22,7 +23,7 @@ const tableRowsDefault = 1_000;
 export function registerFlows(program: Command, host: Host): void {
   addCommand(program, {
     usage: "flows",
-    summary: "list the open connections of a public or floating address and the instances that own them",
+    summary: catalogue.flows.summary,
     details:
       "If the agent of an instance can't publish its connections, baton says so, and the list may lack some of them.",
     exitCodes: "1 failed, or the list is empty but connections may be missing",

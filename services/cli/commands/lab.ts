@@ -1,15 +1,16 @@
 /** `baton lab` and `baton demo`: a whole cluster in network namespaces of this machine. They parse their own arguments. */
 import type { Command } from "commander";
-import { withExamples } from "../command.ts";
+import { withExamples } from "../examples.ts";
 
 interface LabProgram {
   readonly name: string;
   readonly summary: string;
   readonly examples: readonly { readonly command: string; readonly what: string }[];
+  /** Returns the exit code. It gets its arguments unparsed, because they may contain `--`. */
   run(args: readonly string[]): Promise<number>;
 }
 
-const programs: readonly LabProgram[] = [
+export const labPrograms: readonly LabProgram[] = [
   {
     name: "demo",
     summary: "move an address in a lab on this machine, and show every connection",
@@ -33,20 +34,6 @@ const programs: readonly LabProgram[] = [
 
 /** Lists them in the help texts and in the completion scripts. */
 export function registerLab(program: Command): void {
-  for (const { name, summary, examples } of programs)
+  for (const { name, summary, examples } of labPrograms)
     withExamples(program.command(name).description(summary), examples).allowExcessArguments().allowUnknownOption();
-}
-
-/**
- * Runs the program that `args` names first, and returns its exit code. It gets the other arguments unparsed, because they
- * may contain `--`. Returns undefined for all other commands.
- */
-export async function runLabProgram(
-  [name, ...rest]: readonly string[],
-  handOver: () => void,
-): Promise<number | undefined> {
-  const program = programs.find((candidate) => candidate.name === name);
-  if (program === undefined) return undefined;
-  handOver();
-  return await program.run(rest);
 }

@@ -9,7 +9,9 @@ import { type NodeRole, nodeRoles, type UserRole, userRoles } from "../../../src
 import { type Prefix, parsePrefix } from "../../../src/flow/address.ts";
 import type { AuthorityClient, CreatedToken, Credential } from "../../../src/rpc/client/authority-client.ts";
 import { bareHost, formatEndpoint, parseEndpoint } from "../../../src/rpc/endpoint.ts";
-import { action, addCommand, addGroup, durationArgument, type Host, withExamples } from "../command.ts";
+import { catalogue } from "../catalogue.ts";
+import { action, addCommand, addGroup, durationArgument, type Host } from "../command.ts";
+import { withExamples } from "../examples.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { warnOfOutdatedNats, warnOfSameName } from "../member-warnings.ts";
@@ -57,7 +59,7 @@ export function registerMembers(program: Command, host: Host): void {
 function registerInit(program: Command, host: Host): void {
   const command = program
     .command("init")
-    .description("make this host the first of a secure cluster, with a coordinator, a tracker and NATS")
+    .description(catalogue.init.summary)
     .argument("[public-prefixes]", "prefixes of the public addresses, separated by commas; only gateways need them")
     .option("--agents <names>", "print a `baton join` line for each of these instances")
     .option("--gateways <names>", "print a `baton join` line for each of these gateways")
@@ -104,7 +106,7 @@ function registerJoin(program: Command, host: Host): void {
   const { shell } = host;
   const command = program
     .command("join")
-    .description("add this host to a secure cluster")
+    .description(catalogue.join.summary)
     .argument("<coordinator>", "address of a coordinator")
     .argument("<token>", "token from `baton init` or `baton nodes add`; - reads it from standard input")
     .option("--nats", "for a coordinator: keep the list of members current for the NATS server of this host")
@@ -148,7 +150,7 @@ function registerNodes(program: Command, host: Host): void {
   const { terminal } = shell;
   const group = addGroup(program, {
     usage: "nodes",
-    summary: "hosts that have a certificate of the cluster",
+    summary: catalogue.nodes.summary,
     examples: [
       { command: "baton nodes", what: "list them" },
       { command: "baton nodes add vm-c --role agent", what: "print the command with which vm-c joins" },
@@ -210,7 +212,7 @@ function registerUsers(program: Command, host: Host): void {
   const { shell } = host;
   const group = addGroup(program, {
     usage: "users",
-    summary: "people that have a certificate of the cluster",
+    summary: catalogue.users.summary,
     examples: [
       { command: "baton users add alice --role operate", what: "print what alice runs on her machine" },
       { command: "baton users revoke alice", what: "revoke the certificates of alice" },
@@ -270,7 +272,7 @@ function registerGossip(program: Command, host: Host): void {
   const { shell } = host;
   const group = addGroup(program, {
     usage: "gossip",
-    summary: "the key that encrypts the gossip between members",
+    summary: catalogue.gossip.summary,
     examples: [{ command: "baton gossip rotate-key", what: "replace it" }],
   });
   addCommand(group, {

@@ -3,6 +3,7 @@
 import type { Command } from "commander";
 import type { Json } from "../../../src/api/json.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, type Host, removeAliases } from "../command.ts";
 import { printListing } from "../empty-listing.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -17,7 +18,7 @@ interface ListOptions extends CommonOptions {
 
 /** What differs between the two commands. */
 interface NodeGroup<View> {
-  readonly name: string;
+  readonly name: "instances" | "gateways";
   readonly noun: string;
   readonly example: string;
   /** When a coordinator refuses to remove the node. */
@@ -87,7 +88,7 @@ function registerGroup<View extends { readonly name: string; readonly connected:
   const { name, noun, example, refusal } = nodes;
   const group = addGroup(program, {
     usage: name,
-    summary: `list ${noun}s and remove dead ones`,
+    summary: catalogue[name].summary,
     examples: [
       { command: `baton ${name}`, what: `list all ${noun}s` },
       { command: `baton ${name} rm ${example}`, what: `remove a dead ${noun}` },

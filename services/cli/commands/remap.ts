@@ -10,7 +10,9 @@ import type { IpAddress } from "../../../src/flow/address.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/rpc/client/failover.ts";
 import { isUnknownCall } from "../../../src/rpc/client/leader-calls.ts";
-import { action, addCommand, addressArgument, type Example, type Host } from "../command.ts";
+import { catalogue } from "../catalogue.ts";
+import { action, addCommand, addressArgument, type Host } from "../command.ts";
+import type { Example } from "../examples.ts";
 import { type ExitCode, exitCodeOf, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { previewWithOptionNames } from "../option-names.ts";
@@ -55,7 +57,7 @@ const examples: readonly Example[] = [
 export function registerRemap(program: Command, host: Host): void {
   const command = addCommand(program, {
     usage: "remap",
-    summary: "move a public address to another instance while its open connections keep working",
+    summary: catalogue.remap.summary,
     details:
       "The target instance receives all new connections. Connections that are open stay at the source instance until " +
       "they end, and the target forwards their packets. On a terminal, baton first shows what will happen and asks. Without a terminal, it " +

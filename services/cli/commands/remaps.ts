@@ -6,6 +6,7 @@ import { remapToJson } from "../../../src/api/remap-json.ts";
 import { formatPrefix, type IpAddress, parsePrefix } from "../../../src/flow/address.ts";
 import type { Port } from "../../../src/flow/port.ts";
 import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import { catalogue } from "../catalogue.ts";
 import {
   action,
   addCommand,
@@ -95,7 +96,7 @@ const orders: readonly Order[] = [
 export function registerRemaps(program: Command, host: Host): void {
   const group = addGroup(program, {
     usage: "remaps",
-    summary: "list, watch and change remaps",
+    summary: catalogue.remaps.summary,
     examples: [
       { command: "baton remaps", what: "list all remaps, newest first" },
       { command: `baton remaps watch ${exampleId}`, what: "show the progress until the remap ends" },

@@ -9,8 +9,6 @@ interface RunOptions {
   readonly cleanup?: true;
 }
 
-export const isService = (command: string | undefined): boolean => services.some(({ name }) => name === command);
-
 export function registerServices(program: Command, host: Host): void {
   for (const service of services) {
     const { name, summary, cleans } = service;

@@ -1,12 +1,13 @@
 /** `baton status` */
 import type { Command } from "commander";
+import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import type { StatusOptions } from "../status/show.ts";
 
 export function registerStatus(program: Command, host: Host): void {
   addCommand(program, {
     usage: "status",
-    summary: "show whether the cluster is healthy, which single failure it would not survive, and which versions run",
+    summary: catalogue.status.summary,
     details:
       "Any coordinator can answer, also without a leader. On a host without a cluster it checks the floating addresses.",
     exitCodes: "0 healthy, 1 degraded, 2 no cluster is known here, 3 failing, 4 no leading coordinator reachable",

@@ -11,7 +11,7 @@ import { natsAddress } from "../../../src/rpc/endpoint.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 
 const shell = createShell(processTerminal({}), {}, systemClock, new AbortController().signal);
-const program = buildProgram({ shell, finish: () => {}, handOver: () => {} });
+const program = await buildProgram({ shell, finish: () => {}, handOver: () => {} });
 
 function leavesOf(command: Command, path: readonly string[]): [string, Command][] {
   if (command.commands.length === 0) return [[path.join(" "), command]];

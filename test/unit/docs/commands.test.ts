@@ -10,7 +10,7 @@ import { codeIn, pageAt, rowsBelow } from "./pages.ts";
 
 const page = pageAt("docs/commands.md");
 const shell = createShell(processTerminal({}), {}, systemClock, new AbortController().signal);
-const program = buildProgram({ shell, finish: () => {}, handOver: () => {} });
+const program = await buildProgram({ shell, finish: () => {}, handOver: () => {} });
 const commonFlags = rowsBelow(page, "Common options").map(([flags]) => codeIn(flags));
 
 function usageOf(name: string, { registeredArguments }: Command): string {

@@ -70,8 +70,8 @@ describe("a command in the documents", () => {
   const shell = createShell(processTerminal({}), {}, systemClock, new AbortController().signal);
 
   /** Parses without running; the message of commander if it is wrong. */
-  function faultOf(args: readonly string[]): string | undefined {
-    const program = buildProgram({ shell, finish: () => {}, handOver: () => {} });
+  async function faultOf(args: readonly string[]): Promise<string | undefined> {
+    const program = await buildProgram({ shell, finish: () => {}, handOver: () => {} });
     program.configureOutput({ writeErr: () => {} });
     for (const [, command] of leavesOf(program, ["baton"]))
       command.configureOutput({ writeOut: () => {}, writeErr: () => {} }).action(() => {});
@@ -87,9 +87,9 @@ describe("a command in the documents", () => {
   const scripts = inLanguage("sh").map(([at, { text }]): [string, string[][]] => [at, commandsIn(text)]);
   const batonPattern = /^(?:\/opt\/baton\/)?(?:bin\/)?baton$/;
 
-  it.each(scripts)("at %s is valid if it is a baton command", (_at, commands) => {
+  it.each(scripts)("at %s is valid if it is a baton command", async (_at, commands) => {
     const own = commands.filter(([name = ""]) => batonPattern.test(name)).map(([, ...args]) => args);
-    const faults = own.map((args) => ({ args, fault: faultOf(args) }));
+    const faults = await Promise.all(own.map(async (args) => ({ args, fault: await faultOf(args) })));
     expect(faults.filter(({ fault }) => fault !== undefined)).toEqual([]);
   });
 
@@ -109,13 +109,15 @@ describe("a command in the documents", () => {
     "[addresses...]": "10.0.1.100",
   };
 
-  it.each(pages.map((page) => [page.path, page] as const))("in the text of %s is valid", (_path, page) => {
+  it.each(pages.map((page) => [page.path, page] as const))("in the text of %s is valid", async (_path, page) => {
     const spans = [...proseOf(page).matchAll(/`baton ([^`<]+)`/g)].map(([, text = ""]) => text);
     const complete = spans.filter((text) => text !== "COMMAND --help");
-    const faults = complete.map((text) => ({
-      text,
-      fault: faultOf((commandsIn(text)[0] ?? []).map((word) => placeholders[word] ?? word)),
-    }));
+    const faults = await Promise.all(
+      complete.map(async (text) => ({
+        text,
+        fault: await faultOf((commandsIn(text)[0] ?? []).map((word) => placeholders[word] ?? word)),
+      })),
+    );
     // A group of commands, as in `baton cluster`, is one of them by default; an argument may be left out in text.
     const wrong = faults.filter(
       ({ fault }) => fault !== undefined && !/missing required argument|required option/.test(fault),

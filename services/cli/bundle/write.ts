@@ -1,0 +1,76 @@
+/**
+ * For packaging/build: makes one script of `baton remap` and the packages that it uses, and a launcher for it. Node.js
+ * needs longer to find and compile some hundred modules than a cluster needs to move an address.
+ */
+import { createHash } from "node:crypto";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type BuildOptions, build, type Plugin, stop } from "esbuild";
+import { installationDirectory } from "../../../src/runtime/installation.ts";
+
+/** As deep in dist as installation.js, which finds the installation by its own path. */
+const folder = join(installationDirectory, "dist/services/cli");
+
+const common = {
+  absWorkingDir: installationDirectory,
+  bundle: true,
+  platform: "node",
+  format: "cjs",
+  target: "node20",
+  logLevel: "warning",
+} as const satisfies BuildOptions;
+
+/**
+ * Lets esbuild leave out unused code: the parts of zod, such as its languages, if `z` is the module itself; and the messages
+ * of a gRPC service if nothing uses its client.
+ */
+const unusedCode: Plugin = {
+  name: "unused code",
+  setup: (bundler) =>
+    bundler.onLoad({ filter: /\.js$/ }, ({ path }) => {
+      if (!path.startsWith(join(installationDirectory, "dist/"))) return undefined;
+      const contents = readFileSync(path, "utf8")
+        .replace(/^import \{ z \} from "zod"/m, 'import * as z from "zod"')
+        .replaceAll("= makeGenericClientConstructor(", "= /* @__PURE__ */ makeGenericClientConstructor(");
+      return { contents };
+    }),
+};
+
+export async function writeRemapBundle(): Promise<void> {
+  try {
+    const script = join(folder, "remap-bundle.cjs");
+    const { metafile } = await build({
+      ...common,
+      entryPoints: [join(folder, "run-remap.js")],
+      outfile: script,
+      // Only the message about a missing endpoint needs the first, and only gRPC's servers need the second.
+      external: ["yaml", "@grpc/proto-loader"],
+      define: { "import.meta.url": "scriptUrl" },
+      // A script from the code cache can't call `import()`.
+      supported: { "dynamic-import": false },
+      minifyWhitespace: true,
+      lineLimit: 200,
+      metafile: true,
+      plugins: [unusedCode],
+    });
+    const digest = createHash("sha256").update(readFileSync(script)).digest("hex");
+    const contents = `import { launch } from "./bundle/launch.js"; launch(__dirname + "/remap-bundle.cjs", "${digest}", require);`;
+    await build({ ...common, stdin: { contents, resolveDir: folder }, outfile: join(folder, "remap.cjs") });
+    writeFileSync(join(folder, "remap-bundle.LICENSES"), licencesOf(Object.keys(metafile.inputs)));
+  } finally {
+    await stop();
+  }
+}
+
+function licencesOf(inputs: readonly string[]): string {
+  const packages = new Set(inputs.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []));
+  const texts = [...packages].sort().map((path) => {
+    const [manifest, licence] = [
+      join(installationDirectory, path, "package.json"),
+      join(installationDirectory, path, "LICENSE"),
+    ];
+    const { name, version, license } = JSON.parse(readFileSync(manifest, "utf8")) as Record<string, string>;
+    return `${name} ${version}: ${license}\n\n${existsSync(licence) ? readFileSync(licence, "utf8") : ""}`;
+  });
+  return texts.join("\n");
+}
