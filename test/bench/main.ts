@@ -3,6 +3,7 @@
 import { parseArgs } from "node:util";
 import { armDefaults, armTable, benchArm } from "./arm.ts";
 import { atRestDefaults, atRestTable, benchAtRest } from "./at-rest.ts";
+import { benchCommands, commandsDefaults, commandsTable } from "./commands.ts";
 import { benchConsole, consoleDefaults, consoleTable } from "./console.ts";
 import { benchEvents, eventsDefaults, eventsTable } from "./events.ts";
 import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
@@ -49,6 +50,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --agents ${consoleDefaults.agents}  --addresses ${consoleDefaults.addresses}  --seconds ${consoleDefaults.seconds} (with ten consoles)
   store    whether three copies of the store stay equal while NATS servers fail
              --faults ${storeDefaults.faults}
+  commands time of baton --help, and from baton remap to the first connection at the target, compared with bare Node.js
+             --rounds ${commandsDefaults.rounds}
   tls      cost of TLS for batched look-ups and for the switch of a remap
              --pairs ${tlsPairs}
 `;
@@ -191,6 +194,16 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchStore({ faults, ...surroundings });
         return { result, table: storeTable(result) };
+      };
+    },
+  },
+  commands: {
+    options: ["rounds"],
+    of: (values) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? commandsDefaults.rounds, 1, 1_000));
+      return async (surroundings) => {
+        const result = await benchCommands({ rounds, ...surroundings });
+        return { result, table: commandsTable(result) };
       };
     },
   },
