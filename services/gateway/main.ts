@@ -10,6 +10,8 @@ import { setImmediate, setInterval } from "node:timers/promises";
 import { logGroups } from "../../src/dataplane/nft/names.ts";
 import { proofSnapBytes } from "../../src/dataplane/packets/proof.ts";
 import { type GatewayConfig, gatewayConfigSchema, gatewayStateFile } from "../../src/gateway/config.ts";
+import { FastPath } from "../../src/gateway/fast-path.ts";
+import { FastPathHostWatch } from "../../src/gateway/fast-path-host.ts";
 import { Forwarding } from "../../src/gateway/forwarding.ts";
 import { ForwardingCheck } from "../../src/gateway/forwarding-check.ts";
 import { Gateway } from "../../src/gateway/gateway.ts";
@@ -89,7 +91,9 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   using nftables = new Nftables();
   using raw = new RawIpSocket();
   const sysctls = savedSysctls(config, log);
-  using table = new KernelTable(nftables);
+  using fastHost = config.fastPath ? new FastPathHostWatch(config) : undefined;
+  const fastPath = new FastPath(fastHost, log);
+  using table = new KernelTable(nftables, fastPath);
   const removals = new Removals({ clock: systemClock, log });
   const prover = new Prover({
     sender: config.name,
@@ -126,6 +130,7 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
     ],
     registry: gatewayMetrics({
       counters: () => table.counters(),
+      fastPath,
       status: () => gateway.status(),
       connected: () => connected(),
       rewritten: () => gateway.rewritten,
@@ -215,6 +220,7 @@ async function tick(parts: Ticking, signal: AbortSignal): Promise<void> {
     const nowMs = systemClock.monotonicMs();
     const changes = [repaired, prover.send(), gateway.retire(nowMs), hosts.tick(nowMs)];
     if (changes.includes(true)) report();
+    table.keepFastPath(nowMs);
   }
 }
 

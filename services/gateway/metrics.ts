@@ -1,11 +1,13 @@
 /** The gateway's metrics: the kernel's packet counters, and the status of the control plane. */
 import { Counter, Gauge, Registry } from "prom-client";
 import { type GatewayCounter, gatewayCounters } from "../../src/dataplane/gateway/gateway-ruleset.ts";
+import type { FastPath } from "../../src/gateway/fast-path.ts";
 import type { NodeStatus } from "../../src/node/status.ts";
 
 export interface MetricSources {
-  /** Packets since the table was created. */
+  /** Packets on the normal way since the table was created. */
   counters(): Readonly<Partial<Record<GatewayCounter, number>>>;
+  readonly fastPath: Pick<FastPath, "packets" | "obstacles">;
   status(): NodeStatus;
   connected(): boolean;
   rewritten(): number;
@@ -26,8 +28,12 @@ export function gatewayMetrics(sources: MetricSources): Registry {
       this.reset();
       const counts = sources.counters();
       for (const fate of names) this.inc({ fate }, counts[fate] ?? 0);
+      const fast = sources.fastPath.packets();
+      for (const fate of ["translated_in", "forwarded_in"]) this.inc({ fate }, fast.in);
+      this.inc({ fate: "translated_out" }, fast.out);
     },
   });
+  addFastPathMetrics(registry, sources);
   const gauge = (name: string, help: string, read: () => number): void => {
     new Gauge({
       name,
@@ -55,4 +61,28 @@ export function gatewayMetrics(sources: MetricSources): Registry {
     () => sources.rewritten(),
   );
   return registry;
+}
+
+function addFastPathMetrics(registry: Registry, sources: MetricSources): void {
+  new Counter({
+    name: "baton_gateway_fast_path_packets_total",
+    help: "Packets that took the fast path: in, towards the fabric; out, towards the public side.",
+    labelNames: ["direction"],
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const [direction, count] of Object.entries(sources.fastPath.packets())) this.inc({ direction }, count);
+    },
+  });
+  new Gauge({
+    name: "baton_gateway_fast_path",
+    help: "1 if packets of the family take the fast path. Else 0, and the label obstacle says why.",
+    labelNames: ["family", "obstacle"],
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const [family, obstacle] of sources.fastPath.obstacles)
+        this.set({ family: `ipv${family}`, obstacle: obstacle?.kind ?? "none" }, obstacle === undefined ? 1 : 0);
+    },
+  });
 }

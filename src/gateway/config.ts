@@ -25,6 +25,8 @@ export const gatewayConfigSchema = z
      * Public prefixes whose packets are dropped until the first state arrives, like everything between the two devices.
      */
     publicPrefixes: z.array(prefixField).max(256).default([]),
+    /** Forward packets from the ingress hook, unless the host filters them or routes them in a special way. */
+    fastPath: z.boolean().default(true),
     /** Holds the last applied state, and the original values of the sysctls that baton has changed. */
     stateDirectory: z.string().min(1),
     /** File with this service's certificate and keys, which `baton join` writes. */

@@ -3,6 +3,8 @@
  *
  * It remembers what it has written, so that a change writes only the differences. The table of an earlier run is not
  * known in detail and is replaced as a whole, in one transaction that does not affect traffic.
+ *
+ * The table of the fast path changes in the same transactions, so the two never translate differently.
  */
 
 import {
@@ -25,6 +27,7 @@ import { readCounters } from "../kernel/nftables/nft-objects.ts";
 import type { Nftables, NftablesObject } from "../kernel/nftables/nftables.ts";
 import { TableWatch } from "../kernel/nftables/table-watch.ts";
 import { type Fence, isSameFence } from "../node/fence.ts";
+import type { FastPath, FastPathStep } from "./fast-path.ts";
 
 export type WriteOutcome = { readonly ok: true } | { readonly ok: false; readonly message: string };
 
@@ -33,6 +36,7 @@ const comparedMappingsMax = 10_000;
 
 export class KernelTable implements Disposable {
   readonly #nftables: Nftables;
+  readonly #fastPath: FastPath | undefined;
   #table: GatewayTable | undefined;
   #fence: Fence | undefined;
   readonly #watch: TableWatch;
@@ -43,7 +47,8 @@ export class KernelTable implements Disposable {
   #gated: boolean;
 
   /** Reads the fence and the boot gate that are already in the kernel. */
-  constructor(nftables: Nftables) {
+  constructor(nftables: Nftables, fastPath?: FastPath) {
+    this.#fastPath = fastPath;
     this.#nftables = nftables;
     this.#watch = new TableWatch(nftables, [tableName], () => this.#hasTranslations());
     // A fence without the table does not count: another program has removed the rules.
@@ -62,7 +67,7 @@ export class KernelTable implements Disposable {
    */
   write(table: GatewayTable, fence: Fence | undefined): WriteOutcome {
     const before = this.#table;
-    const isChanged = before !== undefined && this.#run(`${renderChange(before, table)}${this.#fenceText(fence)}`).ok;
+    const isChanged = before !== undefined && this.#writeChange(before, table, fence);
     // Rendering a long table takes a tenth of a second, for which a flip must not wait.
     const done: WriteOutcome = isChanged ? { ok: true } : this.#writeWhole(table, fence);
     if (!done.ok) return done;
@@ -75,8 +80,25 @@ export class KernelTable implements Disposable {
     return done;
   }
 
+  #writeChange(before: GatewayTable, table: GatewayTable, fence: Fence | undefined): boolean {
+    return this.#runWith(`${renderChange(before, table)}${this.#fenceText(fence)}`, this.#fastPath?.change(table)).ok;
+  }
+
+  /** Removes the fast path, so that its rules can't be the reason for a refusal. {@link keepFastPath} adds it again. */
   #writeWhole(table: GatewayTable, fence: Fence | undefined): WriteOutcome {
-    return this.#run(`${renderTable(table)}${this.#fenceText(fence)}${this.#gated ? removeGate : ""}`);
+    const text = `${renderTable(table)}${this.#fenceText(fence)}${this.#gated ? removeGate : ""}`;
+    return this.#runWith(text, this.#fastPath?.removal());
+  }
+
+  #runWith(text: string, fast: FastPathStep | undefined): WriteOutcome {
+    const outcome = this.#run(`${text}${fast?.text ?? ""}`);
+    if (outcome.ok) fast?.done();
+    return outcome;
+  }
+
+  /** Adds, changes or removes the fast path, as the host's routes and firewall require. Call it often. */
+  keepFastPath(nowMs: number): void {
+    if (this.#table !== undefined) this.#fastPath?.keep(this.#table, nowMs, (step) => this.#runWith("", step));
   }
 
   /** Whether the rules written last are still in the kernel, complete and unchanged. */

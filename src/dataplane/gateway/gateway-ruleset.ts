@@ -57,6 +57,9 @@ export interface GatewayDevices {
   readonly guardedIpv6?: GuardedDevices;
 }
 
+/** What the rules need of a state. */
+export type GatewayNetwork = Pick<GatewayState, "fabric" | "publicPrefixes" | "probeSource" | "accepts">;
+
 export class GatewayTable implements Translations {
   /** Commands that write all chains, one per line. */
   readonly rules: string;
@@ -64,12 +67,15 @@ export class GatewayTable implements Translations {
   readonly removed: ReadonlySet<IpAddress>;
   /** Private addresses whose translation is about to be removed. Their packets are counted. */
   readonly retiring: ReadonlySet<IpAddress>;
+  /** Undefined if the gateway has no state. */
+  readonly network: GatewayNetwork | undefined;
 
-  constructor(rules: string, { state, removed }: Translations) {
+  constructor(rules: string, { state, removed }: Translations, network?: GatewayNetwork) {
     this.rules = rules;
+    this.network = network;
     this.state = state;
     this.removed = removed;
-    this.retiring = new Set(this.#accepts().flatMap((accept) => (accept.retiring ? [accept.private] : [])));
+    this.retiring = new Set(this.accepts.flatMap((accept) => (accept.retiring ? [accept.private] : [])));
   }
 
   /** Public address → private address, for packets from the public side. */
@@ -79,10 +85,11 @@ export class GatewayTable implements Translations {
 
   /** Private address → public address, for packets towards the public side. */
   get toPublic(): ReadonlyMap<IpAddress, IpAddress> {
-    return new Map([...this.#accepts(), ...this.state.mappings].map((entry) => [entry.private, entry.address]));
+    return new Map([...this.accepts, ...this.state.mappings].map((entry) => [entry.private, entry.address]));
   }
 
-  #accepts(): readonly Accept[] {
+  /** Those that the gateway has not removed. */
+  get accepts(): readonly Accept[] {
     return this.state.accepts.filter((accept) => !(accept.retiring && this.removed.has(accept.private)));
   }
 }
@@ -113,7 +120,7 @@ export function gatewayTable(
   state: GatewayState,
   removed: ReadonlySet<IpAddress>,
 ): GatewayTable {
-  return new GatewayTable(renderRules(devices, { open: true, ...state }), { state, removed });
+  return new GatewayTable(renderRules(devices, { open: true, ...state }), { state, removed }, state);
 }
 
 /** The table of a gateway without a state: nothing is forwarded between its devices. */
@@ -346,20 +353,26 @@ function changeSet(set: string, previous: ReadonlySet<IpAddress>, next: Readonly
 type Element = IpAddress | readonly [IpAddress, IpAddress];
 
 function addElements(name: string, elements: readonly Element[]): readonly string[] {
-  return elementCommands("add", name, elements);
+  return elementCommands(tableName, "add", name, elements);
 }
 
 function deleteElements(name: string, keys: readonly IpAddress[]): readonly string[] {
-  return elementCommands("delete", name, keys);
+  return elementCommands(tableName, "delete", name, keys);
 }
 
-function elementCommands(verb: "add" | "delete", name: string, elements: readonly Element[]): readonly string[] {
+/** Commands for the collections of both families with this name. */
+export function elementCommands(
+  table: string,
+  verb: "add" | "delete",
+  name: string,
+  elements: readonly Element[],
+): readonly string[] {
   const texts: Record<AddressFamily, string[]> = { 4: [], 6: [] };
   for (const element of elements)
     if (typeof element === "string") texts[familyOf(element)].push(element);
     else texts[familyOf(element[0])].push(element.join(" : "));
   return addressFamilies.flatMap((family) =>
-    when(texts[family], (set) => `${verb} element ${tableName} ${familyWords[family].named(name)} ${set}`),
+    when(texts[family], (set) => `${verb} element ${table} ${familyWords[family].named(name)} ${set}`),
   );
 }
 

@@ -19,7 +19,7 @@ import { translatedFamilies } from "../gateway/gateway-ruleset.ts";
 import { arrivedMark, formatMark, keptMark, type MarkLayout } from "./mark.ts";
 import { type FamilyWords, familyWords } from "./rule-family.ts";
 
-const guardTableName = "inet baton_guard";
+export const guardTableName = "inet baton_guard";
 
 /** Commands that remove the guard. They also succeed if there is none. */
 export const removeGuard = `add table ${guardTableName} { flags owner; }\ndelete table ${guardTableName}\n`;

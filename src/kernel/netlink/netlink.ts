@@ -24,7 +24,7 @@ import {
   viewOf,
 } from "./attributes.ts";
 
-export const netlinkFamily = { route: 0, sockDiag: 4, netfilter: 12, generic: 16 } as const;
+export const netlinkFamily = { route: 0, sockDiag: 4, xfrm: 6, netfilter: 12, generic: 16 } as const;
 export type NetlinkFamily = (typeof netlinkFamily)[keyof typeof netlinkFamily];
 
 export const messageFlags = {

@@ -16,6 +16,8 @@ export const batonProtocol = 0xb7;
 
 export const familyNumber = { 4: 2, 6: 10 } as const;
 
+export const routeTables = { main: 254, local: 255 } as const;
+
 export function openRouteSocket(): NetlinkSocket {
   return new NetlinkSocket(netlinkFamily.route);
 }

@@ -16,7 +16,7 @@ import {
   viewOf,
 } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
-import { addressFromRaw, batonProtocol, familyNumber, familyOfNumber, rawAddress } from "./rtnetlink.ts";
+import { addressFromRaw, batonProtocol, familyNumber, familyOfNumber, rawAddress, routeTables } from "./rtnetlink.ts";
 
 export interface Rule {
   /** IPv4 by default. Ignored if `from` or `to` is set. */
@@ -87,10 +87,25 @@ export function separateLocalTable(socket: NetlinkSocket): void {
 
 /** Lists all rules that select a table, including those of other programs. */
 export function listRules(socket: NetlinkSocket, family: AddressFamily = 4): readonly ListedRule[] {
+  return dumpRules(socket, family).flatMap((rule) => rule ?? []);
+}
+
+/** Whether every packet is routed by the table local, and else by the table main, as on a host without rules of its own. */
+export function hasOnlyUsualRules(socket: NetlinkSocket, family: AddressFamily): boolean {
+  const tables = dumpRules(socket, family).map((rule) =>
+    (rule?.selective ?? rule?.mark ?? rule?.incomingDevice ?? rule?.from ?? rule?.to) === undefined ? rule?.table : 0,
+  );
+  const [first, second] = tables;
+  // Later rules matter only for addresses to which the table main has no route.
+  return tables.length === 0 || (first === routeTables.local && second === routeTables.main);
+}
+
+/** A rule that selects no table, but drops packets or skips other rules, is undefined. */
+function dumpRules(socket: NetlinkSocket, family: AddressFamily): readonly (ListedRule | undefined)[] {
   const header = new Uint8Array(ruleHeaderBytes);
   header[0] = familyNumber[family];
   const outcome = socket.tryDump(message.get, header, "list rules");
-  if (outcome.ok) return outcome.messages.flatMap(({ payload }) => decodeRule(payload) ?? []);
+  if (outcome.ok) return outcome.messages.map(({ payload }) => decodeRule(payload));
   // A host may have no IPv6.
   if (outcome.error.errno === "EAFNOSUPPORT") return [];
   throw outcome.error;

@@ -28,6 +28,8 @@ const hopHeaderBytes = 8;
 interface Hop {
   readonly device: number;
   readonly gateway: IpAddress | undefined;
+  /** Of one of several hops: its RTNH_F flags, its weight less one, and whether it has other attributes than a gateway. */
+  readonly among?: { readonly flags: number; readonly weight: number; readonly hasMore: boolean };
 }
 
 export interface MainRoute {
@@ -64,19 +66,31 @@ export function readWayOut(socket: NetlinkSocket, family: AddressFamily): WayOut
 
 /** Includes routes that drop or refuse packets. They have no gateway. */
 export function* mainRoutes(socket: NetlinkSocket, family: AddressFamily): Generator<MainRoute> {
+  for (const { route } of tableRoutes(socket, family, mainTable)) yield route;
+}
+
+export interface DumpedRoute {
+  readonly route: MainRoute;
+  /** struct rtmsg */
+  readonly header: DataView;
+  readonly attributes: Attributes;
+}
+
+export function* tableRoutes(socket: NetlinkSocket, family: AddressFamily, table: number): Generator<DumpedRoute> {
   const header = new Uint8Array(routeHeaderBytes);
   header[0] = familyNumber[family];
-  const request = concatBytes([header, u32Attribute(field.table, mainTable)]);
-  for (const { payload } of socket.stream(getRoute, request, "list the routes of the main table")) {
+  const request = concatBytes([header, u32Attribute(field.table, table)]);
+  for (const { payload } of socket.stream(getRoute, request, `list the routes of table ${table}`)) {
     const attributes = decodeAttributes(payload.subarray(routeHeaderBytes));
-    if (attributes?.u32(field.table) !== mainTable) continue;
+    if (payload[0] !== header[0] || attributes?.u32(field.table) !== table) continue;
     const address = addressFromRaw(attributes.bytes(field.destination));
-    yield {
+    const route = {
       destination: address && parsePrefix(`${address}/${payload[1]}`),
       metric: attributes.u32(field.metric) ?? 0,
       mtu: decodeAttributes(attributes.bytes(field.metrics) ?? new Uint8Array())?.u32(mtuMetric),
       hops: hopsOf(attributes),
     };
+    yield { route, header: viewOf(payload), attributes };
   }
 }
 
@@ -91,10 +105,13 @@ function hopsOf(attributes: Attributes): readonly Hop[] {
     const length = view.getUint16(0, true);
     if (length < hopHeaderBytes || start + length > several.length) break;
     let gateway: IpAddress | undefined;
+    let hasMore = false;
     walkAttributes(several, start + hopHeaderBytes, start + length, (type, from, to) => {
       if (type === field.via) gateway = addressFromRaw(several.subarray(from, to));
+      else hasMore = true;
     });
-    hops.push({ device: view.getInt32(4, true), gateway });
+    const among = { flags: view.getUint8(2), weight: view.getUint8(3), hasMore };
+    hops.push({ device: view.getInt32(4, true), gateway, among });
     start += (length + 3) & ~3;
   }
   return hops;

@@ -116,8 +116,8 @@ function removalsIn(table: string): readonly Removal[] {
 }
 
 function removals(): readonly Removal[] {
-  // The kernel lets no other program change the guard.
-  const removable = tables.filter((table) => table !== "inet baton_guard");
+  // The kernel lets no other program change the guard, or the fast path of a gateway.
+  const removable = tables.filter((table) => !["inet baton_guard", "netdev baton_gateway"].includes(table));
   return [
     ...removable.filter((table) => table !== "inet baton_fence").flatMap(removalsIn),
     ...[...removable.map((table) => `delete table ${table}`), "flush ruleset"].map((command) => ({

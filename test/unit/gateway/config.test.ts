@@ -23,6 +23,7 @@ test("a gateway's configuration needs five settings", () => {
       publicDevice: "eth0",
       fabricDevice: "eth1",
       publicPrefixes: [],
+      fastPath: true,
       stateDirectory: "/var/lib/baton",
       log: { level: "info" },
     },
