@@ -139,6 +139,7 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   gateway.start(await keptState(disk, log));
   const keepForwarding = (): void => forwarding.keep(gateway.families);
   keepForwarding();
+  table.keepFastPath(systemClock.monotonicMs());
 
   // An identity that can't be used does not keep the last state from being applied.
   adoptIdentity({ file: config.identity, listen: [], log });

@@ -1,6 +1,7 @@
 /**
  * Measures a real gateway with many mappings: the time from a state that moves one address until the gateway reports it in
  * its kernel, and what the gateway costs while nothing happens. The gateway runs in a network namespace of its own.
+ * gateway-hop.ts measures what a packet costs.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { mkdirSync, openSync, writeFileSync } from "node:fs";
@@ -14,6 +15,7 @@ import { digestOfGateway } from "../../src/rpc/codec/gateway-digest.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { FakeCoordinator } from "../support/fake-coordinator.ts";
 import { killed } from "../support/killed.ts";
+import { type HopCost, hopTable, measureHop } from "./gateway-hop.ts";
 import { addressAt } from "./scale/simulated-node.ts";
 import { processorMsOf } from "./tracker/processor-time.ts";
 
@@ -33,24 +35,35 @@ export interface GatewayResult {
   readonly flipProcessorMs: number;
   /** 1: one whole core. */
   readonly idleCpuShare: number;
+  readonly hop: readonly HopCost[];
 }
 
 export const gatewayDefaults = { mappings: 60_000 };
 
+const hopRounds = 301;
 const flips = 31;
 const idleMs = 10_000;
 const timeoutMs = 120_000;
 const namespace = `baton-bench-${process.pid}`;
 const program = new URL("../../services/cli/main.ts", import.meta.url).pathname;
 
-export async function benchGateway({ mappings, say, signal }: GatewayOptions): Promise<GatewayResult> {
+export async function benchGateway(options: GatewayOptions): Promise<GatewayResult> {
+  const hop = await measureHop({ ...options, rounds: hopRounds });
+  return { ...(await measureFlips(options)), hop };
+}
+
+async function measureFlips({ mappings, say, signal }: GatewayOptions): Promise<Omit<GatewayResult, "hop">> {
   await using cleanUp = new AsyncDisposableStack();
   const directory = await mkdtemp(join(tmpdir(), "baton-gateway-"));
   cleanUp.defer(() => rm(directory, { recursive: true, force: true }));
   ip("netns", "add", namespace);
   cleanUp.defer(() => ip("netns", "del", namespace));
-  for (const device of ["pub0", "fab0"])
-    ip("-n", namespace, "link", "add", device, "type", "veth", "peer", "name", `${device}-peer`);
+  // With these routes, every mapping is also in the table of the fast path.
+  for (const [device, address] of Object.entries({ pub0: "198.51.100.1/24", fab0: "10.255.255.254/8" })) {
+    ip("-n", namespace, "link", "add", device, "up", "type", "veth", "peer", "name", `${device}-peer`);
+    ip("-n", namespace, "link", "set", `${device}-peer`, "up");
+    ip("-n", namespace, "address", "add", address, "dev", device);
+  }
   const coordinator = cleanUp.use(await FakeCoordinator.open(`unix:${join(directory, "c1")}`));
   const gateway = startGateway(directory, coordinator.endpoint);
   cleanUp.defer(() => killed(gateway));
@@ -97,9 +110,8 @@ export function gatewayBenchTable(result: GatewayResult): string {
     ["  processor time of the gateway", `${result.flipProcessorMs.toFixed(1)} ms`],
     ["processor time while nothing happens", `${(100 * result.idleCpuShare).toFixed(1)} % of a core`],
   ] as const;
-  return [`${result.mappings} mappings`, "", ...rows.map(([what, value]) => what.padEnd(58) + value.padStart(18))].join(
-    "\n",
-  );
+  const lines = rows.map(([what, value]) => what.padEnd(58) + value.padStart(18));
+  return [hopTable(result.hop), "", `${result.mappings} mappings`, "", ...lines].join("\n");
 }
 
 function startGateway(directory: string, endpoint: string): ReturnType<typeof spawn> {

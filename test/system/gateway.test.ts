@@ -198,6 +198,30 @@ describe("with a state", () => {
 });
 
 describe("under traffic", () => {
+  const withFastPath = process.env["BATON_FAST_PATH"] !== "false";
+  const fastPathIs = (obstacle: string) => () =>
+    admin("metrics").includes(`baton_gateway_fast_path{family="ipv4",obstacle="${obstacle}"}`);
+
+  test("packets take the fast path unless it is turned off, and the metrics count them (G7)", async () => {
+    await until("the fast path's metric", fastPathIs(withFastPath ? "none" : "off"));
+    const { sent } = await underTraffic({ tcp: false }, () => give(atA));
+    const metric = (name: string) => Number(admin("metrics").split(`\nbaton_gateway_${name} `)[1]?.split("\n")[0]);
+    expect(metric('fast_path_packets_total{direction="in"}') >= sent).toBe(withFastPath);
+    expect(metric('packets_total{fate="translated_in"}')).toBeGreaterThanOrEqual(sent);
+  });
+
+  test.runIf(withFastPath)("a firewall that starts later sees the packets, and the log names it (G7)", async () => {
+    const watch = "table ip wall { chain f { type filter hook forward priority 0; meta l4proto udp counter; }; }";
+    const report = await underTraffic({ tcp: true }, async () => {
+      hosts.exec("gw", "nft", watch);
+      await gateway.line<{ msg: string }>(({ msg }) => /normal way: .*chain f of table ip wall/.test(msg));
+      await until("counted packets", () => /packets [1-9]/.test(hosts.exec("gw", "nft", "list table ip wall")));
+      hosts.exec("gw", "nft", "delete table ip wall");
+      await until("the fast path", fastPathIs("none"));
+    });
+    expect(report).toMatchObject({ lost: 0, tcpFault: "" });
+  });
+
   test("twenty flips back and forth lose no packet, and none leaves with a private source (G4)", async () => {
     await give({ ...bare, accepts: [acceptA, acceptB], mappings: atA.mappings });
     const report = await underTraffic({ tcp: false }, async () => {
@@ -216,6 +240,7 @@ describe("under traffic", () => {
     const { applied } = lastStatus();
     const report = await underTraffic({ tcp: true }, async () => {
       expect(await gateway.end("SIGKILL")).toBe("SIGKILL");
+      expect(rules()).not.toContain("baton_gateway");
       const hellos = coordinator.hellos.length;
       await startGateway();
       await until("the next hello", () => coordinator.hellos.length > hellos && coordinator.connected);

@@ -54,12 +54,23 @@ export const fastCounters = { in: "translated_in", out: "translated_out" } as co
 /** The highest there is: ingress filters of other programs see each packet first. */
 const priority = 2_147_483_647;
 
-/** `ether type` excludes packets of a VLAN on the device. `meta l4proto` does not match if the lengths are wrong. */
+/** No link delivers a longer frame, so a longer packet consists of merged segments. */
+const frameMaxBytes = 9_216;
+
+/**
+ * `ether type` excludes packets of a VLAN on the device. The kernel evaluates masks of 32 bits and equality without a function
+ * call, so the matches for IPv4 read whole words of the header.
+ */
 const matches = {
   4: {
-    isSimple: "ether type ip meta pkttype host ip hdrlength 5 ip frag-off & 0x3fff == 0 ip ttl > 1",
-    isData: "meta l4proto != icmp",
-    isTcp: "meta l4proto tcp",
+    isSimple: [
+      "ether type ip meta pkttype host",
+      "@nh,0,8 0x45", // no options
+      "@nh,32,32 & 0x3fff == 0", // no fragment
+      "@nh,64,32 & 0xfe000000 != 0", // a time to live above 1
+    ].join(" "),
+    isData: "ip protocol != icmp",
+    isTcp: "ip protocol tcp",
   },
   6: {
     isSimple: "ether type ip6 meta pkttype host ip6 hoplimit > 1",
@@ -147,13 +158,21 @@ function fromFabric({ words, routing, ways }: Served): string[] {
 }
 
 /**
- * Matches for the packets that may leave by a way with this MTU. The kernel merges TCP segments into longer packets (GRO),
- * and nftables can't read the length of the segments. They are known to fit only if everything fits that the device receives.
+ * Matches for the packets that may leave by a way with this MTU.
+ *
+ * The kernel merges TCP segments into longer packets (GRO), and nftables can't read the length of the segments. So merged
+ * packets pass only if the MTU of the receiving device fits. Some devices accept frames beyond their MTU; a sender of such
+ * frames gets its ICMP error from the normal way when it repeats a single segment.
  */
 function fitting(family: AddressFamily, from: Side, mtu: number): string[] {
   const { isSimple, isData, isTcp } = matches[family];
-  const merged = from.linkMtu <= mtu ? [`meta length > ${mtu} ${isSimple} ${isTcp}`] : [];
-  return [`meta length <= ${mtu} ${isSimple} ${isData}`, ...merged];
+  if (from.linkMtu > mtu) return [`${isSimple} ${isData} meta length <= ${mtu}`];
+  // The header's field is cheaper to read. It is 0 in merged packets of more than 64 KiB.
+  const length = family === 4 ? "ip length" : "meta length";
+  return [
+    `${isSimple} ${length} <= ${mtu} ${isData}`,
+    `meta length > ${Math.max(mtu, frameMaxBytes)} ${isSimple} ${isTcp}`,
+  ];
 }
 
 /** With several routers, each pair of addresses stays with one of them, as with the kernel's own routing. */

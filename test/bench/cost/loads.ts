@@ -8,11 +8,15 @@ export interface Path {
   /** Network namespaces. */
   readonly client: string;
   readonly server: string;
-  /** The address that the server binds and the client sends to. */
+  /** The address that the client sends to. */
   readonly address: string;
+  /** The address that the server binds, if a gateway translates the other one. */
+  readonly private?: string;
+  /** The server takes this port for lasting flows, and the next one for new flows. */
+  readonly port?: number;
 }
 
-const ports = { flows: 5_000, newFlows: 5_001 } as const;
+export const defaultPort = 5_000;
 const smallBytes = 64;
 const bulkBytes = 65_536;
 /** Datagrams in one system call. */
@@ -36,13 +40,15 @@ export class Sockets {
   readonly #senderBytes: Uint32Array;
 
   constructor(path: Path) {
-    const [at, forNew] = [endpoint(path.address, ports.flows), endpoint(path.address, ports.newFlows)];
+    const { address, private: bound = address, port = defaultPort } = path;
+    const at = endpoint(address, port);
+    const [forLasting, forNew] = [endpoint(bound, port), endpoint(bound, port + 1)];
     this.path = path;
     this.#sender = new Uint8Array(at.length);
     this.#senderBytes = Uint32Array.of(at.length);
     call.enter(path.server);
-    const [listener, server] = [serve("tcp", at), serve("udp", at)];
-    this.#forNew = { at: forNew, tcp: serve("tcp", forNew), udp: serve("udp", forNew) };
+    const [listener, server] = [serve("tcp", forLasting), serve("udp", forLasting)];
+    this.#forNew = { at: endpoint(address, port + 1), tcp: serve("tcp", forNew), udp: serve("udp", forNew) };
     call.enter(path.client);
     this.tcp = { client: connected(call.openLasting("tcp", at), at), server: call.accept(listener, null, null) };
     this.udp = { client: connected(call.openLasting("udp", at), at), server };
@@ -55,6 +61,11 @@ export class Sockets {
     else call.sendMany(this.udp.server, this.#toClient, burst, 0);
     if (call.receiveMany(this.udp[to], this.#plain, burst, 0, null) < burst)
       throw new Error(`datagrams were lost on the path ${this.path.name}`);
+  }
+
+  request(protocol: "tcp" | "udp"): void {
+    if (protocol === "tcp") exchange(this.tcp);
+    else this.#ask(this.udp);
   }
 
   newConnection(): void {

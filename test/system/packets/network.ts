@@ -1,16 +1,16 @@
 /**
  * A client, a gateway, a holder and an owner, each in a namespace. Gateway and holder have baton's rules. Every host
  * captures the crafted packets that reach it, by the client's port. Client and owner answer none. The owner gets baton's
- * rules only as the end of a tunnel.
+ * rules only as the end of a tunnel. The gateway uses its fast path, unless BATON_FAST_PATH is false.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { removeSshTunnels } from "../../../src/agent/channels/ssh-tunnels.ts";
-import { gatewayTable, renderTable } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
 import type { AgentState, Link } from "../../../src/node/state.ts";
 import { targetLink } from "../../unit/dataplane/agent-states.ts";
-import { before, devices, ip, prefix } from "../../unit/dataplane/gateway-states.ts";
+import { before, ip, prefix } from "../../unit/dataplane/gateway-states.ts";
+import { startGatewayKernel } from "../gateway/kernel.ts";
 import { Actor } from "../kernel/actor.ts";
 import type { AgentKernelCalls } from "../kernel/agent-kernel.script.ts";
 import { Namespace } from "../kernel/namespace.ts";
@@ -51,6 +51,8 @@ const plans = {
   },
 } as const;
 
+const captureTable = (place: Place): string => (place === "gateway" ? "netdev capture" : "inet capture");
+
 export class PacketNetwork implements AsyncDisposable {
   readonly plan: (typeof plans)[keyof typeof plans];
   readonly hosts: Readonly<Record<Place, Namespace>>;
@@ -70,7 +72,7 @@ export class PacketNetwork implements AsyncDisposable {
 
   async start(): Promise<void> {
     this.#cable();
-    this.#translate();
+    await this.#translate();
     this.#capture();
     const server = await this.peer("holder");
     this.#server = server;
@@ -126,7 +128,7 @@ export class PacketNetwork implements AsyncDisposable {
     const all = new Map<number, Partial<Record<Place, number>>>();
     for (const place of places)
       for (const [, port, ttl] of this.hosts[place]
-        .exec("nft", "list set inet capture seen")
+        .exec("nft", `list set ${captureTable(place)} seen`)
         .matchAll(/(\d+) \. (\d+)/g))
         all.set(Number(port), { ...all.get(Number(port)), [place]: Number(ttl) });
     return all;
@@ -179,7 +181,7 @@ export class PacketNetwork implements AsyncDisposable {
     }
   }
 
-  #translate(): void {
+  async #translate(): Promise<void> {
     const { plan } = this;
     const state = {
       ...before,
@@ -188,7 +190,8 @@ export class PacketNetwork implements AsyncDisposable {
       mappings: [{ address: ip(plan.public), private: ip(plan.holder), generation: 1n }],
       accepts: [],
     };
-    this.hosts.gateway.exec("nft", renderTable(gatewayTable(devices, state, new Set())));
+    const withFastPath = process.env["BATON_FAST_PATH"] !== "false";
+    this.#resources.use(await startGatewayKernel(this.hosts.gateway, state, withFastPath));
   }
 
   #capture(): void {
@@ -198,16 +201,18 @@ export class PacketNetwork implements AsyncDisposable {
       `update @seen { th ${from === client ? "sport" : "dport"} . ${ip} ${ttl} }`;
     const rules: Record<Place, readonly string[]> = {
       client: [`${note(service, client)} drop`, "tcp flags & rst == rst update @resets { tcp dport }", "drop"],
-      gateway: [note(client, holder), note(holder, client)],
+      gateway: [note(client, holder), note(service, client)],
       holder: [note(client, holder)],
       owner: [note(client, owner), "drop"],
     };
     for (const place of places) {
-      const table = `table inet capture {
+      // Only the egress hook sees the packets of both of the gateway's ways.
+      const hook = place === "gateway" ? "egress devices = { eth0, eth1 }" : "input";
+      const table = `table ${captureTable(place)} {
         set seen { typeof tcp sport . ${ip} ${ttl}; flags dynamic; }
         set resets { type inet_service; flags dynamic; }
         chain arrivals {
-          type filter hook ${place === "gateway" ? "forward" : "input"} priority 100
+          type filter hook ${hook} priority 100
           meta l4proto != { tcp, udp } accept
           ${rules[place].join("\n")}
         }
