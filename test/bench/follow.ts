@@ -1,145 +1,142 @@
-/**
- * Measures followed connections (`direct` channel) against plain routing over the same extra hop; see follow/paths.ts.
- *
- * Only one path carries traffic at a time. Each round measures all three, and the rounds differ in which is first.
- */
-import type { Direction, Load, Measure, Unit } from "./follow/loads.ts";
-import { beforeHop, type PathName, Paths, pathNames } from "./follow/paths.ts";
-import { type Comparison, compare } from "./ratio.ts";
+/** The processor time of packets at an idle instance and during a drain, beside the same paths without an agent. */
+import { defaultPort, type LoadName, loads } from "./cost/loads.ts";
+import { Meter } from "./cost/meter.ts";
+import { type Cost, formatQuartiles, type Quartiles } from "./cost/rounds.ts";
+import { Paths, type ServerName } from "./follow/paths.ts";
+
+export const followDefaults = { rounds: 151 } as const;
+
+interface Part {
+  /** The titles of the paths with baton. */
+  readonly subjects: Readonly<Partial<Record<ServerName, string>>>;
+  readonly loads: readonly LoadName[];
+}
+
+const followedFlows = 100_000;
+const small: readonly LoadName[] = ["udpIn", "udpOut", "tcpEcho"];
+const bulk: readonly LoadName[] = ["tcpIn", "tcpOut"];
+
+/** By the value of `--only`. */
+const parts = {
+  idle: { subjects: { source: "idle instance", second: "idle instance, second private address" }, loads: small },
+  followed: { subjects: { source: "followed" }, loads: [...small, ...bulk] },
+  segments: { subjects: { source: "followed, without segmentation offload" }, loads: bulk },
+  target: {
+    subjects: { target: `own flows of a target that follows ${followedFlows.toLocaleString("en")}` },
+    loads: [...small, "tcpNew"],
+  },
+} as const satisfies Record<string, Part>;
+
+export type FollowPart = keyof typeof parts;
+export const followParts = Object.keys(parts) as readonly FollowPart[];
 
 export interface FollowOptions {
-  readonly loads: readonly Load[];
-  readonly pairs: number;
-  /** Duration of each measurement. */
-  readonly seconds: number;
+  readonly parts: readonly FollowPart[];
+  readonly rounds: number;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
 }
 
-/** Compares the paths `followed` and `plain`. */
-export interface FollowRow extends Comparison {
-  readonly figure: string;
-  readonly direction: Direction;
-  readonly unit: Unit;
-  /** `followed` and `tracked`: what the remap costs. */
-  readonly besideTracked: Comparison;
-  /** `tracked` and `plain`: what an agent costs without a remap. */
-  readonly tracking: Comparison;
+interface Row {
+  readonly title: string;
+  readonly load: LoadName;
+  readonly baton: Cost;
+  /** A second path without an agent. */
+  readonly control: Cost;
 }
 
 export interface FollowResult {
   readonly bench: "follow";
-  readonly subject: string;
-  readonly peer: string;
-  readonly unit: "bit/s";
-  readonly secondsEach: number;
-  /** Throughput. */
-  readonly rows: readonly FollowRow[];
-  /** All other figures. */
-  readonly others: readonly FollowRow[];
+  readonly rounds: number;
+  readonly rows: readonly Row[];
 }
 
-interface Track {
-  readonly load: Load;
-  readonly measures: readonly (readonly [PathName, Measure])[];
-}
-
-const firstPort = 5_201;
-/** Minimum number of packets that must have passed the expected hosts during the measurements. */
-const leastPackets = 1_000;
+/** Every turn of a load sends more packets. */
+const packetsPerRoundMin = 100;
 
 export async function benchFollow(options: FollowOptions): Promise<FollowResult> {
+  const wants = (part: FollowPart): boolean => options.parts.includes(part);
   await using paths = await Paths.open(options.say, options.signal);
-  await using resources = new AsyncDisposableStack();
-  const tracks: Track[] = [];
-  let port = firstPort;
-  for (const load of options.loads) {
-    const measures: [PathName, Measure][] = [];
-    for (const path of pathNames) measures.push([path, await load.open({ paths, path, port: port++, resources })]);
-    tracks.push({ load, measures });
+  const rows: Row[] = [];
+  if (wants("idle")) {
+    await using meter = await startMeter(paths, "idle");
+    rows.push(...(await measure(meter, parts.idle, options)));
   }
+
+  await using old = await startMeter(paths, "followed");
   await paths.remap();
-  const rows: FollowRow[] = [];
-  const hops = [beforeHop.followed.host, beforeHop.plain.host];
-  for (const track of tracks) {
-    await track.load.prepare?.(paths);
-    const before = await Promise.all(hops.map((host) => paths.receivedPackets(host)));
-    rows.push(...(await measureTrack(track, options)));
-    for (const [index, host] of hops.entries())
-      if ((await paths.receivedPackets(host)) - (before[index] ?? 0) < leastPackets)
+  await paths.setExtraHop("on");
+  if (wants("followed")) rows.push(...(await measureOverHops(paths, old, parts.followed, options)));
+  if (wants("segments")) {
+    await paths.setSegmentationOffload("off");
+    rows.push(...(await measureOverHops(paths, old, parts.segments, options)));
+    await paths.setSegmentationOffload("on");
+  }
+
+  if (wants("target")) {
+    await paths.setExtraHop("off");
+    await paths.followMore(followedFlows);
+    await using meter = await startMeter(paths, "target");
+    rows.push(...(await measure(meter, parts.target, options)));
+  }
+  return { bench: "follow", rounds: options.rounds, rows };
+}
+
+/** Each part has ports of its own, because the sockets of another may still exist. */
+function startMeter(paths: Paths, part: FollowPart): Promise<Meter> {
+  const port = defaultPort + 2 * followParts.indexOf(part);
+  const others = ["control", ...Object.keys(parts[part].subjects)] as ServerName[];
+  return Meter.start(
+    paths.to("plain", port),
+    others.map((name) => paths.to(name, port)),
+  );
+}
+
+async function measure(meter: Meter, part: Part, { rounds, say, signal }: FollowOptions): Promise<Row[]> {
+  const rows: Row[] = [];
+  for (const load of part.loads) {
+    signal.throwIfAborted();
+    say(`${Object.values(part.subjects)[0]}: ${loads[load].title}`);
+    const costOf = await meter.measure(load, rounds);
+    for (const [name, title] of Object.entries(part.subjects))
+      rows.push({ title, load, baton: costOf(name), control: costOf("control") });
+  }
+  return rows;
+}
+
+/** Throws if the packets have not taken the extra hops. */
+async function measureOverHops(paths: Paths, meter: Meter, part: Part, options: FollowOptions): Promise<Row[]> {
+  const rows: Row[] = [];
+  for (const load of part.loads) {
+    const before = await paths.sentByHops();
+    rows.push(...(await measure(meter, { ...part, loads: [load] }, options)));
+    for (const [host, sent] of await paths.sentByHops())
+      if (sent - (before.get(host) ?? 0) < options.rounds * packetsPerRoundMin)
         throw new Error(`the traffic did not pass ${host}`);
   }
-  return {
-    bench: "follow",
-    subject: "followed by baton, channel direct",
-    peer: "plain routing over the same extra hop",
-    unit: "bit/s",
-    secondsEach: options.seconds,
-    rows: rows.filter(({ figure }) => figure === "throughput"),
-    others: rows.filter(({ figure }) => figure !== "throughput"),
-  };
+  return rows;
 }
 
-async function measureTrack(
-  { load, measures }: Track,
-  { pairs, seconds, say, signal }: FollowOptions,
-): Promise<FollowRow[]> {
-  const { figures, direction, unit } = load;
-  const rounds: Map<PathName, readonly number[]>[] = [];
-  while (rounds.length < pairs) {
-    signal.throwIfAborted();
-    const first = rounds.length % measures.length;
-    const round = new Map<PathName, readonly number[]>();
-    for (const [path, measure] of [...measures.slice(first), ...measures.slice(0, first)])
-      round.set(path, await measure(seconds));
-    rounds.push(round);
-    const values = pathNames.map((path) => `${formats[unit](round.get(path)?.[0] ?? Number.NaN)} ${path}`);
-    say(`${figures[0]}, ${direction}, round ${rounds.length}: ${values.join(", ")}`);
-  }
-  return figures.map((figure, index) => {
-    const of = (subject: PathName, peer: PathName): Comparison =>
-      compare(
-        rounds.map((round) => ({
-          subject: round.get(subject)?.[index] ?? Number.NaN,
-          peer: round.get(peer)?.[index] ?? Number.NaN,
-        })),
-      );
-    return {
-      figure,
-      direction,
-      unit,
-      ...of("followed", "plain"),
-      besideTracked: of("followed", "tracked"),
-      tracking: of("tracked", "plain"),
-    };
-  });
+function speedOf({ ratio }: Cost): Quartiles {
+  return { lower: 1 / ratio.upper, median: 1 / ratio.median, upper: 1 / ratio.lower };
 }
 
-const formats: Readonly<Record<Unit, (value: number) => string>> = {
-  "bit/s": (value) => `${(value / 1e9).toFixed(2)} Gbit/s`,
-  "1/s": (value) => `${Math.round(value).toLocaleString("en")}/s`,
-  µs: (value) => `${value.toFixed(1)} µs`,
-};
-
-export function followTable({ subject, peer, secondsEach, rows, others }: FollowResult): string {
-  const widths = [14, 14, 16, 7, 7, 18, 15];
-  const line = (name: string, ...cells: readonly string[]): string =>
-    name.padEnd(34) + cells.map((cell, index) => cell.padStart(widths[index] ?? 0)).join("");
+export function followTable({ rounds, rows }: FollowResult): string {
+  const line = (title: string, ...cells: readonly string[]): string =>
+    title.padEnd(44) + cells.map((cell) => cell.padStart(21)).join("");
   return [
-    `${subject}, compared with ${peer}`,
-    "",
-    line("", "followed", "plain", "followed/plain", "min", "max", "followed/tracked", "tracked/plain"),
-    ...[...rows, ...others].map(({ figure, direction, unit, ratio, besideTracked, tracking, ...row }) =>
-      line(
-        direction === "both" ? figure : `${figure}, ${direction}`,
-        ...[row.subject.median, row.peer.median].map(formats[unit]),
-        ...[ratio.median, ratio.min, ratio.max, besideTracked.ratio.median, tracking.ratio.median].map((value) =>
-          value.toFixed(3),
+    ...[...Map.groupBy(rows, ({ title }) => title)].flatMap(([title, some]) => [
+      line(title, "without an agent", "baton adds", "speed (quartiles)", "control"),
+      ...some.map(({ load, baton, control }) =>
+        line(
+          `  ${loads[load].title}`,
+          ...[baton.baselineNs, baton.extraNs].map((timeNs) => `${(timeNs / 1_000).toFixed(2)} µs`),
+          ...[baton, control].map(speedOf).map(formatQuartiles),
         ),
       ),
-    ),
-    "",
-    "tracked: the server has an agent, and no remap runs. plain: the server has none of baton's rules.",
-    `Each measurement lasts ${secondsEach} s. Ratios are taken round by round. All figures are medians.`,
+      "",
+    ]),
+    `Speed is the processor time without an agent divided by that with baton: the median of ${rounds} rounds.`,
+    "Followed packets are compared with plain routing over the same extra hop. All paths pass the same gateway.",
   ].join("\n");
 }

@@ -20,7 +20,6 @@ const datagram = 2;
 const nonBlocking = 0x800;
 const optionLevelTcp = 6;
 const fastOpenConnect = 30;
-const linger = 13;
 const receiveTimeout = 20;
 const optionLevelSocket = 1;
 const reuseAddress = 2;
@@ -98,11 +97,4 @@ export function send(fd: number, bytes: Uint8Array, flags = 0): void {
 /** Returns false after the socket's timeout, and at the end of a connection. */
 export function receive(fd: number, bytes: Uint8Array, flags = 0): boolean {
   return cReceive(fd, bytes, bytes.length, flags) > 0;
-}
-
-/** Closes a connection with a reset, so that its port is free at once. */
-export function reset(fd: number): void {
-  const atOnce = Int32Array.of(1, 0);
-  cSetOption(fd, optionLevelSocket, linger, atOnce, atOnce.byteLength);
-  cClose(fd);
 }

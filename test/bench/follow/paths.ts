@@ -1,11 +1,4 @@
-/**
- * The lab of the benchmark, with three paths from client1 to a server. All pass gw1, which translates the address, and
- * one more instance, in both directions.
- *
- * - followed: opened while vm-a held the address; then baton moved it to vm-b.
- * - tracked: vm-d routes to vm-e, whose agent tracks connections as that of every instance does.
- * - plain: vm-d routes to vm-c. Neither has an agent or an nftables table.
- */
+/** The lab of the benchmark. Every path leads from client1 through gw1, which translates the address, to a server. */
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { runCommand } from "../../../services/lab/command.ts";
@@ -15,32 +8,29 @@ import { createLab, hostOf, removeLab, serviceOf } from "../../../services/lab/l
 import { defaultOptions } from "../../../services/lab/options.ts";
 import { stopService } from "../../../services/lab/services.ts";
 import { repositoryRoot } from "../../check/files.ts";
+import { until } from "../../system/lab-fixture.ts";
+import type { Path } from "../cost/loads.ts";
 
-export const pathNames = ["followed", "tracked", "plain"] as const;
-export type PathName = (typeof pathNames)[number];
+const servers = {
+  /** Holds the address until {@link Paths.remap}. */
+  source: { host: "vm-a", address: "203.0.113.10", private: "10.77.0.11" },
+  target: { host: "vm-b", address: "203.0.113.10", private: "10.77.0.112" },
+  /** These two have no agent and no rules. */
+  plain: { host: "vm-c", address: "203.0.113.13", private: "10.77.0.13" },
+  control: { host: "vm-e", address: "203.0.113.15", private: "10.77.0.15" },
+  /** An idle agent, with the second address of its device. */
+  second: { host: "vm-f", address: "203.0.113.16", private: "10.77.0.116" },
+} as const;
 
-export interface Server {
-  readonly host: string;
-  readonly address: string;
-}
+export type ServerName = keyof typeof servers;
 
-export const behindHop: Readonly<Record<PathName, Server>> = {
-  followed: { host: "vm-a", address: "203.0.113.10" },
-  tracked: { host: "vm-e", address: "203.0.113.15" },
-  plain: { host: "vm-c", address: "203.0.113.13" },
-};
-
-/** New connections take no extra hop: to the target, to an instance that follows nobody, and to one without baton. */
-export const beforeHop: Readonly<Record<PathName, Server>> = {
-  followed: { host: "vm-b", address: behindHop.followed.address },
-  tracked: { host: "vm-f", address: "203.0.113.16" },
-  plain: { host: "vm-d", address: "203.0.113.14" },
-};
-
-export const client: Server = { host: "client1", address: "198.51.100.2" };
+const client = "client1";
+/** The extra hop of the paths without baton. It has no agent and no rules. */
+const router = { host: "vm-d", private: "10.77.0.14" } as const;
+const withoutBaton = [servers.plain, servers.control];
 
 const labName = "baton-bench";
-const cleanUpTimeoutMs = 30_000;
+const waitMs = 30_000;
 /** Longer than any run, so that a UDP flow outlives the measurements of the others. */
 const idleSeconds = 3_600;
 const portsPerPeer = 50_000;
@@ -65,19 +55,43 @@ export class Paths implements AsyncDisposable {
     return paths;
   }
 
-  namespace(host: string): string {
-    return hostOf(this.#lab, host).namespace;
+  to(name: ServerName, port: number): Path {
+    const { host, ...addresses } = servers[name];
+    return { name, client: this.#namespace(client), server: this.#namespace(host), ...addresses, port };
   }
 
+  /** Moves the source's address to the target, and waits until that takes new UDP flows. */
   async remap(): Promise<void> {
-    const { host, address } = beforeHop.followed;
+    const { host, address } = servers.target;
     const policy = ["--channel", "direct", "--udp-idle", `${idleSeconds}s`];
     await this.#baton("remap", address, "--to", host, ...policy, "--yes", "--wait", "draining");
+    await until("the switch to settle", waitMs, async () => {
+      const rules = await this.#exec(host, "nft", "list", "ruleset");
+      return rules.includes("@udp_settling") && !/set udp_settling[^}]*elements/.test(rules);
+    });
+  }
+
+  /** Leads the paths without baton through the router, in both directions. The gateway's rules and routes stay the same. */
+  async setExtraHop(hop: "on" | "off"): Promise<void> {
+    for (const server of withoutBaton) {
+      const next = hop === "on" ? router : server;
+      const linkAddress = (await this.#exec(next.host, "cat", "/sys/class/net/eth0/address")).trim();
+      await this.#exec("gw1", "ip", "neighbour", "replace", server.private, "dev", "eth1", "lladdr", linkAddress);
+      await this.#exec(
+        server.host,
+        "ip",
+        "route",
+        "replace",
+        "default",
+        "via",
+        hop === "on" ? router.private : "10.77.0.1",
+      );
+    }
   }
 
   /** Adds flows without traffic to the target's sets, because the sockets for so many would need gigabytes. */
   async followMore(flows: number): Promise<void> {
-    const { host } = beforeHop.followed;
+    const { host } = servers.target;
     const listing = JSON.parse(await this.#exec(host, "nft", "--json", "--terse", "list", "sets")) as {
       nftables: { set?: { family: string; name: string } }[];
     };
@@ -96,12 +110,17 @@ export class Paths implements AsyncDisposable {
 
   /** Without the offload, the senders divide their data into packets of the MTU. */
   async setSegmentationOffload(offload: "on" | "off"): Promise<void> {
-    for (const { host } of [client, ...Object.values(behindHop)])
+    for (const host of [client, ...[servers.source, ...withoutBaton].map((server) => server.host)])
       await this.#exec(host, "ethtool", "--offload", "eth0", "tso", offload, "gso", offload);
   }
 
-  async receivedPackets(host: string): Promise<number> {
-    return Number(await this.#exec(host, "cat", "/sys/class/net/eth0/statistics/rx_packets"));
+  /** The packets that each extra hop has sent, by its host. */
+  async sentByHops(): Promise<ReadonlyMap<string, number>> {
+    const sent = async (host: string): Promise<[string, number]> => [
+      host,
+      Number(await this.#exec(host, "cat", "/sys/class/net/eth0/statistics/tx_packets")),
+    ];
+    return new Map(await Promise.all([servers.target.host, router.host].map(sent)));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -109,10 +128,9 @@ export class Paths implements AsyncDisposable {
   }
 
   async #prepare(): Promise<void> {
-    const router = beforeHop.plain;
-    for (const server of [behindHop.tracked, behindHop.plain, beforeHop.tracked, router])
-      await this.#baton("addresses", "add", server.address, "--instance", server.host, "--private", privateOf(server));
-    for (const { host } of [behindHop.plain, router]) {
+    for (const { address, host, private: own } of [...withoutBaton, servers.second])
+      await this.#baton("addresses", "add", address, "--instance", host, "--private", own);
+    for (const { host } of [...withoutBaton, router]) {
       await stopService(this.#lab, serviceOf(this.#lab, `agent-${host}`), this.#signal);
       const config = this.#lab.directory.config(`agent-${host}`);
       await this.#exec(host, join(repositoryRoot, "bin/baton"), "agent", "--config", config, "--cleanup");
@@ -121,17 +139,8 @@ export class Paths implements AsyncDisposable {
     }
     for (const setting of ["ip_forward=1", "conf.all.send_redirects=0", "conf.eth0.send_redirects=0"])
       await this.#exec(router.host, "sysctl", "-qw", `net.ipv4.${setting}`);
-    for (const server of [behindHop.tracked, behindHop.plain]) {
-      await this.#exec(server.host, "ip", "route", "replace", "default", "via", privateOf(router));
-      await this.#exec("gw1", "ip", "route", "add", `${privateOf(server)}/32`, "via", privateOf(router));
-    }
     for (const setting of ["udp_timeout", "udp_timeout_stream"])
-      await this.#exec(
-        behindHop.followed.host,
-        "sysctl",
-        "-qw",
-        `net.netfilter.nf_conntrack_${setting}=${idleSeconds}`,
-      );
+      await this.#exec(servers.source.host, "sysctl", "-qw", `net.netfilter.nf_conntrack_${setting}=${idleSeconds}`);
   }
 
   async #baton(...args: readonly string[]): Promise<void> {
@@ -139,16 +148,15 @@ export class Paths implements AsyncDisposable {
     if (code !== 0) throw new Error(`baton ${args.join(" ")}: ${stderr}`);
   }
 
+  #namespace(host: string): string {
+    return hostOf(this.#lab, host).namespace;
+  }
+
   #exec(host: string, ...command: readonly string[]): Promise<string> {
-    return runCommand("ip", ["netns", "exec", this.namespace(host), ...command]);
+    return runCommand("ip", ["netns", "exec", this.#namespace(host), ...command]);
   }
 }
 
 async function remove(): Promise<void> {
-  await removeLab(labName, AbortSignal.timeout(cleanUpTimeoutMs));
-}
-
-/** The public addresses that this lab adds end in the same number as their private ones. */
-function privateOf({ address }: Server): string {
-  return address.replace("203.0.113.", "10.77.0.");
+  await removeLab(labName, AbortSignal.timeout(waitMs));
 }
