@@ -8,8 +8,7 @@ import { benchConsole, consoleDefaults, consoleTable } from "./console.ts";
 import { benchEvents, eventsDefaults, eventsTable } from "./events.ts";
 import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
 import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
-import { loads } from "./follow/loads.ts";
-import { benchFollow, followTable } from "./follow.ts";
+import { benchFollow, followDefaults, followParts, followTable } from "./follow.ts";
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
 import { benchScale, scaleDefaults, scaleMeasurements, scaleTable } from "./scale.ts";
 import { benchStore, storeDefaults, storeTable } from "./store.ts";
@@ -18,14 +17,11 @@ import { trackerTable } from "./tracker/report.ts";
 import { benchTracker, trackerDefaults } from "./tracker.ts";
 import { benchUdp, udpDefaults, udpTable } from "./udp.ts";
 
-/** Many short pairs, because the speed of a shared machine changes within seconds. */
-const defaultPairs = 21;
-const defaultSeconds = 0.5;
 const wrongUsage = 2;
 const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
 
-  follow   followed connections, compared with plain routing over the same extra hop
-             --pairs ${defaultPairs}  --seconds ${defaultSeconds}  --only ${Object.keys(loads).join("|")}
+  follow   processor time of packets at an idle instance and during a drain, compared with plain routing
+             --rounds ${followDefaults.rounds}  --only ${followParts.join("|")}
   floating floating addresses: processor time of packets, the agent's memory, resets after a peer's death
              --rounds ${floatingDefaults.rounds}  --seconds ${floatingDefaults.seconds} (of the idle agent)  --deaths ${floatingDefaults.deaths}
   at-rest  an agent without a remap: processor time of a short connection, memory and processor time while idle
@@ -75,13 +71,12 @@ const measurements: Readonly<
   Record<string, { readonly options: readonly string[]; readonly of: (values: Values) => Measurement }>
 > = {
   follow: {
-    options: ["pairs", "seconds", "only"],
+    options: ["rounds", "only"],
     of: (values) => {
-      const pairs = Math.trunc(within(values["pairs"] ?? defaultPairs, 1, 1_000));
-      const seconds = within(values["seconds"] ?? defaultSeconds, 0.1, 100);
-      const chosen = Object.entries(loads).flatMap(([name, some]) => ((values["only"] ?? name) === name ? some : []));
-      if (chosen.length === 0) throw new RangeError(`there is no load ${values["only"]}`);
-      return (surroundings) => follow({ loads: chosen, pairs, seconds, ...surroundings });
+      const rounds = Math.trunc(within(values["rounds"] ?? followDefaults.rounds, 1, 1_000));
+      const parts = followParts.filter((name) => (values["only"] ?? name) === name);
+      if (parts.length === 0) throw new RangeError(`there is no part ${values["only"]}`);
+      return (surroundings) => follow({ parts, rounds, ...surroundings });
     },
   },
   floating: {

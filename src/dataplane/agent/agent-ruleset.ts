@@ -7,7 +7,7 @@
  * NAT entry can outlive a remap and affect a later connection.
  */
 
-import { familyOf } from "../../flow/address.ts";
+import { familyOf, type IpAddress } from "../../flow/address.ts";
 import {
   type AgentAddress,
   type AgentState,
@@ -53,7 +53,7 @@ import { candidatesOf, isDrainingRelay, shareOf } from "./new-flows.ts";
 import { catchRefusals, offerSetName } from "./offer-rules.ts";
 import { onHostChains, stateOfForm, withoutHostRules } from "./on-host-rules.ts";
 import { decidesOthers, noteHolderProtocols, otherProtocolChains, toOtherProtocols } from "./other-protocols.ts";
-import { learnTranslated, resendChains, tagOpened, translatedOpens, translateKnown } from "./own-opens.ts";
+import { learnTranslated, resendChains, tagOpened, translateKnown } from "./own-opens.ts";
 import { catchProofs, countSuperseded, egress, neverOpen } from "./owner-rules.ts";
 import { passedChains } from "./passed-rules.ts";
 import { acceptAttached, acceptPassedOn } from "./passing-host.ts";
@@ -70,6 +70,7 @@ import { catchAnswers, forwardAnswers } from "./proof-rules.ts";
 import { relayOthers } from "./relay-rules.ts";
 import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
 import { answerCounters, countAnswers } from "./share-rules.ts";
+import { noteAnswer, onlyDrainsSockets, returnReply, takeFollowed } from "./shortcuts.ts";
 import { exemptions, trackingChain } from "./tracking-rules.ts";
 import {
   afterTranslation,
@@ -168,20 +169,15 @@ function setsOf({ state, words }: RuleScope): Map<string, string> {
 
 /** Omits base chains without rules, because every hook adds cost to each packet of the host. */
 function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
+  const sharesChains = onlyDrainsSockets(scope);
   const chains: Chain[] = [
     {
       name: "prerouting_raw",
       hook: "type filter hook prerouting priority raw",
       rules: [...first, ...prerouting(scope)],
     },
-    { name: "prerouting_tracked", hook: "type filter hook prerouting priority mangle", rules: tracked(scope) },
-    {
-      name: "input",
-      hook: "type filter hook input priority mangle",
-      rules: [...catchProofs(scope), ...guardHosted(scope), ...rememberAsked(scope), ...smallerPaths(scope)],
-    },
-    { name: "output_answer", hook: "type route hook output priority raw - 10", rules: answerAsAsked(scope) },
-    { name: "output_raw", hook: "type filter hook output priority raw", rules: outputRaw(scope) },
+    ...afterTracking(scope),
+    beforeOutputTracking(scope),
     { name: "output_route", hook: "type route hook output priority mangle", rules: outputRoute(scope) },
     { name: "forward", hook: "type filter hook forward priority filter", rules: forward(scope) },
     {
@@ -203,7 +199,6 @@ function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
       rules: scope.state.addresses.flatMap((address) => newFlowRules(scope, address, "translated")),
     },
     ...afterTranslation(scope),
-    ...translatedOpens(scope),
     ...bridgeChains(scope),
     ...onHostChains(scope),
     ...edgeChains(scope),
@@ -212,7 +207,7 @@ function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
     {
       name: "postrouting_own",
       hook: "type filter hook postrouting priority srcnat + 15",
-      rules: toSent(scope),
+      rules: sharesChains ? [] : toSent(scope),
     },
     {
       name: "postrouting_affinity",
@@ -225,9 +220,31 @@ function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
       hook: "type filter hook postrouting priority srcnat + 20",
       rules: tunnelsUnmarked(scope),
     },
-    ...passedChains(scope),
+    ...passedChains(scope, sharesChains ? sendingAddresses(scope) : []),
   ];
   return chains.filter(({ rules }) => rules.length > 0);
+}
+
+/** The chains for arriving packets that connection tracking has seen. */
+function afterTracking(scope: RuleScope): Chain[] {
+  const [early, late] = onlyDrainsSockets(scope) ? [[], tracked(scope)] : [tracked(scope), []];
+  return [
+    { name: "prerouting_tracked", hook: "type filter hook prerouting priority mangle", rules: early },
+    {
+      name: "input",
+      hook: "type filter hook input priority mangle",
+      rules: [...catchProofs(scope), ...guardHosted(scope), ...rememberAsked(scope), ...late, ...smallerPaths(scope)],
+    },
+  ];
+}
+
+/** Only the correction of a source address needs a chain that routes the packet again. */
+function beforeOutputTracking(scope: RuleScope): Chain {
+  const answers = answerAsAsked(scope);
+  const rules = [...answers, ...outputRaw(scope)];
+  return answers.length === 0
+    ? { name: "output_raw", hook: "type filter hook output priority raw", rules }
+    : { name: "output_answer", hook: "type route hook output priority raw - 10", rules };
 }
 
 function outputRaw(scope: RuleScope): string[] {
@@ -249,23 +266,25 @@ function prerouting(scope: RuleScope): string[] {
     ...forwardAnswers(scope),
     ...state.links
       .filter((link) => link.ownerEnd)
-      .map(
-        (link) => `${scope.fromPeer(link)} ${daddr} ${link.localPrivate} ${external} goto ${chainFor.arrival(link.id)}`,
-      ),
+      .flatMap((link) => {
+        const arrives = `${daddr} ${link.localPrivate} ${external} ${scope.fromPeer(link)}`;
+        return [...takeFollowed(scope, link, arrives), `${arrives} goto ${chainFor.arrival(link.id)}`];
+      }),
     ...state.links
       .filter((link) => !link.ownerEnd)
       .flatMap((link) => [
         // The owner may pass connections to containers of this host. Those packets are no return traffic.
         ...(link.kind === "direct" ? acceptAttached(scope, `${saddr} ${link.peerPrivate} `) : []),
-        `${scope.fromPeer(link)} ${saddr} ${servedAtPeer(link)} ${daddr} != ${scope.fabric} goto ${chainFor.returned(link.id)}`,
+        `${saddr} ${servedAtPeer(link)} ${daddr} != ${scope.fabric} ${scope.fromPeer(link)} goto ${chainFor.returned(link.id)}`,
         `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
       ]),
     ...state.addresses.flatMap((address) => trackRefusals(scope, address)),
-    ...exemptions(scope, "dport"),
     ...deciding.flatMap((address) => newFlowRules(scope, address, "first")),
     ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`),
-    ...deciding.flatMap(decideErrors),
     ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto udp goto ${chainFor.datagram(a.private)}`),
+    // Only the rules from here on meet packets from within the fabric.
+    ...exemptions(scope, "dport"),
+    ...deciding.flatMap(decideErrors),
     ...deciding.flatMap((address) => toOtherProtocols(scope, address)),
   ];
 }
@@ -331,12 +350,15 @@ function toSent(scope: RuleScope): string[] {
   const returned = scope.state.links
     .filter((link) => !link.ownerEnd)
     .map((link) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link.id))} accept`);
-  const own = scope.state.addresses.flatMap((address) =>
-    sentChains(scope, address).map(
-      ({ name }) => `${saddr} ${address.private} ${daddr} != ${scope.fabric} goto ${name}`,
-    ),
+  const own = sendingAddresses(scope).map(
+    (address) => `${saddr} ${address} ${daddr} != ${scope.fabric} goto ${chainFor.sent(address)}`,
   );
   return own.length === 0 ? [] : [...returned, ...own];
+}
+
+/** The private addresses that have {@link sentChains}. */
+function sendingAddresses(scope: RuleScope): IpAddress[] {
+  return scope.state.addresses.filter((address) => sentChains(scope, address).length > 0).map((own) => own.private);
 }
 
 /** External packets that this host or its containers send from the address, as they leave. */
@@ -350,9 +372,8 @@ function sentChains(scope: RuleScope, address: AgentAddress): Chain[] {
   ];
   // Nearly all packets. None of the other rules concerns them.
   const served = "meta l4proto tcp ct direction reply accept";
-  return rules.length === 0
-    ? []
-    : [{ name: chainFor.sent(address.private), rules: [served, ...acceptPassedOn(scope), ...rules] }];
+  const first = [served, ...acceptPassedOn(scope), ...noteAnswer(scope, address)];
+  return rules.length === 0 ? [] : [{ name: chainFor.sent(address.private), rules: [...first, ...rules] }];
 }
 
 function egressChains(scope: RuleScope, address: AgentAddress): Chain[] {
@@ -398,7 +419,8 @@ function outputRoute(scope: RuleScope): string[] {
     ...catchCut(scope),
     ...routeSegments(scope),
     ...routeCopies(scope),
-    // Nearly all packets of old connections. None of the next rules concerns them.
+    ...state.addresses.flatMap((address) => returnReply(scope, address)),
+    // Nearly all other packets of old connections. None of the next rules concerns them.
     ...state.addresses
       .filter(({ egress, holdOpens }) => egress.kind !== "normal" && !holdOpens)
       .map((address) => `${external(address)} ct state established ${toEgress(address)}`),

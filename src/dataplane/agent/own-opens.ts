@@ -9,6 +9,7 @@ import type { Protocol } from "../../flow/flow.ts";
 import { type AgentAddress, hasSwitched, type LinkId } from "../../node/state.ts";
 import { connectionMark, formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
+import { mayTranslate } from "./passing-host.ts";
 import { type Chain, isLasting, openSeconds, pureSyn, questionPorts, type RuleScope } from "./rule-scope.ts";
 
 export const opens = `${pureSyn} ct state new`;
@@ -84,16 +85,14 @@ export function learnOpened({ words: { ttl, outbound } }: RuleScope, link: LinkI
  * packet leaves from the private address, too late for another route. So both addresses of a container's first
  * packet to a destination are remembered, and the agent sends that packet again. Packets between these addresses take the
  * channel, and baton translates them before the host's NAT can.
+ *
+ * The rules run after the translation of destinations, because the set has the destinations that packets leave with.
  */
-export function translatedOpens(scope: RuleScope): Chain[] {
+export function translatedOpens(scope: RuleScope): string[] {
+  if (!mayTranslate(scope)) return [];
   const diverted = scope.state.addresses.filter(losesAnswers).flatMap((address) => divertTranslated(scope, address));
   const marked = `meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`;
-  const rules = diverted.length === 0 ? [] : [marked, ...diverted];
-  // After the translation of destinations, because the set has the destinations that packets leave with.
-  return [
-    { name: "prerouting_opens", hook: "type filter hook prerouting priority -80", rules },
-    { name: "output_opens", hook: "type route hook output priority -80", rules },
-  ];
+  return diverted.length === 0 ? [] : [marked, ...diverted];
 }
 
 /** A relay, and a host of which only ports move, still get the answers to what they open. */
@@ -110,6 +109,7 @@ export function learnTranslated(scope: RuleScope, address: AgentAddress): string
   const old = connectionMark(marks, "old", generation);
   const astray = `meta mark & ${formatMark(marks.mask)} == 0`;
   if (egress.kind === "armed") return [`${astray} ${opens} ${scope.setConnectionMark(old)}`];
+  if (!mayTranslate(scope)) return [];
   const [ends, set] = [`ct original ${saddr} . ${daddr}`, `@${setName.ofLink("translated", egress.link)}`];
   return [
     `${astray} ${opens} ct status snat ${scope.connectionHas("!=", old)} ${ends} != ${set} goto ${chainFor.resend(address.private)}`,
@@ -121,7 +121,7 @@ export function learnTranslated(scope: RuleScope, address: AgentAddress): string
 export function resendChains(scope: RuleScope, address: AgentAddress): Chain[] {
   const { saddr, daddr } = scope.words;
   const { egress } = address;
-  if (egress.kind === "normal" || egress.kind === "armed" || !losesAnswers(address)) return [];
+  if (egress.kind === "normal" || egress.kind === "armed" || !losesAnswers(address) || !mayTranslate(scope)) return [];
   const remember = `update @${setName.ofLink("translated", egress.link)} { ct original ${saddr} . ${daddr} }`;
   const resend = (protocol: Protocol) =>
     `meta l4proto ${protocol} ${remember} ct status & dnat == 0 ${resendLimit} ${protocol} sport set ct original proto-src ` +

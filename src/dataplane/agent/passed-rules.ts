@@ -5,35 +5,47 @@
  * A packet that is counted too often only hides a loss, but one that is missed would look lost. So these rules match
  * addresses where they can, because other software may replace marks.
  */
+import type { IpAddress } from "../../flow/address.ts";
 import { type Link, servedAtPeer } from "../../node/state.ts";
 import { arrivedMark, packetMark } from "../nft/mark.ts";
-import { counterName } from "../nft/names.ts";
+import { chainFor, counterName } from "../nft/names.ts";
 import { holderBehind } from "./new-flows.ts";
+import { mayTranslate } from "./passing-host.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
 
 /** Only the confirmation of connection tracking comes later. */
 const lastPriority = 2_147_483_646;
 
-export function passedChains(scope: RuleScope): Chain[] {
+/** `noted`: the private addresses whose counted packets go on to their chain for sent packets. */
+export function passedChains(scope: RuleScope, noted: readonly IpAddress[]): Chain[] {
   const { saddr, daddr } = scope.words;
-  const { links, probeSource } = scope.state;
-  const draining = links.filter((link) => !isBehindRelay(scope, link));
+  const draining = scope.state.links.filter((link) => !isBehindRelay(scope, link));
   const owned = draining.filter(({ ownerEnd }) => ownerEnd);
   const held = draining.filter((link) => scope.follows(link));
-  const local = owned.map((link) =>
-    delivered(scope, link, `${daddr} ${link.localPrivate} ${saddr} != ${scope.fabric}`),
-  );
-  const translated = deliveredTranslated(scope, owned);
-  const sent = owned.map((link) => `${saddr} ${link.localPrivate} ${daddr} != ${scope.fabric} ${count("back", link)}`);
-  const chain = (hook: string, rules: readonly string[], ...probes: readonly string[]): Chain => ({
+  const local = owned.map((link) => delivered(scope, link, `${daddr} ${link.localPrivate} ${isClient(scope, saddr)}`));
+  const translated = mayTranslate(scope) ? deliveredTranslated(scope, owned) : [];
+  const sent = owned.map((link) => {
+    const verdict = noted.includes(link.localPrivate) ? `goto ${chainFor.sent(link.localPrivate)}` : "accept";
+    return `${saddr} ${link.localPrivate} ${isClient(scope, daddr)} ${count("back", link, verdict)}`;
+  });
+  const chain = (hook: string, rules: readonly string[]): Chain => ({
     name: `${hook}_passed`,
     hook: `type filter hook ${hook} priority ${lastPriority}`,
-    rules: rules.length === 0 ? [] : [...probes.map((end) => `${end} ${probeSource} accept`), ...rules],
+    rules,
   });
   return [
-    chain("input", [...local, ...translated], saddr),
-    chain("postrouting", [...held.flatMap((link) => forwarded(scope, link)), ...translated, ...sent], saddr, daddr),
+    chain("input", [...local, ...translated]),
+    chain("postrouting", [...held.flatMap((link) => forwarded(scope, link)), ...translated, ...sent]),
   ];
+}
+
+/** Proofs and probes don't count. They have no entry in connection tracking. */
+function isNoProbe({ state }: RuleScope, end: string): string {
+  return `${end} != ${state.probeSource}`;
+}
+
+function isClient(scope: RuleScope, end: string): string {
+  return `${end} != ${scope.fabric} ${isNoProbe(scope, end)}`;
 }
 
 /** The link between a relay and its holder carries new connections, and stays after the drain. */
@@ -44,15 +56,15 @@ function isBehindRelay({ state }: RuleScope, { id }: Link): boolean {
   );
 }
 
-function count(way: "on" | "back", { id }: Link): string {
-  return `counter name ${counterName(`passed_${way}`, id)} accept`;
+function count(way: "on" | "back", { id }: Link, verdict = "accept"): string {
+  return `counter name ${counterName(`passed_${way}`, id)} ${verdict}`;
 }
 
 function forwarded(scope: RuleScope, link: Link): string[] {
   const { saddr, daddr } = scope.words;
   return [
-    `${daddr} ${servedAtPeer(link)} ${saddr} != ${scope.fabric} ${count("on", link)}`,
-    `${scope.hasMark(packetMark(scope.host.marks, "returned", link.id))} ${count("back", link)}`,
+    `${daddr} ${servedAtPeer(link)} ${isClient(scope, saddr)} ${count("on", link)}`,
+    `${scope.hasMark(packetMark(scope.host.marks, "returned", link.id))} ${isNoProbe(scope, daddr)} ${count("back", link)}`,
   ];
 }
 
@@ -76,5 +88,5 @@ function deliveredTranslated(scope: RuleScope, links: readonly Link[]): string[]
     ),
   );
   const all = links.map(({ id }) => `counter name ${counterName("passed_on", id)}`);
-  return [...tracked, `${scope.hasMark(arrivedMark(scope.host.marks))} ${all.join(" ")} accept`];
+  return [...tracked, `${scope.hasMark(arrivedMark(scope.host.marks))} ${isNoProbe(scope, saddr)} ${all.join(" ")} accept`];
 }

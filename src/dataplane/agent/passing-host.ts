@@ -5,6 +5,21 @@ import type { PassingHost, RuleScope } from "./rule-scope.ts";
 
 const passesNothing: PassingHost = { attached: [], routed: [], virtualServices: [] };
 
+/**
+ * Whether NAT or IPVS may change the addresses of packets. If not, the rules for translated connections are left out. A network
+ * of containers counts too, because their NAT may start before the agent notices it.
+ */
+export function mayTranslate(scope: RuleScope): boolean {
+  const { attached, virtualServices } = passingOf(scope);
+  return !scope.host.trackExternalOnly || attached.length > 0 || virtualServices.length > 0;
+}
+
+/** A condition that excludes packets to attached networks; may be empty. */
+export function notAttached(scope: RuleScope): string {
+  const attached = prefixSet(scope, passingOf(scope).attached);
+  return attached === undefined ? "" : ` ${scope.words.daddr} != ${attached}`;
+}
+
 /** A rule that accepts matching packets if they go to an attached network; none if the host has no such network. */
 export function acceptAttached(scope: RuleScope, match = ""): string[] {
   const attached = prefixSet(scope, passingOf(scope).attached);

@@ -16,6 +16,7 @@ import type { AgentAddress, AgentState, Link, LinkId } from "../../node/state.ts
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
 import { formatMark, keptMark, type MarkLayout } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
+import { oneOf } from "../nft/one-of.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
 
@@ -133,8 +134,8 @@ export class RuleScope {
   readonly state: AgentState;
   readonly host: AgentHost;
   /**
-   * The fabric's prefixes, as the right side of a match. A single prefix is not written as a set, because it is
-   * compared much faster. For IPv6 it includes the addresses of neighbour discovery, which must never enter a channel.
+   * The fabric's prefixes, as the right side of a match. For IPv6 it includes the addresses of neighbour discovery, which
+   * must never enter a channel.
    */
   readonly fabric: string;
   readonly family: AddressFamily;
@@ -153,7 +154,7 @@ export class RuleScope {
     this.family = state.fabric.some((prefix) => !isIpv4Prefix(prefix)) ? 6 : 4;
     this.words = familyWords[this.family];
     const prefixes = [...state.fabric, ...(this.family === 6 ? linkScopes : [])].map(formatPrefix);
-    this.fabric = prefixes.length === 1 ? `${prefixes[0]}` : `{ ${prefixes.join(", ")} }`;
+    this.fabric = oneOf(prefixes);
     this.#followed = new Set(state.addresses.flatMap((address) => address.follows.map((follow) => follow.link)));
   }
 

@@ -6,8 +6,10 @@ import { protocols } from "../../flow/flow.ts";
 import { type AgentAddress, cutsSome, type Link } from "../../node/state.ts";
 import { cutMark, packetMark, segmentMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups } from "../nft/names.ts";
+import { oneOf } from "../nft/one-of.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
-import { throughGateway } from "./passing-host.ts";
+import { translatedOpens } from "./own-opens.ts";
+import { mayTranslate, throughGateway } from "./passing-host.ts";
 import { type Chain, isTracked, type RuleScope } from "./rule-scope.ts";
 import { noteAdoptedDatagrams } from "./udp-rules.ts";
 
@@ -21,14 +23,23 @@ export function afterTranslation(scope: RuleScope): Chain[] {
     ...addresses.flatMap((address) => translatedEgress(scope, address)),
     ...addresses.flatMap((address) => protocols.flatMap((name) => newFlowRules(scope, address, `${name}AfterNat`))),
     ...held.map((link) => `${followed(link)} ${isTracked} goto ${chainFor.handOver(link.id)}`),
+    ...translatedOpens(scope),
   ];
-  const { saddr } = scope.words;
+  const { saddr, daddr } = scope.words;
+  // Only a holder's rules concern a packet that the host delivers to itself.
+  const delivered =
+    held.length > 0 || prerouting.length === 0 ? [] : [`${daddr} ${oneOf(addresses.map((own) => own.private))} accept`];
   const postrouting = held.flatMap((link) => {
     const translated = `${followed(link)} ct status snat`;
     return [`${translated} ${saddr} set ct original ${saddr}`, ...restorePort(translated, "sport")];
   });
   return [
-    { name: "prerouting_translated", hook: "type filter hook prerouting priority dstnat + 10", rules: prerouting },
+    {
+      name: "prerouting_translated",
+      hook: "type filter hook prerouting priority dstnat + 10",
+      rules: [...delivered, ...prerouting],
+    },
+    { name: "output_opens", hook: "type route hook output priority -80", rules: translatedOpens(scope) },
     { name: "postrouting_restored", hook: "type filter hook postrouting priority srcnat + 5", rules: postrouting },
   ];
 }
@@ -63,7 +74,7 @@ function restorePort(match: string, port: "sport" | "dport"): string[] {
  */
 export function translatedEgress(scope: RuleScope, { private: own, egress }: AgentAddress): string[] {
   const { saddr, daddr } = scope.words;
-  if (egress.kind === "normal") return [];
+  if (egress.kind === "normal" || !mayTranslate(scope)) return [];
   const masqueraded = `ct direction original ct reply ${daddr} ${own}`;
   const outward = throughGateway(scope);
   return [

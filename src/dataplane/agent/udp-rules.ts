@@ -122,21 +122,27 @@ export function datagramsFromOwner(scope: RuleScope, link: Link): string[] {
  * Holder, after its NAT: notes the flows in which it sends. Connection tracking knows them too, but never sees the owner's
  * datagrams. A question reserves no port, because most are answered at once: the instance that asked last gets the answer.
  */
-export function noteOwnDatagrams(scope: RuleScope, { follows }: AgentAddress): string[] {
+export function noteOwnDatagrams(scope: RuleScope, address: AgentAddress): string[] {
   const { outboundDatagram } = scope.words;
+  const { follows } = address;
   if (follows.length === 0) return [];
   const question = `udp sport ${questionPorts} ct direction original ct status & assured == 0`;
   const asked = follows.map(({ link }) => `@${setName.ofLink("asked", link)}`);
   return [
     ...asked.map((set) => `${question} ${outboundDatagram} ${set} delete ${set} { ${outboundDatagram} }`),
     `${question} accept`,
-    ...follows.flatMap(({ link }) => {
-      const ports = followedPorts(scope, link, "sport");
-      const timeoutMs = Math.max(defaultUdpPolicy.idleMs, scope.linkOf(link)?.udp?.idleMs ?? 0);
-      const note = `update @${setName.ofLink("udp_own", link)} { ${outboundDatagram} timeout ${timeoutMs}ms }`;
-      return ports === undefined ? [] : [`meta l4proto udp ${ports}${note}`];
-    }),
+    ...noteOwnFlows(scope, address).map((note) => `meta l4proto udp ${note}`),
   ];
+}
+
+/** Holder: for each owner, the end of a rule that notes the flow of a datagram. */
+export function noteOwnFlows(scope: RuleScope, { follows }: AgentAddress): string[] {
+  return follows.flatMap(({ link }) => {
+    const ports = followedPorts(scope, link, "sport");
+    const timeoutMs = Math.max(defaultUdpPolicy.idleMs, scope.linkOf(link)?.udp?.idleMs ?? 0);
+    const note = `update @${setName.ofLink("udp_own", link)} { ${scope.words.outboundDatagram} timeout ${timeoutMs}ms }`;
+    return ports === undefined ? [] : [`${ports}${note}`];
+  });
 }
 
 /**
@@ -168,14 +174,25 @@ export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): stri
   const isOld = scope.connectionHas("!=", connectionMark(scope.host.marks, "new", address.generation));
   const inFlow = [
     `${outboundDatagram} ${sent}`,
-    "ct direction reply",
     // A client's flow that this host passes on to a backend behind a gateway must count only once.
     `ct status assured ${isOld} ct original ${daddr} != ${scope.fabric}`,
     `${outboundDatagram} @${setName.ofLink("udp_heard", link)}`,
   ];
-  const renew = `update ${sent} { ${outboundDatagram} timeout ${idleOf(scope.linkOf(link))} }`;
   const cut = address.cuts ? [`${outboundDatagram} @${setName.ofLink("udp_cut", link)} drop`] : [];
-  return [...cut, ...inFlow.map((match) => `meta l4proto udp ${ports}${match} ${renew} accept`), refused];
+  return [...cut, ...inFlow.map((match) => `meta l4proto udp ${ports}${match} ${renew(scope, link)}`), refused];
+}
+
+/** Owner, before {@link noteSentDatagrams}: begins or renews the flow of a datagram that `answer` matches. */
+export function renewAnswered(scope: RuleScope, { egress, cuts }: AgentAddress, answer: string): string[] {
+  if (!hasSwitched(egress)) return [];
+  const ports = followedPorts(scope, egress.link, "sport");
+  const notCut = cuts ? `${scope.words.outboundDatagram} != @${setName.ofLink("udp_cut", egress.link)} ` : "";
+  return ports === undefined ? [] : [`${answer} ${ports}${notCut}${renew(scope, egress.link)}`];
+}
+
+function renew(scope: RuleScope, link: LinkId): string {
+  const sent = `@${setName.ofLink("udp_sent", link)}`;
+  return `update ${sent} { ${scope.words.outboundDatagram} timeout ${idleOf(scope.linkOf(link))} } accept`;
 }
 
 /** Owner, before connection tracking: a datagram that was under way during the cut must not begin its flow again. */

@@ -40,8 +40,8 @@ export function agentGuard(state: AgentState, marks: MarkLayout): string | undef
       chain: "input { type filter hook input priority filter + 10; policy accept; }",
       prefixes: fabric.filter(({ address }) => heldOf(familyOf(address)).length > 0),
       rule: (inside, { family, saddr, daddr }) =>
-        `${daddr} { ${heldOf(family).join(", ")} } ${saddr} != ${inside} ${pureSyn.replace("==", "!=")} ` +
-        `ct state { invalid, untracked } meta mark & ${formatMark(marks.mask)} != { ${known} } drop`,
+        `ct state invalid,untracked ${daddr} { ${heldOf(family).join(", ")} } ${saddr} != ${inside} ` +
+        `${pureSyn.replace("==", "!=")} meta mark & ${formatMark(marks.mask)} != { ${known} } drop`,
     };
   });
   return render(addressFamilies, chains);

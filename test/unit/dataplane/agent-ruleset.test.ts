@@ -84,7 +84,7 @@ describe("the agent's ruleset", () => {
   });
 
   test("counts a flow as superseded only if its client has sent a new SYN and then a reset that ended the flow", () => {
-    const rules = rulesOf(renderAgentRuleset(states.sourceSwitched, host, noObjects).text, "prerouting_tracked");
+    const rules = rulesOf(renderAgentRuleset(states.sourceSwitched, host, noObjects).text, "input");
     const counting = rules.filter((rule) => rule.includes("superseded_packets_5"));
     expect(counting).toHaveLength(1);
     expect(counting[0]).toMatch(

@@ -66,7 +66,7 @@ describe("the fast path", () => {
       const links = [{ ...targetLink, udp: { flows, exceptPorts, idleMs: 1_000 } }];
       return render({ ...states.targetDraining, links }, usual)?.match(/.*@udp_5 counter name followed.*/)?.[0];
     };
-    expect(toOwner("follow", [53])).toContain("udp dport != { 53 }");
+    expect(toOwner("follow", [53])).toContain("udp dport != 53 ");
     expect(toOwner("move", [])).toBeUndefined();
   });
 });
