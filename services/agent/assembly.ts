@@ -119,14 +119,15 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const followSets = followSetsOf(surroundings, trackers, () => agent.loaded());
   let client: NodeClient<"agent"> | undefined;
   const translatedResets = translatedResetsOf(surroundings, resources);
+  const report = (): void => agent.report();
   const sources = { trackers, listings, observer, resets, datagrams, translatedResets };
   const devices = new DeviceReport(() => kernel.devices(), config);
-  const duties = { instance: config.name, kernel, onProven: () => agent.report(), fail: surroundings.fail };
+  const duties = { instance: config.name, kernel, onProven: report, fail: surroundings.fail };
   const edges: EdgeDuties = resources.use(new EdgeDuties({ ...duties, clock: systemClock, log }));
   const listeners = resources.use(new Listeners());
   const tracking = resources.use(trackingOf({ ...surroundings, ...sources, listeners }));
   const pace = new Pace();
-  const watching = serviceParts({ ...surroundings, ...sources, listeners }, (): void => agent.report(), resources);
+  const watching = serviceParts({ ...surroundings, ...sources, listeners }, report, resources);
   const agent: Agent = new Agent({
     ...watching,
     kernel,
@@ -138,12 +139,10 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     followSets: resources.use(followSets),
     relayClients: resources.use(relayClientsOf(surroundings, trackers, listings)),
     unknownPackets,
-    barriers: resources.use(
-      new Barriers({ publish: observer.mark.bind(observer), onPublished: () => agent.report(), log }),
-    ),
-    ...watchDrains(surroundings, sources, () => agent.report(), resources),
+    barriers: resources.use(new Barriers({ publish: observer.mark.bind(observer), onPublished: report, log })),
+    ...watchDrains(surroundings, sources, report, resources),
     ipvsEntries: resources.use(new IpvsEntries(kernel, systemClock, log)),
-    offlineHook: offlineHookOf(surroundings, () => agent.report()),
+    offlineHook: offlineHookOf(surroundings, report),
     hosting: surroundings.hosting,
     linkProbes: new LinkProbes({
       marks: kernel.marks,
@@ -162,7 +161,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     report: (status) => client?.report({ ...status, floating: floating?.reports ?? [] }),
     log,
   });
-  if (surroundings.hosting !== undefined) surroundings.hosting.onChange = () => agent.report();
+  if (surroundings.hosting !== undefined) surroundings.hosting.onChange = report;
   const hello = (held: Fence | undefined = agent.standing): NodeHello =>
     helloOf(surroundings, { boot, channels, resets, sshTunnels, devices }, held);
   const connect = (): NodeClient<"agent"> => {

@@ -95,11 +95,7 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   const fastPath = new FastPath(fastHost, log);
   using table = new KernelTable(nftables, fastPath);
   const removals = new Removals({ clock: systemClock, log });
-  const prover = new Prover({
-    sender: config.name,
-    send: (packet, destination) => raw.send(packet, destination),
-    nowMs: () => systemClock.monotonicMs(),
-  });
+  const prover = new Prover({ sender: config.name, send: raw.send.bind(raw), nowMs: () => systemClock.monotonicMs() });
   const forwarding = new Forwarding({ ...config, hostDevices: listDevices(route), sysctls, removals });
   const { devices } = forwarding;
   const gateway = new Gateway({

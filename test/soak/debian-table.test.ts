@@ -26,7 +26,13 @@ describe("an agent on Debian 12", () => {
   explainFailures(() => lab.machine);
 
   const open = async (group: string) => {
-    const [kind] = await lab.client.open({ group, kind: "echo", to: publicAddress, count: perRound, timeoutMs: 60_000 });
+    const [kind] = await lab.client.open({
+      group,
+      kind: "echo",
+      to: publicAddress,
+      count: perRound,
+      timeoutMs: 60_000,
+    });
     expect(kind?.failures).toEqual({});
   };
 
@@ -42,7 +48,15 @@ describe("an agent on Debian 12", () => {
 
   it("refuses a remap whose connections don't fit into the table", async () => {
     await lab.restartAgent("vm-a", { tracking: "on-demand" });
-    const { code, json } = await lab.fixture.baton("remap", publicAddress, "--to", "vm-b", "--yes", "--wait", "draining");
+    const { code, json } = await lab.fixture.baton(
+      "remap",
+      publicAddress,
+      "--to",
+      "vm-b",
+      "--yes",
+      "--wait",
+      "draining",
+    );
     expect(code).not.toBe(0);
     expect(JSON.stringify(json)).toContain("raise net.netfilter.nf_conntrack_max");
     for (const { failures } of await lab.client.close("lasting")) expect(failures).toEqual({});

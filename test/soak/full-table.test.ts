@@ -37,7 +37,9 @@ async function flood(protocol: Burst["protocol"], host: string, seconds: number,
     entries = Math.max(entries, table.entries);
     await each?.();
   }
-  console.log(`${protocol} at ${host}: ${sent} flows, ${Math.round((sent / elapsedMs) * 1e3)} a second, at most ${entries} entries`);
+  console.log(
+    `${protocol} at ${host}: ${sent} flows, ${Math.round((sent / elapsedMs) * 1e3)} a second, at most ${entries} entries`,
+  );
 }
 
 async function openFlows(): Promise<number> {
@@ -60,7 +62,11 @@ describe("a full connection table never makes the kernel drop a connection (D41)
       for (const trouble of instance?.troubles ?? []) troubles.add(trouble);
     });
     expect([...troubles]).toContainEqual(expect.stringContaining("connection tracking is paused"));
-    await until("the trackers have just the connections from the pause", 240_000, async () => (await openFlows()) === 20);
+    await until(
+      "the trackers have just the connections from the pause",
+      240_000,
+      async () => (await openFlows()) === 20,
+    );
     await until("no trouble", 120_000, async () => (await lab.calls.listInstances())[0]?.troubles === undefined);
   });
 

@@ -257,9 +257,11 @@ describe.each(plans)("a gateway's fast path for IPv$family", ({ family, outer, i
       const accepted = await server.call("accept", listener);
       await client.call("send", socket, text);
       let received = "";
-      await expect
-        .poll(async () => (received += await server.call("receive", accepted)).length, soon)
-        .toBe(text.length);
+      const receive = async () => {
+        received += await server.call("receive", accepted);
+        return received.length;
+      };
+      await expect.poll(receive, soon).toBe(text.length);
     });
   }
 

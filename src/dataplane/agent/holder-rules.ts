@@ -159,6 +159,8 @@ function decideUnknown(scope: RuleScope, address: AgentAddress): string[] {
     // An entry without a reply proves nothing: if the kernel starts to track connections midway, this packet has
     // created the entry.
     "ct status seen-reply accept",
+    // Rule 4, also if `own_syn` had no room for the handshake.
+    `${pureSyn} ${scope.keep}`,
     ...taken(scope, address),
     ...address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own", link)} ${scope.keep}`),
     `tcp dport != @${setName.ofAddress("bound", address.private)} socket wildcard 0 ${scope.keep}`,

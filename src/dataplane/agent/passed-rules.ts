@@ -88,5 +88,8 @@ function deliveredTranslated(scope: RuleScope, links: readonly Link[]): string[]
     ),
   );
   const all = links.map(({ id }) => `counter name ${counterName("passed_on", id)}`);
-  return [...tracked, `${scope.hasMark(arrivedMark(scope.host.marks))} ${isNoProbe(scope, saddr)} ${all.join(" ")} accept`];
+  return [
+    ...tracked,
+    `${scope.hasMark(arrivedMark(scope.host.marks))} ${isNoProbe(scope, saddr)} ${all.join(" ")} accept`,
+  ];
 }
