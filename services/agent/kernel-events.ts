@@ -13,6 +13,7 @@ import { hostedPorts, planHosting } from "../../src/agent/hosting/config.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import type { Listeners } from "../../src/agent/services/listeners.ts";
 import { logGroups } from "../../src/dataplane/nft/names.ts";
+import { withoutSuperseded } from "../../src/flow/superseded.ts";
 import { conntrackUsage } from "../../src/kernel/conntrack/conntrack.ts";
 import { subscribeConntrack } from "../../src/kernel/conntrack/conntrack-events.ts";
 import { NflogSubscription } from "../../src/kernel/nftables/nflog.ts";
@@ -49,7 +50,7 @@ export function trackingOf(sources: TrackingSources): Tracking {
     subscribe: (onEvents) =>
       subscribeConntrack({
         handle(rows) {
-          observer.onConnections(rows);
+          observer.onConnections(kernel.isAtRest && config.events.windowMaxMs > 0 ? withoutSuperseded(rows) : rows);
           onEvents();
         },
         overflow: () => observer.onOverflow(),

@@ -1,6 +1,6 @@
 import { Gauge, type Registry } from "prom-client";
 import type { Agent } from "../../src/agent/agent.ts";
-import { registerCount } from "../../src/agent/counts.ts";
+import { registerCount, registerCounter } from "../../src/agent/counts.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
 import type { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
@@ -51,7 +51,8 @@ export function agentMetrics(registry: Registry, parts: AgentMetricsParts): void
     () => parts.pace.takeDelayMs() / 1_000,
   );
   gauge("tracking", "1 while the agent publishes flow events.", () => Number(parts.tracking.isOn));
-  count(
+  registerCounter(
+    registry,
     "tracking_pauses",
     "Times that the agent paused tracking because the connection table was nearly full.",
     () => parts.tracking.pauses,

@@ -5,7 +5,7 @@ import type { FastPath } from "../../src/gateway/fast-path.ts";
 import type { NodeStatus } from "../../src/node/status.ts";
 
 export interface MetricSources {
-  /** Packets on the normal way since the table was created. */
+  /** Packets since the table was created. */
   counters(): Readonly<Partial<Record<GatewayCounter, number>>>;
   readonly fastPath: Pick<FastPath, "packets" | "obstacles">;
   status(): NodeStatus;
@@ -28,9 +28,6 @@ export function gatewayMetrics(sources: MetricSources): Registry {
       this.reset();
       const counts = sources.counters();
       for (const fate of names) this.inc({ fate }, counts[fate] ?? 0);
-      const fast = sources.fastPath.packets();
-      for (const fate of ["translated_in", "forwarded_in"]) this.inc({ fate }, fast.in);
-      this.inc({ fate: "translated_out" }, fast.out);
     },
   });
   addFastPathMetrics(registry, sources);

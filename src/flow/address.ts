@@ -105,11 +105,15 @@ export function ipAddressToBytes(address: IpAddress): Uint8Array {
 
 /** Reads an address from 4 or 16 bytes. An IPv4-mapped address becomes IPv4 again. */
 export function ipAddressFromBytes(bytes: Uint8Array): IpAddress {
-  if (bytes.length === 4) return bytes.join(".") as IpAddress;
+  if (bytes.length === 4) return dotted(bytes, 0);
   if (bytes.length !== mappedBytes) throw new RangeError(`an IP address has 4 or 16 bytes, not ${bytes.length}`);
-  if (mappedPrefix.every((byte, index) => bytes[index] === byte)) return bytes.subarray(12).join(".") as IpAddress;
+  if (mappedPrefix.every((byte, index) => bytes[index] === byte)) return dotted(bytes, 12);
   for (let i = 0; i < 8; i++) groups[i] = ((bytes[2 * i] ?? 0) << 8) | (bytes[2 * i + 1] ?? 0);
   return groupsText();
+}
+
+function dotted(bytes: Uint8Array, at: number): IpAddress {
+  return `${bytes[at]}.${bytes[at + 1]}.${bytes[at + 2]}.${bytes[at + 3]}` as IpAddress;
 }
 
 /** Writes the bytes of {@link ipAddressToBytes} as four big-endian words, for tables of many addresses. */

@@ -49,8 +49,9 @@ export class FlowTable {
     return this.#size;
   }
 
-  /** Returns the addresses that have flows. */
+  /** Returns the addresses that have flows. An empty map stays until then, because the next short connection needs it again. */
   addresses(): IpAddress[] {
+    for (const [address, { entries }] of this.#addresses) if (entries.size === 0) this.#addresses.delete(address);
     return [...this.#addresses.keys()];
   }
 
@@ -133,7 +134,6 @@ export class FlowTable {
       this.#size--;
       flows.digests.remove(key);
     }
-    if (flows?.entries.size === 0) this.#addresses.delete(key.address);
     return { kind: "event", flow: this.#flow(key, entry, "closed") };
   }
 

@@ -272,7 +272,7 @@ export class FlowSequencer {
   }
 
   #merge(shard: Shard, change: FlowChange): void {
-    const { opens = false, ...row } = change;
+    const [opens, row] = [change.opens === true, change.opens === undefined ? change : withoutOpens(change)];
     if (this.#options.coalesce === false) {
       this.#buffered++;
       shard.rows.push(row);
@@ -360,4 +360,8 @@ function clearWindow(shard: Shard): void {
   shard.latest = new Map();
   shard.pagedRows = 0;
   shard.coalesced = new Map();
+}
+
+function withoutOpens({ opens: _opens, ...row }: FlowChange): FlowRow {
+  return row;
 }

@@ -129,10 +129,13 @@ export class KernelTable implements Disposable {
     return elements && new Map(elements.flatMap((element) => countedElement(element) ?? []));
   }
 
+  /** Includes the packets of the fast path. */
   counters(): Readonly<Partial<Record<GatewayCounter, number>>> {
     using netlink = new NetlinkSocket(netlinkFamily.netfilter);
     const counters = [...readCounters(netlink, tableName)].filter(([name]) => name in gatewayCounters);
-    return Object.fromEntries(counters.map(([name, { packets }]) => [name, Number(packets)]));
+    const { in: inward = 0, out: outward = 0 } = this.#fastPath?.packets() ?? {};
+    const fast: Record<string, number> = { translated_in: inward, forwarded_in: inward, translated_out: outward };
+    return Object.fromEntries(counters.map(([name, { packets }]) => [name, Number(packets) + (fast[name] ?? 0)]));
   }
 
   /** Removes the gateway's tables and the boot gate, if they exist. */

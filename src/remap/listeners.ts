@@ -1,5 +1,6 @@
 /** Warns about ports at which the source has clients and the target has no listener. */
 import { partsOfCheck } from "../api/check.ts";
+import { defaultUdpPolicy, staysWithOwner } from "../api/udp-policy.ts";
 import { familyOf, type IpAddress } from "../flow/address.ts";
 import { type Port, partsOfPort } from "../flow/port.ts";
 import type { Listener } from "../node/status.ts";
@@ -58,6 +59,15 @@ function warningOf({ source, target }: Route, { port, hadListener }: UnservedPor
   if (hadListener) return `${source} has clients at ${port}, but nothing listens there at ${target}`;
   const check = port.replace("/", ":");
   return `${source} has clients at ${port}, and neither instance has a listener there: if NAT rules serve it, test those of ${target} with the check ${check}`;
+}
+
+/** Whether the source has a UDP server whose flows stay there. */
+export function followsUdpServer(record: RemapRecord, { agents }: World): boolean {
+  return (agents.get(record.source)?.status.listeners ?? []).some(({ port, address }) => {
+    const { protocol, number } = partsOfPort(port as Port);
+    const stays = protocol === "udp" && staysWithOwner(record.policy.udp ?? defaultUdpPolicy, number);
+    return stays && takes(address, [record.sourcePrivate, record.address]);
+  });
 }
 
 function takes(bound: IpAddress, addresses: readonly IpAddress[]): boolean {

@@ -5,6 +5,7 @@
 import { edgeWaits } from "./checklist.ts";
 import { edgeOf } from "./edges/edges.ts";
 import { drainReportOf } from "./figures.ts";
+import { followsUdpServer } from "./listeners.ts";
 import type { RemapRecord, RemapState, Wait } from "./record.ts";
 import { type Context, type Step, store } from "./transition.ts";
 
@@ -16,6 +17,8 @@ export function mayRetireInDrain(state: RemapState, context: Context): boolean {
   const { record } = state;
   const edge = edgeOf(record);
   if (!edge.retiresInDrain || !record.policy.follow || record.relay !== undefined) return false;
+  // In that second new UDP flows still go to the source, and `draining` promises that the target serves them.
+  if (followsUdpServer(record, context.view.world)) return false;
   const isCounted = drainReportOf(state, context)?.atSwitch !== undefined;
   return isCounted && edge.nodes(context.view.world).every(({ connected }) => connected);
 }

@@ -37,7 +37,7 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --budget ${eventsDefaults.messagesPerSecond} (messages per second in the whole cluster)
   tracker  ingest, look-ups, memory and recovery of a tracker, compared with LevelDB alone and redis-server
              --flows ${trackerDefaults.flows}  --pairs ${trackerDefaults.pairs}
-  gateway  a gateway with many addresses: time of a flip, processor time
+  gateway  cost of the hop through a gateway; with many addresses: time of a flip, processor time
              --mappings ${gatewayDefaults.mappings}
   scale    coordinators with many simulated nodes: takeover, remaps, memory
              --agents ${scaleDefaults.agents}  --addresses ${scaleDefaults.addresses}  --finished ${scaleDefaults.finished} (remaps that ended before)

@@ -101,7 +101,7 @@ describe("a reboot without a coordinator", () => {
 
     it("applies the saved state, and accepts new connections again", async () => {
       start("gateway-gw1");
-      await until("the gate to be removed", timeoutMs, async () => !(await tables("gw1")).includes("baton_gate"));
+      await until("the gate to be removed", timeoutMs, async () => !/baton_gate\b/.test(await tables("gw1")));
       await expectProgress();
       const opened = await client.open({ group: "new", kind: "push", to: publicAddress, count: 5, intervalMs: 20 });
       for (const kind of opened) expect(kind).toMatchObject({ servers: { "vm-b": 5 }, failures: {} });

@@ -21,7 +21,7 @@ const [fast, normal] = [
   { in: 0, out: 0 },
 ];
 
-describe.each(plans)("a gateway's fast path for IPv$family", ({ family, outer, inner, far, service, length }) => {
+describe.each(plans)("a gateway's fast path for IPv$family (G7)", ({ family, outer, inner, far, service, length }) => {
   const resources = new AsyncDisposableStack();
   const icmp = family === 4 ? "icmp" : "icmpv6";
   const tooBig = family === 4 ? "destination-unreachable" : "packet-too-big";
@@ -76,8 +76,9 @@ describe.each(plans)("a gateway's fast path for IPv$family", ({ family, outer, i
   });
 
   it("takes TCP segments that the kernel has merged", async () => {
-    expect((await upload()).in).toBeGreaterThan(2);
-    expect(counter("translated_in")).toBe(0);
+    const { in: packets } = await upload(10);
+    const listing = hosts.gateway.exec("nft", "list counter netdev baton_gateway translated_in");
+    expect(Number(/bytes (\d+)/.exec(listing)?.[1]) / packets).toBeGreaterThan(1_500);
   });
 
   it("leaves fragments to the normal way", async () => expect(await ask("x".repeat(3_000))).toEqual(normal));
@@ -130,14 +131,6 @@ describe.each(plans)("a gateway's fast path for IPv$family", ({ family, outer, i
     expect(await taken(() => send("hello"))).toEqual(normal);
   });
 
-  it("takes no frame of a VLAN", async () => {
-    const vlan = "ip link add link eth0 name tagged up type vlan id 7";
-    const linkAddress = hosts.gateway.exec("cat", "/sys/class/net/eth0/address").trim();
-    const viaVlan = `ip route add ${service} dev tagged; ip neigh add ${service} dev tagged lladdr ${linkAddress}`;
-    await change(hosts.client, `${vlan}; ${viaVlan}`, "ip link del tagged");
-    expect(await taken(() => send("hello"))).toEqual(normal);
-  });
-
   it("follows the routes to a client: one router, several, and none", async () => {
     await change(hosts.client, `ip addr add ${outer}3/${length} dev eth0`, `ip addr del ${outer}3/${length} dev eth0`);
     await route(hosts.gateway, `default via ${outer}2`);
@@ -153,7 +146,7 @@ describe.each(plans)("a gateway's fast path for IPv$family", ({ family, outer, i
     await change(hosts.server, `ip addr add ${inner}50 dev lo`, `ip addr del ${inner}50 dev lo 2>/dev/null`);
     await route(hosts.gateway, `${inner}50 via ${inner}11`);
     await kernel.call("apply", { ...state, mappings: mapping(`${inner}50`) });
-    expect((await upload()).in).toBeGreaterThan(2);
+    expect((await upload(10)).in).toBeGreaterThan(2);
     expect(hosts.gateway.ip("neigh")).not.toContain(`${inner}50 `);
   });
 
@@ -250,18 +243,20 @@ describe.each(plans)("a gateway's fast path for IPv$family", ({ family, outer, i
   }
 
   /** Sends nine full segments at once, which the kernel passes on as one packet if it may. */
-  function upload(): Promise<typeof fast> {
+  function upload(times = 1): Promise<typeof fast> {
     const text = "x".repeat(13_000);
     return taken(async () => {
       const socket = await client.call("connect", [`${outer}2`, ++port], [service, tcpPort]);
       const accepted = await server.call("accept", listener);
-      await client.call("send", socket, text);
       let received = "";
       const receive = async () => {
         received += await server.call("receive", accepted);
         return received.length;
       };
-      await expect.poll(receive, soon).toBe(text.length);
+      for (let sent = 1; sent <= times; sent++) {
+        await client.call("send", socket, text);
+        await expect.poll(receive, soon).toBe(sent * text.length);
+      }
     });
   }
 

@@ -7,8 +7,10 @@ import { repositoryRoot } from "../check/files.ts";
 import { Namespace } from "./kernel/namespace.ts";
 
 const golden = join(repositoryRoot, "test/unit/dataplane/golden");
-/** The rules for tunnels of floating addresses need their devices. */
-const rulesets = readdirSync(golden).filter((name) => name.endsWith(".nft") && !/tunnels|guard/.test(name));
+/** The rules for tunnels of floating addresses need their devices. A table with an owner goes when nft exits. */
+const rulesets = readdirSync(golden).filter(
+  (name) => name.endsWith(".nft") && !/tunnels|guard|gatewayFastPath/.test(name),
+);
 
 /** nft 1.1 can't load its listing of the rules for ICMP errors. */
 const isOfDebian12 = execFileSync("nft", ["--version"], { encoding: "utf8" }).includes(" v1.0.");

@@ -11,7 +11,7 @@ import type { ShardPosition } from "../../node/state.ts";
 import { stayingOf } from "../../remap/address-remaps.ts";
 import { step } from "../../remap/machine.ts";
 import { hasEnded } from "../../remap/phase.ts";
-import type { PhaseState, RemapRecord, RemapState } from "../../remap/record.ts";
+import type { RemapRecord, RemapState } from "../../remap/record.ts";
 import { ownersAfterSource } from "../../remap/switching.ts";
 import type { Bounds, Effect, RemapEvent, Step } from "../../remap/transition.ts";
 import { remapOf } from "../../remap/view.ts";
@@ -27,6 +27,13 @@ import { RemapAdmission } from "./start-queue.ts";
 /** Time for which remaps are evaluated before other work gets its turn. */
 const sliceMs = 10;
 
+/** Whether a record has only passed a stage since the published one. */
+function isProgress(published: RemapRecord | undefined, { phase, sourceRetiring }: RemapRecord): boolean {
+  if (published?.phase.kind !== phase.kind) return false;
+  if (phase.kind === "preparing" || phase.kind === "switching") return true;
+  return published.phase === phase && published.sourceRetiring !== sourceRetiring;
+}
+
 export class RemapSteps {
   readonly #cluster: ClusterState;
   readonly #dependencies: Dependencies;
@@ -40,8 +47,8 @@ export class RemapSteps {
   readonly #dirty = { switching: new Set<string>(), other: new Set<string>() };
   /** Remaps whose waits or figures have changed since they were published. */
   readonly #progressed = new Set<string>();
-  /** The last published phase of each open remap. */
-  readonly #published = new Map<string, PhaseState>();
+  /** The last published record of each open remap. */
+  readonly #published = new Map<string, RemapRecord>();
   #isEvaluationScheduled = false;
   /** Number of calls of {@link #commit}. It shows whether an evaluation has given orders. */
   #commits = 0;
@@ -110,19 +117,17 @@ export class RemapSteps {
       true,
     );
     for (const other of siblings) if (other.record.id !== record.id) this.#markDirty(other.record.id);
-    const { kind } = record.phase;
-    const isProgress = this.#published.get(record.id)?.kind === kind && (kind === "preparing" || kind === "switching");
-    if (isProgress) this.#progressed.add(record.id);
+    if (isProgress(this.#published.get(record.id), record)) this.#progressed.add(record.id);
     else this.#publish(state);
   }
 
   #publish(state: RemapState): void {
     const { record } = state;
     this.#progressed.delete(record.id);
-    if (this.#published.get(record.id) !== record.phase)
+    if (this.#published.get(record.id)?.phase !== record.phase)
       this.#log.info({ remap: record.id, address: record.address, ...describe(record) }, "remap advanced");
     if (hasEnded(record)) this.#published.delete(record.id);
-    else this.#published.set(record.id, record.phase);
+    else this.#published.set(record.id, record);
     this.#dependencies.events.remapChanged(remapOf(state), record.step);
   }
 

@@ -67,10 +67,10 @@ describe("the coordinators' store", () => {
     expect(records.length).toBeGreaterThan(8);
     expect(answering.some(({ phase }) => phase.kind === "draining" && phase.retiring === true)).toBe(true);
     for (const record of [...records, ...answering]) {
-      const values = new Map([[remapKey(record.id, record.step), encodeEntry(record, "writer")]]);
+      const values = new Map([[remapKey(record.id, record.step), encodeRemap(record, "writer")]]);
       expect(recover(values).remaps).toEqual([record]);
     }
-    const all = new Map(records.map((record) => [remapKey(record.id, record.step), encodeEntry(record, "w")]));
+    const all = new Map(records.map((record) => [remapKey(record.id, record.step), encodeRemap(record, "w")]));
     expect(recover(all).remaps).toEqual([records.at(-1)]);
   });
 
@@ -79,7 +79,8 @@ describe("the coordinators' store", () => {
     const releasedView = (data: Uint8Array) => JSON.parse(new TextDecoder().decode(data)).value;
     const records = await everyRecord("channel");
     expect(records.at(-1)?.phase.kind).toBe("completed");
-    for (const plain of records) {
+    // test/unit/remap/retirement.test.ts shows what earlier versions read while the source retires.
+    for (const plain of records.filter(({ sourceRetiring }) => !sourceRetiring)) {
       const record = { ...plain, policy: { ...plain.policy, udp, clientAffinityMs: 1_000 } };
       const owners = plain.owners.map((owner) => ({ ...owner, kind: "ssh" as const, ownerKey: "key" }));
       const tunnelled = encodeRemap({ ...record, owners }, "w");

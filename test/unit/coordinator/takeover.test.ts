@@ -1,6 +1,7 @@
 /** What a leader answers while it hands over, and while nodes are connecting. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
+import { accept } from "../../../src/api/result.ts";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
 import type { Leader } from "../../../src/coordinator/leader.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
@@ -15,7 +16,9 @@ beforeEach(async () => {
   cluster = await servingCluster();
   const options = { flowAges: async () => ({ flows: 5 }), clock: systemClock };
   coordinator = new Coordinator(options as unknown as CoordinatorOptions);
-  vi.spyOn(coordinator, "leader", "get").mockImplementation(() => cluster as unknown as Leader);
+  const snapshots = { take: async () => accept(undefined) };
+  const leader = () => Object.assign(cluster, { snapshots }) as unknown as Leader;
+  vi.spyOn(coordinator, "leader", "get").mockImplementation(leader);
 });
 
 /** Starts a new leader, to which all nodes but this one connect. */

@@ -131,7 +131,7 @@ export function Connections({ instance }: { readonly instance: FleetInstance }):
     isLive,
   } = useCluster();
   if (counting === undefined || (counting === "failed" && isLive)) return <span class="dim">not known</span>;
-  const isExact = counting !== "incomplete" && instance.row.flowsUnknown !== true;
+  const isExact = counting !== "incomplete" && !instance.row.flowsUnknown && !instance.row.flowsOnDemand;
   return `${isExact ? "" : "about "}${formatCount(instance.connections)}`;
 }
 
