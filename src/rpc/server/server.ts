@@ -63,8 +63,9 @@ export async function serveGrpc(options: GrpcServerOptions): Promise<GrpcServer>
   const isSecure = identity !== undefined;
   const local = !isSecure || options.endpoints.some(isUnix) ? await createServer(options, []) : undefined;
   const remote = isSecure ? await createServer(options, [accessControl({ identity, callerAt, onRefused })]) : undefined;
+  const boundLocally: string[] = [];
   const end = onceOnly(async () => {
-    await Promise.all([local, remote].map(shutDown));
+    await Promise.all([shutDown(local, boundLocally), shutDown(remote, [])]);
     for (const port of ports) await port[Symbol.asyncDispose]();
   });
   const bound: string[] = [];
@@ -76,7 +77,11 @@ export async function serveGrpc(options: GrpcServerOptions): Promise<GrpcServer>
         const port = new SecurePort(remote, identity);
         ports.push(port);
         bound.push(withPort(text, await listenSecurely(port, endpoint)));
-      } else if (local !== undefined) bound.push(await bind(local, endpoint));
+      } else if (local !== undefined) {
+        const real = await bind(local, endpoint);
+        bound.push(real);
+        boundLocally.push(real);
+      }
     }
   } catch (error) {
     await end();
@@ -182,8 +187,11 @@ async function removeStaleSocket(path: string): Promise<void> {
   await unlink(path);
 }
 
-async function shutDown(server: Server | undefined): Promise<void> {
+/** `endpoints`: those that the server has bound itself. A {@link SecurePort} ends its own connections. */
+async function shutDown(server: Server | undefined, endpoints: readonly string[]): Promise<void> {
   if (server === undefined) return;
+  // Without channelz, `forceShutdown` of grpc-js knows no connection and ends none. `drain` ends them.
+  for (const endpoint of endpoints) server.drain(endpoint, shutdownGraceMs);
   const { promise, resolve } = Promise.withResolvers<void>();
   const timer = setTimeout(() => {
     server.forceShutdown();

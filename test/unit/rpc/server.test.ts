@@ -3,13 +3,15 @@ import { once } from "node:events";
 import { existsSync, statSync, writeFileSync } from "node:fs";
 import { fromBinary } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
+import { status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 import { RemapServiceClient } from "../../../src/gen/baton/v1/remap.ts";
 import { HealthClient } from "../../../src/gen/grpc/health/v1/health.ts";
 import { dial, serverStream, unary } from "../../../src/rpc/client/client.ts";
 import { checkHealth } from "../../../src/rpc/client/health-client.ts";
-import { fromServiceError, timeoutError, toServiceError } from "../../../src/rpc/codec/errors.ts";
+import { fromServiceError, isUnreachable, timeoutError, toServiceError } from "../../../src/rpc/codec/errors.ts";
 import { remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
+import { keepaliveTimeMs } from "../../../src/rpc/limits.ts";
 import { Refusal } from "../../../src/rpc/server/handler.ts";
 import { serveGrpc } from "../../../src/rpc/server/server.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
@@ -75,6 +77,28 @@ describe("a server's endpoints", () => {
     await serveGrpc({ endpoints: [endpoint], services: [], signal: controller.signal });
     controller.abort();
     await waitFor(async () => !(await checkHealth(endpoint, bounds)).ok, { signal, timeoutMs: 5_000, what: "the end" });
+  });
+});
+
+describe("a server that ends", () => {
+  it.each(["TCP", "Unix"])("ends the streams of its %s clients, which need no ping to notice that", async (kind) => {
+    using directory = socketDirectory();
+    const service = fakeRemapService({
+      async *watch(_request, context) {
+        yield remap;
+        await once(context.signal, "abort");
+      },
+    });
+    const endpoints = [kind === "TCP" ? "127.0.0.1:0" : directory.endpoint("c.sock")];
+    await using server = await serveGrpc({ endpoints, services: [service], signal });
+    using client = closing(dial(RemapServiceClient, server.endpoints[0] ?? ""));
+    const beforePing = { signal, deadlineMs: keepaliveTimeMs - 1_000 };
+    const messages = serverStream(client.value, "watchRemap", { id: "r1" }, beforePing);
+    await messages.next();
+    await server[Symbol.asyncDispose]();
+    const ending = await messages.next().catch((error: unknown) => error);
+    expect(ending).not.toMatchObject({ code: status.DEADLINE_EXCEEDED });
+    expect(isUnreachable(fromServiceError(ending))).toBe(true);
   });
 });
 
