@@ -27,6 +27,8 @@ import { type HostedAddress, lastResortTable, onHostRouting } from "./on-host-ro
 import type { Route, Rule } from "./routes.ts";
 
 const tableBase = 7_000;
+/** The kernel gives a VXLAN device this MTU, whatever the MTU of the network below it is. */
+const vxlanDefaultMtu = 1_500;
 /** Preference of baton's rules: after the look-up of local addresses, before all other rules. */
 export const firstPreference = 1;
 
@@ -46,7 +48,14 @@ export type ChannelDevice = {
    */
   readonly address: IpAddress;
 } & (
-  | { readonly kind: "vxlan"; readonly vni: number; readonly port: number; readonly linkAddress: string }
+  | {
+      readonly kind: "vxlan";
+      readonly vni: number;
+      readonly port: number;
+      readonly linkAddress: string;
+      /** Absent: the kernel's default. */
+      readonly mtu?: number;
+    }
   | { readonly kind: "ipip" }
   | { readonly kind: "gre"; readonly key: number }
   | {
@@ -138,6 +147,7 @@ function channelDevice(link: Link): ChannelDevice | undefined {
         vni: link.id,
         port: vxlanPort,
         linkAddress: tunnelLinkAddress(link.id, link.ownerEnd),
+        ...(link.mtu > vxlanDefaultMtu && { mtu: link.mtu }),
       };
     case "ipip":
       return { ...common, kind: "ipip" };

@@ -42,6 +42,13 @@ describe("the agent's routing", () => {
     expect(owner.devices).toMatchObject([{ linkAddress: holder.neighbours[0]?.linkAddress }]);
   });
 
+  test("raises the MTU of a VXLAN device for packets of more than 1,500 bytes", () => {
+    for (const state of [states.sourceSwitchedByVxlan, states.targetArmedByVxlan]) {
+      const links = state.links.map((link) => ({ ...link, mtu: 8_950 }));
+      expect(renderRouting({ ...state, links }, host).devices).toMatchObject([{ kind: "vxlan", mtu: 8_950 }]);
+    }
+  });
+
   test("is empty without links", () => {
     expect(renderRouting(states.steady, host)).toEqual({
       devices: [],
