@@ -73,7 +73,7 @@ export async function listedAddress(fixture: LabFixture): Promise<unknown> {
 }
 
 /** A holder remembers its UDP clients for two minutes, with or without a remap. */
-export async function forgetUdpClients(fixture: LabFixture): Promise<void> {
-  for (const [name] of (await fixture.nft("vm-a", "list sets inet")).matchAll(/contacted_\w+/g))
-    await fixture.nft("vm-a", `flush set inet baton ${name}`);
+export async function forgetUdpClients(fixture: LabFixture, host = "vm-a"): Promise<void> {
+  for (const [name] of (await fixture.nft(host, "list sets inet")).matchAll(/contacted_\w+/g))
+    await fixture.nft(host, `flush set inet baton ${name}`);
 }

@@ -123,7 +123,7 @@ export class LiveTraffic {
   }
 }
 
-async function expectProgress(client: Client, group: string): Promise<void> {
+export async function expectProgress(client: Client, group: string): Promise<void> {
   const read = async () => (await client.report({ group, records: true })).records ?? [];
   const before = new Map((await read()).map(({ id, bytes }) => [id, bytes]));
   const stuck = async () => (await read()).filter(({ id, bytes }) => bytes === before.get(id));
