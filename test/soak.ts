@@ -1,55 +1,36 @@
 /**
- * `npm run soak`: runs measurements that take too long for `npm test`, and prints a table of the results. The exit code
- * is 1 if a figure misses its limit or an invariant is violated. `-- --only NAME` runs one measurement, `-- --seeds N`
- * changes the number of seeds.
+ * `npm run soak [-- PART...]`: runs all parts of the soak, or the named ones, and ends with a table of their results.
+ * `--list` prints the parts. The exit code is 1 if a test has failed, or if none has passed.
  */
-import { parseArgs } from "node:util";
-import { type SoakLine, soakList } from "./simulation/soak-list.ts";
-import { processorMs } from "./simulation/stopwatch.ts";
+import { exitCode } from "./run/tally.ts";
+import { execute } from "./soak/runner/execute.ts";
+import { parts } from "./soak/runner/parts.ts";
+import { projectFiles } from "./soak/runner/project-files.ts";
+import { runParts, summaryOf, totalOf } from "./soak/runner/results.ts";
 
 const wrongUsage = 2;
-const seedsMax = 10_000;
+const list = parts.map(({ name, about }) => `  ${name.padEnd(12)} ${about}`).join("\n");
+const usage = `usage: npm run soak [-- PART... | --list]\n\n${list}`;
 
-function usage(): string {
-  const names = soakList.map(({ name, about }) => `  ${name.padEnd(12)} ${about}`);
-  return `usage: npm run soak [-- --only NAME] [-- --seeds N]\n\n${names.join("\n")}\n`;
+function say(text: string): void {
+  process.stdout.write(`${text}\n`);
 }
 
-/** Returns undefined if the arguments are invalid. */
-function readArguments(): { readonly lines: readonly SoakLine[]; readonly seeds: number | undefined } | undefined {
-  try {
-    const { values } = parseArgs({ options: { only: { type: "string" }, seeds: { type: "string" } } });
-    const lines = soakList.filter(({ name }) => values.only === undefined || name === values.only);
-    const seeds = values.seeds === undefined ? undefined : Number(values.seeds);
-    if (lines.length === 0) return undefined;
-    if (seeds !== undefined && !(Number.isInteger(seeds) && seeds >= 1 && seeds <= seedsMax)) return undefined;
-    return { lines, seeds };
-  } catch {
-    return undefined;
+async function main(words: readonly string[]): Promise<number> {
+  if (words.includes("--list") || words.includes("--help")) {
+    say(usage);
+    return 0;
   }
-}
-
-function main(): number {
-  const wanted = readArguments();
-  if (wanted === undefined) {
-    process.stderr.write(usage());
+  const unknown = words.filter((word) => !parts.some(({ name }) => name === word));
+  if (unknown.length > 0) {
+    process.stderr.write(`the soak has no part ${unknown.join(", ")}\n${usage}\n`);
     return wrongUsage;
   }
-  let failed = 0;
-  for (const line of wanted.lines) {
-    const seeds = wanted.seeds ?? line.seeds;
-    process.stdout.write(`\n${line.name}: ${line.about}, ${seeds} seeds\n`);
-    const { figures, violations } = line.measure(seeds, processorMs, (text) => process.stderr.write(`  ${text}\n`));
-    for (const { what, value, unit, limit, isWithin } of figures) {
-      if (!isWithin) failed++;
-      const outcome = isWithin ? "ok" : "MISSED";
-      process.stdout.write(`  ${what.padEnd(46)} ${`${value} ${unit}`.padStart(14)}  ${limit.padEnd(12)} ${outcome}\n`);
-    }
-    for (const violation of violations) process.stdout.write(`  ${violation}\n`);
-    if (violations.length > 0) failed++;
-  }
-  process.stdout.write(`soak: ${wanted.lines.length} measured, ${failed} failed\n`);
-  return failed === 0 ? 0 : 1;
+  const files = projectFiles();
+  const chosen = parts.filter(({ name }) => words.length === 0 || words.includes(name));
+  const results = await runParts(chosen, (part) => execute(part, files), say);
+  say(summaryOf(results));
+  return exitCode(totalOf(results).tally, false);
 }
 
-process.exitCode = main();
+process.exitCode = await main(process.argv.slice(2));

@@ -4,7 +4,7 @@ import { run, type Step } from "./step.ts";
 
 export const measuring: Readonly<Record<string, readonly Step[]>> = Object.fromEntries(
   documentedCommands
-    .filter(({ text }) => /^(?:npm run (?:bench|simulate) --|(?:bin\/)?node test\/soak\.ts) /.test(text))
+    .filter(({ text }) => /^(?:npm run (?:bench|simulate) --|(?:bin\/)?node test\/soak\/figures\.ts) /.test(text))
     // Lines that start with ">" are npm's own.
     .map(({ text }) => [text, [run(text, /^[^>\n].*\d/m)]]),
 );
