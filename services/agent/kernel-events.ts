@@ -59,6 +59,7 @@ export function trackingOf(sources: TrackingSources): Tracking {
         receiveBufferBytes: eventBufferBytes,
       }),
     catchUp: (reason) => observer.publishAll(reason),
+    enterOpen: (state) => listings.enterOpen(state),
     forgetOpen: () => listings.forgetOpen(),
     usage: conntrackUsage,
     countSockets: countTcpSockets,

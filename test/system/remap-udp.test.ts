@@ -82,7 +82,8 @@ describe("UDP flows", () => {
         await lab.peers.client1.call("send", tunnels[family], "hello");
         await eventually(() => lab.peers.client1.call("receive", tunnels[family]), "vm-a hello");
       }
-      for (const family of families) {
+      // With tracking on demand, no rule sees the exempt packets before the remap.
+      for (const family of process.env["BATON_TRACKING"] === "on-demand" ? [] : families) {
         const preview = () =>
           lab.fixture.baton("remap", addressesOf[family].publicAddress, "--to", "vm-b", "--dry-run");
         const expected = [expect.objectContaining({ untrackedPorts: [`udp/${portOf.untracked}`] })];

@@ -66,6 +66,8 @@ describe("tracking on demand (D42)", () => {
     });
     const { id } = await lab.fixture.remap("vm-b", "draining");
     await lab.remapWhere(id, "counts all flows", ({ flows }) => flows.remaining === 211);
+    // Without an entry, the kernel would not report the end of an idle connection.
+    expect((await entriesAt("vm-a")).filter((entry) => entry.includes("ESTABLISHED"))).toHaveLength(200);
     const { sent } = await client.collect("slow", { end: false });
     await until(
       "more datagrams",

@@ -1,10 +1,19 @@
-/** Lists this host's tracking entries, TCP sockets and listeners on demand, and removes single ones. */
+/** Lists this host's tracking entries, TCP sockets and listeners on demand, and adds or removes single ones. */
 import type { IpAddress } from "../../flow/address.ts";
-import { type ConntrackRecord, isEndedConnection } from "../../flow/observe.ts";
-import { conntrackUsage, deleteConntrack, dumpConntrack, openConntrack } from "../../kernel/conntrack/conntrack.ts";
+import { type ConntrackRecord, createVantage, isEndedConnection } from "../../flow/observe.ts";
+import { entryOfSocket } from "../../flow/socket-entries.ts";
+import {
+  conntrackUsage,
+  createConntrack,
+  deleteConntrack,
+  dumpConntrack,
+  entryTimeouts,
+  openConntrack,
+} from "../../kernel/conntrack/conntrack.ts";
 import { KernelListing } from "../../kernel/conntrack/listing.ts";
 import { destroyTcpSocket, listTcpListeners, listTcpSockets, openSockDiag } from "../../kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
+import type { AgentState } from "../../node/state.ts";
 import type { Listings, ListingVisitor } from "./listings.ts";
 
 export class HostListings implements Listings, Disposable {
@@ -47,6 +56,27 @@ export class HostListings implements Listings, Disposable {
           if (record.protocol === "tcp" && !isEndedConnection(record)) deleteConntrack(this.#conntrack, record);
       },
       sockets: () => undefined,
+    });
+  }
+
+  /** Adds tracking entries for the open TCP connections of the state's addresses. Existing entries stay as they are. */
+  enterOpen({ addresses, fabric }: AgentState): Promise<void> {
+    const vantage = createVantage(
+      new Map(
+        addresses.map((address) => [address.private, { address: address.address, generation: address.generation }]),
+      ),
+      fabric,
+    );
+    const listenerPorts = new Set(listTcpListeners(this.#sockets).map(({ localPort }) => localPort));
+    const timeoutSeconds = entryTimeouts().established;
+    return this.#listing.walk(undefined, {
+      connections: () => undefined,
+      sockets: (sockets) => {
+        for (const socket of sockets) {
+          const entry = entryOfSocket(socket, vantage, listenerPorts);
+          if (entry !== undefined) createConntrack(this.#conntrack, { ...entry, mark: 0, timeoutSeconds });
+        }
+      },
     });
   }
 

@@ -25,6 +25,8 @@ export interface TrackingParts {
   subscribe(onEvents: () => void): Disposable;
   /** Publishes snapshots, because events were missed. */
   catchUp(reason: string): void;
+  /** Adds entries for the TCP connections that are older than tracking, so that events report their end. */
+  enterOpen(state: AgentState): Promise<void>;
   /** Deletes the entries of open TCP connections. Without tracking they would stay for days. */
   forgetOpen(): Promise<void>;
   usage(): ConntrackUsage | undefined;
@@ -49,12 +51,15 @@ export class Tracking implements Disposable {
   #pause: { readonly untilMs: number; readonly trouble: string } | undefined;
   #checkedMs = Number.NEGATIVE_INFINITY;
   #hasForgotten = false;
+  /** Whether connections may have begun while the kernel tracked nothing. */
+  #lacksEntries: boolean;
   #pauses = 0;
   #reported = "";
 
   /** Subscribes before the first state is applied, so that no event is lost after the first listing. */
   constructor(parts: TrackingParts) {
     this.#parts = parts;
+    this.#lacksEntries = parts.usage()?.count === 0;
     this.#watchedFromMs = parts.kind === "always" ? 0 : Number.POSITIVE_INFINITY;
     if (parts.kind === "always") this.#subscription = parts.subscribe(() => this.#checkTable());
   }
@@ -83,11 +88,11 @@ export class Tracking implements Disposable {
     return { bySnapshot: !this.isOn, watchMs, unwatchedPorts: unwatched.slice(0, portsPerAddressMax), trackedPorts };
   }
 
-  /** Why tracking can't begin for this state. Each open connection gets an entry with its next packet. */
+  /** Why tracking can't begin for this state. Each open connection gets an entry. */
   refusal(state: AgentState): BatonError | undefined {
     if (this.isOn || this.#state === undefined || this.#parts.host.isShared || isAtRest(state)) return undefined;
-    const [sockets = 0, max = 0] = [this.#parts.countSockets(), this.#parts.usage()?.max];
-    if (sockets <= max * crowdedShare) return undefined;
+    const { sockets, max, fits } = this.#room();
+    if (fits) return undefined;
     const message = `the kernel's connection table is too small to track this host's ${sockets} connections: it has room for ${max} entries; raise net.netfilter.nf_conntrack_max and try again`;
     return { code: "LIMIT_EXCEEDED", message };
   }
@@ -128,6 +133,11 @@ export class Tracking implements Disposable {
     return this.#state !== undefined && !isAtRest(this.#state);
   }
 
+  #room(): { readonly sockets: number; readonly max: number; readonly fits: boolean } {
+    const [sockets = 0, max = 0] = [this.#parts.countSockets(), this.#parts.usage()?.max];
+    return { sockets, max, fits: sockets <= max * crowdedShare };
+  }
+
   #checkTable(): void {
     const { host, clock, log } = this.#parts;
     const nowMs = clock.monotonicMs();
@@ -157,15 +167,30 @@ export class Tracking implements Disposable {
   }
 
   #follow(): void {
+    if (this.#parts.host.plan(this.#state).trackedAtRest === undefined) this.#start();
+    else this.#stop();
+  }
+
+  #start(): void {
     const { host, watchMs, clock, log } = this.#parts;
-    if (host.plan(this.#state).trackedAtRest === undefined) {
-      if (this.isOn) return;
-      this.#subscription = this.#parts.subscribe(() => this.#checkTable());
-      this.#watchedFromMs = clock.monotonicMs() + watchMs;
-      this.#hasForgotten = false;
-      this.#parts.catchUp("connection tracking began");
-      return;
+    const wasOn = this.isOn;
+    this.#subscription ??= this.#parts.subscribe(() => this.#checkTable());
+    if (this.#lacksEntries && this.#state !== undefined && this.#state.addresses.length > 0) {
+      this.#lacksEntries = false;
+      if (!host.isShared && this.#room().fits)
+        this.#parts
+          .enterOpen(this.#state)
+          .catch((error: unknown) => log.warn({ error }, "could not add tracking entries for open connections"));
     }
+    if (wasOn) return;
+    this.#watchedFromMs = clock.monotonicMs() + watchMs;
+    this.#hasForgotten = false;
+    this.#parts.catchUp("connection tracking began");
+  }
+
+  #stop(): void {
+    const { host, log } = this.#parts;
+    this.#lacksEntries = true;
     this.#subscription?.[Symbol.dispose]();
     this.#subscription = undefined;
     this.#watchedFromMs = Number.POSITIVE_INFINITY;
