@@ -31,9 +31,13 @@ export class DualLab implements AsyncDisposable {
     this.#resources = resources;
   }
 
-  static async start(theme: string, options: Partial<LabOptions> = {}): Promise<DualLab> {
+  static async start(
+    theme: string,
+    options: Partial<LabOptions> = {},
+    environment: NodeJS.ProcessEnv = {},
+  ): Promise<DualLab> {
     await using resources = new AsyncDisposableStack();
-    const fixture = resources.use(await LabFixture.start(theme, { ...options, family: "dual" }));
+    const fixture = resources.use(await LabFixture.start(theme, { ...options, family: "dual" }, environment));
     const peer = async (host: string) =>
       resources.use(await Actor.start<PeerCalls>({ name: fixture.namespace(host) }, "peer.script.ts"));
     const peers = { client1: await peer("client1"), "vm-a": await peer("vm-a"), "vm-b": await peer("vm-b") };

@@ -41,7 +41,8 @@ describe("UDP flows", () => {
     eventually(async () => (await seen(family, group, from)).servers, servers);
 
   beforeAll(async () => {
-    lab = await DualLab.start("udp");
+    // These ports have silent flows, which an agent that tracks on demand knows only if it is told the ports.
+    lab = await DualLab.start("udp", {}, { BATON_CONNTRACK_PORTS: `udp/${highPort},udp/${ports.datagrams}` });
     client = lab.fixture.client();
     for (const host of instances) {
       for (const port of [portOf.hanging, portOf.exiting, portOf.moving, portOf.untracked, highPort])
@@ -150,8 +151,9 @@ describe("UDP flows", () => {
         const sets = (await lab.fixture.nft("vm-a", "list sets inet")).match(/udp_served_\d+/g) ?? [];
         const damage = [...sets.map((set) => `flush set inet baton ${set}`), "add chain inet baton stranger"];
         await lab.fixture.nft("vm-a", damage.join("; "));
-        for (const set of sets)
-          await expect.poll(() => lab.fixture.nft("vm-a", `list set inet baton ${set}`), soon).toContain(`${highPort}`);
+        // The drain of the other family may end meanwhile, and its set with it.
+        const served = async () => (await lab.fixture.nft("vm-a", "list sets inet")).match(/udp_served_\d+ \{[^}]*/g);
+        await expect.poll(async () => (await served())?.every((set) => set.includes(`${highPort}`)), soon).toBe(true);
         await lab.peers["vm-a"].call("tell", highPort, [clientAddress, tunnelPort], "keepalive");
         await eventually(() => lab.peers.client1.call("receive", tunnels[family]), "keepalive");
       });
