@@ -22,6 +22,7 @@ const long = [
   "test/system/floating-moves.test.ts",
   "test/system/floating-routed.test.ts",
   "test/system/flow-events.test.ts",
+  "test/system/new-leader.test.ts",
   "test/system/removals.test.ts",
   "test/system/gossip-members.test.ts",
   "test/system/hosting-offline.test.ts",

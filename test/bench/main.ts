@@ -12,6 +12,7 @@ import { benchFollow, followDefaults, followParts, followTable } from "./follow.
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
 import { benchScale, scaleDefaults, scaleMeasurements, scaleTable } from "./scale.ts";
 import { benchStore, storeDefaults, storeTable } from "./store.ts";
+import { benchSwitch, switchDefaults, switchTable } from "./switch.ts";
 import { benchTls, tlsPairs, tlsTable } from "./tls.ts";
 import { trackerTable } from "./tracker/report.ts";
 import { benchTracker, trackerDefaults } from "./tracker.ts";
@@ -48,6 +49,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --faults ${storeDefaults.faults}
   commands time of baton --help, and from baton remap to the first connection at the target, compared with bare Node.js
              --rounds ${commandsDefaults.rounds}
+  switch   switch time and longest delay of a remap with 1,000 connections, half of them busy
+             --rounds ${switchDefaults.rounds}
   tls      cost of TLS for batched look-ups and for the switch of a remap
              --pairs ${tlsPairs}
 `;
@@ -189,6 +192,16 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchStore({ faults, ...surroundings });
         return { result, table: storeTable(result) };
+      };
+    },
+  },
+  switch: {
+    options: ["rounds"],
+    of: (values) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? switchDefaults.rounds, 1, 1_000));
+      return async (surroundings) => {
+        const result = await benchSwitch({ rounds, ...surroundings });
+        return { result, table: switchTable(result) };
       };
     },
   },

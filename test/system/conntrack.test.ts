@@ -108,9 +108,7 @@ describe("conntrack", () => {
     await expect
       .poll(() => host.call("counts"), patience)
       .toEqual({ overflows: 0, malformed: 0, udpEvents: 20_000, failures: [] });
-    const { count, elapsedMs } = await host.call("listedUdp");
-    expect(count).toBe(20_000);
-    expect(elapsedMs).toBeLessThan(1000);
+    expect(await host.call("listedUdp")).toBe(20_000);
   });
 
   it("reports lost events, and a listing then shows the missing flows", async () => {

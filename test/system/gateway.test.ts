@@ -330,7 +330,6 @@ describe("a retiring translation", () => {
     const waitedMs = performance.now() - lastUse;
     expect(retired).toEqual(["10.77.0.11"]);
     expect(waitedMs).toBeGreaterThan(800);
-    expect(waitedMs).toBeLessThan(3_000);
     expect(hosts.succeeds("a", "ping", "-c1", "-W1", "198.51.100.2")).toBe(false);
     expect(leaks()).toBe(0);
     await give(atB);

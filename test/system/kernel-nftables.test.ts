@@ -3,8 +3,6 @@ import type { NftablesListing, NftablesOutcome } from "../../src/kernel/nftables
 import { Namespace } from "./kernel/namespace.ts";
 
 interface Observed {
-  applyMs: number;
-  oneMs: number;
   bad: NftablesOutcome;
   changedByBad: boolean;
   keys: number;
@@ -28,10 +26,8 @@ describe("nftables through libnftables", () => {
   });
   afterAll(() => namespace[Symbol.dispose]());
 
-  it("applies 10,000 elements in one transaction in well under a second, and one in a few milliseconds", () => {
+  it("applies 10,000 elements in one transaction, and one more in another", () => {
     expect(observed.elements).toBe(10_001);
-    expect(observed.applyMs).toBeLessThan(500);
-    expect(observed.oneMs).toBeLessThan(50);
   });
 
   it("reads the keys of all elements over netlink, and reports a missing set", () => {

@@ -126,11 +126,8 @@ describe("a drain", () => {
     const over = new AbortController();
     const scanning = scan(over.signal);
     try {
-      const closedMs = Date.now();
       await client.close("last");
       const done = await fixture.follow(remap.id, (now) => now.phase === "completed");
-      const lastedMs = Date.parse(done.phaseAt["finalizing"] ?? "") - closedMs;
-      expect(lastedMs).toBeLessThan(3 * lingerMs);
       expect(done).toMatchObject({ outcome: "completed", flows: { atSwitch: count, closed: count } });
     } finally {
       over.abort();

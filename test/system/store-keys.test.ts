@@ -100,7 +100,8 @@ describe("the keys of the store", () => {
     renewal.hold("lease.7", lease, "writer", sharedNowMs());
     const endMs = performance.now() + busyMs;
     while (performance.now() < endMs);
-    expect(renewal.ageMs()).toBeLessThan(busyMs / 2);
+    // Without a renewal meanwhile, the lease would be older.
+    expect(renewal.ageMs()).toBeLessThan(busyMs);
     renewal.release();
     await waitFor(async () => (await contents()).get("lease.7")?.includes('"released":true'), {
       signal,

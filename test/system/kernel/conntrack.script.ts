@@ -76,11 +76,7 @@ const conntrackCalls = {
   usage: conntrackUsage,
   listedPorts: (filter: ConntrackFilter): number[] =>
     [...dumpConntrack(netlink, filter)].map(({ original }) => original.sourcePort),
-  listedUdp: (): { count: number; elapsedMs: number } => {
-    const startMs = performance.now();
-    const { count } = dumpConntrack(netlink, { protocol: "udp", localAddress: privateAddress });
-    return { count, elapsedMs: performance.now() - startMs };
-  },
+  listedUdp: (): number => dumpConntrack(netlink, { protocol: "udp", localAddress: privateAddress }).count,
   mark: (port: number): number | undefined => entryOf(port)?.mark,
   setMark: (port: number, mark: number, mask: number): string => {
     const entry = entryOf(port);

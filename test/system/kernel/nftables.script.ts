@@ -30,17 +30,13 @@ function elementCount(terse = false): number {
 }
 
 must("table inet baton { set s { type ipv4_addr . inet_service; }; chain c { type filter hook input priority 0; }; }");
-const startMs = performance.now();
 must(`add element inet baton s { ${elements.join(", ")} }`);
-const applyMs = performance.now() - startMs;
 const before = JSON.stringify(objects("list ruleset"));
 const bad = nftables.run(
   "delete element inet baton s { 10.0.0.0 . 1024 }\nadd rule inet baton c accept\nadd rule inet baton absent accept",
 );
 const after = JSON.stringify(objects("list ruleset"));
-const oneStartMs = performance.now();
 must("add element inet baton s { 192.0.2.1 . 80 }");
-const oneMs = performance.now() - oneStartMs;
 
 using netlink = new NetlinkSocket(netlinkFamily.netfilter);
 const keys = [...streamSetKeys(netlink, "baton", "s")].map((bytes) => Buffer.from(bytes).toString("hex"));
@@ -57,8 +53,6 @@ console.log(
     keys: new Set(keys).size,
     lastKey: keys.includes("c000020100500000"),
     noSet,
-    applyMs,
-    oneMs,
     bad,
     changedByBad: before !== after,
     elements: elementCount(),

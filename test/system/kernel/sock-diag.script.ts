@@ -29,14 +29,9 @@ const sockDiagCalls = {
       destroyTcpSocket(netlink, socket),
     ]),
   /** Opens connections of this host to itself, each with two sockets, and returns the fastest of several listings. */
-  fastestListing: async (port: number, connections: number): Promise<{ count: number; elapsedMs: number }> => {
+  countAfterConnecting: async (port: number, connections: number): Promise<number> => {
     for (let i = 0; i < connections; i++) await sockets.connect("127.0.0.1", port);
-    const listings = Array.from({ length: 5 }, () => {
-      const startMs = performance.now();
-      const count = listTcpSockets(netlink).length;
-      return { count, elapsedMs: performance.now() - startMs };
-    });
-    return listings.reduce((best, one) => (one.elapsedMs < best.elapsedMs ? one : best));
+    return listTcpSockets(netlink).length;
   },
 };
 

@@ -1,0 +1,113 @@
+/** When the agent takes connection events, and what it does with the entries of open connections. */
+import { describe, expect, it } from "vitest";
+import { pauseMs, Tracking } from "../../../src/agent/flows/tracking.ts";
+import { planTracking } from "../../../src/dataplane/agent/tracking-plan.ts";
+import { createVantage } from "../../../src/flow/observe.ts";
+import { entryOfSocket } from "../../../src/flow/socket-entries.ts";
+import { isAtRest } from "../../../src/node/state.ts";
+import { ip } from "../../support/flows.ts";
+
+const addressWith = (watchDrain) => ({ egress: { kind: "normal" }, follows: [], watchDrain });
+const atRest = { links: [], addresses: [addressWith(false)] };
+const moving = { links: [], addresses: [addressWith(true)] };
+
+function start(kind, { count = 0, sockets = 10, isShared = false } = {}) {
+  const kernel = { count, nowMs: 0, calls: [] };
+  const host = {
+    isShared,
+    isPaused: false,
+    isCrowded: false,
+    isGuarded: false,
+    plan: (state) =>
+      planTracking({
+        ...host,
+        isMoving: state !== undefined && !isAtRest(state),
+        isContinuous: kind === "always",
+        ports: [],
+        entriesMax: 100,
+      }),
+  };
+  const noting = (call) => async () => void kernel.calls.push(call);
+  const tracking = new Tracking({
+    kind,
+    ports: [],
+    watchMs: 1_000,
+    host,
+    retrack() {},
+    subscribe: () => new DisposableStack(),
+    catchUp: noting("snapshot"),
+    enterOpen: noting("enter"),
+    forgetOpen: noting("forget"),
+    usage: () => ({ count: kernel.count, max: 100 }),
+    countSockets: () => sockets,
+    servedPorts: () => ["udp/443"],
+    clock: { monotonicMs: () => kernel.nowMs },
+    log: { warn() {} },
+  });
+  return { tracking, kernel };
+}
+
+describe("tracking on demand (D42)", () => {
+  it("enters the open connections once for each remap, before its snapshot, and forgets them afterwards", () => {
+    const { tracking, kernel } = start("on-demand");
+    for (const state of [atRest, moving, moving, atRest, moving]) tracking.sync(state);
+    expect(kernel.calls).toEqual(["forget", "enter", "snapshot", "forget", "enter", "snapshot"]);
+  });
+
+  it("reports its UDP ports as unwatched until the time of watching has passed", () => {
+    const { tracking, kernel } = start("on-demand");
+    tracking.sync(atRest);
+    expect(tracking.report).toMatchObject({ bySnapshot: true, unwatchedPorts: ["udp/443"] });
+    tracking.sync(moving);
+    expect(tracking.report).toMatchObject({ bySnapshot: false, unwatchedPorts: ["udp/443"] });
+    kernel.nowMs += 1_000;
+    expect(tracking.report).toBeUndefined();
+  });
+
+  it("refuses a remap whose connections don't fit into the table", () => {
+    const { tracking } = start("on-demand", { sockets: 76 });
+    tracking.sync(atRest);
+    expect([atRest, moving].map((state) => tracking.refusal(state)?.code)).toEqual([undefined, "LIMIT_EXCEEDED"]);
+  });
+});
+
+describe("continuous tracking (D41)", () => {
+  it.each([
+    ["enters open connections if nothing was tracked before", {}, ["enter"]],
+    ["enters none after a restart", { count: 5 }, []],
+    ["enters none that would fill the table", { sockets: 76 }, []],
+    ["enters none into a table that other programs use", { isShared: true }, []],
+  ])("%s", (_, host, calls) => {
+    const { tracking, kernel } = start("always", host);
+    for (const state of [{ links: [], addresses: [] }, atRest, moving]) tracking.sync(state);
+    expect(kernel.calls).toEqual(calls);
+  });
+
+  it("pauses while the table is nearly full, and then catches up", () => {
+    const { tracking, kernel } = start("always", { count: 76 });
+    tracking.sync(atRest);
+    tracking.tick();
+    expect(tracking).toMatchObject({ isOn: false, pauses: 1, troubles: [expect.stringContaining("76 of 100")] });
+    Object.assign(kernel, { count: 0, nowMs: pauseMs });
+    tracking.tick();
+    expect(tracking).toMatchObject({ isOn: true, troubles: [] });
+    expect(kernel.calls).toEqual(["forget", "enter", "snapshot"]);
+  });
+});
+
+describe("the entry of a socket", () => {
+  const [local, remote] = [ip("10.77.0.11"), ip("198.51.100.2")];
+  const vantage = createVantage(new Map([[local, { address: ip("203.0.113.10"), generation: 1n }]]), []);
+  const socket = { local, localPort: 443, remote, remotePort: 40_000, state: "ESTABLISHED" };
+
+  it("begins at the peer if the port has a listener, and otherwise at this host", () => {
+    const fromPeer = { source: remote, sourcePort: 40_000, destination: local, destinationPort: 443 };
+    expect(entryOfSocket(socket, vantage, new Set([443]))?.original).toEqual(fromPeer);
+    expect(entryOfSocket(socket, vantage, new Set())?.reply).toEqual(fromPeer);
+  });
+
+  it("exists only for open flows", () => {
+    for (const change of [{ state: "TIME_WAIT" }, { remote: ip("127.0.0.1") }, { local: ip("10.77.0.12") }])
+      expect(entryOfSocket({ ...socket, ...change }, vantage, new Set())).toBeUndefined();
+  });
+});
