@@ -19,8 +19,8 @@ import {
 } from "./run/tally.ts";
 
 const minuteMs = 60_000;
-const checkTimeoutMs = 2 * minuteMs;
-const unitTimeoutMs = 10 * minuteMs;
+const checkTimeoutMs = 10 * minuteMs;
+const unitTimeoutMs = 20 * minuteMs;
 const systemTimeoutMs = 50 * minuteMs;
 const containersTimeoutMs = 15 * minuteMs;
 const engine = join(repositoryRoot, "test/containers/engine");

@@ -117,6 +117,6 @@ describe("conntrack", () => {
     await host.call("sendDatagramsMeanwhile", clientNamespace.name, 10_000, 20_000);
     await expect.poll(async () => (await host.call("counts")).overflows, patience).toBeGreaterThan(0);
     expect((await host.call("counts")).udpEvents).toBeLessThan(20_000);
-    expect((await host.call("listedUdp")).count).toBe(40_000);
+    expect(await host.call("listedUdp")).toBe(40_000);
   });
 });

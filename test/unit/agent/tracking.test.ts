@@ -1,24 +1,29 @@
 /** When the agent takes connection events, and what it does with the entries of open connections. */
+import { pino } from "pino";
 import { describe, expect, it } from "vitest";
 import { pauseMs, Tracking } from "../../../src/agent/flows/tracking.ts";
-import { planTracking } from "../../../src/dataplane/agent/tracking-plan.ts";
+import { planTracking, type TrackingKind, type TrackingPlan } from "../../../src/dataplane/agent/tracking-plan.ts";
 import { createVantage } from "../../../src/flow/observe.ts";
+import type { Port } from "../../../src/flow/port.ts";
 import { entryOfSocket } from "../../../src/flow/socket-entries.ts";
-import { isAtRest } from "../../../src/node/state.ts";
-import { ip } from "../../support/flows.ts";
+import { type AgentState, isAtRest } from "../../../src/node/state.ts";
+import { agentState, ip, plain } from "../dataplane/agent-states.ts";
 
-const addressWith = (watchDrain) => ({ egress: { kind: "normal" }, follows: [], watchDrain });
-const atRest = { links: [], addresses: [addressWith(false)] };
-const moving = { links: [], addresses: [addressWith(true)] };
+const stateWith = (...drains: boolean[]) =>
+  agentState(
+    drains.map((watchDrain) => ({ ...plain, private: ip("10.77.0.11"), watchDrain })),
+    [],
+  );
+const [atRest, moving] = [stateWith(false), stateWith(true)];
 
-function start(kind, { count = 0, sockets = 10, isShared = false } = {}) {
-  const kernel = { count, nowMs: 0, calls: [] };
+function start(kind: TrackingKind, { count = 0, sockets = 10, isShared = false } = {}) {
+  const kernel = { count, nowMs: 0, calls: [] as string[] };
   const host = {
     isShared,
     isPaused: false,
     isCrowded: false,
     isGuarded: false,
-    plan: (state) =>
+    plan: (state: AgentState | undefined): TrackingPlan =>
       planTracking({
         ...host,
         isMoving: state !== undefined && !isAtRest(state),
@@ -27,7 +32,7 @@ function start(kind, { count = 0, sockets = 10, isShared = false } = {}) {
         entriesMax: 100,
       }),
   };
-  const noting = (call) => async () => void kernel.calls.push(call);
+  const noting = (call: string) => async () => void kernel.calls.push(call);
   const tracking = new Tracking({
     kind,
     ports: [],
@@ -40,9 +45,9 @@ function start(kind, { count = 0, sockets = 10, isShared = false } = {}) {
     forgetOpen: noting("forget"),
     usage: () => ({ count: kernel.count, max: 100 }),
     countSockets: () => sockets,
-    servedPorts: () => ["udp/443"],
+    servedPorts: () => ["udp/443" as Port],
     clock: { monotonicMs: () => kernel.nowMs },
-    log: { warn() {} },
+    log: pino({ enabled: false }),
   });
   return { tracking, kernel };
 }
@@ -79,7 +84,7 @@ describe("continuous tracking (D41)", () => {
     ["enters none into a table that other programs use", { isShared: true }, []],
   ])("%s", (_, host, calls) => {
     const { tracking, kernel } = start("always", host);
-    for (const state of [{ links: [], addresses: [] }, atRest, moving]) tracking.sync(state);
+    for (const state of [stateWith(), atRest, moving]) tracking.sync(state);
     expect(kernel.calls).toEqual(calls);
   });
 
@@ -98,7 +103,7 @@ describe("continuous tracking (D41)", () => {
 describe("the entry of a socket", () => {
   const [local, remote] = [ip("10.77.0.11"), ip("198.51.100.2")];
   const vantage = createVantage(new Map([[local, { address: ip("203.0.113.10"), generation: 1n }]]), []);
-  const socket = { local, localPort: 443, remote, remotePort: 40_000, state: "ESTABLISHED" };
+  const socket = { local, localPort: 443, remote, remotePort: 40_000, state: "ESTABLISHED" } as const;
 
   it("begins at the peer if the port has a listener, and otherwise at this host", () => {
     const fromPeer = { source: remote, sourcePort: 40_000, destination: local, destinationPort: 443 };
@@ -107,7 +112,7 @@ describe("the entry of a socket", () => {
   });
 
   it("exists only for open flows", () => {
-    for (const change of [{ state: "TIME_WAIT" }, { remote: ip("127.0.0.1") }, { local: ip("10.77.0.12") }])
+    for (const change of [{ state: "TIME_WAIT" as const }, { remote: ip("127.0.0.1") }, { local: ip("10.77.0.12") }])
       expect(entryOfSocket({ ...socket, ...change }, vantage, new Set())).toBeUndefined();
   });
 });
