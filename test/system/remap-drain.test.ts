@@ -18,7 +18,7 @@ const count = 6;
 const beforeRetryMs = 600;
 const patienceMs = 15_000;
 const halfPort = 7_777;
-const halfTuple = 45_777;
+const halfTuple = 64_777;
 const scanPackets = 2_000;
 const lingerMs = 2_000;
 const program = (name: string) => new URL(name, import.meta.url).pathname;
@@ -43,7 +43,7 @@ describe("a drain", () => {
   }
 
   it("counts connections as superseded if their clients connect again from the same ports, and its figures add up", async () => {
-    await client.open({ group: "vanished", kind: "echo", to: publicAddress, count, fromPort: 52_000 });
+    await client.open({ group: "vanished", kind: "echo", to: publicAddress, count, fromPort: 62_000 });
     await client.open({ group: "ended", kind: "echo", to: publicAddress, count });
     await client.open({ group: "cut", kind: "push", to: publicAddress, count, intervalMs: 50 });
     const remap = await move();
@@ -55,7 +55,7 @@ describe("a drain", () => {
       kind: "echo",
       to: publicAddress,
       count,
-      fromPort: 52_000,
+      fromPort: 62_000,
       timeoutMs: beforeRetryMs,
     });
     await client.close("ended");
@@ -93,7 +93,7 @@ describe("a drain", () => {
   });
 
   it("stops following connections that ended while the target's agent was down, and their ports lead to the target (E5)", async () => {
-    const fromPort = 53_000;
+    const fromPort = 63_000;
     await fixture.exec("client1", "sysctl", "-qw", "net.ipv4.tcp_tw_reuse=1");
     await client.open({ group: "ending", kind: "echo", to: publicAddress, count, fromPort });
     await client.open({ group: "lasting", kind: "push", to: publicAddress, count, intervalMs: 50 });

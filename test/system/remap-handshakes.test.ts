@@ -9,10 +9,11 @@ import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
 const waves = 8;
 const perWave = 10;
-const firstPort = 50_000;
+/** Above the ports that the kernel chooses, of which another connection of the test may have any. */
+const firstPort = 61_000;
 /** SYNs are sent again after 1, 3 and 7 s. */
 const handshakeMs = 10_000;
-const lateFirstPort = 58_000;
+const lateFirstPort = 65_000;
 const pauseMs = 10_000;
 /** Long enough for a SYN that is sent again after 15 s. */
 const lateMs = 40_000;

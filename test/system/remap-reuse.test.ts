@@ -21,10 +21,10 @@ describe.each(["channel", "direct"] as const)("a port that is reused after the s
     client = fixture.client();
     // Lets a client reuse a port a second after it closed the connection.
     await fixture.exec("client1", "sysctl", "-qw", "net.ipv4.tcp_tw_reuse=1");
-    await client.open({ group: "polite", kind: "echo", to: publicAddress, count, fromPort: 51_000 });
-    await client.open({ group: "vanished", kind: "echo", to: publicAddress, count, fromPort: 52_000 });
+    await client.open({ group: "polite", kind: "echo", to: publicAddress, count, fromPort: 61_000 });
+    await client.open({ group: "vanished", kind: "echo", to: publicAddress, count, fromPort: 62_000 });
     await client.open({ group: "kept", kind: "push", to: publicAddress, count, intervalMs: 20 });
-    await client.open({ group: "unknown", kind: "echo", to: publicAddress, count, fromPort: 53_000 });
+    await client.open({ group: "unknown", kind: "echo", to: publicAddress, count, fromPort: 63_000 });
     await fixture.remap("vm-b", "draining", "--return", way);
   });
 
@@ -37,7 +37,7 @@ describe.each(["channel", "direct"] as const)("a port that is reused after the s
     let round = 0;
     await until("the ports to be usable again", retryMs, async () => {
       const group = `polite-again-${round++}`;
-      const options = { fromPort: 51_000, timeoutMs: retryMs };
+      const options = { fromPort: 61_000, timeoutMs: retryMs };
       const kinds = await client.open({ group, kind: "echo", to: publicAddress, count, ...options });
       const all = kinds[0]?.servers["vm-b"] === count;
       if (!all) await client.reset(group);
@@ -47,20 +47,20 @@ describe.each(["channel", "direct"] as const)("a port that is reused after the s
 
   it("leads to the target after the owner has ended the old connection, if the client had dropped it silently", async () => {
     await vanish("vanished");
-    const options = { fromPort: 52_000, timeoutMs: retryMs };
+    const options = { fromPort: 62_000, timeoutMs: retryMs };
     const [again] = await client.open({ group: "again", kind: "echo", to: publicAddress, count, ...options });
     expect(again).toMatchObject({ states: { open: count }, servers: { "vm-b": count }, failures: {} });
     expect((await client.ping("again"))[0]).toMatchObject({ messages: count, failures: {} });
   });
 
   it("leads to the target if the target did not know the old connection, which the owner ends without a packet to the client", async () => {
-    await forgetFollowed(fixture, "vm-b", { fromPort: 53_000, count, port: ports.echo });
+    await forgetFollowed(fixture, "vm-b", { fromPort: 63_000, count, port: ports.echo });
     await vanish("unknown");
     await startCardWatch(fixture.namespace("client1"), "10.77.0.0/24");
-    const options = { fromPort: 53_000, timeoutMs: retryMs };
+    const options = { fromPort: 63_000, timeoutMs: retryMs };
     const [again] = await client.open({ group: "taken", kind: "echo", to: publicAddress, count, ...options });
     expect(again).toMatchObject({ states: { open: count }, servers: { "vm-b": count }, failures: {} });
-    const peers = `( dport >= :53000 and dport < :${53_000 + count} )`;
+    const peers = `( dport >= :63000 and dport < :${63_000 + count} )`;
     await until("the owner to end the superseded connections", endMs, async () => {
       return (await fixture.exec("vm-a", "ss", "-Htn", "state", "established", peers)).trim() === "";
     });
