@@ -54,7 +54,7 @@ describe("a reboot without a coordinator", () => {
 
   async function nothingBroken(): Promise<void> {
     expect(await readCardWatch(fixture.namespace("client1"))).toEqual({ privateSource: 0, resets: 0 });
-    for (const kind of (await client.report()).kinds) expect(kind).toMatchObject({ failures: {} });
+    for (const kind of (await client.report()).kinds) expect(kind.failures).toEqual({});
   }
 
   describe("of the target", () => {

@@ -52,7 +52,7 @@ export function describeToAndFro({ theme, remaps }: ToAndFro): void {
         }
         await client.ping("lasting");
         for (const kind of (await client.report()).kinds) {
-          expect(kind, `${kind.kind} of ${kind.group} after remap ${round + 1}`).toMatchObject({ failures: {} });
+          expect(kind.failures, `${kind.kind} of ${kind.group} after remap ${round + 1}`).toEqual({});
           expect(Object.keys(kind.servers)).toHaveLength(1);
         }
       }
