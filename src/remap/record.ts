@@ -165,6 +165,8 @@ export interface Wait {
   readonly kind: "node" | "proof" | "size" | "tracker" | "edge" | "packets" | "check" | "share" | "group";
   /** The wait ends by itself after this time. It must be the only one of its step. */
   readonly forMs?: number;
+  /** When that time has passed, by the monotonic clock. The wall clock may jump. */
+  readonly endMs?: number;
 }
 
 /** `isCertain`: see {@link RemapRecord.callsAnswered}. */

@@ -100,7 +100,9 @@ function afterSwitch(state: RemapState, context: Context, more: Partial<RemapRec
 /** A later remap has moved the address on and completed its switch, so this switch is obsolete. */
 function overtaken(state: RemapState, context: Context): Step {
   if (!context.view.later.returned && !onlyEndsRelay(state.record))
-    return enter(state, { kind: "draining", cut: false }, context);
+    return state.record.policy.follow
+      ? enter(state, { kind: "draining", cut: false }, context)
+      : enter(state, { kind: "finalizing", outcome: state.live.flows.cut > 0 ? "cut" : "completed" }, context);
   const targetUp = context.view.world.agents.get(state.record.target)?.connected === true;
   return enter(state, { kind: "finalizing", outcome: targetUp ? "completed" : "target-lost" }, context);
 }

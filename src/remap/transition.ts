@@ -146,9 +146,13 @@ export function amend<S extends RemapState>(state: S, change: Partial<RemapLive>
 
 /** Replaces the list of waits. A wait that was in the list before keeps its start time. */
 export function awaiting(state: RemapState, waits: readonly Wait[], { now }: Context): RemapState {
-  const known = new Map(state.live.waits.map((wait) => [keyOf(wait), wait.sinceMs]));
-  const dated = waits.map((wait) => ({ ...wait, sinceMs: known.get(keyOf(wait)) ?? now.wallMs }));
-  const left = dated.filter(({ forMs, sinceMs }) => forMs === undefined || now.wallMs - sinceMs < forMs);
+  const known = new Map(state.live.waits.map((wait) => [keyOf(wait), wait]));
+  const dated = waits.map((wait) => {
+    const before = known.get(keyOf(wait));
+    const end = wait.forMs === undefined ? {} : { endMs: before?.endMs ?? now.monotonicMs + wait.forMs };
+    return { ...wait, ...end, sinceMs: before?.sinceMs ?? now.wallMs };
+  });
+  const left = dated.filter(({ endMs }) => endMs === undefined || now.monotonicMs < endMs);
   return amend(state, { waits: left, enteredMs: state.live.enteredMs ?? now.monotonicMs });
 }
 

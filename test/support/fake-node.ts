@@ -35,6 +35,8 @@ export class FakeNode {
   readonly name: string;
   readonly kind: NodeKind;
   readonly #number: number;
+  /** The addresses of its device. */
+  readonly ownAddresses: readonly IpAddress[];
   readonly inbox: DesiredState[] = [];
   readonly outbox: NodeStatus[] = [];
   session: NodeSession | undefined;
@@ -92,6 +94,8 @@ export class FakeNode {
     this.name = name;
     this.kind = kind;
     this.#number = number;
+    const lastBytes = kind === "agent" ? [number, number + 100] : [number];
+    this.ownAddresses = lastBytes.map((last) => ipAddressFromBytes(Uint8Array.of(10, 77, 0, last)));
   }
 
   flowsOf(address: IpAddress): number {
@@ -99,11 +103,7 @@ export class FakeNode {
   }
 
   hello(): NodeHello {
-    const own = this.kind === "agent" ? [this.#number, this.#number + 100] : [this.#number];
-    const addresses = own.map((last) => ({
-      address: ipAddressFromBytes(Uint8Array.of(10, 77, 0, last)),
-      prefixLength: 24,
-    }));
+    const addresses = this.ownAddresses.map((address) => ({ address, prefixLength: 24 }));
     return {
       name: this.name,
       kind: this.kind,

@@ -30,13 +30,13 @@ export class FakeNodes {
     return found;
   }
 
-  /** Gateways send their proofs. A proof with a complete path arrives at the first gateway. */
+  /** Nodes send their proofs. A gateway's proof with a complete path arrives at the first gateway. */
   prove(): void {
-    for (const gateway of this.gateways) {
-      for (const proof of gateway.gatewayState?.proofs ?? []) {
+    for (const sender of this.nodes) {
+      for (const proof of (sender.gatewayState ?? sender.agentState)?.proofs ?? []) {
         const ends = this.agents.filter((agent) => agent.agentState?.links.some(({ id }) => id === proof.link));
-        if (ends.length === 2 && gateway.mtu >= proof.mtu)
-          this.gateways[0]?.noteProof(proof.id, gateway.name, proof.mtu);
+        const receiver = sender.kind === "gateway" ? this.gateways[0] : sender;
+        if (ends.length === 2 && sender.mtu >= proof.mtu) receiver?.noteProof(proof.id, sender.name, proof.mtu);
       }
     }
   }

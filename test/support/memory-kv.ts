@@ -12,9 +12,22 @@ import { abortable } from "../../src/runtime/abortable.ts";
 import type { Clock } from "../../src/runtime/clock.ts";
 import { isAbort } from "../../src/runtime/retry.ts";
 
-/** Time of one message between a client and the server. */
-const travelMs = 1;
 const requestTimeoutMs = 1_000;
+const reconnectPauseMs = 100;
+
+/** Carries the messages between a client and the server. Each function calls `deliver` when the message arrives. */
+export interface KvPath {
+  request(deliver: () => void): void;
+  answer(deliver: () => void): void;
+  /** The server repeats a change until the client has it, so a path must not lose one. */
+  change(deliver: () => void): void;
+}
+
+/** Every message takes a millisecond. */
+function directPath(server: Clock, client: Clock): KvPath {
+  const toClient = (deliver: () => void): void => void client.after(1, deliver);
+  return { request: (deliver) => void server.after(1, deliver), answer: toClient, change: toClient };
+}
 
 /** The server. */
 export class MemoryKv {
@@ -24,20 +37,19 @@ export class MemoryKv {
   /** All writes, oldest first. */
   readonly journal: KvChange[] = [];
   revision = 0;
-  #changed = Promise.withResolvers<void>();
+  /** Counts the stops of the server. A connection works only in the run in which it was made. */
+  run = 0;
+  isUp = true;
+  /** Called at every write, and by {@link wake}. */
+  readonly watchers = new Set<() => void>();
 
   constructor(clock: Clock) {
     this.clock = clock;
   }
 
-  /** Resolves at the next write or {@link wake}. */
-  get changed(): Promise<void> {
-    return this.#changed.promise;
-  }
-
   /** `clock`: that of the client's process. A request that it has sent still arrives after that clock is disposed. */
-  connect(clock: Clock = this.clock): MemoryKvBucket {
-    return new MemoryKvBucket(this, clock);
+  connect(clock: Clock = this.clock, path = directPath(this.clock, clock)): MemoryKvBucket {
+    return new MemoryKvBucket(this, clock, path);
   }
 
   /** Without a value it writes the marker of a removed key. */
@@ -49,17 +61,25 @@ export class MemoryKv {
     this.wake();
   }
 
-  /** Loses all writes after this revision, as a power cut or the restore of a backup does. No client may be running. */
+  /** Loses all writes after this revision, as a power cut or the restore of a backup does. No client may be connected. */
   returnTo(revision: number): void {
-    const kept = this.journal.splice(0).slice(0, revision);
+    this.journal.splice(revision);
     this.entries.clear();
-    this.revision = 0;
-    for (const { key, value } of kept) this.write(key, value);
+    this.revision = this.journal.length;
+    for (const change of this.journal) {
+      this.entries.delete(change.key);
+      this.entries.set(change.key, change);
+    }
+  }
+
+  /** Ends all connections, without telling the clients. The server accepts new ones once `isUp` is set again. */
+  stop(): void {
+    this.run++;
+    this.isUp = false;
   }
 
   wake(): void {
-    this.#changed.resolve();
-    this.#changed = Promise.withResolvers();
+    for (const watcher of this.watchers) watcher();
   }
 }
 
@@ -68,11 +88,41 @@ export class MemoryKvBucket implements KvBucket {
   readonly #clock: Clock;
   /** Markers that a watch has received, with the time. */
   readonly #markers = new Map<string, number>();
+  readonly #path: KvPath;
+  readonly #statusListeners = new Set<(isConnected: boolean) => void>();
   #isReachable = true;
+  /** The server's run to which this client is connected. Undefined while it connects again. */
+  #run: number | undefined;
+  /** A watch brings changes only while this number stays the same. */
+  #stalls = 0;
 
-  constructor(server: MemoryKv, clock: Clock) {
+  constructor(server: MemoryKv, clock: Clock, path: KvPath) {
     this.#server = server;
     this.#clock = clock;
+    this.#path = path;
+    this.#run = server.run;
+    if (!server.isUp) this.#reconnect();
+  }
+
+  get isConnected(): boolean {
+    return this.#run !== undefined;
+  }
+
+  onStatus(listener: (isConnected: boolean) => void): Disposable {
+    this.#statusListeners.add(listener);
+    return { [Symbol.dispose]: () => void this.#statusListeners.delete(listener) };
+  }
+
+  /** The client notices that the server has stopped, and connects again. Its requests wait meanwhile. */
+  noteStop(): void {
+    if (this.#run === undefined || this.#run === this.#server.run) return;
+    this.#reconnect();
+    for (const listener of [...this.#statusListeners]) listener(false);
+  }
+
+  /** The present watches stay open, and bring nothing more. */
+  stallWatches(): void {
+    this.#stalls++;
   }
 
   /** Loses all requests and answers from now on, and holds changes back. */
@@ -129,23 +179,39 @@ export class MemoryKvBucket implements KvBucket {
   async watch(onChange: OnChange, onComplete: () => void, signal: AbortSignal, keys = ">"): Promise<void> {
     const server = this.#server;
     const pattern = new RegExp(`^${keys.replaceAll(".", "\\.").replaceAll("*", "[^.]+").replace(">", ".+")}$`);
-    try {
-      for (let seen = -1; ; ) {
-        while (!this.#isReachable || seen === server.revision) await abortable(server.changed, signal);
-        const changes = [...server.entries.values()].filter(
-          ({ key, revision }) => revision > seen && pattern.test(key),
-        );
-        const isFirst = seen < 0;
-        seen = server.revision;
-        await this.#clock.sleep(travelMs, signal);
-        for (const change of changes) {
-          if (change.value === undefined) this.#markers.set(change.key, this.#clock.monotonicMs());
-          onChange(change);
+    const [run, stalls] = [this.#run, this.#stalls];
+    let [seen, isSending] = [-1, false];
+    const send = (): void => {
+      if (isSending || !this.#isReachable || seen === server.revision) return;
+      if (run !== server.run || stalls !== this.#stalls) return;
+      const isFirst = seen < 0;
+      const isNewest = (change: KvChange): boolean => server.entries.get(change.key) === change;
+      const changes = server.journal
+        .slice(Math.max(0, seen))
+        .filter((each) => isNewest(each) && pattern.test(each.key));
+      [seen, isSending] = [server.revision, true];
+      this.#path.change(() => {
+        if (signal.aborted) return;
+        try {
+          for (const change of changes) this.#pass(change, onChange);
+          if (isFirst) onComplete();
+        } catch (error) {
+          failure.reject(error);
+          return;
         }
-        if (isFirst) onComplete();
-      }
+        isSending = false;
+        send();
+      });
+    };
+    const failure = Promise.withResolvers<never>();
+    server.watchers.add(send);
+    try {
+      send();
+      await abortable(failure.promise, signal);
     } catch (error) {
       if (!isAbort(error, signal)) throw error;
+    } finally {
+      server.watchers.delete(send);
     }
   }
 
@@ -157,21 +223,43 @@ export class MemoryKvBucket implements KvBucket {
     return this.#request(({ entries, revision }) => ({ keys: entries.size, revision }));
   }
 
+  #pass(change: KvChange, onChange: OnChange): void {
+    if (change.value === undefined) this.#markers.set(change.key, this.#clock.monotonicMs());
+    onChange(change);
+  }
+
+  #reconnect(): void {
+    this.#run = undefined;
+    const tries = this.#clock.every(reconnectPauseMs, () => {
+      if (!this.#server.isUp) return;
+      tries[Symbol.dispose]();
+      this.#run = this.#server.run;
+      for (const listener of [...this.#statusListeners]) listener(true);
+    });
+  }
+
   /** Rejects if the request or its answer is lost. */
   #request<T>(work: (server: MemoryKv) => T): Promise<T> {
     const { promise, resolve, reject } = Promise.withResolvers<T>();
-    const timeout = this.#clock.after(requestTimeoutMs, () => reject(new BusError("the store did not answer")));
-    this.#send(this.#server.clock, () => {
-      const answer = work(this.#server);
-      this.#send(this.#clock, () => {
-        timeout[Symbol.dispose]();
-        resolve(answer);
+    const send = (): void => {
+      waiting?.[Symbol.dispose]();
+      const run = this.#run;
+      this.#path.request(() => {
+        if (!this.#isReachable || run !== this.#server.run) return;
+        const answer = work(this.#server);
+        this.#path.answer(() => {
+          if (!this.#isReachable || run !== this.#run) return;
+          timeout[Symbol.dispose]();
+          resolve(answer);
+        });
       });
+    };
+    const timeout = this.#clock.after(requestTimeoutMs, () => {
+      waiting?.[Symbol.dispose]();
+      reject(new BusError("the store did not answer"));
     });
+    const waiting = this.isConnected ? undefined : this.onStatus(send);
+    if (waiting === undefined) send();
     return promise;
-  }
-
-  #send(receiver: Clock, deliver: () => void): void {
-    receiver.after(travelMs, () => this.#isReachable && deliver());
   }
 }

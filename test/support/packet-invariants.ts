@@ -3,18 +3,24 @@
  * description of each violation.
  */
 import type { IpAddress } from "../../src/flow/address.ts";
-import type { AgentAddress, GatewayState } from "../../src/node/state.ts";
+import type { AgentAddress, GatewayState, Link } from "../../src/node/state.ts";
 import { type FakeNode, flowPort, movesFlows } from "./fake-node.ts";
 
-export function brokenInvariants(agents: readonly FakeNode[], gateways: readonly FakeNode[]): string[] {
+/** Whether the packets of an instance and an address must have a way. */
+export type Promised = (owner: FakeNode, address: IpAddress) => boolean;
+
+export function brokenInvariants(
+  agents: readonly FakeNode[],
+  gateways: readonly FakeNode[],
+  isPromised: Promised = ({ estranged }) => !estranged,
+): string[] {
   const states = gateways.flatMap(({ name, gatewayState }) => (gatewayState ? [{ name, state: gatewayState }] : []));
   const broken: string[] = [];
   for (const { name, state } of states)
-    broken.push(...ambiguous(name, state), ...strayOpens(name, state, states, agents));
+    broken.push(...ambiguous(name, state), ...strayOpens(name, state, states, agents, isPromised));
   for (const owner of agents) {
-    if (owner.estranged) continue;
     for (const [address, flows] of owner.flows) {
-      if (flows === 0) continue;
+      if (flows === 0 || !isPromised(owner, address)) continue;
       for (const { name, state } of states) {
         broken.push(...wayIn(name, state, address, owner, agents), ...wayOut(name, state, address, owner, agents));
       }
@@ -53,13 +59,14 @@ function strayOpens(
   { accepts }: GatewayState,
   all: readonly { readonly state: GatewayState }[],
   agents: readonly FakeNode[],
+  isPromised: Promised,
 ): string[] {
-  return accepts.flatMap(({ private: own, retiring }) => {
+  return accepts.flatMap(({ address, private: own, retiring }) => {
     if (retiring || all.some(({ state }) => state.mappings.some((mapping) => mapping.private === own))) return [];
-    const holder = agents.find((agent) => agent.hello().privateAddresses.includes(own));
+    const holder = agents.find((agent) => agent.ownAddresses.includes(own));
     const entry = holder?.agentState?.addresses.find((candidate) => candidate.private === own);
     const opens = holder?.session !== undefined && entry?.egress.kind === "normal" && !entry.holdOpens;
-    return opens
+    return opens && isPromised(holder, address)
       ? [`${holder?.name} opens connections from ${own}, but ${gateway} translates only its outgoing packets`]
       : [];
   });
@@ -69,9 +76,19 @@ function strayOpens(
 function wayIn(gateway: string, state: GatewayState, address: IpAddress, owner: FakeNode, agents: readonly FakeNode[]) {
   const own = translationOf(state, address);
   if (own === undefined) return [`${gateway} has no mapping for ${address}, but ${owner.name} has flows of it`];
-  const holder = agents.find((agent) => agent.hello().privateAddresses.includes(own));
+  const holder = agents.find((agent) => agent.ownAddresses.includes(own));
+  return wayFromEntry(gateway, holder, address, owner);
+}
+
+/** The instance to which `edge` sends a packet must be its owner, or have a channel to the owner. */
+export function wayFromEntry(
+  edge: string,
+  holder: FakeNode | undefined,
+  address: IpAddress,
+  owner: FakeNode,
+): string[] {
   if (holder === owner) return [];
-  const way = `${gateway} sends ${address} to ${holder?.name}, which`;
+  const way = `${edge} sends ${address} to ${holder?.name}, which`;
   const follow = entryOf(holder, address)?.follows.find((candidate) => candidate.owner === owner.name);
   if (follow === undefined) return [`${way} does not follow ${owner.name}, although that has flows`];
   const missing = [holder, owner].filter((end) => !end?.agentState?.links.some(({ id }) => id === follow.link));
@@ -97,10 +114,22 @@ function wayOut(
   const { link } = entry.egress;
   const own = owner.agentState?.links.find(({ id }) => id === link);
   if (own === undefined) return [`${owner.name} answers by link ${link}, which it does not have`];
-  const peer = agents.find(({ name }) => name === own.peer);
-  const broken: string[] = [];
+  const broken = wayThroughChannel(own, address, owner, agents);
   if (!translates(state, address, own.peerPrivate))
     broken.push(`${gateway} does not accept ${own.peerPrivate}, from which ${owner.name} answers through ${own.peer}`);
+  return broken;
+}
+
+/** The other end of the link by which the owner answers must pass the answers on. */
+export function wayThroughChannel(
+  own: Link,
+  address: IpAddress,
+  owner: FakeNode,
+  agents: readonly FakeNode[],
+): string[] {
+  const link = own.id;
+  const peer = agents.find(({ name }) => name === own.peer);
+  const broken: string[] = [];
   if (!entryOf(peer, address)?.follows.some((follow) => follow.owner === owner.name && follow.link === link))
     broken.push(`${owner.name} answers by link ${link}, but ${own.peer} does not follow it there`);
   if (!peer?.agentState?.links.some(({ id }) => id === link))

@@ -2,7 +2,6 @@
  * A clock whose time passes only when a test lets it. Timers run one at a time, earliest first and otherwise in the order
  * of their creation, and all promise callbacks run between two of them. So a run can be repeated exactly.
  */
-import { abortable } from "../../src/runtime/abortable.ts";
 import { type Clock, nextTurn, systemClock, timeoutError } from "../../src/runtime/clock.ts";
 import { EventHeap } from "../simulation/event-heap.ts";
 
@@ -10,6 +9,8 @@ import { EventHeap } from "../simulation/event-heap.ts";
 interface Timeline {
   passedMs: number;
   readonly timers: EventHeap<() => void>;
+  /** Resolves when the promise callbacks of a timer have run. */
+  readonly settled: () => Promise<void>;
 }
 
 const beginMs = Date.UTC(2026, 0, 1);
@@ -22,9 +23,21 @@ const defaultLimitMs = 60_000;
 export class SimulatedClock implements Clock, Disposable {
   readonly #timeline: Timeline;
   #isDisposed = false;
+  /** The monotonic time is `#offsetMs` plus the passed time multiplied by `#rate`. */
+  #rate = 1;
+  #offsetMs = 0;
+  /** The sum of the jumps of the wall clock. */
+  #jumpedMs = 0;
+  #pausedUntilMs = 0;
 
-  constructor(timeline: Timeline = { passedMs: 0, timers: new EventHeap() }) {
+  constructor(timeline: Timeline = { passedMs: 0, timers: new EventHeap(), settled: () => nextTurn(systemClock) }) {
     this.#timeline = timeline;
+  }
+
+  /** A faster clock for code without any input or output. The event loop does not turn while its time passes. */
+  static withoutEventLoop(): SimulatedClock {
+    const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
+    return new SimulatedClock({ passedMs: 0, timers: new EventHeap(), settled });
   }
 
   /** The clock of one process: it shows the same time, and can be disposed alone. */
@@ -38,17 +51,43 @@ export class SimulatedClock implements Clock, Disposable {
   }
 
   nowMs(): number {
-    return beginMs + Math.floor(this.#timeline.passedMs);
+    return beginMs + Math.floor(this.monotonicMs() + this.#jumpedMs);
   }
 
   monotonicMs(): number {
-    return this.#timeline.passedMs;
+    return this.#offsetMs + this.#timeline.passedMs * this.#rate;
   }
 
-  async sleep(ms: number, signal: AbortSignal): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    using _timer = this.after(ms, resolve);
-    await abortable(promise, signal);
+  /** From now on this clock runs `rate` times as fast as the others. Timers that are set keep their moment. */
+  drift(rate: number): void {
+    this.#offsetMs += this.#timeline.passedMs * (this.#rate - rate);
+    this.#rate = rate;
+  }
+
+  /** Sets the wall clock forward or back. */
+  jump(ms: number): void {
+    this.#jumpedMs += ms;
+  }
+
+  /** No timer of this clock runs for `ms`, as after SIGSTOP. Returns by how much that prolongs an earlier pause. */
+  pause(ms: number): number {
+    const fromMs = Math.max(this.#pausedUntilMs, this.#timeline.passedMs);
+    this.#pausedUntilMs = Math.max(fromMs, this.#timeline.passedMs + ms);
+    return this.#pausedUntilMs - fromMs;
+  }
+
+  /** A pause that the clock does not show afterwards, as when a virtual machine is suspended. */
+  suspend(ms: number): void {
+    this.#offsetMs -= this.pause(ms) * this.#rate;
+  }
+
+  sleep(ms: number, signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return Promise.reject(signal.reason);
+    return new Promise((resolve, reject) => {
+      const sleepers = sleepersOf(signal);
+      sleepers.add(reject);
+      this.after(ms, () => sleepers.delete(reject) && resolve());
+    });
   }
 
   timeout(ms: number, signal?: AbortSignal): AbortSignal {
@@ -62,7 +101,7 @@ export class SimulatedClock implements Clock, Disposable {
   }
 
   after(ms: number, work: () => void): Disposable {
-    return this.#add(Math.max(timerMinMs, ms), work);
+    return this.#add(Math.max(timerMinMs, ms) / this.#rate, work);
   }
 
   every(ms: number, work: () => void): Disposable {
@@ -101,7 +140,7 @@ export class SimulatedClock implements Clock, Disposable {
     const timeline = this.#timeline;
     const endMs = timeline.passedMs + limitMs;
     for (let atOnce = 0; atOnce < timersAtOnceMax; ) {
-      await nextTurn(systemClock);
+      await timeline.settled();
       const result = condition();
       if (result) return result;
       const nextMs = timeline.timers.nextMs ?? Number.POSITIVE_INFINITY;
@@ -115,13 +154,31 @@ export class SimulatedClock implements Clock, Disposable {
 
   #add(ms: number, work: () => void): Disposable {
     let isCancelled = false;
-    this.#timeline.timers.add(this.#timeline.passedMs + ms, () => {
-      if (!isCancelled && !this.#isDisposed) work();
-    });
+    const timeline = this.#timeline;
+    const run = (): void => {
+      if (isCancelled || this.#isDisposed) return;
+      if (timeline.passedMs < this.#pausedUntilMs) timeline.timers.add(this.#pausedUntilMs, run);
+      else work();
+    };
+    timeline.timers.add(timeline.passedMs + ms, run);
     return {
       [Symbol.dispose]: () => {
         isCancelled = true;
       },
     };
   }
+}
+
+const sleepersBySignal = new WeakMap<AbortSignal, Set<(reason: unknown) => void>>();
+
+/** All sleeps with the same signal share one listener, because a listener costs more than a timer. */
+function sleepersOf(signal: AbortSignal): Set<(reason: unknown) => void> {
+  const known = sleepersBySignal.get(signal);
+  if (known !== undefined) return known;
+  const sleepers = new Set<(reason: unknown) => void>();
+  sleepersBySignal.set(signal, sleepers);
+  signal.addEventListener("abort", () => {
+    for (const reject of sleepers) reject(signal.reason);
+  });
+  return sleepers;
 }

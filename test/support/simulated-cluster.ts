@@ -85,7 +85,7 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
       name: `c${number}`,
       store,
       tracker,
-      clock,
+      clock: clock.fork(),
       random,
       sealKey: this.#sealKey,
     });

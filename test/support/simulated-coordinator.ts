@@ -1,6 +1,6 @@
 /** One process of the real coordinator in simulated time. Its trackers and event streams are fakes. */
 import pino from "pino";
-import { Coordinator } from "../../src/coordinator/coordinator.ts";
+import { Coordinator, type CoordinatorOptions } from "../../src/coordinator/coordinator.ts";
 import type { EventPublisher, StoredAudit, TrackerQueries } from "../../src/coordinator/dependencies.ts";
 import { renewShare, stopShare } from "../../src/coordinator/election/election.ts";
 import type { LeaseRenewal } from "../../src/coordinator/election/lease-renewal.ts";
@@ -10,42 +10,48 @@ import type { Clock } from "../../src/runtime/clock.ts";
 import { isAbort } from "../../src/runtime/retry.ts";
 import type { Random } from "../simulation/random.ts";
 import { projection, sourceLostMs } from "./fake-cluster.ts";
-import type { MemoryKv, MemoryKvBucket } from "./memory-kv.ts";
+import type { KvPath, MemoryKv, MemoryKvBucket } from "./memory-kv.ts";
 import type { SimulatedClock } from "./simulated-clock.ts";
 
 export const leaseMs = 3_000;
+const openPauseMs = 100;
 
 export interface SimulatedCoordinatorOptions {
   readonly name: string;
   readonly store: MemoryKv;
   readonly tracker: TrackerQueries;
+  /** The clock of this process alone. A crash disposes it. */
   readonly clock: SimulatedClock;
   readonly random: Random;
   readonly sealKey?: string | undefined;
+  /** Makes the path of a connection to the store. With it, the lease has a connection of its own, as in the product. */
+  readonly storePath?: () => KvPath;
+  readonly settings?: Partial<Pick<CoordinatorOptions, "bounds" | "drivers">>;
 }
 
 export class SimulatedCoordinator {
   readonly name: string;
   readonly coordinator: Coordinator;
-  /** Its connection to the store, also for the lease. */
+  /** Its connection to the store. */
   readonly bucket: MemoryKvBucket;
+  readonly leaseBucket: MemoryKvBucket;
   /** The errors that it has logged. */
   readonly errors: string[] = [];
   readonly audits: StoredAudit[] = [];
-  readonly #clock: SimulatedClock;
+  readonly clock: SimulatedClock;
   readonly #end = new AbortController();
   #hasCrashed = false;
 
-  constructor({ name, store, tracker, clock: shared, random, sealKey }: SimulatedCoordinatorOptions) {
-    const clock = shared.fork();
+  constructor({ name, store, tracker, clock, random, sealKey, storePath, settings }: SimulatedCoordinatorOptions) {
     const { signal } = this.#end;
     const hex = (digits: number): string =>
       Array.from({ length: digits }, () => random.below(16).toString(16)).join("");
     const process = hex(16);
     const feed = new RemapFeed({ push: () => undefined }, process, clock);
     this.name = name;
-    this.#clock = clock;
-    this.bucket = store.connect(clock);
+    this.clock = clock;
+    this.bucket = store.connect(clock, storePath?.());
+    this.leaseBucket = storePath === undefined ? this.bucket : store.connect(clock, storePath());
     this.coordinator = new Coordinator({
       ...{ name, process, leaseMs, projection, tracker, feed, clock },
       endpoint: `${name}:1`,
@@ -53,12 +59,15 @@ export class SimulatedCoordinator {
       bounds: { preparingMs: 10_000, armingMs: 10_000, sourceLostMs },
       firstAddresses: [],
       sealKey: async () => sealKey,
-      renewal: renewalOf(this.bucket, clock, signal),
+      renewal: renewalOf(this.leaseBucket, clock, signal),
       events: { ...eventsOf(feed), audit: (audit) => void this.audits.push(audit) },
       flowAges: async () => ({ flows: 0 }),
-      openBucket: async () => this.bucket,
+      openBucket: async (opening) => {
+        while (!this.bucket.isConnected) await clock.sleep(openPauseMs, opening);
+        return this.bucket;
+      },
       storeTrouble: () => undefined,
-      onStoreLost: () => new DisposableStack(),
+      onStoreLost: (listener) => this.bucket.onStatus((isConnected) => isConnected || listener()),
       random: random.next,
       newId: () => `r${hex(10)}`,
       newLease: () => hex(24),
@@ -67,6 +76,7 @@ export class SimulatedCoordinator {
         { level: "error", base: null, timestamp: false, serializers: { error: String } },
         { write: (line) => void this.errors.push(line) },
       ),
+      ...settings,
     });
     void this.coordinator.run(signal);
   }
@@ -82,7 +92,7 @@ export class SimulatedCoordinator {
   /** Ends the process at once: it neither releases its lease nor tells its nodes. */
   crash(): void {
     this.#hasCrashed = true;
-    this.#clock[Symbol.dispose]();
+    this.clock[Symbol.dispose]();
   }
 
   /** Ends the process as SIGTERM does. */
@@ -107,6 +117,7 @@ function renewalOf(bucket: MemoryKvBucket, clock: Clock, signal: AbortSignal): L
     hangs: () => false,
     clock,
   });
+  bucket.onStatus(() => writer.noteConnectionChange());
   writer.run(signal).catch((error: unknown) => {
     if (!isAbort(error, signal)) throw error;
   });
