@@ -2,19 +2,25 @@
  * `npm run simulate -- WHAT`: runs scenarios in simulated time. Exit code 1: an invariant was violated; 2: invalid
  * arguments.
  */
+import { controlPlaneUsage, simulateControlPlane } from "./control-plane/command.ts";
 import { gossipUsage, simulateGossip } from "./gossip-command.ts";
 import { placementUsage, simulatePlacement } from "./placement/command.ts";
 
-const commands: Readonly<Record<string, (args: readonly string[]) => boolean | undefined>> = {
+/** Undefined if the arguments are invalid; otherwise, whether every invariant held. */
+type Holds = boolean | undefined;
+
+const commands: Readonly<Record<string, (args: readonly string[]) => Holds | Promise<Holds>>> = {
   gossip: simulateGossip,
   placement: simulatePlacement,
+  "control-plane": simulateControlPlane,
 };
 
-function main([name = "", ...args]: readonly string[]): number {
-  const holds = Object.hasOwn(commands, name) ? commands[name]?.(args) : undefined;
+async function main([name = "", ...args]: readonly string[]): Promise<number> {
+  const holds = Object.hasOwn(commands, name) ? await commands[name]?.(args) : undefined;
   if (holds !== undefined) return holds ? 0 : 1;
-  process.stderr.write(`usage, where NAME is a scenario or "all":\n\n${gossipUsage}\n\n${placementUsage}\n`);
+  const usages = [gossipUsage, placementUsage, controlPlaneUsage].join("\n\n");
+  process.stderr.write(`usage, where NAME is a scenario or "all":\n\n${usages}\n`);
   return 2;
 }
 
-process.exitCode = main(process.argv.slice(2));
+process.exitCode = await main(process.argv.slice(2));

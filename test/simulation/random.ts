@@ -39,6 +39,18 @@ export class Random {
     return Math.floor(this.next() * bound);
   }
 
+  /** Returns a number in [least, most). */
+  between(least: number, most: number): number {
+    return least + this.next() * (most - least);
+  }
+
+  /** Returns one of the items; undefined if there is none. */
+  pick<T>(items: readonly [T, ...T[]]): T;
+  pick<T>(items: readonly T[]): T | undefined;
+  pick<T>(items: readonly T[]): T | undefined {
+    return items[this.below(items.length)];
+  }
+
   chance(probability: number): boolean {
     return probability > 0 && this.next() < probability;
   }

@@ -1,0 +1,57 @@
+/** What has happened in a run, as far as the invariants need it. Unlike the store, it loses nothing. */
+import type { IpAddress } from "../../../src/flow/address.ts";
+import { hasEnded, isFlipped, isSourceLost } from "../../../src/remap/phase.ts";
+import type { RemapRecord } from "../../../src/remap/record.ts";
+
+export class Ledger {
+  /** Every record of a remap that the store has ever accepted, oldest first. */
+  readonly records: RemapRecord[] = [];
+  /** By id: the last of them. */
+  readonly remaps = new Map<string, RemapRecord>();
+  /** Instances that a witness could not reach, or whose check has failed. */
+  readonly suspects = new Set<string>();
+  /** Instances whose host was isolated or without power. */
+  readonly failedHosts = new Set<string>();
+  /** Ids of the remaps with a record that reached the store after the lease of a later leader (R13). */
+  readonly late = new Set<string>();
+  hasLostWrites = false;
+  /** A coordinator's clock has missed a pause, so two coordinators may believe that they lead. */
+  hasSuspended = false;
+
+  add(record: RemapRecord): void {
+    this.records.push(record);
+    this.remaps.set(record.id, record);
+  }
+
+  remapsOf(address: IpAddress): readonly RemapRecord[] {
+    return [...this.remaps.values()].filter((record) => record.address === address);
+  }
+
+  /** The remap of the address that has flipped last. */
+  newestFlipped(address: IpAddress): RemapRecord | undefined {
+    const flipped = this.remapsOf(address).filter(isFlipped);
+    return flipped.sort((a, b) => Number(a.generation - b.generation)).at(-1);
+  }
+
+  /** The private address to which the edge should send the address; undefined before its first remap. */
+  placeOf(address: IpAddress): IpAddress | undefined {
+    return this.newestFlipped(address)?.targetPrivate ?? this.remapsOf(address)[0]?.sourcePrivate;
+  }
+
+  /** Whether a remap has given up the connections that the instance has under this generation of the address. */
+  hasGivenUp(owner: string, address: IpAddress, generation: bigint): boolean {
+    return this.records.some(
+      (record) =>
+        record.address === address &&
+        record.source === owner &&
+        record.generation > generation &&
+        isFlipped(record) &&
+        (!record.policy.follow || isSourceLost(record) || "released" in record.phase),
+    );
+  }
+
+  /** The open failovers of the address that do not wait for the owners of its connections (W3). */
+  unattended(address: IpAddress): readonly RemapRecord[] {
+    return this.remapsOf(address).filter((record) => record.failover?.unattended === true && !hasEnded(record));
+  }
+}

@@ -1,0 +1,112 @@
+/** All parts of one run: real coordinators, and the models of store, network, nodes, trackers and provider. */
+import type { TrackerQueries } from "../../../src/coordinator/dependencies.ts";
+import { decodeLease, decodeRemap, leaseKey, readEnvelope } from "../../../src/coordinator/store/stored.ts";
+import type { IpAddress } from "../../../src/flow/address.ts";
+import type { Clock } from "../../../src/runtime/clock.ts";
+import { MemoryKv } from "../../support/memory-kv.ts";
+import { SimulatedClock } from "../../support/simulated-clock.ts";
+import { SimulatedCoordinator } from "../../support/simulated-coordinator.ts";
+import type { Random } from "../random.ts";
+import { bounds, drivenEdge, type Layout } from "./layout.ts";
+import { Ledger } from "./ledger.ts";
+import { Network } from "./network.ts";
+import { SimulatedNode } from "./node.ts";
+import { Provider } from "./provider.ts";
+import type { Surroundings, WorldEvent } from "./surroundings.ts";
+import { Transcript } from "./transcript.ts";
+
+export class World implements Surroundings {
+  /** The true time. Each process has a clock of its own. */
+  readonly clock = SimulatedClock.withoutEventLoop();
+  readonly store = new MemoryKv(this.clock);
+  readonly ledger = new Ledger();
+  readonly transcript = new Transcript(this.clock);
+  readonly provider = new Provider(this);
+  readonly layout: Layout;
+  readonly random: Random;
+  readonly network: Network;
+  readonly agents: readonly SimulatedNode[];
+  readonly gateways: readonly SimulatedNode[];
+  readonly nodes: readonly SimulatedNode[];
+  /** The newest process of each coordinator. */
+  readonly coordinators = new Map<string, SimulatedCoordinator>();
+  /** All processes of coordinators that have ever run. */
+  readonly processes: SimulatedCoordinator[] = [];
+  readonly listeners = new Set<(event: WorldEvent) => void>();
+  /** The trackers answer nothing before this time. */
+  trackersBackMs = 0;
+  /** The store's revision after the set-up. A power cut loses only later writes. */
+  setUpRevision = 0;
+
+  constructor(layout: Layout, random: Random) {
+    this.layout = layout;
+    this.random = random;
+    this.network = new Network(this.clock, random, layout.messageMs);
+    this.agents = layout.instances.map((name, index) => new SimulatedNode(this, name, "agent", 11 + index));
+    this.gateways = layout.gateways.map((name, index) => new SimulatedNode(this, name, "gateway", 1 + index));
+    this.nodes = [...this.agents, ...this.gateways];
+    const write = this.store.write.bind(this.store);
+    this.store.write = (key, value): void => {
+      const isNew = !this.store.entries.has(key) && !this.store.journal.some((change) => change.key === key);
+      write(key, value);
+      if (value !== undefined) this.#noteWrite(key, value, isNew);
+    };
+  }
+
+  /** The coordinators that believe that they lead. */
+  get leaders(): readonly SimulatedCoordinator[] {
+    return [...this.coordinators.values()].filter(({ leads }) => leads);
+  }
+
+  agentWith(own: IpAddress | undefined): SimulatedNode | undefined {
+    return own && this.agents.find(({ ownAddresses }) => ownAddresses.includes(own));
+  }
+
+  agentNamed(name: string | undefined): SimulatedNode | undefined {
+    return this.agents.find((agent) => agent.name === name);
+  }
+
+  tell(event: WorldEvent): void {
+    this.transcript.note(event);
+    for (const listener of this.listeners) listener(event);
+  }
+
+  /** Does nothing if the coordinator runs. */
+  startCoordinator(name: string): void {
+    if (this.coordinators.get(name)?.hasCrashed === false) return;
+    const clock = this.clock.fork();
+    const started = new SimulatedCoordinator({
+      ...{ name, clock, store: this.store, tracker: this.#tracker(clock) },
+      random: this.random.fork(this.processes.length),
+      sealKey: this.layout.isSecure ? "secret" : undefined,
+      storePath: () => this.network.storePath(name, clock),
+      settings: { bounds, drivers: new Map([[drivenEdge, this.provider.driver(name, clock)]]) },
+    });
+    this.coordinators.set(name, started);
+    this.processes.push(started);
+  }
+
+  /** The trackers know every connection. They count when they are asked, and their answer takes time. */
+  #tracker(clock: Clock): TrackerQueries {
+    const later = async <T>(answer: T, signal: AbortSignal): Promise<T> => {
+      const awayMs = Math.max(0, this.trackersBackMs - this.clock.monotonicMs());
+      await clock.sleep(awayMs + this.random.exponential(this.layout.trackerMs), signal);
+      return answer;
+    };
+    return {
+      barrier: (_positions, signal) => later(undefined, signal),
+      count: (address, owner, signal) => later(this.agentNamed(owner)?.flowsOf(address), signal),
+    };
+  }
+
+  #noteWrite(key: string, value: Uint8Array, isNew: boolean): void {
+    if (isNew && key.startsWith("lease.")) this.tell({ kind: "lease", key, lease: decodeLease(key, value) });
+    if (!key.startsWith("remap.")) return;
+    const record = decodeRemap(key, value);
+    const before = this.ledger.remaps.get(record.id);
+    this.ledger.add(record);
+    const term = BigInt(readEnvelope(key, value).writer.split(" ")[1] ?? 0);
+    if (this.store.entries.has(leaseKey(term + 1n))) this.ledger.late.add(record.id);
+    this.tell({ kind: "record", record, before });
+  }
+}
