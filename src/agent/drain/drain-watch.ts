@@ -9,6 +9,7 @@
 import type { IpAddress } from "../../flow/address.ts";
 import type { FlowKey } from "../../flow/flow.ts";
 import type { ConntrackRecord } from "../../flow/observe.ts";
+import { KernelError } from "../../kernel/kernel-error.ts";
 import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
 import { type AgentAddress, type AgentState, cutsSome, hasSwitched, type LinkId } from "../../node/state.ts";
 import type { DrainReport } from "../../node/status.ts";
@@ -168,7 +169,7 @@ export class DrainWatch {
     this.#discarded = state.discards ?? [];
     if (due.length === 0 && discarded.length === 0) return undefined;
     const work = async () => {
-      for (const address of due) await this.#list(address, state);
+      for (const address of due) await this.#list(address, state).catch(ignoreRemovedSet);
       for (const own of discarded) await this.#discard(own, state);
     };
     return work()
@@ -304,4 +305,9 @@ function isSame(left: DrainReport, right: DrainReport | undefined): boolean {
     left.cutsDone?.join() === right.cutsDone?.join() &&
     left.longestSilenceMs === right.longestSilenceMs
   );
+}
+
+/** A drain can end during its listing, and the agent then removes its sets. A drain that goes on is listed again. */
+function ignoreRemovedSet(error: unknown): void {
+  if (!(error instanceof KernelError && error.errno === "ENOENT")) throw error;
 }

@@ -1,13 +1,14 @@
 /** What a source reports about the connections that it still serves (SPEC R8, R10, R11). */
 
 import pino from "pino";
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test, vi } from "vitest";
 import { DrainWatch } from "../../../src/agent/drain/drain-watch.ts";
 import { SupersededSockets } from "../../../src/agent/drain/superseded-sockets.ts";
 import { isOpen, vantageOf } from "../../../src/agent/flows/open-connections.ts";
 import type { FlowAnswer } from "../../../src/flow/answer.ts";
 import type { FlowKey } from "../../../src/flow/flow.ts";
 import type { TcpSocketState } from "../../../src/flow/observe.ts";
+import { KernelError } from "../../../src/kernel/kernel-error.ts";
 import type { TcpSocket } from "../../../src/kernel/sockets/sock-diag-codec.ts";
 import type { AgentState } from "../../../src/node/state.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
@@ -30,6 +31,7 @@ class Rig {
   /** Those of them whose ends don't answer. */
   silent = 0;
   datagrams = 0;
+  datagramsError: Error | undefined;
   resets = true;
   /** For each peer's port that has a connection at the new holder: the address's generation there. */
   readonly younger = new Map<number, bigint>();
@@ -76,7 +78,7 @@ class Rig {
         keepOnly: () => undefined,
       },
       superseded: new SupersededSockets({ ...this, instance: "vm-a" }),
-      datagrams: { count: async () => this.datagrams },
+      datagrams: { count: async () => (this.datagramsError ? Promise.reject(this.datagramsError) : this.datagrams) },
       silence: { watch: () => undefined, longestMs: () => undefined },
       timeouts: { eachEntry: async () => undefined, entryTimeouts: () => ({ established: 600, unacknowledged: 300 }) },
       opened: () => 0,
@@ -123,6 +125,16 @@ describe("the drain watch", () => {
     rig.watch.count(draining);
     expect(rig.watch.reports()).toEqual([]);
     expect(await rig.look()).toMatchObject({ open: 1 });
+  });
+
+  test.each([
+    ["ENOENT", 0],
+    ["EPERM", 1],
+  ])("does not call a drain empty if listing its set fails with %s, and logs %i errors", async (errno, errors) => {
+    const logged = vi.spyOn(rig.log, "error");
+    rig.datagramsError = new KernelError("list the elements of set udp_sent_5", errno, "");
+    await rig.look();
+    expect([logged.mock.calls.length, rig.empty]).toEqual([errors, []]);
   });
 
   test("calls onEmpty when a listing finds no connection", async () => {
