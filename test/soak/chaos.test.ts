@@ -21,7 +21,7 @@ const timeout = 900_000 + remaps * 30_000;
 /** Services load code and open connections in the first rounds, so the first measurement follows them. */
 const warmUpRounds = 5;
 /** Leaders remove old keys late, and NATS removes the consumers of dead processes late. */
-const tidying = { timeout: 120_000, interval: 5_000 };
+const tidying = { timeout: 90_000, interval: 5_000 };
 
 it.for(sites)(`$name: no connection breaks and nothing grows, with CHAOS_SEED=${seed}`, { timeout }, async (site) => {
   say(`chaos in the lab "${site.name}": CHAOS_SEED=${seed} CHAOS_REMAPS=${remaps}`);
@@ -62,16 +62,15 @@ async function runChaos(fixture: LabFixture, site: Site): Promise<void> {
   say(`outcomes: ${[...outcomes].map(([outcome, { length }]) => `${length} ${outcome}`).join(", ")}`);
 
   let after = before;
-  const growth = async (): Promise<string[]> => {
+  const growth = async () => {
     after = await readCounts(fixture);
-    return growthOf(before, after, work);
+    return { kernels: await readKernels(fixture), risen: growthOf(before, after, work) };
   };
   try {
-    await expect.poll(growth, tidying).toEqual([]);
+    await expect.poll(growth, tidying).toEqual({ kernels, risen: [] });
   } finally {
     say(`never restarted: ${survivors.join(", ")}\n${describeCounts(before, after)}`);
   }
-  await expect.poll(() => readKernels(fixture), tidying).toEqual(kernels);
   expect(await readCardWatch(fixture.namespace("client1"))).toMatchObject({ privateSource: 0 });
 }
 

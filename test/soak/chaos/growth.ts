@@ -10,13 +10,17 @@ export interface Work {
 }
 
 /** How much each figure may rise. A figure without an entry may not rise at all. */
-const allowances: Readonly<Record<string, (work: Work) => number>> = {
+const allowances: Readonly<Record<string, (work: Work, then: number) => number>> = {
   // Node.js compiles more code as it runs, and coordinators keep the newest 1,000 remaps.
   heapKiB: ({ remaps }) => 6_144 + 10 * Math.min(remaps, 1_000),
   // Node.js returns free memory late.
   residentKiB: () => 65_536,
   // Services connect to a tracker or a coordinator when they first need it.
   files: () => 8,
+  // LevelDB starts a thread at its first compaction.
+  threads: () => 1,
+  // Each of the 32 shards has two copies. Some may be missing after a fault.
+  "flow consumers": (_, then) => 64 - then,
   // The store keeps one record of each of the newest 1,000 remaps, and the newest 100 requests (R17).
   "keys remap": ({ remaps }) => Math.min(remaps, 1_000) + 100,
   "keys inventory": ({ remaps }) => Math.min(remaps, 1_000),
@@ -26,14 +30,23 @@ const allowances: Readonly<Record<string, (work: Work) => number>> = {
   "keys epoch": ({ faults }) => 2 * faults,
 };
 
-/** One line for each figure that has risen too far. */
+/**
+ * One line for each figure that has risen too far. Services of one kind exchange their roles, as a leader and a follower do. So
+ * each is compared with the highest earlier figure of its kind.
+ */
 export function growthOf(before: Counts, after: Counts, work: Work): string[] {
   return Object.entries(after).flatMap(([owner, figures]) =>
     Object.entries(figures).flatMap(([name, now]) => {
-      const [then, allowed] = [before[owner]?.[name] ?? 0, allowances[name]?.(work) ?? 0];
+      const peers = Object.keys(before).filter((other) => kindOf(other) === kindOf(owner));
+      const then = Math.max(0, ...peers.map((peer) => before[peer]?.[name] ?? 0));
+      const allowed = allowances[name]?.(work, then) ?? 0;
       return now <= then + allowed ? [] : [`${owner}: ${name} rose from ${then} to ${now}, by more than ${allowed}`];
     }),
   );
+}
+
+function kindOf(owner: string): string {
+  return owner.replace(/[-\d].*/, "");
 }
 
 export function describeCounts(before: Counts, after: Counts): string {

@@ -4,7 +4,8 @@ import { connect } from "nats";
 const connection = await connect({ servers: "127.0.0.1" });
 const manager = await connection.jetstreamManager();
 const { streams, consumers } = await manager.getAccountInfo();
-const counts: Record<string, number> = { streams, consumers };
+const readers = (await manager.streams.info("BATON_FLOWS")).state.consumer_count;
+const counts: Record<string, number> = { streams, "flow consumers": readers, "other consumers": consumers - readers };
 const { state } = await manager.streams.info("KV_baton", { subjects_filter: ">" });
 for (const subject of Object.keys(state.subjects ?? {})) {
   const name = `keys ${subject.split(".")[2]}`;

@@ -47,6 +47,14 @@ describe("the chaos run", () => {
     expect(() => readSettings({ CHAOS_REMAPS: "many" }, 5)).toThrow("CHAOS_REMAPS=many");
   });
 
+  it("lets a follower become the leader, and shards get their second copies, but no third", () => {
+    const before = { coordinator1: { files: 45 }, coordinator2: { files: 30 }, store: { "flow consumers": 48 } };
+    const after = { coordinator1: { files: 30 }, coordinator2: { files: 45 }, store: { "flow consumers": 64 } };
+    const work = { remaps: 200, faults: 40 };
+    expect(growthOf(before, after, work)).toEqual([]);
+    expect(growthOf(before, { store: { "flow consumers": 65 } }, work)).toHaveLength(1);
+  });
+
   it("reports a file or a key that each remap leaves behind, and a new kind of key", () => {
     const before = { agent: { files: 30, threads: 11 }, store: { "keys remap": 20 } };
     const work = { remaps: 200, faults: 40 };
