@@ -51,7 +51,8 @@ describe("a direct channel", () => {
     for (const host of ["vm-a", "vm-b"]) await at(host, `${bridgeFiltering(0)}\n${intoBridge("eth0", "br0")}`);
     await old.expectProgress();
     for (const host of ["vm-a", "vm-b"]) await at(host, bridgeFiltering(1));
-    const obstacle = expect.stringContaining("br_netfilter");
+    const isOff = process.env["BATON_FAST_PATH"] === "false";
+    const obstacle = expect.stringContaining(isOff ? "fastPath is false" : "br_netfilter");
     for (const { id } of remaps)
       await expect
         .poll(async () => (await fixture.show(id)).channel, soon)
