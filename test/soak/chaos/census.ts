@@ -18,9 +18,16 @@ export async function readKernels(fixture: LabFixture): Promise<Record<string, K
   const kernels: Record<string, KernelState> = {};
   for (const { name, role } of fixture.lab.plan.hosts) {
     if (role === "instance") await forgetUdpClients(fixture, name);
-    if (role === "instance" || role === "gateway") kernels[name] = await kernelState(fixture, name);
+    if (role !== "instance" && role !== "gateway") continue;
+    const state = await kernelState(fixture, name);
+    kernels[name] = { ...state, links: withoutIdentities(state.links) };
   }
   return kernels;
+}
+
+/** A device that an agent creates again gets a new index and link-layer address. A bridge also shows its timers. */
+function withoutIdentities(links: string): string {
+  return links.replaceAll(/^\d+: |(?:link\/ether|bridge_id|designated_root|\w+_timer) +\S+/gm, "");
 }
 
 export async function readCounts(fixture: LabFixture): Promise<Counts> {
