@@ -40,11 +40,14 @@ export const gatewayWaits: Edge["waits"] = {
     return mayRemain && !isWanted ? untranslated(record.address, record.sourcePrivate, view) : [];
   },
 
-  abort: ({ record: { address, targetPrivate } }, view) =>
-    everyGateway(view, `to stop translating ${targetPrivate} to ${address}`, ({ connected, applied }) => {
+  // The target may be the source of an earlier remap, which still needs the translation.
+  abort: ({ record: { address, targetPrivate } }, view) => {
+    if (acceptsOf(view.remaps).some((accept) => accept.private === targetPrivate)) return [];
+    return everyGateway(view, `to stop translating ${targetPrivate} to ${address}`, ({ connected, applied }) => {
       if (!connected) return true;
       return applied?.accepts.every((entry) => entry.private !== targetPrivate || entry.ports !== undefined);
-    }),
+    });
+  },
 };
 
 /** A mapping has the generation of the newest flip, whichever part of the address has moved. Gateways never refuse. */

@@ -22,11 +22,11 @@ export function unrestOf(world: World): string | undefined {
   const { leaders, nodes, provider } = world;
   const leader = leaders[0]?.coordinator.leader;
   if (leader === undefined || leaders.length > 1) return `${leaders.length} coordinators lead`;
-  const [remap] = leader.cluster.openRemaps();
-  if (remap !== undefined) {
-    const waits = remap.live.waits.map(({ node, what }) => `${node} ${what}`).join("; ");
-    return `${remap.record.id} is ${remap.record.phase.kind}, and waits for ${waits || "nothing"}`;
-  }
+  const open = leader.cluster.openRemaps().map(({ record, live }) => {
+    const waits = live.waits.map(({ node, what }) => `${node} ${what}`).join("; ");
+    return `${record.id} is ${record.phase.kind}, and waits for ${waits || "nothing"}`;
+  });
+  if (open.length > 0) return open.join(". ");
   const [evacuation] = leader.evacuations.list(true);
   if (evacuation !== undefined) return `evacuation ${evacuation.id} is ${evacuation.phase}`;
   if (provider.flipsDue > 0) return "the provider has not carried out all requests";

@@ -1,4 +1,4 @@
-/** Remaps whose switch lasts, at real coordinators in simulated time. The simulation of the control plane found these cases. */
+/** Remaps that overlap, at real coordinators in simulated time. The simulation of the control plane found these cases. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { RemapPolicy } from "../../../src/api/policy.ts";
 import { publicA } from "../../support/fake-cluster.ts";
@@ -70,5 +70,16 @@ describe("a switch that lasts", () => {
     expect(site.phaseOf(id)).toBe("switching");
     await site.clock.advance(2_000);
     expect(site.phaseOf(id)).toBe("draining");
+  });
+});
+
+describe("a remap back to a source with direct return", () => {
+  it("can be aborted while that source drains", async () => {
+    const site = await Site.open();
+    const first = await site.move("vm-b", "draining", { returnPath: "direct" });
+    const back = await site.move("vm-a", "preparing");
+    await site.ask((leader) => leader.orderRemap(back, { kind: "abort" }, "test"));
+    await site.clock.advance(1_000);
+    expect([site.phaseOf(first), site.phaseOf(back)]).toEqual(["draining", "aborted"]);
   });
 });
