@@ -20,7 +20,9 @@ export async function readKernels(fixture: LabFixture): Promise<Record<string, K
     if (role === "instance") await forgetUdpClients(fixture, name);
     if (role !== "instance" && role !== "gateway") continue;
     const state = await kernelState(fixture, name);
-    kernels[name] = { ...state, links: withoutIdentities(state.links) };
+    // The fence has a chain that is named after the leader's lease.
+    const nftables = state.nftables.replace(/chain lease_\w+/, "chain lease");
+    kernels[name] = { ...state, nftables, links: withoutIdentities(state.links) };
   }
   return kernels;
 }
