@@ -137,8 +137,11 @@ const slowUnits = [
 /** Catches tests that hang, not slow ones: many tests start processes, which takes long on a loaded machine. */
 const longTimeouts = { testTimeout: 60_000, hookTimeout: 60_000 };
 
+/** Longer than a lab may take to start. A lab that gives up by itself names the service, and removes its processes. */
+const labTimeouts = { testTimeout: 300_000, hookTimeout: 300_000 };
+
 /** These tests share one kernel, so their files run one after another. */
-const shared = { fileParallelism: false, ...longTimeouts };
+const shared = { fileParallelism: false, ...labTimeouts };
 
 /** These tests share the Docker engine that test/containers/engine/run starts. */
 const inContainers = { fileParallelism: false, testTimeout: 300_000, hookTimeout: 300_000 };
@@ -176,7 +179,7 @@ export default defineConfig(({ mode }) => ({
           maxWorkers: 2,
           // Starts after all of `system`, so that the two never run at the same time.
           sequence: { groupOrder: 1 },
-          ...longTimeouts,
+          ...labTimeouts,
         },
       },
       { test: { name: "containers", include: ["test/containers/*.test.ts"], ...inContainers } },

@@ -5,9 +5,7 @@ import { faultsOf, measureRemap } from "./measured-remap.ts";
 
 const counts = { busy: 500, idle: 500 };
 
-it("a remap with 1,000 connections, half of them busy, loses no packet, breaks no connection and leaks no private source", {
-  timeout: 180_000,
-}, async () => {
+it("a remap with 1,000 connections, half of them busy, loses no packet, breaks no connection and leaks no private source", async () => {
   await using fixture = await LabFixture.start("load");
   const measured = await measureRemap(fixture, fixture.client(), counts);
   expect(measured.delays.length).toBeGreaterThanOrEqual(counts.busy);
