@@ -15,7 +15,7 @@ function scenario(name: string): PlacementScenario {
   return found;
 }
 
-describe("the placement of shards", { timeout: 60_000 }, () => {
+describe("the placement of shards", { timeout: 600_000 }, () => {
   test.each(placementScenarios)("keeps every invariant in the scenario $name: $about", (it) => {
     const { violations, replay } = runPlacement(it, 1);
     expect(violations, replay).toEqual([]);

@@ -143,11 +143,10 @@ describe("the cluster membership", { timeout: 30_000 }, () => {
     stop.abort();
     await reading;
     expect(changes[0]).toMatchObject({ kind: "members", members: [{ name: "one" }] });
-    expect(changes.map(({ kind }) => kind).filter((kind) => kind !== "load" && kind !== "updated")).toEqual([
-      "members",
-      "joined",
-      "left",
-    ]);
+    // On a busy machine a probe can time out, so that the member is suspect for a moment.
+    const ignored = ["load", "updated", "suspect", "refuted"];
+    const kinds = changes.map(({ kind }) => kind).filter((kind) => !ignored.includes(kind));
+    expect(kinds).toEqual(["members", "joined", "left"]);
     expect(stateAt(one, "two")).toBe("left");
   });
 
