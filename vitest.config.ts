@@ -1,14 +1,15 @@
 /**
- * Test projects. `unit` runs anywhere, in parallel. `system` and `soak` (tests that take minutes) share one kernel and
- * run one file at a time. `system-pairs` runs two files at a time.
+ * Test projects. `npm test` runs `unit`, `containers`, `system` and `system-traffic`. `npm run soak` runs the others.
  */
-import { defineConfig } from "vitest/config";
+import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 
 const nodeMajor = 24;
 if (Number(process.versions.node.split(".")[0]) < nodeMajor)
   throw new Error(
     `the tests need Node.js ${nodeMajor} or newer, and this is ${process.version}: run  npm test , or start it with  bin/node node_modules/vitest/vitest.mjs`,
   );
+
+const systemFiles = (names: readonly string[]): string[] => names.map((name) => `test/system/${name}.test.ts`);
 
 /**
  * Tests that take minutes each: failures in every phase, runs with 100,000 flows, tracker clusters that grow, are
@@ -39,71 +40,86 @@ const long = [
 ];
 
 /**
- * System tests that measure neither traffic nor time. They mostly wait, for processes to start or for timeouts, so two
- * files can run at once. A test that measures does not belong here.
+ * System tests that the soak's part `system` runs. They show options, faults and commands whose decisions the unit tests and the
+ * simulation cover, or they need minutes of processor time.
  */
-const unmeasured = [
-  "authority",
-  "authority-rotation",
+const further = systemFiles([
   "backup",
-  "bad-config",
   "bad-nodes",
-  "bad-orders",
   "bad-store",
-  "bad-surroundings",
   "boot",
-  "bus-contract",
+  "buckets",
   "channel-ports",
   "console",
   "control-hosts",
   "control-plane",
   "coordinator",
-  "documented-commands",
-  "learned-endpoints",
-  "nats-servers",
-  "status",
-  "documented-subscriber",
-  "edge-two-machines",
-  "events",
   "failover",
   "floating-cluster",
   "floating-commands",
   "floating-fast-path",
   "floating-keepalived",
-  "floating-liveness",
+  "flush",
+  "gossip-sigstop",
   "host-conditions",
-  "kv-contract",
   "lab",
   "lab-pair",
-  "malformed",
-  "nats-access",
-  "nats-accounts",
-  "nats-faults",
-  "nats-versions",
+  "learned-endpoints",
   "operations",
-  "packet-decisions",
-  "packet-hosts",
-  "packet-ports",
   "package",
   "power-cut",
   "refusals",
   "remap-abort",
   "remap-affinity",
+  "remap-back",
   "remap-combined",
+  "remap-crash",
+  "remap-direct",
+  "remap-drain",
   "remap-gradual",
+  "remap-hosts",
   "remap-links",
+  "remap-load",
+  "remap-order",
   "remap-ports",
+  "remap-reuse",
   "remap-stall",
   "remap-steer",
   "remap-translated",
-  "saved-rules",
+  "remap-unknown",
+  "remap-vxlan",
+  "scale",
   "secure-cluster",
-  "standard-clients",
   "shard-loss",
-  "store-keys",
-  "stream-snapshot",
+  "status",
+  "tracker-crash",
   "tracking-on-demand",
-].map((name) => `test/system/${name}.test.ts`);
+]);
+
+/** System tests that judge steady traffic. Another lab would take the processors from their clients, so they run alone. */
+const withTraffic = systemFiles([
+  "buckets",
+  "fast-path",
+  "flush",
+  "gateway",
+  "gossip-sigstop",
+  "remap-back",
+  "remap-crash",
+  "remap-direct",
+  "remap-drain",
+  "remap-handshakes",
+  "remap-hosts",
+  "remap-ipv6",
+  "remap-live",
+  "remap-load",
+  "remap-order",
+  "remap-reuse",
+  "remap-udp",
+  "remap-unknown",
+  "remap-vxlan",
+  "scale",
+  "tracker-crash",
+]);
 
 /** Unit tests that take seconds, because they simulate hours, start processes or wait for real timers. */
 const slowUnits = [
@@ -140,14 +156,23 @@ const longTimeouts = { testTimeout: 60_000, hookTimeout: 60_000 };
 /** Longer than a lab may take to start. A lab that gives up by itself names the service, and removes its processes. */
 const labTimeouts = { testTimeout: 300_000, hookTimeout: 300_000 };
 
-/** These tests share one kernel, so their files run one after another. */
-const shared = { fileParallelism: false, ...labTimeouts };
+/** Runs so many files at once. Projects with different numbers run one after another. */
+function system(
+  name: string,
+  maxWorkers: number,
+  files: { include: string[]; exclude?: string[] },
+): TestProjectInlineConfiguration {
+  return { test: { name, ...files, maxWorkers, sequence: { groupOrder: maxWorkers }, ...labTimeouts } };
+}
 
 /** These tests share the Docker engine that test/containers/engine/run starts. */
 const inContainers = { fileParallelism: false, testTimeout: 300_000, hookTimeout: 300_000 };
 
 export default defineConfig(({ mode }) => ({
   test: {
+    globalSetup: ["test/run/compiled/setup.ts"],
+    // Node.js runs the TypeScript itself. Vite's runner would make every use of an import a call.
+    experimental: { viteModuleRunner: false, nodeLoader: false },
     projects: [
       {
         test: {
@@ -164,33 +189,13 @@ export default defineConfig(({ mode }) => ({
           ...longTimeouts,
         },
       },
-      {
-        test: {
-          name: "system",
-          include: ["test/system/**/*.test.ts"],
-          exclude: [...long, ...unmeasured],
-          ...shared,
-        },
-      },
-      {
-        test: {
-          name: "system-pairs",
-          include: unmeasured,
-          maxWorkers: 2,
-          // Starts after all of `system`, so that the two never run at the same time.
-          sequence: { groupOrder: 1 },
-          ...labTimeouts,
-        },
-      },
+      system("system", 3, { include: ["test/system/**/*.test.ts"], exclude: [...long, ...further, ...withTraffic] }),
+      system("system-traffic", 1, { include: withTraffic, exclude: further }),
+      system("system-further", 2, { include: further, exclude: withTraffic }),
+      system("system-further-traffic", 1, { include: further.filter((path) => withTraffic.includes(path)) }),
       { test: { name: "containers", include: ["test/containers/*.test.ts"], ...inContainers } },
       { test: { name: "containers-long", include: ["test/containers/long/*.test.ts"], ...inContainers } },
-      {
-        test: {
-          name: "soak",
-          include: long,
-          ...shared,
-        },
-      },
+      system("soak", 1, { include: long }),
     ],
   },
 }));

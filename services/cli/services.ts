@@ -1,4 +1,5 @@
 /** The services that `baton` runs in its own process. This file loads nothing else of the command line. */
+import { saveCompiledCode } from "../../src/runtime/compile-cache.ts";
 
 /** Options of `run`, which every services/<name>/main.ts exports. */
 export interface ServiceOptions {
@@ -65,6 +66,7 @@ export async function startService(
   handOver?: () => void,
 ): Promise<never> {
   const [run, { runService }] = await Promise.all([load(), import("../../src/runtime/lifetime.ts")]);
+  saveCompiledCode();
   handOver?.();
   runService(name, (signal) => run({ ...options, signal }));
   return await new Promise<never>(() => {});

@@ -1,7 +1,8 @@
 /** The admin port of a service: metrics, liveness and readiness. */
-import { createServer, type ServerResponse } from "node:http";
+import type { ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Registry } from "prom-client";
+import { createServer } from "./http.ts";
 import { listenFault } from "./listen-fault.ts";
 import { ServiceError } from "./service-error.ts";
 

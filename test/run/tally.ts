@@ -7,6 +7,8 @@ export interface Tally {
   readonly leftOut: readonly string[];
 }
 
+export const oneFailure: Tally = { passed: 0, failed: 1, leftOut: [] };
+
 /** The parts of vitest's JSON report that are needed here. */
 export interface VitestReport {
   readonly testResults: readonly {
@@ -29,10 +31,6 @@ export function tallyOf(report: VitestReport): Tally {
     };
   });
   return sum(perFile);
-}
-
-export function failedFiles(report: VitestReport): string[] {
-  return report.testResults.filter(({ status }) => status === "failed").map(({ name }) => name);
 }
 
 export function sum(tallies: readonly Tally[]): Tally {

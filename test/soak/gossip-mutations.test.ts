@@ -103,14 +103,7 @@ describe("gossip without one of its rules", () => {
 
   beforeAll(() => {
     copy = mkdtempSync(join(tmpdir(), "baton-mutations-"));
-    for (const path of [
-      "src",
-      unit,
-      "test/support/property-seed.ts",
-      "package.json",
-      "tsconfig.json",
-      "vitest.config.ts",
-    ])
+    for (const path of ["src", unit, "package.json", "tsconfig.json"])
       cpSync(join(repositoryRoot, path), join(copy, path), { recursive: true });
     symlinkSync(join(repositoryRoot, "node_modules"), join(copy, "node_modules"));
   });
@@ -122,7 +115,7 @@ describe("gossip without one of its rules", () => {
     const report = join(copy, "report.json");
     rmSync(report, { force: true });
     const vitest = join(copy, "node_modules/vitest/vitest.mjs");
-    const args = [vitest, "run", "--root", copy, "--project", "unit", testFile, "--reporter=json"];
+    const args = [vitest, "run", "--root", copy, "--testTimeout=60000", testFile, "--reporter=json"];
     const { stderr } = spawnSync(process.execPath, [...args, `--outputFile=${report}`], {
       cwd: copy,
       encoding: "utf8",

@@ -9,7 +9,7 @@ import { killService, readinessOf, startService } from "../../services/lab/servi
 import { ports } from "../../services/lab/traffic/protocol.ts";
 import { families } from "../system/dual-lab.ts";
 import { addressesOf, publicAddress, until } from "../system/lab-fixture.ts";
-import { containerPorts, points, StallLab, type Traffic } from "../system/stall-lab.ts";
+import { containerPorts, points, reportedWithinMs, StallLab, type Traffic } from "../system/stall-lab.ts";
 
 type PointName = keyof typeof points;
 
@@ -110,7 +110,7 @@ describe.each(Object.entries(ways))("a drain %s", (_name, way) => {
 
   it.each(way.points)("reports the loss of %s (R20)", async (name) => {
     // Otherwise the stall of a failed test would fail the following ones.
-    await lab.expectReported(points[name]).finally(() => lab.untilAllWork());
+    expect(await lab.expectReported(points[name]).finally(() => lab.untilAllWork())).toBeLessThan(reportedWithinMs);
   });
 });
 
@@ -147,9 +147,9 @@ describe("a drain of UDP flows", () => {
     for (const family of families) await lab.client.collect(`flows ${family}`, { end: true });
   });
 
-  it.each([...between, ...inSource])("reports the loss of %s (R20)", (name) => {
+  it.each([...between, ...inSource])("reports the loss of %s (R20)", async (name) => {
     const packets = points[name].packets.map((match) => match.replace(/tcp (.port) \S+/, `udp $1 ${ports.datagrams}`));
-    return lab.expectReported({ ...points[name], packets });
+    expect(await lab.expectReported({ ...points[name], packets })).toBeLessThan(reportedWithinMs);
   });
 });
 

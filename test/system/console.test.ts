@@ -1,5 +1,6 @@
 /** The console in Chromium, against a secure lab with live connections. Each test continues from the one before. */
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { outsideEndpoints } from "../../services/lab/config-files.ts";
@@ -286,13 +287,14 @@ describe("the console", { timeout: 120_000 }, () => {
 
   it("warns before a move and an evacuation if the target lacks a listener", async () => {
     const ends = [
-      ["vm-b", "net.createServer().listen(9100)"],
-      ["client1", `(function again() { net.connect(9100, "${publicAddress}").on("error", again); })()`],
+      ["vm-b", "net.createServer().listen(9100, console.log)"],
+      ["client1", `net.connect(9100, "${publicAddress}", console.log)`],
     ] as const;
     await using processes = new AsyncDisposableStack();
     for (const [host, script] of ends) {
       const [program = "", ...args] = [...fixture.inside(host), process.execPath, "-e", script];
-      processes.adopt(spawn(program, args, { stdio: "ignore" }), killed);
+      const { stdout } = processes.adopt(spawn(program, args, { stdio: ["ignore", "pipe", "inherit"] }), killed);
+      await once(stdout, "data", { signal: signal() });
     }
     await sees(/^1$/, rowOf("vm-b"));
     for (const name of ["Move an address of vm-b", "Evacuate vm-b"]) {

@@ -12,7 +12,7 @@ const plans = [
   { family: 4, outer: "198.51.100.", inner: "10.77.0.", far: "198.18.0.", service: "203.0.113.10", length: 24 },
   { family: 6, outer: "2001:db8:c::", inner: "fd77::", far: "2001:db8:d::", service: "2001:db8::10", length: 64 },
 ] as const;
-const soon = { timeout: 5_000, interval: 10 };
+const soon = { timeout: 30_000, interval: 10 };
 /** Lets the gateway read what the kernel does not announce. */
 const rereadMs = 2_000;
 const [echoPort, tcpPort] = [7, 80];

@@ -419,12 +419,10 @@ describe("on a host that forwarded before", () => {
 });
 
 describe("a state that moves one of 10,000 addresses", () => {
-  test("takes less than a fifth of the time that the kernel needs for the whole table", async () => {
+  test("takes less than a fifth of the processor time that the kernel needs for the whole table", async () => {
     const speed = await hosts.start("fabric", "speed.script.ts", "10000");
-    const { wholeMs, flipMs } = await speed.line<{ wholeMs: number; flipMs: number[] }>(() => true);
-    // Uses the fastest measurement, because a busy machine slows down the others. Compares it with the whole table on
-    // the same machine, because absolute times depend on the machine.
-    expect(Math.min(...flipMs)).toBeLessThan(wholeMs / 5);
+    const { wholeMs, flipMs } = await speed.line<{ wholeMs: number; flipMs: number }>(() => true);
+    expect(flipMs).toBeLessThan(wholeMs / 5);
   });
 });
 

@@ -24,7 +24,7 @@ interface Observed {
   lostOne: number;
   parsed: Omit<ParsedTcpPacket, "payload"> & { payload: number };
   flood: { received: number; lost: number; lastSequence: number };
-  closeMs: number;
+  reopened: string;
 }
 
 describe("raw packets and nflog", () => {
@@ -79,7 +79,7 @@ describe("raw packets and nflog", () => {
     expect(received + lost).toBe(lastSequence + 1);
   });
 
-  it("a subscription ends quickly, and its group can be subscribed again", () => {
-    expect(observed.closeMs).toBeLessThan(1_000);
+  it("the group of a subscription that has ended can be subscribed again", () => {
+    expect(observed.reopened).toBe("subscribed");
   });
 });

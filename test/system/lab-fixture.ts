@@ -10,6 +10,7 @@ import type { OpenLab } from "../../services/lab/directory.ts";
 import { labAddresses } from "../../services/lab/foreign/addresses.ts";
 import { createLab, hostOf, removeLab, serviceOf } from "../../services/lab/lab.ts";
 import { defaultOptions, type LabOptions } from "../../services/lab/options.ts";
+import { serviceNice } from "../../services/lab/program-kind.ts";
 import { logExcerpt } from "../../services/lab/services.ts";
 import { Client, startServer } from "../../services/lab/traffic/driver.ts";
 
@@ -76,15 +77,20 @@ export class LabFixture implements AsyncDisposable {
 
   /** Starts a test server that sends the host's name as its greeting. */
   async server(host: string): Promise<void> {
-    this.#cleanUp.use(await startServer(this.inside(host), host));
+    this.#cleanUp.use(await startServer(this.#withPriority(host), host));
   }
 
   client(host = "client1"): Client {
-    return this.#cleanUp.use(new Client(this.inside(host)));
+    return this.#cleanUp.use(new Client(this.#withPriority(host)));
   }
 
   inside(host: string): string[] {
     return ["ip", "netns", "exec", this.namespace(host)];
+  }
+
+  /** Tests judge by what these programs see, so other work on the machine must not delay them. */
+  #withPriority(host: string): string[] {
+    return ["nice", "-n", String(serviceNice), ...this.inside(host)];
   }
 
   exec(host: string, ...command: readonly string[]): Promise<string> {

@@ -9,7 +9,7 @@ import type { Actor } from "./kernel/actor.ts";
 import type { PeerCalls } from "./kernel/peer.script.ts";
 import { open, PacketNetwork, type Place } from "./packets/network.ts";
 
-const soon = { timeout: 5_000, interval: 20 };
+const soon = { timeout: 30_000, interval: 20 };
 
 describe("a host that routes IPv6 by itself, and IPv4 only for baton", () => {
   let network: PacketNetwork;

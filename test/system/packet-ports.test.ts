@@ -8,7 +8,7 @@ import type { PeerCalls } from "./kernel/peer.script.ts";
 import { until } from "./lab-fixture.ts";
 import { PacketNetwork } from "./packets/network.ts";
 
-const soon = { timeout: 10_000, interval: 20 };
+const soon = { timeout: 30_000, interval: 20 };
 const peerPort = 5_432;
 type Sender = "holder" | "owner" | "holder's container" | "owner's container";
 

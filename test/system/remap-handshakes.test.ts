@@ -11,21 +11,16 @@ const waves = 8;
 const perWave = 10;
 /** Above the ports that the kernel chooses, of which another connection of the test may have any. */
 const firstPort = 61_000;
-/** SYNs are sent again after 1, 3 and 7 s. */
-const handshakeMs = 10_000;
 const lateFirstPort = 65_000;
-const pauseMs = 10_000;
-/** Long enough for a SYN that is sent again after 15 s. */
-const lateMs = 40_000;
+/** The pauses between the packets of a handshake double, so a slow remap prolongs the wait for the next one. */
+const handshakeMs = 130_000;
 
-const dropAnswers = [
-  "table inet straddle {",
-  "  chain arrivals {",
-  "    type filter hook prerouting priority raw; policy accept;",
-  "    tcp flags & (syn | ack) == (syn | ack) counter drop",
-  "  }",
-  "}",
-].join("\n");
+const dropAnswers = (hook: "prerouting" | "output"): string => `table inet straddle {
+  chain answers {
+    type filter hook ${hook} priority raw; policy accept;
+    tcp flags & (syn | ack) == (syn | ack) counter drop
+  }
+}`;
 
 describe.each(["channel", "direct"] as const)("handshakes that are incomplete at the flip, with return %s", (way) => {
   let fixture: LabFixture;
@@ -34,6 +29,15 @@ describe.each(["channel", "direct"] as const)("handshakes that are incomplete at
   beforeAll(async () => {
     fixture = await LabFixture.start("handshakes");
     client = fixture.client();
+    // No handshake gives up. Since Linux 6.5, the client can repeat its SYNs every second.
+    await fixture.exec(
+      "client1",
+      "sysctl",
+      "-qew",
+      "net.ipv4.tcp_syn_retries=20",
+      "net.ipv4.tcp_syn_linear_timeouts=100",
+    );
+    for (const host of ["vm-a", "vm-b"]) await fixture.exec(host, "sysctl", "-qw", "net.ipv4.tcp_synack_retries=20");
   });
 
   afterAll(async () => {
@@ -43,7 +47,7 @@ describe.each(["channel", "direct"] as const)("handshakes that are incomplete at
   it("are all completed by one server each, and none is reset", async () => {
     const old = await client.open({ group: "old", kind: "push", to: publicAddress, count: 5, intervalMs: 20 });
     expect(old[0]?.states).toEqual({ open: 5 });
-    await fixture.nft("client1", dropAnswers);
+    await fixture.nft("client1", dropAnswers("prerouting"));
     const remap = await fixture.remap("vm-b", "no", "--return", way);
     const flipped = fixture.follow(remap.id, (now) => now.phaseAt["draining"] !== undefined);
     let over = false;
@@ -73,28 +77,31 @@ describe.each(["channel", "direct"] as const)("handshakes that are incomplete at
 
   it("belong to the target alone if it accepted them before it knew that the source had answered", async () => {
     const [group, kind, to, count] = ["both", "echo", publicAddress, perWave] as const;
-    await fixture.nft("client1", dropAnswers);
-    await client.open({ group, kind, to, count, fromPort: lateFirstPort, timeoutMs: lateMs, eager: true });
+    await fixture.nft("client1", dropAnswers("prerouting"));
+    await client.open({ group, kind, to, count, fromPort: lateFirstPort, timeoutMs: handshakeMs, eager: true });
     await fixture.remap("vm-a", "draining", "--return", way);
     // The kernels alone must handle this. The source's agent would end its handshakes because they are superseded.
     const agent = serviceOf(fixture.lab, "agent-vm-b");
-    await pauseService(fixture.lab, agent, AbortSignal.timeout(pauseMs));
+    await pauseService(fixture.lab, agent, AbortSignal.timeout(handshakeMs));
     // Removes the source's handshakes from the target's set until the SYNs have arrived, as if the trackers reported
     // them late.
     const named = async (what: string) =>
       [...(await setEntries(fixture, "vm-a"))].find(([name]) => name.startsWith(what));
     const [half] = (await named("half_")) ?? [];
-    await until("the target to accept all SYNs", lateMs, async () => {
+    // The target would learn a handshake again from each answer that the source repeats.
+    await fixture.nft("vm-b", dropAnswers("output"));
+    await until("the target to accept all SYNs", handshakeMs, async () => {
       await fixture.nft("vm-a", `flush set inet baton ${half}`);
       return (await named("own_syn_"))?.[1] === count;
     });
-    await until("the target to refuse an answer of the source", lateMs, async () => {
+    await fixture.nft("vm-b", "delete table inet straddle");
+    await until("the target to refuse an answer of the source", handshakeMs, async () => {
       const counter = `refused_packets_${half?.slice("half_".length)}`;
       return !/packets 0 /.test(await fixture.exec("vm-a", "nft", "list", "counter", "inet", "baton", counter));
     });
     await startCardWatch(fixture.namespace("client1"), "10.77.0.0/24");
     await fixture.nft("client1", "delete table inet straddle");
-    await until("all handshakes to complete", lateMs, async () => {
+    await until("all handshakes to complete", handshakeMs, async () => {
       const [now] = (await client.report({ group })).kinds;
       return (now?.states.connecting ?? 0) === 0;
     });

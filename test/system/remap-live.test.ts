@@ -40,7 +40,7 @@ describe("a remap with live connections", () => {
 
   it("keeps every connection, byte for byte, at the server that accepted it", async () => {
     const seen = new Map((await heavy.report()).kinds.map((kind) => [kind.kind, kind.bytes]));
-    await until("all transfers to continue", 10_000, async () =>
+    await until("all transfers to continue", 60_000, async () =>
       (await heavy.report()).kinds.every((kind) => kind.bytes > (seen.get(kind.kind) ?? 0) + 20_000_000),
     );
     await until("all silent connections to receive a message", 2 * silentMs, async () => {

@@ -55,7 +55,7 @@ export type Traffic = Omit<OpenCommand, "do" | "group" | "to">;
 
 /** Connections from these ports of the client are translated to the container. */
 export const containerPorts = { first: 20_000, range: "20000-29999" } as const;
-const reportedWithinMs = 10_000;
+export const reportedWithinMs = 10_000;
 /** The connections recover at their next retransmission. */
 const recovery = { timeout: 30_000, interval: 250 } as const;
 
@@ -148,19 +148,20 @@ export class StallLab implements AsyncDisposable {
     return { [Symbol.asyncDispose]: async () => void (await this.#exec(host, "nft", `delete ${table}`)) };
   }
 
-  /** The first verdict of each drain must come in time, name the place, and end after the repair. */
-  async expectReported(at: Point, meanwhile?: (stalled: readonly RemapJson[]) => Promise<void>): Promise<void> {
+  /** The first verdict of each drain must name the place, and end after the repair. Returns the longest time until a verdict. */
+  async expectReported(at: Point, meanwhile?: (stalled: readonly RemapJson[]) => Promise<void>): Promise<number> {
+    let longestMs: number;
     {
       await using _fault = await this.drop(at);
       const droppedMs = Date.now();
-      const stalled = await this.#each((id) => this.fixture.follow(id, ({ stall }) => stall !== undefined, 20_000));
+      const stalled = await this.#each((id) => this.fixture.follow(id, ({ stall }) => stall !== undefined, 60_000));
       expect(stalled.map(({ stall }) => stall?.place)).toEqual(families.map(() => at.place));
       const waits = stalled.map(({ waitingFor, stall }) =>
         waitingFor.find(({ what }) => what.includes(`${stall?.message}`)),
       );
       const tookMs = waits.map((wait) => Date.parse(wait?.since ?? "") - droppedMs);
       console.log(`${at.place}: reported after ${tookMs.join(" and ")} ms`);
-      expect(Math.max(...tookMs)).toBeLessThan(reportedWithinMs);
+      longestMs = Math.max(...tookMs);
       expect(await this.stalledPlaces()).toEqual(families.map(() => at.place));
       await meanwhile?.(stalled);
     }
@@ -171,6 +172,7 @@ export class StallLab implements AsyncDisposable {
       expect(places).toEqual([]);
     }, recovery);
     expect([...seen]).toEqual([at.place]);
+    return longestMs;
   }
 
   /** Watches both drains for the time in which a stall would be reported. */

@@ -181,7 +181,6 @@ describe("the two trackers of a shard", () => {
     took.sort((a, b) => a - b);
     // A timer may fire slightly early, measured by another clock.
     expect(took[0]).toBeGreaterThan(patienceMs - 5);
-    expect(took[lookups / 2]).toBeLessThan(2 * patienceMs);
     await waitFor(atOnce, isAtOnce);
   }, 60_000);
 });

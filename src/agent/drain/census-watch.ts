@@ -7,6 +7,7 @@ import type { AgentAddress, AgentState } from "../../node/state.ts";
 import type { CensusReport } from "../../node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
+import { WorkCost } from "../../runtime/work-cost.ts";
 
 export interface CensusWatchParts {
   flowsOf(address: IpAddress): Iterable<Flow>;
@@ -21,6 +22,7 @@ const countingShare = 0.02;
 export class CensusWatch implements Disposable {
   readonly #parts: CensusWatchParts;
   readonly #closed = new AbortController();
+  readonly #cost = new WorkCost();
   #reports: readonly CensusReport[] = [];
   #dueMs = 0;
 
@@ -40,8 +42,8 @@ export class CensusWatch implements Disposable {
     this.#countAll(leaving)
       .catch(() => undefined)
       .finally(() => {
-        const tookMs = this.#parts.clock.monotonicMs() - startMs;
-        this.#dueMs = leaving.length === 0 ? 0 : startMs + Math.max(intervalMs, tookMs / countingShare);
+        const costMs = this.#cost.after(this.#parts.clock.monotonicMs() - startMs);
+        this.#dueMs = leaving.length === 0 ? 0 : startMs + Math.max(intervalMs, costMs / countingShare);
       });
   }
 

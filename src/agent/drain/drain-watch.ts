@@ -15,6 +15,7 @@ import { type AgentAddress, type AgentState, cutsSome, hasSwitched, type LinkId 
 import type { DrainReport } from "../../node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { WorkCost } from "../../runtime/work-cost.ts";
 import type { OpenConnections } from "../flows/open-connections.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
 import { PartialCuts, type PartialCutsParts } from "./partial-cuts.ts";
@@ -67,6 +68,8 @@ interface Drain {
   translatedCut: number;
   unanswered: number;
   datagrams: number;
+  readonly socketsCost: WorkCost;
+  readonly translatedCost: WorkCost;
   socketsDueMs: number;
   translatedDueMs: number;
   cutting: boolean;
@@ -150,6 +153,8 @@ export class DrainWatch {
       translatedCut: 0,
       unanswered: 0,
       datagrams: 0,
+      socketsCost: new WorkCost(),
+      translatedCost: new WorkCost(),
       socketsDueMs: 0,
       translatedDueMs: 0,
       cutting: false,
@@ -197,7 +202,7 @@ export class DrainWatch {
     const beginsCut = address.cut && !drain.cutting;
     drain.cutting = address.cut;
     const share = drain.partial.isBusy(address) ? cuttingShare : listingShare;
-    drain.socketsDueMs = startMs + (clock.monotonicMs() - startMs) / share;
+    drain.socketsDueMs = startMs + drain.socketsCost.after(clock.monotonicMs() - startMs) / share;
     if (beginsCut || startMs >= drain.translatedDueMs) {
       await this.#listTranslated(address, state, sockets);
       const cutFlows = (keys: readonly FlowKey[]): readonly FlowKey[] => {
@@ -208,7 +213,8 @@ export class DrainWatch {
       drain.datagrams = await this.#parts.datagrams.count(address, state, address.cuts && cutFlows);
       const isUrgent = address.cut ? drain.translated > 0 : drain.partial.isBusy(address);
       const intervalMs = isUrgent ? 0 : translatedIntervalMs;
-      drain.translatedDueMs = startMs + Math.max(intervalMs, (clock.monotonicMs() - startMs) / share);
+      const costMs = drain.translatedCost.after(clock.monotonicMs() - startMs);
+      drain.translatedDueMs = startMs + Math.max(intervalMs, costMs / share);
     }
     // A cut drops the owner's datagrams, so nothing is left to wait for.
     if (beginsCut) drain.cut += drain.datagrams;

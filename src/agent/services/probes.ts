@@ -1,11 +1,11 @@
 /** Runs one check of this host once. */
 
-import { get } from "node:http";
 import { connect } from "node:net";
 import { type CheckParts, type CheckResult, partsOfCheck } from "../../api/check.ts";
 import { familyOf, type IpAddress } from "../../flow/address.ts";
 import type { CheckRequest } from "../../node/state.ts";
 import { systemClock } from "../../runtime/clock.ts";
+import { get } from "../../runtime/http.ts";
 import { failureText, runProgram } from "../../runtime/program.ts";
 
 export type Finding = Omit<CheckResult, "check">;

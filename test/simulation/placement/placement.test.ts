@@ -15,8 +15,11 @@ function scenario(name: string): PlacementScenario {
   return found;
 }
 
+/** These two take a minute. The soak's part `figures` runs every scenario. */
+const quick = placementScenarios.filter(({ name }) => !["buckets", "questions"].includes(name));
+
 describe("the placement of shards", { timeout: 600_000 }, () => {
-  test.each(placementScenarios)("keeps every invariant in the scenario $name: $about", (it) => {
+  test.each(quick)("keeps every invariant in the scenario $name: $about", (it) => {
     const { violations, replay } = runPlacement(it, 1);
     expect(violations, replay).toEqual([]);
   });

@@ -22,7 +22,13 @@ export async function readKernels(fixture: LabFixture): Promise<Record<string, K
     const state = await kernelState(fixture, name);
     // The fence has a chain that is named after the leader's lease.
     const nftables = state.nftables.replace(/chain lease_\w+/, "chain lease");
-    kernels[name] = { ...state, nftables, links: withoutIdentities(state.links) };
+    // A link-local address follows from the link-layer address.
+    const routes = state.routes
+      .replaceAll(/^local fe80::\S+/gm, "local fe80::")
+      .split("\n")
+      .sort()
+      .join("\n");
+    kernels[name] = { ...state, nftables, routes, links: withoutIdentities(state.links) };
   }
   return kernels;
 }

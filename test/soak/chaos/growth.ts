@@ -27,7 +27,8 @@ const allowances: Readonly<Record<string, (work: Work, then: number) => number>>
   // A fault may cause takeovers and new epochs. The store keeps the newest 1,000 of each.
   "keys lease": ({ faults }) => 2 * faults,
   "keys history": ({ faults }) => 2 * faults,
-  "keys epoch": ({ faults }) => 2 * faults,
+  // A tracker that returns gets its copies back four at a time, with an epoch for each step (P7).
+  "keys epoch": ({ faults }) => Math.min(16 * faults, 1_000),
 };
 
 /**

@@ -8,9 +8,9 @@ interface OwnFiles {
   readonly names: RegExp;
 }
 
-/** Runs tests once more, with other settings. */
-interface Repetition {
-  readonly kind: "repetition";
+/** Runs whole projects of vitest, or repeats some of their files with other settings. */
+interface Projects {
+  readonly kind: "projects";
   readonly projects: readonly string[];
   /** Parts of the files' paths. */
   readonly filters: readonly string[];
@@ -26,7 +26,7 @@ interface Script {
 export interface Part {
   readonly name: string;
   readonly about: string;
-  readonly work: OwnFiles | Repetition | Script;
+  readonly work: OwnFiles | Projects | Script;
 }
 
 /** Paths of test files, by project. */
@@ -39,6 +39,11 @@ function files(name: string, about: string, names: RegExp, project: OwnFiles["pr
 const packetsAndRemaps = ["/remap-", "system/packet-", "system/flush", "system/boot"];
 
 export const parts: readonly Part[] = [
+  {
+    name: "system",
+    about: "the system tests that npm test leaves out, apart from the long ones",
+    work: { kind: "projects", projects: ["system-further*"], filters: [], environment: {} },
+  },
   files("simulation", "the control plane in simulated time", /^control-plane-/),
   files("chaos", "random remaps and faults in real labs", /^chaos/),
   files("remaps", "remaps with every option", /^(?:remap-|affinity|away|share-|slow-switch|stalls|steering)/),
@@ -62,7 +67,7 @@ export const parts: readonly Part[] = [
     name: "normal-way",
     about: "packets and remaps without the fast paths",
     work: {
-      kind: "repetition",
+      kind: "projects",
       projects: ["system*", "soak"],
       filters: [...packetsAndRemaps, "soak/steering", "soak/channels"],
       environment: { BATON_FAST_PATH: "false" },
@@ -72,7 +77,7 @@ export const parts: readonly Part[] = [
     name: "on-demand",
     about: "packets and remaps with tracking on demand",
     work: {
-      kind: "repetition",
+      kind: "projects",
       projects: ["system*"],
       filters: packetsAndRemaps,
       environment: { BATON_TRACKING: "on-demand", BATON_CONNTRACK_WATCH_MS: "1000" },
@@ -82,7 +87,7 @@ export const parts: readonly Part[] = [
     name: "properties",
     about: "the property tests with new seeds",
     work: {
-      kind: "repetition",
+      kind: "projects",
       projects: ["unit"],
       filters: ["test/property"],
       environment: { PROPERTY_SEED: "random" },

@@ -1,5 +1,5 @@
 /** Runs parts of the soak one after another, whatever their results are, and writes the table at the end. */
-import { lastLine, sum, type Tally } from "../../run/tally.ts";
+import { lastLine, oneFailure, sum, type Tally } from "../../run/tally.ts";
 import type { Part } from "./parts.ts";
 
 export interface Result {
@@ -7,8 +7,6 @@ export interface Result {
   readonly tally: Tally;
   readonly durationMs: number;
 }
-
-export const oneFailure: Tally = { passed: 0, failed: 1, leftOut: [] };
 
 export async function runParts(
   parts: readonly Part[],

@@ -1,6 +1,6 @@
 /**
- * Measures how long a gateway takes to write a state that moves one of many addresses. Prints the milliseconds for the
- * whole table and for each flip.
+ * Measures the processor time with which a gateway writes a state that moves one of many addresses. Prints the
+ * milliseconds for the whole table, and their mean for a flip.
  */
 
 import { gatewayTable } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
@@ -38,15 +38,16 @@ for (let flip = 1; flip <= flips; flip++) {
   };
   flipMs.push(timed({ ...base, mappings: [moved, ...base.mappings.slice(1)] }, BigInt(flip + 1)));
 }
-console.log(JSON.stringify({ wholeMs, flipMs }));
+console.log(JSON.stringify({ wholeMs, flipMs: flipMs.reduce((sum, ms) => sum + ms) / flips }));
 
 /** Milliseconds to write the state to the kernel, without the time to compute the table. */
 function timed(state: GatewayState, generation: bigint): number {
   const wanted = gatewayTable(devices, state, new Set());
-  const begin = performance.now();
+  const before = process.threadCpuUsage();
   const outcome = table.write(wanted, { term: 1n, leader: "c1", generation, digest: "ab".repeat(32) });
   if (!outcome.ok) throw new Error(outcome.message);
-  return performance.now() - begin;
+  const { user, system } = process.threadCpuUsage(before);
+  return (user + system) / 1_000;
 }
 
 function ip(text: string): IpAddress {

@@ -109,10 +109,10 @@ const floodSeen = {
   lost: subscribed.lost,
   lastSequence: flood.packets.at(-1)?.sequence,
 };
-const closeStartMs = performance.now();
 await subscribed[Symbol.asyncDispose]();
-const closeMs = performance.now() - closeStartMs;
-await using _reopened = await NflogSubscription.open({ groups: [7703], handle: () => {}, fail });
+const reopened = await NflogSubscription.open({ groups: [7703], handle: () => {}, fail })
+  .then((again) => again[Symbol.asyncDispose]())
+  .then(() => "subscribed", String);
 
 const parsed = parseTcpPacket(one.packets[0]?.payload ?? new Uint8Array(0));
 console.log(
@@ -128,6 +128,6 @@ console.log(
     lostOne: subscribedOne.lost,
     parsed: { ...parsed, payload: parsed?.payload.length },
     flood: floodSeen,
-    closeMs,
+    reopened,
   }),
 );

@@ -1,5 +1,6 @@
 /** What a source reports about the connections that it still serves (SPEC R8, R10, R11). */
 
+import { setImmediate } from "node:timers/promises";
 import pino from "pino";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { DrainWatch } from "../../../src/agent/drain/drain-watch.ts";
@@ -33,6 +34,7 @@ class Rig {
   datagrams = 0;
   datagramsError: Error | undefined;
   resets = true;
+  listingMs = 1;
   /** For each peer's port that has a connection at the new holder: the address's generation there. */
   readonly younger = new Map<number, bigint>();
   readonly destroyed: number[] = [];
@@ -67,7 +69,7 @@ class Rig {
       silences: () => [],
       connections: {
         sockets: async () => {
-          this.nowMs += 1;
+          this.nowMs += this.listingMs;
           return this.sockets;
         },
         socketsAt: async () => this.sockets,
@@ -118,6 +120,24 @@ describe("the drain watch", () => {
     const live = ["ESTABLISHED", "CLOSE_WAIT", "FIN_WAIT1", "FIN_WAIT2", "LAST_ACK", "SYN_RECV"] as const;
     expect(live.filter((state) => !open(state))).toEqual([]);
     expect([open("TIME_WAIT"), open("SYN_SENT"), open("ESTABLISHED", "10.77.0.12")]).toEqual([false, false, false]);
+  });
+
+  test("lists again soon after one slow listing, and pauses after two", async () => {
+    const listsAfter = async (pauseMs: number): Promise<boolean> => {
+      rig.nowMs += pauseMs;
+      const beforeMs = rig.nowMs;
+      rig.watch.count(draining);
+      await setImmediate();
+      return rig.nowMs > beforeMs;
+    };
+    rig.listingMs = 3_000;
+    for (const [pauseMs, lists] of [
+      [0, true],
+      [1_000, true],
+      [30_000, false],
+      [30_000, true],
+    ] as const)
+      expect(await listsAfter(pauseMs)).toBe(lists);
   });
 
   test("reports nothing before the first listing", async () => {

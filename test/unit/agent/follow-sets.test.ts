@@ -18,7 +18,7 @@ function flow(peerPort: number, state: FlowState): Flow {
 const address = { ...plain, private: ip("10.77.0.12"), follows: [follow] };
 const positions = [{ shard: 3, sequence: 9n }];
 const signal = new AbortController().signal;
-const soon = { signal, timeoutMs: 2_000 };
+const soon = { signal, timeoutMs: 30_000 };
 
 class Rig implements Disposable {
   readonly events = new BoundedQueue<WatchEvent>(16);

@@ -18,7 +18,8 @@ export interface Running {
 }
 
 export function start(args: readonly string[], env: NodeJS.ProcessEnv = {}, program = launcher): Running {
-  const child = spawn(program, args, { env: { PATH: process.env["PATH"], USER: "tester", ...env }, stdio: "pipe" });
+  const { PATH, NODE_OPTIONS } = process.env;
+  const child = spawn(program, args, { env: { PATH, NODE_OPTIONS, USER: "tester", ...env }, stdio: "pipe" });
   let out = "";
   let err = "";
   child.stdout.on("data", (chunk) => {

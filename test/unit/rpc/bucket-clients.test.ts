@@ -153,7 +153,7 @@ describe("an address whose number of buckets changes", () => {
     await halfWay();
     expect(await kindsOf(staying, going)).toEqual(["absent", "unknown"]);
     await b?.publisher.adopt(publicAddress, moving);
-    for (const of of [a, b]) await reached((await of?.publisher.snapshot(publicAddress, of.flows)) ?? []);
+    for (const each of [a, b]) await reached((await each?.publisher.snapshot(publicAddress, each.flows)) ?? []);
     expect(await kindsOf(staying, going)).toEqual(["absent", "unknown"]);
     lay(settled);
     await waitFor(async () => (await kindsOf(going))[0] === "absent", {
@@ -168,9 +168,9 @@ describe("an address whose number of buckets changes", () => {
 
   test("has its flows found by a client with an older layout, which is refused and fetches the new one (K7)", async () => {
     lay(moving);
-    for (const of of [a, b]) {
-      await of?.publisher.adopt(publicAddress, moving);
-      await reached((await of?.publisher.snapshot(publicAddress, of.flows)) ?? []);
+    for (const each of [a, b]) {
+      await each?.publisher.adopt(publicAddress, moving);
+      await reached((await each?.publisher.snapshot(publicAddress, each.flows)) ?? []);
     }
     lay(settled);
     expect(new Set(await kindsOf(...ports))).toEqual(new Set(["owned"]));
@@ -262,9 +262,9 @@ describe("an address whose number of buckets changes", () => {
     await until(() => completed() === 1, "the first snapshot");
     lay(moving);
     await until(() => completed() === 2, "the snapshot of both places");
-    for (const of of [a, b]) {
-      await of?.publisher.adopt(publicAddress, moving);
-      await reached((await of?.publisher.snapshot(publicAddress, of.flows)) ?? []);
+    for (const each of [a, b]) {
+      await each?.publisher.adopt(publicAddress, moving);
+      await reached((await each?.publisher.snapshot(publicAddress, each.flows)) ?? []);
     }
     lay(settled);
     await until(() => completed() === 3, "the snapshot of the new place");

@@ -1,10 +1,10 @@
 /** compose.yaml, with the commands of docs/containers.md. The tests build on each other. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { composeDown, composeUp, firstRemap } from "../walkthrough/composing.ts";
-import { retry, run } from "../walkthrough/step.ts";
-import type { Terminal } from "../walkthrough/terminal.ts";
-import { composeTerminal } from "./compose-terminal.ts";
-import { docker, leftovers } from "./docker.ts";
+import { composeDown, composeUp, firstRemap } from "../../walkthrough/composing.ts";
+import { retry, run } from "../../walkthrough/step.ts";
+import type { Terminal } from "../../walkthrough/terminal.ts";
+import { composeTerminal } from "../compose-terminal.ts";
+import { docker, leftovers } from "../docker.ts";
 
 describe("compose.yaml", () => {
   let terminal: Terminal;

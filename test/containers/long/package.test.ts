@@ -1,8 +1,8 @@
 /** The program of docs/containers.md, compiled against the npm package, starts a cluster and uses its API. */
 import { describe, expect, it } from "vitest";
-import { BatonCluster } from "../../src/testing/testing.ts";
-import { PackedPackage } from "../support/packed-package.ts";
-import { image, leftovers } from "./docker.ts";
+import { BatonCluster } from "../../../src/testing/testing.ts";
+import { PackedPackage } from "../../support/packed-package.ts";
+import { image, leftovers } from "../docker.ts";
 
 describe("baton/testing", () => {
   it("moves an address for a program that has only the published package", async () => {

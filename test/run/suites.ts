@@ -1,0 +1,67 @@
+/** Runs a suite in a process of its own, prints its output, and counts its tests. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, readFileSync } from "node:fs";
+import { mkdtempDisposable } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { repositoryRoot } from "../check/files.ts";
+import { oneFailure, readLastLine, sum, type Tally, tallyOf } from "./tally.ts";
+
+export interface SuiteOptions {
+  readonly environment?: NodeJS.ProcessEnv;
+  readonly limitMinutes?: number;
+}
+
+/** Time between SIGTERM and SIGKILL for a suite that takes too long. */
+const killGraceMs = 10_000;
+const reporters = ["default", "json", "./test/run/failure-reporter.ts"];
+
+/** For a script whose last line is "N passed, N failed". */
+export async function runScript(path: string, options: SuiteOptions = {}): Promise<Tally> {
+  return await counted([process.execPath, path], options, readLastLine);
+}
+
+/** `filters`: parts of the paths of test files. Without one, the whole projects run. */
+export async function runVitest(
+  projects: readonly string[],
+  filters: readonly string[],
+  options: SuiteOptions = {},
+): Promise<Tally> {
+  await using directory = await mkdtempDisposable(join(tmpdir(), "baton-test-"));
+  const report = join(directory.path, "report.json");
+  const command = [
+    ...(projects.some((name) => name.startsWith("containers")) ? ["sh", "test/containers/engine/run"] : []),
+    ...[process.execPath, "node_modules/vitest/vitest.mjs", "run", `--outputFile.json=${report}`],
+    ...projects.map((name) => `--project=${name}`),
+    ...reporters.map((name) => `--reporter=${name}`),
+    ...filters,
+  ];
+  return await counted(command, options, () =>
+    existsSync(report) ? tallyOf(JSON.parse(readFileSync(report, "utf8"))) : undefined,
+  );
+}
+
+/** A program that fails without a failed test, or leaves no result, counts as one failure. */
+async function counted(
+  [program = "", ...args]: readonly string[],
+  { environment, limitMinutes }: SuiteOptions,
+  read: (lastOutput: string) => Tally | undefined,
+): Promise<Tally> {
+  const env = { ...process.env, ...(process.stdout.isTTY && { FORCE_COLOR: "1" }), ...environment };
+  const child = spawn(program, args, { cwd: repositoryRoot, env, stdio: ["ignore", "pipe", "inherit"] });
+  let lastOutput = "";
+  child.stdout.on("data", (piece: Buffer) => {
+    lastOutput = `${lastOutput}${piece}`.slice(-1_000);
+    process.stdout.write(piece);
+  });
+  const end = (): void => {
+    process.stdout.write(`${args.join(" ")} took longer than ${limitMinutes} minutes\n`);
+    child.kill("SIGTERM");
+    setTimeout(() => child.kill("SIGKILL"), killGraceMs).unref();
+  };
+  using _limit = limitMinutes === undefined ? undefined : setTimeout(end, limitMinutes * 60_000);
+  const [code] = await once(child, "close");
+  const tally = read(lastOutput) ?? oneFailure;
+  return code === 0 || tally.failed > 0 ? tally : sum([tally, oneFailure]);
+}
