@@ -8,7 +8,7 @@ import { EventHeap } from "../simulation/event-heap.ts";
 /** What a clock shares with its forks. */
 interface Timeline {
   passedMs: number;
-  readonly timers: EventHeap<() => void>;
+  readonly timers: EventHeap<Timer>;
   /** Resolves when the promise callbacks of a timer have run. */
   readonly settled: () => Promise<void>;
 }
@@ -147,25 +147,38 @@ export class SimulatedClock implements Clock, Disposable {
       atOnce = nextMs === timeline.passedMs ? atOnce + 1 : 0;
       timeline.passedMs = Math.min(nextMs, endMs);
       if (nextMs > endMs) return undefined;
-      timeline.timers.take()();
+      const timer = timeline.timers.take();
+      timer.clock.#fire(timer);
     }
     throw new Error(`${timersAtOnceMax} timers ran without any time passing`);
   }
 
   #add(ms: number, work: () => void): Disposable {
-    let isCancelled = false;
-    const timeline = this.#timeline;
-    const run = (): void => {
-      if (isCancelled || this.#isDisposed) return;
-      if (timeline.passedMs < this.#pausedUntilMs) timeline.timers.add(this.#pausedUntilMs, run);
-      else work();
-    };
-    timeline.timers.add(timeline.passedMs + ms, run);
-    return {
-      [Symbol.dispose]: () => {
-        isCancelled = true;
-      },
-    };
+    const timer = new Timer(this, work);
+    this.#timeline.timers.add(this.#timeline.passedMs + ms, timer);
+    return timer;
+  }
+
+  #fire(timer: Timer): void {
+    const { passedMs, timers } = this.#timeline;
+    if (this.#isDisposed) return;
+    if (passedMs < this.#pausedUntilMs) timers.add(this.#pausedUntilMs, timer);
+    else timer.work?.();
+  }
+}
+
+class Timer implements Disposable {
+  readonly clock: SimulatedClock;
+  /** Undefined if the timer is cancelled. */
+  work: (() => void) | undefined;
+
+  constructor(clock: SimulatedClock, work: () => void) {
+    this.clock = clock;
+    this.work = work;
+  }
+
+  [Symbol.dispose](): void {
+    this.work = undefined;
   }
 }
 
