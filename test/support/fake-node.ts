@@ -218,9 +218,7 @@ export class FakeNode {
       ...(hosts.length > 0 && { hosts: hosts.map((host) => ({ host, answers: !this.silentHosts.has(host) })) }),
       ...(this.devices && { devices: this.devices }),
       barriers: (agent?.barriers ?? []).map(({ id }) => ({ id, positions: this.positions, flows: 0 })),
-      loads: (agent?.addresses ?? []).flatMap(({ follows }) =>
-        follows.map((follow) => ({ id: follow.loadId, entries: 0 })),
-      ),
+      loads: this.#loadIds().map((id) => ({ id, entries: 0 })),
       proofs: this.#proofs,
       drains: (agent?.addresses ?? [])
         .filter((entry) => entry.watchDrain || entry.follows.length > 0)
@@ -255,6 +253,12 @@ export class FakeNode {
         .filter(({ retiring }) => retiring && this.retires)
         .map((accept) => accept.private),
     };
+  }
+
+  /** An agent also reports the resets of orphans as loads. */
+  #loadIds(): readonly string[] {
+    const { addresses = [], orphans = [] } = this.agentState ?? {};
+    return [...addresses.flatMap(({ follows }) => follows.map(({ loadId }) => loadId)), ...orphans.map(({ id }) => id)];
   }
 
   #hooks(): HookReport[] {
