@@ -31,7 +31,7 @@ import type { EvacuationApi } from "../rpc/server/evacuation-server.ts";
 import { Refusal } from "../rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
 import { isAbort } from "../runtime/retry.ts";
-import { Election, type ElectionOptions } from "./election/election.ts";
+import { Election, type ElectionOptions, stopShare } from "./election/election.ts";
 import { evacuationCalls } from "./evacuations/evacuation-calls.ts";
 import type { RemapFeed } from "./events/remap-feed.ts";
 import { type Leader, type LeaderOptions, lead, takeOver } from "./leader.ts";
@@ -181,8 +181,14 @@ export class Coordinator {
       if (nodeTerm > this.#highestNodeTerm) this.#highestNodeTerm = nodeTerm;
     };
     const options = { ...this.#options, bucket, mirror, onNodeTerm };
+    let stall: Error | undefined;
     try {
       const leader = await takeOver(term, options);
+      // The watch brings the renewals of the leader's own lease. Without it, the leader would not learn of a later one.
+      using _stalls = mirror.onStall(options.leaseMs * stopShare, (error) => {
+        stall = error;
+        term.resign(error.message);
+      });
       this.#leader = leader;
       await lead(leader, term, options);
     } catch (error) {
@@ -191,6 +197,7 @@ export class Coordinator {
       this.#leader = undefined;
       term.resign("the term has ended");
     }
+    if (stall !== undefined) throw stall;
   }
 
   /** Refuses the stream of a node, or lets it wait for its turn. */

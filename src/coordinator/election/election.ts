@@ -11,7 +11,7 @@ import { abortable } from "../../runtime/abortable.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import type { Mirror } from "../store/mirror.ts";
-import { encodeEntry, type Lease, leaseKey } from "../store/stored.ts";
+import { decodeLease, encodeEntry, type Lease, leaseKey } from "../store/stored.ts";
 import type { LeaseRenewal } from "./lease-renewal.ts";
 import { nextTerm } from "./term-history.ts";
 
@@ -83,7 +83,9 @@ export class Election {
       const newest = this.newest();
       if (newest === undefined || newest.lease.released || this.#expired()) {
         await clock.sleep(random() * electionJitterMs, signal);
-        if (this.newest()?.term === newest?.term) {
+        if (newest !== undefined && (await abortable(this.#hasMissedRenewal(newest.term, newest.lease), signal)))
+          await mirror.passedLease(newest.lease, signal);
+        else if (this.newest()?.term === newest?.term) {
           const term = nextTerm(newest?.term ?? 0n, this.#options.highestNodeTerm());
           const lease = this.#options.newLease();
           const beganMs = renewal.nowMs();
@@ -94,6 +96,13 @@ export class Election {
       }
       await clock.sleep(pollMs, signal);
     }
+  }
+
+  /** To a coordinator whose watch has stalled, the lease of a living leader seems to have expired. */
+  async #hasMissedRenewal(term: bigint, seen: Lease): Promise<boolean> {
+    const key = leaseKey(term);
+    const found = seen.released ? undefined : await this.#options.bucket.read(key);
+    return found !== undefined && found.value.length > 0 && decodeLease(key, found.value).beat > seen.beat;
   }
 
   #expired(): boolean {

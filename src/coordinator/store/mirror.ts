@@ -7,6 +7,7 @@ import { epochOfKey } from "../../bus/epoch-record.ts";
 import type { KvChange } from "../../bus/kv.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Clock } from "../../runtime/clock.ts";
+import type { Lease } from "./stored.ts";
 import { StoredCluster } from "./stored-cluster.ts";
 
 /** `writer`: id of the leadership that wrote the value; absent if it is not a leader's record. */
@@ -94,18 +95,27 @@ export class Mirror {
     await this.#until(() => (this.stored.newestLease?.term ?? 0n) >= term, signal);
   }
 
-  async #until(isReached: () => boolean, signal: AbortSignal): Promise<void> {
-    signal.throwIfAborted();
-    const stalled = new AbortController();
+  /** Waits until the newest lease is no longer this value. Throws as {@link reached}. */
+  async passedLease(lease: Lease, signal: AbortSignal): Promise<void> {
+    await this.#until(() => this.stored.newestLease?.lease !== lease, signal);
+  }
+
+  /** Calls back if the watch stalls. Use it only while the store is known to change at least once in `dueMs`. */
+  onStall(dueMs: number, listener: (error: Error) => void): Disposable {
+    const intervalMs = Math.max(stallIntervalMs, dueMs);
     let [changes, silentIntervals] = [this.#changes, 0];
-    using _checks = this.#clock.every(stallIntervalMs, () => {
+    return this.#clock.every(intervalMs, () => {
       silentIntervals = this.#changes === changes ? silentIntervals + 1 : 0;
       changes = this.#changes;
       if (silentIntervals === 2)
-        stalled.abort(
-          new Error(`NATS has sent no change of the store for ${2 * stallIntervalMs} ms, though one is due`),
-        );
+        listener(new Error(`NATS has sent no change of the store for ${2 * intervalMs} ms, though one is due`));
     });
+  }
+
+  async #until(isReached: () => boolean, signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    const stalled = new AbortController();
+    using _checks = this.onStall(0, (error) => stalled.abort(error));
     while (!this.#complete || !isReached()) {
       this.#waiting = true;
       await abortable(this.#progress.promise, signal, stalled.signal);

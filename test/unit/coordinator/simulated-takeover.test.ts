@@ -126,6 +126,27 @@ describe("a leader", () => {
     expect(cluster.leaders.map(({ coordinator }) => coordinator.leader?.term)).toEqual([1n]);
   });
 
+  it("keeps its term when the watch of a follower stalls (F11)", async () => {
+    const cluster = await serving();
+    const first = await cluster.leader();
+    const followers = cluster.coordinators.filter((each) => each !== first);
+    for (const { bucket } of followers) bucket.stallWatches();
+    await cluster.clock.advance(5 * leaseMs);
+    expect(cluster.leaders.map(({ coordinator }) => coordinator.leader?.term)).toEqual([1n]);
+    expect(followers.map(({ coordinator }) => coordinator.otherLeader())).toEqual(
+      followers.map(() => `${first.name}:1`),
+    );
+  });
+
+  it("whose watch stalls gives up its term, and reads the store again (F11)", async () => {
+    const cluster = await serving();
+    const first = await cluster.leader();
+    first.bucket.stallWatches();
+    await cluster.clock.until("the leader to stop", () => !first.leads, 7_600);
+    expect((await cluster.leader()).coordinator.leader?.term).toBe(2n);
+    expect(first.errors).toEqual([expect.stringContaining("no change of the store")]);
+  });
+
   it("that is stopped releases its lease, so that the next one need not wait for its end", async () => {
     const cluster = await serving();
     const first = await cluster.leader();

@@ -16,6 +16,7 @@ function stallingStore(completes: boolean, rival: boolean, clock: Clock): Partia
   let watcher: ((change: KvChange) => void) | undefined;
   return {
     extent: async () => ({ keys: 0, revision: 0 }),
+    read: async () => undefined,
     removeMarkers: async () => false,
     async create(key, value) {
       if (stored.some((change) => change.key === key)) return { kind: "taken" };
