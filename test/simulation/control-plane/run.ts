@@ -66,6 +66,7 @@ export async function runSeed(seed: number, wholeTranscript = false): Promise<Ru
   } catch (error) {
     onError(error);
   }
+  world[Symbol.dispose]();
   // Node.js reports unhandled rejections only when the event loop turns.
   await nextTurn(systemClock);
   process.off("unhandledRejection", onError);

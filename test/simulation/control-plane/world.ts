@@ -15,7 +15,7 @@ import { Provider } from "./provider.ts";
 import type { Surroundings, WorldEvent } from "./surroundings.ts";
 import { Transcript } from "./transcript.ts";
 
-export class World implements Surroundings {
+export class World implements Surroundings, Disposable {
   /** The true time. Each process has a clock of its own. */
   readonly clock = SimulatedClock.withoutEventLoop();
   readonly store = new MemoryKv(this.clock);
@@ -84,6 +84,11 @@ export class World implements Surroundings {
     });
     this.coordinators.set(name, started);
     this.processes.push(started);
+  }
+
+  /** Node.js keeps a combined signal with listeners until it aborts, and with it the whole run. */
+  [Symbol.dispose](): void {
+    for (const process of this.processes) process.stop();
   }
 
   /** The trackers know every connection. They count when they are asked, and their answer takes time. */
