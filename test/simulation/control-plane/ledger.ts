@@ -1,6 +1,6 @@
 /** What has happened in a run, as far as the invariants need it. Unlike the store, it loses nothing. */
 import type { IpAddress } from "../../../src/flow/address.ts";
-import { hasEnded, isFlipped, isSourceLost } from "../../../src/remap/phase.ts";
+import { hasEnded, hasReached, isFlipped, isSourceLost } from "../../../src/remap/phase.ts";
 import type { RemapRecord } from "../../../src/remap/record.ts";
 
 export class Ledger {
@@ -47,6 +47,17 @@ export class Ledger {
         record.generation > generation &&
         isFlipped(record) &&
         (!record.policy.follow || isSourceLost(record) || "released" in record.phase),
+    );
+  }
+
+  /** Whether a failover has not waited for the instance, which holds this generation of the address (W3). */
+  hasLeftBehind(holder: string, address: IpAddress, generation: bigint): boolean {
+    return this.remapsOf(address).some(
+      (record) =>
+        record.failover?.unattended === true &&
+        record.source === holder &&
+        record.generation > generation &&
+        hasReached(record.phase, "return"),
     );
   }
 

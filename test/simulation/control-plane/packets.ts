@@ -3,7 +3,7 @@ import type { IpAddress } from "../../../src/flow/address.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import { brokenInvariants, entryOf, wayFromEntry, wayThroughChannel } from "../../support/packet-invariants.ts";
 import type { AddressLayout } from "./layout.ts";
-import { entriesOf } from "./traffic.ts";
+import { entriesOf, generationAt } from "./traffic.ts";
 import type { World } from "./world.ts";
 
 export function brokenWays(world: World): readonly string[] {
@@ -55,6 +55,7 @@ function waysWithoutGateways(world: World, layout: AddressLayout, owner: FakeNod
   // A guarded instance drops what it can't deliver, and the client repeats it (X4). X6 covers a displaced address.
   const waysIn = entries
     .filter((entry) => entryOf(entry, address)?.guarded !== true && !world.provider.displaced.has(address))
+    .filter((entry) => !world.ledger.hasLeftBehind(entry.name, address, generationAt(entry, address)))
     .flatMap((entry) => wayFromEntry(`edge ${edge}`, entry, address, owner));
   const { egress } = orders;
   if (egress.kind !== "channel") return waysIn;
