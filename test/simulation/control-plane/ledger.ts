@@ -33,6 +33,12 @@ export class Ledger {
     return flipped.sort((a, b) => Number(a.generation - b.generation)).at(-1);
   }
 
+  /** The generation of the last flip of the address to the instance; 0 if there was none. */
+  lastArrival(instance: string, address: IpAddress): bigint {
+    const arrivals = this.remapsOf(address).filter((record) => record.target === instance && isFlipped(record));
+    return arrivals.reduce((last, { generation }) => (generation > last ? generation : last), 0n);
+  }
+
   /** The private address to which the edge should send the address; undefined before its first remap. */
   placeOf(address: IpAddress): IpAddress | undefined {
     return this.newestFlipped(address)?.targetPrivate ?? this.remapsOf(address)[0]?.sourcePrivate;

@@ -1,6 +1,7 @@
 /** The packets of a run: connections of clients, proofs of channels, and probes of sources. */
 import { newFlowList } from "../../../src/dataplane/agent/new-flows.ts";
 import type { IpAddress } from "../../../src/flow/address.ts";
+import { mappingIn } from "../../../src/node/gateway-change.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import { entryOf, translationOf } from "../../support/packet-invariants.ts";
 import { type AddressLayout, drivenEdge } from "./layout.ts";
@@ -9,15 +10,21 @@ import type { World } from "./world.ts";
 
 const probeMs = 1_000;
 
-/** The instances to which the edge may send the next packet of the address. */
+/** The instances to which the edge may send the next packet of the address. The part of the edge that is furthest behind comes first. */
 export function entriesOf(world: World, { address, edge }: AddressLayout): readonly SimulatedNode[] {
-  if (edge === "lan" || edge === "routed")
-    return world.agents.filter((agent) => entryOf(agent, address)?.onHost?.announce !== undefined);
+  if (edge === "lan" || edge === "routed") {
+    const announcing = world.agents.filter((agent) => entryOf(agent, address)?.onHost?.announce !== undefined);
+    return oldestFirst(announcing, ({ name }) => world.ledger.lastArrival(name, address));
+  }
+  const states = world.gateways.flatMap(({ gatewayState }) => gatewayState ?? []);
+  const ordered = oldestFirst(states, (state) => mappingIn(state, address)?.generation ?? 0n);
   const places =
-    edge === "gateways"
-      ? world.gateways.map(({ gatewayState }) => gatewayState && translationOf(gatewayState, address))
-      : [world.provider.places.get(address)];
+    edge === "gateways" ? ordered.map((state) => translationOf(state, address)) : [world.provider.places.get(address)];
   return places.flatMap((place) => world.agentWith(place) ?? []);
+}
+
+function oldestFirst<T>(items: readonly T[], generationOf: (item: T) => bigint): readonly T[] {
+  return items.toSorted((a, b) => Number(generationOf(a) - generationOf(b)));
 }
 
 /**
@@ -26,9 +33,7 @@ export function entriesOf(world: World, { address, edge }: AddressLayout): reado
  */
 export function connectClient(world: World, layout: AddressLayout): void {
   const { address } = layout;
-  const [entry] = entriesOf(world, layout).toSorted((a, b) =>
-    Number(generationAt(a, address) - generationAt(b, address)),
-  );
+  const [entry] = entriesOf(world, layout);
   if (entry?.isReachable !== true || world.provider.displaced.has(address)) return;
   const mayFlipBack = layout.edge === drivenEdge && world.provider.flipsDue > 0;
   if (mayFlipBack && entryOf(entry, address)?.egress.kind !== "armed") return;
