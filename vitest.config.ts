@@ -54,6 +54,7 @@ const further = systemFiles([
   "control-hosts",
   "control-plane",
   "coordinator",
+  "documented-commands",
   "failover",
   "floating-cluster",
   "floating-commands",
@@ -151,7 +152,7 @@ const slowUnits = [
 ].map((name) => `test/${name}.test.ts`);
 
 /** Catches tests that hang, not slow ones: many tests start processes, which takes long on a loaded machine. */
-const longTimeouts = { testTimeout: 60_000, hookTimeout: 60_000 };
+const longTimeouts = { testTimeout: 180_000, hookTimeout: 180_000 };
 
 /** Longer than a lab may take to start. A lab that gives up by itself names the service, and removes its processes. */
 const labTimeouts = { testTimeout: 300_000, hookTimeout: 300_000 };

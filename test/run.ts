@@ -8,29 +8,41 @@ import { runScript, runVitest } from "./run/suites.ts";
 import { exitCode, lastLine, sum, type Tally } from "./run/tally.ts";
 
 /** Catches a suite that hangs, also on a busy machine. */
-const limit = { limitMinutes: 35 };
+const limit = { limitMinutes: 25 };
+const checkSystem = ["bin/setup", "check"];
+const checkContainers = ["test/containers/engine/check"];
 
 /** `check`: a script that fails, and prints the reasons, if the tests can't run here. */
-async function runIfSupported(projects: readonly string[], check: readonly string[]): Promise<Tally> {
+async function runIfSupported(project: string, check: readonly string[]): Promise<Tally> {
   const { status, stdout, stderr } = spawnSync("sh", check, { cwd: repositoryRoot, encoding: "utf8" });
-  if (status === 0) return await runVitest(projects, [], limit);
+  if (status === 0) return await runVitest([project], [], limit);
   const reasons = `${stdout}${stderr}`.replaceAll(/\n\s+because/g, ", because").trim();
-  return { passed: 0, failed: 0, leftOut: reasons.split("\n").map((why) => `all tests of "${projects[0]}": ${why}`) };
+  return { passed: 0, failed: 0, leftOut: reasons.split("\n").map((why) => `all tests of "${project}": ${why}`) };
 }
 
-async function stage(title: string, suites: readonly (() => Promise<Tally>)[]): Promise<Tally> {
+/** Runs suites at the same time: one that mostly waits, and one that uses the processors meanwhile. */
+async function stage(title: string, ...suites: readonly (() => Promise<Tally>)[]): Promise<Tally> {
   process.stdout.write(`\n== ${title}\n`);
   return sum(await Promise.all(suites.map((suite) => suite())));
 }
 
+/** Nothing here waits for real time, so a low priority changes no result. */
+async function runComputations(): Promise<Tally> {
+  const options = { ...limit, nice: 10 };
+  const checks = await runScript("test/check.ts", options);
+  return sum([checks, await runVitest(["unit"], ["test/simulation/", "test/property/"], options)]);
+}
+
 const total = sum([
-  await stage("checks", [() => runScript("test/check.ts", limit)]),
-  // The unit tests use the processors while the containers wait.
-  await stage("unit tests and container tests", [
-    () => runVitest(["unit"], [], limit),
-    () => runIfSupported(["containers"], ["test/containers/engine/check"]),
-  ]),
-  await stage("system tests", [() => runIfSupported(["system", "system-traffic"], ["bin/setup", "check"])]),
+  await stage("checks, simulations and system tests with traffic", runComputations, () =>
+    runIfSupported("system-traffic", checkSystem),
+  ),
+  await stage(
+    "unit tests and container tests",
+    () => runVitest(["unit"], ["test/unit/"], limit),
+    () => runIfSupported("containers", checkContainers),
+  ),
+  await stage("other system tests", () => runIfSupported("system", checkSystem)),
 ]);
 if (total.leftOut.length > 0)
   process.stdout.write(`\n== skipped\n${total.leftOut.map((line) => `  ${line}\n`).join("")}`);

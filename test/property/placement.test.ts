@@ -68,7 +68,7 @@ function namesOf(holders: ShardHolders | undefined): readonly [string | undefine
   return [holders?.primary.name, holders?.standby?.name];
 }
 
-describe("the next assignment", { timeout: 60_000 }, () => {
+describe("the next assignment", () => {
   test("never has both copies on one member, and differs from the previous one only by its moves (P1, P2)", () => {
     fc.assert(
       fc.property(fc.array(anyMembers, { minLength: 1, maxLength: 8 }), shards, (history, count) => {

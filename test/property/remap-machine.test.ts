@@ -257,5 +257,5 @@ describe("a cluster in which messages are delayed, repeated and lost", () => {
       }),
       { numRuns: Number(process.env["BATON_PROPERTY_RUNS"] ?? 150) },
     );
-  }, 120_000);
+  });
 });

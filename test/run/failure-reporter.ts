@@ -1,6 +1,7 @@
 /** Prints the reason of a failure at once. Vitest's own reporter prints it when all files have ended. */
 import type { Reporter, TestCase, TestModule, TestSuite } from "vitest/node";
 
+// biome-ignore lint/style/noDefaultExport: vitest loads the default export
 export default class FailureReporter implements Reporter {
   onTestCaseResult(test: TestCase): void {
     print(`${test.module.relativeModuleId} > ${test.fullName}`, test.result().errors ?? []);

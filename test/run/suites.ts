@@ -11,6 +11,8 @@ import { oneFailure, readLastLine, sum, type Tally, tallyOf } from "./tally.ts";
 export interface SuiteOptions {
   readonly environment?: NodeJS.ProcessEnv;
   readonly limitMinutes?: number;
+  /** Lowers the priority by so much. */
+  readonly nice?: number;
 }
 
 /** Time between SIGTERM and SIGKILL for a suite that takes too long. */
@@ -44,19 +46,23 @@ export async function runVitest(
 
 /** A program that fails without a failed test, or leaves no result, counts as one failure. */
 async function counted(
-  [program = "", ...args]: readonly string[],
-  { environment, limitMinutes }: SuiteOptions,
+  command: readonly string[],
+  { environment, limitMinutes, nice = 0 }: SuiteOptions,
   read: (lastOutput: string) => Tally | undefined,
 ): Promise<Tally> {
   const env = { ...process.env, ...(process.stdout.isTTY && { FORCE_COLOR: "1" }), ...environment };
-  const child = spawn(program, args, { cwd: repositoryRoot, env, stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn("nice", ["-n", String(nice), ...command], {
+    cwd: repositoryRoot,
+    env,
+    stdio: ["ignore", "pipe", "inherit"],
+  });
   let lastOutput = "";
   child.stdout.on("data", (piece: Buffer) => {
     lastOutput = `${lastOutput}${piece}`.slice(-1_000);
     process.stdout.write(piece);
   });
   const end = (): void => {
-    process.stdout.write(`${args.join(" ")} took longer than ${limitMinutes} minutes\n`);
+    process.stdout.write(`${command.join(" ")} took longer than ${limitMinutes} minutes\n`);
     child.kill("SIGTERM");
     setTimeout(() => child.kill("SIGKILL"), killGraceMs).unref();
   };

@@ -8,7 +8,7 @@ import type { Scenario } from "./scenario.ts";
 import { scenarioNamed, scenarios } from "./scenarios.ts";
 import { processorMs } from "./stopwatch.ts";
 
-const timeoutMs = 60_000;
+const timeoutMs = 600_000;
 const secondMs = 1_000;
 /** Maximum simulated time of a run. */
 const longestMs = 420 * secondMs;

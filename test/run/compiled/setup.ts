@@ -55,7 +55,8 @@ async function compile(): Promise<{ readonly inputs: readonly string[]; readonly
       banner: { js: 'const require = process.getBuiltinModule("node:module").createRequire(import.meta.url);' },
     }),
     build({ ...common, entryPoints: ["test/run/compiled/preload.ts"], outfile: preload, format: "cjs" }),
-  ]).finally(stop);
+  ]);
+  await stop();
   return {
     inputs: [import.meta.filename, ...builds.flatMap(({ metafile }) => Object.keys(metafile.inputs))],
     files: builds.flatMap(({ outputFiles }) => outputFiles),

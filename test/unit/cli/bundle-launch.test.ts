@@ -27,7 +27,7 @@ function run(word: "old" | "new", digest: string, { exitCode = 0, cache = direct
   return ran.stdout.trim();
 }
 
-describe("the launcher of the bundle", { timeout: 60_000 }, () => {
+describe("the launcher of the bundle", () => {
   it("runs the cached code until the script has another digest", () => {
     expect([run("old", "one"), run("new", "one"), run("new", "two")]).toEqual(["old", "old", "new"]);
   });

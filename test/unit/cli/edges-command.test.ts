@@ -30,7 +30,7 @@ async function check(script: string, { keeps = false, more = [] as string[] } = 
   return { code, lines: stdout.trimEnd().split("\n") };
 }
 
-describe("baton edges test", { timeout: 60_000 }, () => {
+describe("baton edges test", () => {
   it("passes a driver that keeps the contract, and moves the address there and back", async () => {
     const { code, lines } = await check(good, { more: ["--to", "10.0.0.12"] });
     expect(code).toBe(0);

@@ -30,7 +30,7 @@ async function loadedBy(...args: string[]): Promise<{ code: number | null; packa
   };
 }
 
-describe("the modules that a process loads", { timeout: 60_000 }, () => {
+describe("the modules that a process loads", () => {
   it("are the parser and a few small files for --help", async () => {
     const { code, packages, own } = await loadedBy("--help");
     expect({ code, packages }).toEqual({ code: 0, packages: ["commander"] });
@@ -59,7 +59,7 @@ describe("the modules that a process loads", { timeout: 60_000 }, () => {
   });
 });
 
-describe("the shortcuts past the whole tree of commands", { timeout: 60_000 }, () => {
+describe("the shortcuts past the whole tree of commands", () => {
   const shell = createShell(processTerminal({}), {}, systemClock, new AbortController().signal);
   const host = { shell, finish: () => {}, handOver: () => {} };
 

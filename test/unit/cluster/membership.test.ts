@@ -68,7 +68,7 @@ const stateAt = (at: ClusterMembership, name: string): string | undefined =>
   at.members().find((member) => member.name === name)?.state;
 const portOf = (member: ClusterMembership): string => member.self.gossip.split(":")[1] ?? "";
 
-describe("the cluster membership", { timeout: 30_000 }, () => {
+describe("the cluster membership", () => {
   it("contains the services and the capacity of each member, and at first only this one", async () => {
     await using one = await join("one", { labels: { zone: "a" } });
     expect(one.members()).toEqual([one.self]);

@@ -95,7 +95,7 @@ class DirectPeers implements Peers {
   }
 }
 
-describe("a tracker", { timeout: 30_000 }, () => {
+describe("a tracker", () => {
   const signal = AbortSignal.timeout(60_000);
   let nowMs = 0;
   let bus: MemoryBus;
