@@ -109,8 +109,9 @@ describe("a remap of an IPv4 and an IPv6 address", () => {
   async function meet(family: Family, instance: Instance): Promise<Connection> {
     const { clientAddress, publicAddress, privateOf } = addressesOf[family];
     const port = meetingPort[instance];
-    const client = await lab.peers.client1.call("connect", [clientAddress, port], [publicAddress, port]);
+    // The instance begins, because a holder gives a SYN without a socket to the source (D22).
     const server = await lab.peers[instance].call("connect", [privateOf[instance], port], [clientAddress, port]);
+    const client = await lab.peers.client1.call("connect", [clientAddress, port], [publicAddress, port]);
     connections.push({ client, instance, server });
     await expectTalk({ client, instance, server });
     return { client, instance, server };
@@ -134,10 +135,11 @@ describe("a remap of an IPv4 and an IPv6 address", () => {
     lab = await DualLab.start("edges");
     const { fixture } = lab;
     clients = { client1: fixture.client(), "vm-a": fixture.client("vm-a"), "vm-b": fixture.client("vm-b") };
+    await fixture.nft("client1", noResets);
     for (const host of instances) {
       await sysctl(host, "ipv4.tcp_fastopen=0x403");
       await sysctl(host, "netfilter.nf_conntrack_tcp_loose=0");
-      await fixture.nft(host, `${synproxy}\n${noResets}`);
+      await fixture.nft(host, synproxy);
       listeners[host] = await lab.peers[host].call("listen", listeningPort);
     }
     for (const family of families) {
