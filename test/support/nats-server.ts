@@ -13,7 +13,7 @@ import { waitFor } from "../../src/runtime/retry.ts";
 import { freePort } from "./free-port.ts";
 import { killed } from "./killed.ts";
 
-const startTimeoutMs = 10_000;
+const startTimeoutMs = 60_000;
 
 /** Most tests use Debian's nats-server, the oldest that baton supports. */
 const usualProgram = process.env["BATON_NATS_SERVER"] || "nats-server";
@@ -82,7 +82,11 @@ export class TestNatsServer implements AsyncDisposable {
     const args = existsSync(this.#configurationFile)
       ? ["-c", this.#configurationFile]
       : ["-a", this.host, "-p", String(this.port), "-js", "-sd", this.#directory];
-    this.#process = spawn(this.program, args, { stdio: "ignore" });
+    this.#process = spawn(this.program, args, { stdio: ["ignore", "ignore", "pipe"] });
+    // Otherwise a test would only show that its requests have timed out.
+    this.#process.stderr?.setEncoding("utf8").on("data", (text: string) => {
+      if (/^(?:panic|fatal error|goroutine \d+ \[running\]):/m.test(text)) process.stderr.write(`nats-server: ${text}`);
+    });
     const signal = AbortSignal.timeout(startTimeoutMs);
     await waitFor(() => accepts(this.host, this.port), {
       signal,

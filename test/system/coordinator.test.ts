@@ -291,9 +291,10 @@ describe("coordinators on NATS", () => {
   it("let only the newer leader give orders when a paused one resumes", async () => {
     await open(2);
     const older = bench.leader();
+    const term = bench.nodes[0]?.node.held?.term ?? 0n;
     older.pause();
     await bench.wait("the other coordinator to lead all nodes", () =>
-      bench.nodes.every(({ node }) => (node.held?.term ?? 0n) >= 2n),
+      bench.nodes.every(({ node }) => (node.held?.term ?? 0n) > term),
     );
     older.resume();
     const { id } = await bench.create();
@@ -387,11 +388,16 @@ describe("coordinators on NATS", () => {
     bench.nodeNamed("vm-a").report();
     await bench.phase(id, "completed");
     await using bus = connectBus({ servers: bench.nats.servers, name: "test" });
-    const manager = await (await bus.connection(signal)).jetstreamManager();
-    for (const stream of ["BATON_REMAPS", "BATON_AUDIT"]) await manager.streams.delete(stream);
+    const connection = await bus.connection(signal);
+    const manager = await connection.jetstreamManager();
     const [only] = bench.coordinators;
     await only?.end("SIGKILL");
+    const streams = ["BATON_REMAPS", "BATON_AUDIT"];
+    const notices = streams.map((stream) => connection.subscribe(`$JS.EVENT.ADVISORY.STREAM.CREATED.${stream}`));
+    for (const stream of streams) await manager.streams.delete(stream);
     only?.start();
+    // nats-server 2.9 crashes if it is asked for a message of a stream that it is creating.
+    await bench.wait("the streams to be created", () => notices.every((notice) => notice.getReceived() > 0));
     const text = async (stream: string, subject: string): Promise<string> => {
       const found = await manager.streams.getMessage(stream, { last_by_subj: subject }).catch(() => undefined);
       return found === undefined ? "" : found.string();
