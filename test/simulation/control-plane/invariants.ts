@@ -70,7 +70,10 @@ export const invariants: readonly Invariant[] = [
   }),
   after(["record"], "R7, V1", ({ record: { id, idempotencyKey }, before }, { ledger }) => {
     if (before !== undefined || ledger.hasLostWrites) return false;
-    const twin = ledger.records.find((other) => other.idempotencyKey === idempotencyKey && other.id !== id);
+    // Only the last records count, because a remap of an incomplete group gives its key back (R19).
+    const twin = [...ledger.remaps.values()].find(
+      (other) => other.idempotencyKey === idempotencyKey && other.id !== id,
+    );
     if (twin === undefined || ledger.late.has(id) || ledger.late.has(twin.id)) return false;
     return `${twin.id} and ${id} have the same idempotency key`;
   }),
