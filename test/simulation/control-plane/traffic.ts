@@ -33,13 +33,18 @@ function oldestFirst<T>(items: readonly T[], generationOf: (item: T) => bigint):
  */
 export function connectClient(world: World, layout: AddressLayout): void {
   const { address } = layout;
-  const [entry] = entriesOf(world, layout);
+  const [entry, ...others] = entriesOf(world, layout);
+  // The ledger has flips that the store has lost, so it can't tell which of two instances has announced the address first.
+  if (layout.edge !== "gateways" && others.length > 0 && world.ledger.hasLostWrites) return;
   if (entry?.isReachable !== true || world.provider.displaced.has(address)) return;
   const mayFlipBack = layout.edge === drivenEdge && world.provider.flipsDue > 0;
   if (mayFlipBack && entryOf(entry, address)?.egress.kind !== "armed") return;
   const owner = world.agentNamed(newOwner(world, entry, address));
   const orders = entryOf(owner, address);
   if (owner?.isReachable !== true || orders === undefined || orders.cut) return;
+  // An entry that lags behind may send a SYN into a channel that its other end has removed after the drain.
+  const follow = entryOf(entry, address)?.follows.find((each) => each.owner === owner.name);
+  if (follow !== undefined && !hasLink(owner, follow.link)) return;
   owner.open(address, 1);
   world.tell({ kind: "opened" });
 }
