@@ -6,7 +6,7 @@ import type { AddressEdge } from "../../api/edge.ts";
 import type { AgentAddress } from "../../node/state.ts";
 import type { AddressRemaps } from "../address-remaps.ts";
 import type { Edge, Flip } from "../edge.ts";
-import type { RemapState } from "../record.ts";
+import type { RemapRecord, RemapState } from "../record.ts";
 import { foreignEdge } from "./foreign.ts";
 
 /** How long parts of a provider's network may still act on the old mapping. */
@@ -36,15 +36,27 @@ export function drivenEdge(edge: AddressEdge): Edge {
 }
 
 /** A target that still replies through a channel is guarded too, because its replies change their way as well. */
-function aroundFlip(name: string, { pending, flipped: [newest] }: AddressRemaps, address: AgentAddress): AgentAddress {
-  const flipping = [pending, newest].flatMap((state) =>
+function aroundFlip(name: string, remaps: AddressRemaps, address: AgentAddress): AgentAddress {
+  const flipping = [remaps.pending, remaps.flipped[0]].flatMap((state) =>
     state?.record.phase.kind === "arming" || state?.record.phase.kind === "switching" ? [state.record] : [],
   );
   if (flipping.some(({ target }) => target === name) && address.egress.kind === "channel")
     return { ...address, guarded: true, returning: true };
-  return flipping.some(({ source, policy }) => source === name && policy.follow)
+  const guarding = address.cut || address.cuts !== undefined ? flipping : [...flipping, ...overtaken(remaps)];
+  return guarding.some(({ source, policy }) => source === name && policy.follow)
     ? { ...address, guarded: true }
     : address;
+}
+
+/**
+ * The remaps whose switches a later one has cut short. Their sources stay guarded until that one is complete, unless the
+ * address returns to them.
+ */
+function overtaken({ base, flipped: [newest, ...older] }: AddressRemaps): readonly RemapRecord[] {
+  if (newest?.record.phase.kind !== "switching") return [];
+  return older
+    .map(({ record }) => record)
+    .filter(({ generation, source }) => generation > base.generation && source !== newest.record.target);
 }
 
 function flip({ name }: AddressEdge, { record, live: { driver } }: RemapState): Flip {
