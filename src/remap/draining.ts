@@ -266,6 +266,7 @@ export function moveDeadline(state: Draining, event: EventOf<"deadline">, contex
   const { deadlineMs: _before, ...policy } = state.record.policy;
   if (event.deadlineMs === undefined) return enter(state, state.record.phase, context, { policy });
   const begun = state.record.phaseAtMs.draining ?? context.now.wallMs;
-  const deadlineMs = context.now.wallMs - begun + event.deadlineMs;
+  // This clock may be behind the one that has timed the drain's start. No leader could read a negative deadline.
+  const deadlineMs = Math.max(0, context.now.wallMs - begun + event.deadlineMs);
   return enter(state, state.record.phase, context, { policy: { ...policy, deadlineMs } });
 }

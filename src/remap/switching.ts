@@ -39,6 +39,7 @@ import {
   store,
   waitedMs,
 } from "./transition.ts";
+import { isUnheard } from "./world.ts";
 
 type Switching = StateIn<"switching">;
 
@@ -56,7 +57,8 @@ export function observeSwitching(state: Switching, _event: EventOf<"observed">, 
   const { stage } = state.record.phase;
   if (stage === "flip") return observeFlip(troubled, context);
   const measured = stage === "return" ? measureSwitch(troubled, context) : troubled;
-  const waiting = awaiting(measured, stageWaits[stage](measured, context.view), context);
+  const arriving = stage === "return" ? arrivalWaits(state, context) : [];
+  const waiting = awaiting(measured, [...stageWaits[stage](measured, context.view), ...arriving], context);
   if (waiting.live.waits.length === 0) return nextStage(waiting, stage, context);
   if (stage === "retire" && mayRetireInDrain(waiting, context))
     return afterSwitch(waiting, context, { sourceRetiring: true });
@@ -72,6 +74,13 @@ const stageWaits: Readonly<Record<AfterFlip, (state: RemapState, view: Context["
   settle: settleWaits,
   retire: (state, view) => edgeWaits("retire", state, view),
 };
+
+/** A source that is not followed is awaited only while it is connected. After a takeover it gets its time to connect (R18). */
+function arrivalWaits({ record }: RemapState, { view, nodesArriving }: Context): readonly Wait[] {
+  const mustReset = !record.policy.follow && record.failover === undefined && !onlyEndsRelay(record);
+  const isDue = mustReset && nodesArriving === true && isUnheard(view.world, record.source);
+  return isDue ? [{ node: record.source, what: "to connect to the new leader", kind: "node" }] : [];
+}
 
 function nextStage(state: RemapState, stage: AfterFlip, context: Context): Step {
   switch (stage) {

@@ -84,6 +84,20 @@ describe("a leader that crashes", () => {
     expect(cluster.node("vm-a").flowsOf(publicA)).toBe(5);
   });
 
+  it("during a switch without following is replaced by one that waits for the source to connect (R18)", async () => {
+    const cluster = await serving();
+    const first = await cluster.leader();
+    void first.coordinator.createRemap({ ...request, policy: { ...policy, follow: false } });
+    await reach(cluster, "switching");
+    first.crash();
+    cluster.cutOff.add("vm-a");
+    await cluster.clock.until("the next leader", () => cluster.leaders[0]);
+    await cluster.clock.advance(500);
+    expect(storedPhase(cluster)).toBe("switching");
+    cluster.cutOff.clear();
+    expect(await expectEnd(cluster, "completed", atTarget)).toMatchObject({ flows: { cut: 5 } });
+  });
+
   it("causes the same orders at the same times with the same seed", async () => {
     const run = async (seed: number): Promise<unknown> => {
       const cluster = await serving(seed);
@@ -145,6 +159,18 @@ describe("a leader", () => {
     await cluster.clock.until("the leader to stop", () => !first.leads, 7_600);
     expect((await cluster.leader()).coordinator.leader?.term).toBe(2n);
     expect(first.errors).toEqual([expect.stringContaining("no change of the store")]);
+  });
+
+  it("whose clock is behind the start of a drain stores a deadline that the next one can read", async () => {
+    const cluster = await serving();
+    const first = await cluster.leader();
+    const { id } = await cluster.ask((leader) => leader.createRemap(request));
+    await reach(cluster, "draining");
+    await cluster.clock.advance(100);
+    first.clock.jump(-60_000);
+    await cluster.ask((leader) => leader.orderRemap(id, { kind: "deadline", deadlineMs: 200 }, "test"));
+    first.crash();
+    await expectEnd(cluster, "completed", atTarget);
   });
 
   it("that is stopped releases its lease, so that the next one need not wait for its end", async () => {
