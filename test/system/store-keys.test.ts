@@ -163,7 +163,8 @@ test("a watcher that lags behind misses no key while others are removed", async 
   let removing: Promise<unknown> | undefined;
   await bucket.watchAll(
     ({ key, value }) => {
-      removing ??= Promise.all([bucket.removeMarkers(0), bucket.remove(["old"], stop)]);
+      // Their answers wait behind 20 MB of changes, and may time out. The watch shows the removal.
+      removing ??= Promise.allSettled([bucket.removeMarkers(0), bucket.remove(["old"], stop)]);
       seen.add(key);
       if (key === "old" && value === undefined) end.abort();
     },
