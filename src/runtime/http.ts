@@ -1,6 +1,6 @@
 /**
  * The parts of `node:http` that services use. An import of that module also loads its WebSocket client, which costs each
- * process more than 10 MB.
+ * start about 50 ms.
  */
 import type http from "node:http";
 
