@@ -26,11 +26,10 @@ async function stage(title: string, ...suites: readonly (() => Promise<Tally>)[]
   return sum(await Promise.all(suites.map((suite) => suite())));
 }
 
-/** Nothing here waits for real time, so a low priority changes no result. */
+/** Nothing here waits for real time, so a lab that takes the processors changes no result. */
 async function runComputations(): Promise<Tally> {
-  const options = { ...limit, nice: 10 };
-  const checks = await runScript("test/check.ts", options);
-  return sum([checks, await runVitest(["unit"], ["test/simulation/", "test/property/"], options)]);
+  const checks = await runScript("test/check.ts", limit);
+  return sum([checks, await runVitest(["unit"], ["test/simulation/", "test/property/"], limit)]);
 }
 
 const total = sum([

@@ -11,8 +11,6 @@ import { oneFailure, readLastLine, sum, type Tally, tallyOf } from "./tally.ts";
 export interface SuiteOptions {
   readonly environment?: NodeJS.ProcessEnv;
   readonly limitMinutes?: number;
-  /** Lowers the priority by so much. */
-  readonly nice?: number;
 }
 
 /** Time between SIGTERM and SIGKILL for a suite that takes too long. */
@@ -46,12 +44,12 @@ export async function runVitest(
 
 /** A program that fails without a failed test, or leaves no result, counts as one failure. */
 async function counted(
-  command: readonly string[],
-  { environment, limitMinutes, nice = 0 }: SuiteOptions,
+  [program = "", ...args]: readonly string[],
+  { environment, limitMinutes }: SuiteOptions,
   read: (lastOutput: string) => Tally | undefined,
 ): Promise<Tally> {
   const env = { ...process.env, ...(process.stdout.isTTY && { FORCE_COLOR: "1" }), ...environment };
-  const child = spawn("nice", ["-n", String(nice), ...command], {
+  const child = spawn(program, args, {
     cwd: repositoryRoot,
     env,
     stdio: ["ignore", "pipe", "inherit"],
@@ -62,7 +60,7 @@ async function counted(
     process.stdout.write(piece);
   });
   const end = (): void => {
-    process.stdout.write(`${command.join(" ")} took longer than ${limitMinutes} minutes\n`);
+    process.stdout.write(`${args.join(" ")} took longer than ${limitMinutes} minutes\n`);
     child.kill("SIGTERM");
     setTimeout(() => child.kill("SIGKILL"), killGraceMs).unref();
   };
