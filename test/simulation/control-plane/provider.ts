@@ -67,12 +67,15 @@ export class Provider {
   }
 
   #move({ address, private: to }: DriverRequest<"move">): DriverOutcome<"move"> {
-    const { clock, random } = this.#world;
+    const { clock, random, ledger } = this.#world;
+    // No remap guards the call by which the leader moves an address back, so each flip away displaces it again (X6).
+    const isCorrection = this.displaced.has(address) && ledger.newestFlipped(address)?.phase.kind !== "switching";
     const { answer, flipsMs }: Conduct = conducts[this.nextConducts.shift() ?? "prompt"](random);
     const from = this.places.get(address) ?? to;
     for (const [index, ms] of flipsMs.entries()) {
       this.flipsDue++;
-      clock.after(ms, () => this.#flip(address, index % 2 === 0 ? to : from, to));
+      const place = index % 2 === 0 ? to : from;
+      clock.after(ms, () => this.#flip(address, place, isCorrection ? place : to));
     }
     return answer;
   }
