@@ -3,7 +3,10 @@
  * host (`routed`).
  */
 import type { AddressEdge, AgentEdge } from "../../api/edge.ts";
+import { type AgentAddress, hasSwitched } from "../../node/state.ts";
+import type { AddressRemaps } from "../address-remaps.ts";
 import type { Edge } from "../edge.ts";
+import { hasReached } from "../phase.ts";
 import type { Wait } from "../record.ts";
 import { addressOf, agentWait } from "../waits.ts";
 import { foreignEdge } from "./foreign.ts";
@@ -16,12 +19,10 @@ export function announcingEdge(edge: AddressEdge, kind: AgentEdge): Edge {
     ...foreignEdge(edge),
     flip({ record }, view) {
       const { address, target } = record;
-      const announced = agentWait(
-        view,
-        target,
-        `to announce ${address}`,
-        ({ applied }) => addressOf(applied, record)?.onHost?.announce !== undefined,
-      );
+      const announced = agentWait(view, target, `to announce ${address}`, ({ applied }) => {
+        const entry = addressOf(applied, record);
+        return entry?.onHost?.announce !== undefined && !isAboutToStop(target, entry, view.remaps);
+      });
       const overlap: Wait = {
         node: "routers",
         what: `to learn the route to ${address} through ${target}`,
@@ -31,4 +32,13 @@ export function announcingEdge(edge: AddressEdge, kind: AgentEdge): Edge {
       return { waits: announced.length > 0 ? announced : [overlap] };
     },
   };
+}
+
+/** The instance still announces the address as an earlier source. Its order to stop may be under way (X2). */
+function isAboutToStop(name: string, entry: AgentAddress, { flipped }: AddressRemaps): boolean {
+  if (hasSwitched(entry.egress) || entry.cut) return false;
+  return flipped.some(
+    ({ record: { source, sourceGeneration, phase } }) =>
+      source === name && sourceGeneration === entry.generation && hasReached(phase, "return"),
+  );
 }

@@ -1,0 +1,27 @@
+/** The flip of an edge whose instances announce the address. */
+import { expect, it } from "vitest";
+import type { Egress } from "../../../src/node/state.ts";
+import { announcingEdge } from "../../../src/remap/edges/announcing.ts";
+import type { RemapState, SwitchStage } from "../../../src/remap/record.ts";
+import type { View } from "../../../src/remap/waits.ts";
+import { publicA as address } from "../../support/fake-cluster.ts";
+
+function remap(source: string, target: string, sourceGeneration: bigint, stage: SwitchStage): RemapState {
+  return { record: { address, source, target, sourceGeneration, phase: { kind: "switching", stage } } } as RemapState;
+}
+
+/** Whom a remap back to vm-a awaits, while the remap away from it is at this stage and vm-a reports this egress. */
+function awaited(stage: SwitchStage, egress: Egress): readonly string[] {
+  const back = remap("vm-b", "vm-a", 2n, "flip");
+  const applied = { addresses: [{ address, generation: 1n, egress, cut: false, onHost: { announce: "lan" } }] };
+  const world = { agents: new Map([["vm-a", { name: "vm-a", connected: true, applied }]]) };
+  const view = { world, remaps: { flipped: [back, remap("vm-a", "vm-b", 1n, stage)] } } as unknown as View;
+  const flip = announcingEdge({ name: "lan", onHost: true }, "lan").flip(back, view);
+  return "waits" in flip ? flip.waits.map(({ node }) => node) : [];
+}
+
+it("a remap back does not rely on an announcement that its target was ordered to stop (X2)", () => {
+  expect(awaited("return", { kind: "armed", link: 1 })).toEqual(["vm-a"]);
+  expect(awaited("return", { kind: "channel", link: 1 })).toEqual(["routers"]);
+  expect(awaited("flip", { kind: "armed", link: 1 })).toEqual(["routers"]);
+});
