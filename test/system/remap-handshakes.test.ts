@@ -15,10 +15,11 @@ const lateFirstPort = 65_000;
 /** The pauses between the packets of a handshake double, so a slow remap prolongs the wait for the next one. */
 const handshakeMs = 130_000;
 
-const dropAnswers = (hook: "prerouting" | "output"): string => `table inet straddle {
+/** For the receiver of the answers. A kernel forgets a handshake if its own firewall refuses a repeated answer. */
+const dropAnswers = `table inet straddle {
   chain answers {
-    type filter hook ${hook} priority raw; policy accept;
-    tcp flags & (syn | ack) == (syn | ack) counter drop
+    type filter hook prerouting priority -500; policy accept;
+    tcp dport >= ${firstPort} tcp flags & (syn | ack) == (syn | ack) counter drop
   }
 }`;
 
@@ -47,7 +48,7 @@ describe.each(["channel", "direct"] as const)("handshakes that are incomplete at
   it("are all completed by one server each, and none is reset", async () => {
     const old = await client.open({ group: "old", kind: "push", to: publicAddress, count: 5, intervalMs: 20 });
     expect(old[0]?.states).toEqual({ open: 5 });
-    await fixture.nft("client1", dropAnswers("prerouting"));
+    await fixture.nft("client1", dropAnswers);
     const remap = await fixture.remap("vm-b", "no", "--return", way);
     const flipped = fixture.follow(remap.id, (now) => now.phaseAt["draining"] !== undefined);
     let over = false;
@@ -77,7 +78,7 @@ describe.each(["channel", "direct"] as const)("handshakes that are incomplete at
 
   it("belong to the target alone if it accepted them before it knew that the source had answered", async () => {
     const [group, kind, to, count] = ["both", "echo", publicAddress, perWave] as const;
-    await fixture.nft("client1", dropAnswers("prerouting"));
+    await fixture.nft("client1", dropAnswers);
     await client.open({ group, kind, to, count, fromPort: lateFirstPort, timeoutMs: handshakeMs, eager: true });
     await fixture.remap("vm-a", "draining", "--return", way);
     // The kernels alone must handle this. The source's agent would end its handshakes because they are superseded.
@@ -89,12 +90,12 @@ describe.each(["channel", "direct"] as const)("handshakes that are incomplete at
       [...(await setEntries(fixture, "vm-a"))].find(([name]) => name.startsWith(what));
     const [half] = (await named("half_")) ?? [];
     // The target would learn a handshake again from each answer that the source repeats.
-    await fixture.nft("vm-b", dropAnswers("output"));
+    await fixture.nft("vm-a", dropAnswers);
     await until("the target to accept all SYNs", handshakeMs, async () => {
       await fixture.nft("vm-a", `flush set inet baton ${half}`);
       return (await named("own_syn_"))?.[1] === count;
     });
-    await fixture.nft("vm-b", "delete table inet straddle");
+    await fixture.nft("vm-a", "delete table inet straddle");
     await until("the target to refuse an answer of the source", handshakeMs, async () => {
       const counter = `refused_packets_${half?.slice("half_".length)}`;
       return !/packets 0 /.test(await fixture.exec("vm-a", "nft", "list", "counter", "inet", "baton", counter));
