@@ -12,7 +12,7 @@ import { activeOwners, drainingOwners, relayOf, remapsInForce, stayingAt } from 
 import type { EdgeStep } from "./edge.ts";
 import { edgeOf } from "./edges/edges.ts";
 import { entryOf, onlyEndsRelay } from "./entry.ts";
-import { hasReached, isFlipped, isSourceLost } from "./phase.ts";
+import { isFlipped, isSourceLost } from "./phase.ts";
 import {
   loadId,
   type OwnerLink,
@@ -64,31 +64,12 @@ export function preparingWaits(state: RemapState, view: View): Wait[] {
     "to publish a snapshot of its connections",
   );
   const proofs = isUnattended(state) ? [] : proofWaits(state, view);
-  const nodes = [...edgeWaits("prepare", state, view), ...earlierSwitchWaits(state, view), ...links, ...barriers];
+  const nodes = [...edgeWaits("prepare", state, view), ...links, ...barriers];
   const id = snapshotBarrierId(state.record.id);
   const missing = barriers.length > 0 || state.live.barriersPassed.includes(id);
   const barrier =
     missing || awaitedOwners(state, view).length === 0 ? [] : [trackerWait("the snapshot", state, view, id)];
   return [...nodes, ...proofs, ...barrier];
-}
-
-/**
- * An instance follows each owner by one channel. If the address returns to it during a switch, older owners may still reply
- * through the channel that arming would replace. A switch whose target has failed is not waited for (R15).
- */
-function earlierSwitchWaits(state: RemapState, view: View): Wait[] {
-  const [newest, ...older] = remapsInForce(view.remaps);
-  if (newest === undefined || hasReached(newest.record.phase, "barrier") || isUnattended(state)) return [];
-  const { id, target } = newest.record;
-  const replaces = ({ owner, link }: OwnerLink): boolean =>
-    state.record.owners.some((own) => own.owner === owner && own.link !== link);
-  const isInUse = older.some(
-    (each) =>
-      entryOf(each.record).instance === entryOf(state.record).instance &&
-      activeOwners(view.remaps, each).some(replaces),
-  );
-  if (!isInUse || view.world.agents.get(target)?.connected !== true) return [];
-  return [{ node: target, what: `to get the replies of older connections in remap ${id}`, kind: "node" }];
 }
 
 export function armingWaits(state: RemapState, view: View): Wait[] {

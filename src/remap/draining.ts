@@ -36,6 +36,7 @@ import {
   stay,
   waitedMs,
 } from "./transition.ts";
+import { addressOf } from "./waits.ts";
 
 type Draining = StateIn<"draining">;
 
@@ -67,6 +68,7 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
     ...ofTarget,
     ...withInterruption(drainWaits(looked, state.record.phase.cut, context), looked, context),
     ...retirementWaits(looked, context),
+    ...remapBackWaits(context),
   ];
   if (waits.length === 0)
     return answersDirectly(state.record)
@@ -74,6 +76,12 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
       : finish(looked, context);
   const ask = looked.live.quiet !== undefined && awaitsTrackers(looked, context);
   return stay(awaiting(looked, waits, context), ask ? [{ kind: "count" }] : []);
+}
+
+/** A source that is armed as a target answers new connections through the channel of its drain, until the switch. */
+function remapBackWaits({ view: { later, remaps } }: Context): readonly Wait[] {
+  const back = later.returning ? remaps.pending?.record : undefined;
+  return back?.phase.kind === "arming" ? [{ node: back.target, what: "to take the address over", kind: "node" }] : [];
 }
 
 /** Reads the checks and the course, and makes the steps that follow from the policy. A deadline cuts nothing while a check fails. */
@@ -185,6 +193,9 @@ function drainWaits(state: RemapState, cut: boolean, context: Context): readonly
     return [{ node, what: `to report its open connections${note}`, kind: "node" }];
   }
   if (openOf(drain, cut) !== 0) return [{ node, what: openConnections(state, drain.open, cut, context), kind: "node" }];
+  // The source may have accepted connections since its last report.
+  if (cut && addressOf(context.view.world.agents.get(node)?.applied, record)?.cut !== true)
+    return [{ node, what: "to reset its connections", kind: "node" }];
   if (isUncounted(state, context)) {
     const { holder } = context.view.later;
     const note = context.view.world.agents.get(holder)?.connected === true ? "" : "; it is not connected";

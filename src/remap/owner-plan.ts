@@ -4,7 +4,7 @@ import type { MtuVerdict } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Place } from "../inventory/inventory.ts";
 import { followsPerAddressMax, type LinkId } from "../node/state.ts";
-import { activeOwners, holderOf, predecessors, remapsInForce } from "./address-remaps.ts";
+import { type AddressRemaps, activeOwners, holderOf, predecessors, remapsInForce } from "./address-remaps.ts";
 import { type ChannelChoice, type ChosenChannel, chooseChannel, type EdgeLimits, freeLinks } from "./channel.ts";
 import { entryOf } from "./entry.ts";
 import { hasEnded } from "./phase.ts";
@@ -38,8 +38,7 @@ export function planOwners(request: Route, recentLinks: readonly LinkId[]): Owne
     ...former.map(({ id, source, sourcePrivate }) => ({ owner: source, ownerPrivate: sourcePrivate, remap: id })),
     { owner: request.target, ownerPrivate: request.targetPrivate },
   ].filter(({ owner }) => owner !== entry.instance);
-  const [current] = remapsInForce(remaps);
-  const existing = current === undefined ? [] : activeOwners(remaps, current);
+  const existing = channelsAt(entry, remaps);
   if (owners.length > followsPerAddressMax) {
     const message = `${entry.instance} would have to follow connections of ${owners.length} instances, but the limit is ${followsPerAddressMax}: wait until a drain of ${request.address} ends, or cut one`;
     return { owners: [], channels: new Map(), refusals: [{ code: "LIMIT_EXCEEDED", message }] };
@@ -50,7 +49,7 @@ export function planOwners(request: Route, recentLinks: readonly LinkId[]): Owne
   let mtu: MtuVerdict | undefined;
   const planned = owners.flatMap((owner, index) => {
     const kept = existing.find((link) => link.owner === owner.owner);
-    if (kept !== undefined && entry === relay) {
+    if (kept !== undefined) {
       const { remap: _earlier, ...channel } = kept;
       channels.set(owner.owner, channel);
       return [{ ...channel, ...owner, loadAtLeast: [] }];
@@ -70,6 +69,15 @@ export function planOwners(request: Route, recentLinks: readonly LinkId[]): Owne
     return [{ ...owner, ...choice.channel, link, loadAtLeast: [] }];
   });
   return { owners: planned, channels, refusals, ...(mtu && { mtu }) };
+}
+
+/**
+ * An instance follows each owner by one channel, so a new remap keeps those in use. A relay has some, and so has an instance to
+ * which the address returns during a switch.
+ */
+function channelsAt(entry: Place, remaps: AddressRemaps): readonly OwnerLink[] {
+  const last = remapsInForce(remaps).find(({ record }) => entryOf(record).private === entry.private);
+  return last === undefined ? [] : activeOwners(remaps, last);
 }
 
 function channelTo(

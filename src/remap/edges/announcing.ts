@@ -17,6 +17,10 @@ const overlapMs: Readonly<Record<AgentEdge, number>> = { lan: 0, routed: 3_000 }
 export function announcingEdge(edge: AddressEdge, kind: AgentEdge): Edge {
   return {
     ...foreignEdge(edge),
+    remarks: ({ address, source, policy, world }) =>
+      policy.follow || world.agents.get(source)?.connected === true
+        ? []
+        : [`if the host of ${source} still runs, it announces ${address} too, until its agent is back`],
     flip({ record }, view) {
       const { address, target } = record;
       const announced = agentWait(view, target, `to announce ${address}`, ({ applied }) => {

@@ -22,12 +22,12 @@ export function drivenEdge(edge: AddressEdge): Edge {
     },
     waits: {
       ...foreign.waits,
-      retire: ({ record: { address, policy } }) => [
+      retire: ({ record: { address, policy, source } }, { world }) => [
         {
           node: edge.name,
           what: `to finish the move of ${address}`,
           kind: "edge",
-          forMs: policy.follow ? settleMs : 0,
+          forMs: policy.follow || world.agents.get(source)?.connected === true ? settleMs : 0,
         },
       ],
     },
@@ -43,9 +43,14 @@ function aroundFlip(name: string, remaps: AddressRemaps, address: AgentAddress):
   if (flipping.some(({ target }) => target === name) && address.egress.kind === "channel")
     return { ...address, guarded: true, returning: true };
   const guarding = address.cut || address.cuts !== undefined ? flipping : [...flipping, ...overtaken(remaps)];
-  return guarding.some(({ source, policy }) => source === name && policy.follow)
+  return guarding.some((record) => record.source === name && !sendsResets(record))
     ? { ...address, guarded: true }
     : address;
+}
+
+/** A source that is not followed resets its connections, and a guard would drop these resets. */
+function sendsResets({ policy, phase }: RemapRecord): boolean {
+  return !policy.follow && phase.kind === "switching" && phase.stage === "return";
 }
 
 /**

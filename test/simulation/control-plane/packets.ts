@@ -1,8 +1,9 @@
 /** The model of packets: every open connection has a way from its edge to its owner, and back. */
 import type { IpAddress } from "../../../src/flow/address.ts";
+import { hasReached } from "../../../src/remap/phase.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import { brokenInvariants, entryOf, wayFromEntry, wayThroughChannel } from "../../support/packet-invariants.ts";
-import type { AddressLayout } from "./layout.ts";
+import { type AddressLayout, drivenEdge } from "./layout.ts";
 import { entriesOf, generationAt } from "./traffic.ts";
 import type { World } from "./world.ts";
 
@@ -46,6 +47,18 @@ function isPromised({ ledger }: World, owner: FakeNode, address: IpAddress): boo
     .every(({ owners }) => owners.every((each) => each.owner !== owner.name || each.link === link));
 }
 
+/** The source of a remap without following, whose agent was away (X2), or which sends its resets (X4). */
+function isUnfollowedSource({ ledger }: World, entry: FakeNode, { address, edge }: AddressLayout): boolean {
+  const orders = entryOf(entry, address);
+  if (orders === undefined) return false;
+  const remaps = ledger
+    .remapsOf(address)
+    .filter(
+      ({ source, policy, generation }) => source === entry.name && !policy.follow && generation > orders.generation,
+    );
+  return remaps.some(({ phase }) => (orders.cut ? edge === drivenEdge : hasReached(phase, "barrier")));
+}
+
 function waysWithoutGateways(world: World, layout: AddressLayout, owner: FakeNode): readonly string[] {
   const { address, edge } = layout;
   const orders = entryOf(owner, address);
@@ -56,6 +69,7 @@ function waysWithoutGateways(world: World, layout: AddressLayout, owner: FakeNod
   const waysIn = entries
     .filter((entry) => entryOf(entry, address)?.guarded !== true && !world.provider.displaced.has(address))
     .filter((entry) => !world.ledger.hasLeftBehind(entry.name, address, generationAt(entry, address)))
+    .filter((entry) => !isUnfollowedSource(world, entry, layout))
     .flatMap((entry) => wayFromEntry(`edge ${edge}`, entry, address, owner));
   const { egress } = orders;
   if (egress.kind !== "channel") return waysIn;

@@ -1,5 +1,5 @@
 /** Remaps that overlap, at real coordinators in simulated time. The simulation of the control plane found these cases. */
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { RemapPolicy } from "../../../src/api/policy.ts";
 import { publicA } from "../../support/fake-cluster.ts";
 import { entryOf, wayThroughChannel } from "../../support/packet-invariants.ts";
@@ -46,20 +46,28 @@ describe("a switch that lasts", () => {
     expect(site.phaseOf(first)).toBe("completed");
   });
 
-  it("keeps the channel of an older owner if the address returns meanwhile (D1)", async () => {
-    const site = await Site.open("routed");
-    await site.move("vm-b", "draining");
-    await site.move("vm-c", "switching");
-    const [owner, broken] = [site.node("vm-a"), new Set<string>()];
-    const check = (): void => {
-      const egress = entryOf(owner, publicA)?.egress;
-      const link = owner.agentState?.links.find(({ id }) => egress?.kind === "channel" && id === egress.link);
-      for (const text of link ? wayThroughChannel(link, publicA, owner, site.agents) : ["no channel"]) broken.add(text);
-    };
-    for (const node of site.nodes) node.onApply = check;
-    await site.move("vm-b", "draining");
-    expect([...broken]).toEqual([]);
-  });
+  it.each([
+    { agent: "connected", away: [] },
+    { agent: "away", away: ["vm-c"] },
+  ])(
+    "keeps the channel of an older owner if the address returns from an agent that is $agent (D1)",
+    async ({ away }) => {
+      const site = await Site.open("routed");
+      await site.move("vm-b", "draining");
+      await site.move("vm-c", "switching");
+      for (const name of away) site.cutOff.add(name);
+      const [owner, broken] = [site.node("vm-a"), new Set<string>()];
+      const check = (): void => {
+        const egress = entryOf(owner, publicA)?.egress;
+        const link = owner.agentState?.links.find(({ id }) => egress?.kind === "channel" && id === egress.link);
+        for (const text of link ? wayThroughChannel(link, publicA, owner, site.agents) : ["no channel"])
+          broken.add(text);
+      };
+      for (const node of site.nodes) node.onApply = check;
+      await site.move("vm-b", "finalizing", { follow: false });
+      expect([...broken]).toEqual([]);
+    },
+  );
 
   it.each([-86_400_000, 86_400_000])("waits three seconds for routers if the wall clock jumps by %d ms", async (ms) => {
     const site = await Site.open("routed");
@@ -70,6 +78,34 @@ describe("a switch that lasts", () => {
     expect(site.phaseOf(id)).toBe("switching");
     await site.clock.advance(2_000);
     expect(site.phaseOf(id)).toBe("draining");
+  });
+});
+
+describe("a drain", () => {
+  it("does not end a cut by a report from before its order (R4)", async () => {
+    const site = await Site.open();
+    const id = await site.move("vm-b", "draining", { lingerMs: 500 });
+    const source = site.node("vm-a");
+    source.close(publicA);
+    await site.clock.advance(100);
+    const late = vi.spyOn(source, "apply").mockImplementation(() => undefined);
+    await site.ask((leader) => leader.orderRemap(id, { kind: "cut" }, "test"));
+    await site.clock.advance(2_000);
+    expect(site.phaseOf(id)).toBe("draining");
+    const orders = late.mock.calls.flat();
+    late.mockRestore();
+    for (const order of orders) source.apply(order);
+    await site.clock.until("the end of the remap", () => site.phaseOf(id) === "completed");
+  });
+
+  it("keeps its channel while a remap back arms its source", async () => {
+    const site = await Site.open();
+    const first = await site.move("vm-b", "draining");
+    const back = await site.move("vm-a", "arming");
+    vi.spyOn(site.node("gw1"), "apply").mockImplementation(() => undefined);
+    site.node("vm-a").close(publicA);
+    await site.clock.advance(1_500);
+    expect([site.phaseOf(first), site.phaseOf(back)]).toEqual(["draining", "arming"]);
   });
 });
 

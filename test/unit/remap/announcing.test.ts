@@ -2,6 +2,7 @@
 import { expect, it } from "vitest";
 import type { Egress } from "../../../src/node/state.ts";
 import { announcingEdge } from "../../../src/remap/edges/announcing.ts";
+import type { Proposal } from "../../../src/remap/proposal.ts";
 import type { RemapState, SwitchStage } from "../../../src/remap/record.ts";
 import type { View } from "../../../src/remap/waits.ts";
 import { publicA as address } from "../../support/fake-cluster.ts";
@@ -19,6 +20,18 @@ function awaited(stage: SwitchStage, egress: Egress): readonly string[] {
   const flip = announcingEdge({ name: "lan", onHost: true }, "lan").flip(back, view);
   return "waits" in flip ? flip.waits.map(({ node }) => node) : [];
 }
+
+it("a remap without following warns about a source that it can't tell to stop announcing (X2)", () => {
+  const remarks = (follow: boolean, connected: boolean): string[] => {
+    const world = { agents: new Map([["vm-a", { connected }]]) };
+    const proposal = { address, source: "vm-a", policy: { follow }, world } as unknown as Proposal;
+    return announcingEdge({ name: "lan", onHost: true }, "lan").remarks(proposal);
+  };
+  expect(remarks(false, false)).toEqual([
+    `if the host of vm-a still runs, it announces ${address} too, until its agent is back`,
+  ]);
+  expect([...remarks(false, true), ...remarks(true, false)]).toEqual([]);
+});
 
 it("a remap back does not rely on an announcement that its target was ordered to stop (X2)", () => {
   expect(awaited("return", { kind: "armed", link: 1 })).toEqual(["vm-a"]);

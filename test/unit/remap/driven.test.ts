@@ -3,14 +3,14 @@ import { describe, expect, it } from "vitest";
 import type { AgentAddress } from "../../../src/node/state.ts";
 import type { AddressRemaps } from "../../../src/remap/address-remaps.ts";
 import { drivenEdge } from "../../../src/remap/edges/driven.ts";
-import type { PhaseState, RemapState } from "../../../src/remap/record.ts";
+import { type PhaseState, type RemapState, type SwitchStage, switchStages } from "../../../src/remap/record.ts";
 
 const switching: PhaseState = { kind: "switching", stage: "retire" };
 const draining: PhaseState = { kind: "draining", cut: false };
 
-function remap(generation: bigint, source: string, target: string, phase: PhaseState): RemapState {
+function remap(generation: bigint, source: string, target: string, phase: PhaseState, follow = true): RemapState {
   return {
-    record: { generation, source, target, phase, owners: [], policy: { follow: true } },
+    record: { generation, source, target, phase, owners: [], policy: { follow } },
   } as unknown as RemapState;
 }
 
@@ -33,6 +33,12 @@ describe("a source behind a driver (X4)", () => {
 
   it("is not guarded again after its own switch was complete", () => {
     expect(isGuarded("vm-a", 2n, [onward, first])).toBe(false);
+  });
+
+  it("is guarded before and after its resets if it is not followed", () => {
+    const guardedAt = (stage: SwitchStage): boolean =>
+      isGuarded("vm-a", 1n, [remap(2n, "vm-a", "vm-b", { kind: "switching", stage }, false)], stage !== "flip");
+    expect(switchStages.filter((stage) => !guardedAt(stage))).toEqual(["return"]);
   });
 
   it("may send resets when it cuts, or holds the address again", () => {
