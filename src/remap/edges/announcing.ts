@@ -41,8 +41,7 @@ export function announcingEdge(edge: AddressEdge, kind: AgentEdge): Edge {
 /** The instance still announces the address as an earlier source. Its order to stop may be under way (X2). */
 function isAboutToStop(name: string, entry: AgentAddress, { flipped }: AddressRemaps): boolean {
   if (hasSwitched(entry.egress) || entry.cut) return false;
-  return flipped.some(
-    ({ record: { source, sourceGeneration, phase } }) =>
-      source === name && sourceGeneration === entry.generation && hasReached(phase, "return"),
-  );
+  // An entry keeps its generation through overlapping switches, so only the last remap away from it counts.
+  const away = flipped.find(({ record }) => record.source === name)?.record;
+  return away?.sourceGeneration === entry.generation && hasReached(away.phase, "return");
 }

@@ -12,11 +12,11 @@ function remap(source: string, target: string, sourceGeneration: bigint, stage: 
 }
 
 /** Whom a remap back to vm-a awaits, while the remap away from it is at this stage and vm-a reports this egress. */
-function awaited(stage: SwitchStage, egress: Egress): readonly string[] {
+function awaited(stage: SwitchStage, egress: Egress, between: readonly RemapState[] = []): readonly string[] {
   const back = remap("vm-b", "vm-a", 2n, "flip");
   const applied = { addresses: [{ address, generation: 1n, egress, cut: false, onHost: { announce: "lan" } }] };
   const world = { agents: new Map([["vm-a", { name: "vm-a", connected: true, applied }]]) };
-  const view = { world, remaps: { flipped: [back, remap("vm-a", "vm-b", 1n, stage)] } } as unknown as View;
+  const view = { world, remaps: { flipped: [back, ...between, remap("vm-a", "vm-b", 1n, stage)] } } as unknown as View;
   const flip = announcingEdge({ name: "lan", onHost: true }, "lan").flip(back, view);
   return "waits" in flip ? flip.waits.map(({ node }) => node) : [];
 }
@@ -37,4 +37,9 @@ it("a remap back does not rely on an announcement that its target was ordered to
   expect(awaited("return", { kind: "armed", link: 1 })).toEqual(["vm-a"]);
   expect(awaited("return", { kind: "channel", link: 1 })).toEqual(["routers"]);
   expect(awaited("flip", { kind: "armed", link: 1 })).toEqual(["routers"]);
+});
+
+it("a remap back relies on the announcement of a target that is the source of a later switch too (X2)", () => {
+  const between = [remap("vm-a", "vm-b", 3n, "flip"), remap("vm-b", "vm-a", 2n, "flip")];
+  expect(awaited("return", { kind: "armed", link: 1 }, between)).toEqual(["routers"]);
 });
