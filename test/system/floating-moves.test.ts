@@ -294,6 +294,26 @@ describe("a floating address", { timeout: 180_000 }, () => {
     await tcp.close("tcp");
   });
 
+  it("sends no reset for a packet that arrives while the agent restores the rules (Z5)", async () => {
+    await using lan = new Lan(4);
+    lan.move("lb1");
+    await Promise.all([lan.install(), ...lan.hosts.map((host) => lan.serve(host, { bound: true }))]);
+    const client = lan.client("near");
+    await client.open({ group: "idle", kind: "echo", to: lan.address, count: 1, fromPort: 20_000 });
+    lan.move("lb2");
+    const count = "chain input { type filter hook input priority 0; tcp flags & rst == rst counter; }";
+    lan.sh("near", `nft 'table ip resets { ${count}; }'`);
+    const flood = join(import.meta.dirname, "floating/flood.ts");
+    lan.start("flood", "near", process.execPath, flood, lan.own("near"), "20000", lan.address, "7000");
+    await until("the flood", withinMs, () => handed(lan, "lb2") > 10_000);
+    for (let flushes = 0; flushes < 200; flushes++) {
+      lan.sh("lb2", "nft flush ruleset");
+      await until("the rules", withinMs, () => lan.sh("lb2", "nft list tables").includes("table ip baton_floating\n"));
+      expect(lan.sh("near", "nft list table ip resets"), `after flush ${flushes}`).toContain("counter packets 0 ");
+    }
+    for (const kind of await client.ping("idle")) expectWhole(kind, "open", "lb1");
+  });
+
   it("does not depend on an idle peer, and resets the clients of a dead one (Z4)", async () => {
     await using lan = new Lan(4);
     const traffic = await started(lan);

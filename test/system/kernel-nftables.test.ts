@@ -73,4 +73,8 @@ describe("the watch of a table (D15)", () => {
   it("reports a rule that is removed again while the table is restored, each time after a pause", () => {
     expect(changed).toMatchObject({ afterSecondRemovals: [20, 20, 20, 20, 20] });
   });
+
+  it("reports that rule also if this process has written another of its tables since", () => {
+    expect(changed).toMatchObject({ afterPart: 20 });
+  });
 });

@@ -1,7 +1,7 @@
 /** Keeps the tables for floating addresses in the kernel. */
 import { fastPathRules, fastTable } from "../../dataplane/floating/fast-path.ts";
 import { type FloatingLayout, familiesOf, floatingTable, type Peer, udpSet } from "../../dataplane/floating/layout.ts";
-import { floatingGuard, floatingRules } from "../../dataplane/floating/ruleset.ts";
+import { allowRefusals, floatingGuard, floatingRules } from "../../dataplane/floating/ruleset.ts";
 import { gateTableName, removeGate } from "../../dataplane/nft/boot-gate.ts";
 import { renderUpdate } from "../../dataplane/nft/table-update.ts";
 import { type AddressFamily, addressFamilies, familyOf } from "../../flow/address.ts";
@@ -47,8 +47,8 @@ export class FloatingTables implements Disposable {
   }
 
   /**
-   * Writes all rules in one transaction, which also removes the boot gate. Sets keep their elements. The set of UDP flows
-   * gets `flows`, even if it exists: a firewall that restarts may remove it again just before the transaction.
+   * Writes the rules in one transaction, which also removes the boot gate, and then allows refusals. Sets keep their elements.
+   * The set of UDP flows gets `flows`, even if it exists: a firewall that restarts may remove it again just before.
    * Returns why the kernel has refused the guard, if it has.
    * @throws Error with nft's message
    */
@@ -63,8 +63,8 @@ export class FloatingTables implements Disposable {
       const refill = lost.length === 0 ? "" : `add element ${table} ${udpSet} { ${elements.join(", ")} }\n`;
       return renderUpdate(table, floatingRules(layout, family), present) + refill;
     });
-    const outcome = this.#watch.run(commands.join("") + (this.#opensGate ? removeGate : ""));
-    if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
+    this.#commit(commands.join("") + (this.#opensGate ? removeGate : ""));
+    for (const family of familiesOf(layout.addresses)) this.#commit(allowRefusals(layout, family));
     this.#watch.accept();
     this.#fastPeers = undefined;
     return unguarded;
@@ -81,8 +81,13 @@ export class FloatingTables implements Disposable {
     const content = fastPathRules(layout, peers);
     const outcome = this.#watch.run(renderUpdate(fastTable, content, listObjects(this.#netfilter, fastTable)));
     if (!outcome.ok) return peers.length > 0 ? outcome.message : undefined;
-    this.#watch.accept();
+    this.#watch.acceptPart();
     return undefined;
+  }
+
+  #commit(commands: string): void {
+    const outcome = this.#watch.run(commands);
+    if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
   }
 
   [Symbol.dispose](): void {

@@ -36,6 +36,7 @@ export const peerFlowsMax = 262_144;
 /** Each DNS question stands alone, so it goes to the holder. */
 const dnsPort = 53;
 const strayMs = 3_000;
+const refusalsChain = "refusals";
 const errorLimit = "limit rate 1000/second burst 1000 packets";
 
 const opensConnection = "tcp flags & (syn | ack) == syn";
@@ -184,7 +185,7 @@ function outgoing({ words, layout, peers, floating }: Scope, tunnels: TunnelRule
   const { saddr, daddr } = words;
   const flow = `${saddr} . ${daddr} . udp dport . udp sport`;
   const sent = [
-    ...refusals(words).map((refusal) => `${refusal} ${setKept(layout)} accept`),
+    ...refusals(words).map((refusal) => `${refusal} goto ${refusalsChain}`),
     ...tunnels.sent,
     `${daddr} ${floating} accept`,
     `${carries(words, "udp")} udp sport != ${dnsPort} update @${udpSet} { ${flow} timeout ${layout.udpIdleMs}ms }`,
@@ -201,6 +202,7 @@ function outgoing({ words, layout, peers, floating }: Scope, tunnels: TunnelRule
   return [
     { name: "postrouting", hook: "type filter hook postrouting priority srcnat + 20", rules: postrouting },
     { name: "sent", rules: sent },
+    { name: refusalsChain, rules: [] },
     { name: "reports", rules: peers.flatMap((peer) => noteAsking(words, peer)) },
   ];
 }
@@ -228,6 +230,14 @@ export function floatingGuard({ addresses, marks }: Pick<FloatingLayout, "addres
     ];
   });
   return `${commands.join("\n")}\n`;
+}
+
+/**
+ * Lets the family's refusals pass the guard. This needs a transaction after the one that writes the table: a packet that
+ * has arrived without the table may be refused when the table is back.
+ */
+export function allowRefusals(layout: FloatingLayout, family: AddressFamily): string {
+  return `add rule ${floatingTable(family)} ${refusalsChain} ${setKept(layout)}\n`;
 }
 
 function refusals(words: FamilyWords): string[] {

@@ -96,12 +96,18 @@ export class TableWatch implements Disposable {
    * transaction since the last check, it may have removed something again, and a later check reports a change.
    */
   accept(): void {
+    this.#trustedChecks = Number.POSITIVE_INFINITY;
+    this.#damaged = false;
+    this.acceptPart();
+  }
+
+  /** Like {@link accept}, after writing only some of the tables. Damage and doubts remain, because they may concern the others. */
+  acceptPart(): void {
     this.#written = this.#list();
     const generation = this.#read();
-    const isDoubtful = this.#disturbed || generation !== this.#generation;
-    this.#trustedChecks = isDoubtful ? doubtChecks : Number.POSITIVE_INFINITY;
+    if (this.#disturbed || generation !== this.#generation)
+      this.#trustedChecks = Math.min(this.#trustedChecks, doubtChecks);
     this.#disturbed = false;
-    this.#damaged = false;
     this.#generation = generation;
   }
 

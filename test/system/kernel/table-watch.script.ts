@@ -26,8 +26,9 @@ function restore(meanwhile = "list tables"): void {
 }
 
 /** The number of checks that report no change after restoring; -1 if none reports one. */
-function checksUntilChanged(meanwhile?: string): number {
+function checksUntilChanged(meanwhile?: string, afterwards?: () => void): number {
   restore(meanwhile);
+  afterwards?.();
   return Array.from({ length: 100 }, () => watch.hasChanged()).indexOf(true);
 }
 
@@ -45,6 +46,7 @@ console.log(
   JSON.stringify({
     afterRemoval: changedAfter(removeRule),
     afterSecondRemovals: Array.from({ length: 5 }, () => checksUntilChanged(removeRule)),
+    afterPart: checksUntilChanged(removeRule, () => watch.acceptPart()),
     afterRestoring: checksUntilChanged(),
     afterOtherTable: changedAfter(changeOtherTable),
     afterOwnTransaction: changedAfterOwnTransaction(),

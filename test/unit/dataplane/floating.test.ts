@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { floatingConfigSchema } from "../../../src/agent/floating/config.ts";
 import { fastPathRules, fastTable } from "../../../src/dataplane/floating/fast-path.ts";
 import { type FloatingLayout, floatingTable } from "../../../src/dataplane/floating/layout.ts";
-import { floatingGuard, floatingRules } from "../../../src/dataplane/floating/ruleset.ts";
+import { allowRefusals, floatingGuard, floatingRules } from "../../../src/dataplane/floating/ruleset.ts";
 import { planTunnel } from "../../../src/dataplane/floating/tunnel.ts";
 import { defaultMarks } from "../../../src/dataplane/nft/mark.ts";
 import { noObjects, renderUpdate } from "../../../src/dataplane/nft/table-update.ts";
@@ -37,7 +37,7 @@ const layout: FloatingLayout = {
 
 describe.each([4, 6] as const)("the rules for floating IPv%i addresses", (family) => {
   const render = (changed: FloatingLayout) =>
-    renderUpdate(floatingTable(family), floatingRules(changed, family), noObjects);
+    renderUpdate(floatingTable(family), floatingRules(changed, family), noObjects) + allowRefusals(changed, family);
 
   test("equal their golden file", async () => {
     await expect(render(layout)).toMatchFileSnapshot(`./golden/floating.ipv${family}.nft`);
