@@ -1,4 +1,5 @@
 /** A running cluster without certificates becomes secure host by host, with the steps of docs/security.md (SPEC A1, A4, A5). */
+
 import { appendFileSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
@@ -8,6 +9,7 @@ import { serviceOf, untilReady } from "../../services/lab/lab.ts";
 import { startService, stopService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import { repositoryRoot } from "../check/files.ts";
+import { none } from "../support/none.ts";
 import { LabFixture, publicAddress } from "../system/lab-fixture.ts";
 
 const waitMs = 60_000;
@@ -137,7 +139,7 @@ describe("a running cluster", { timeout: 600_000 }, () => {
   });
 
   it("has kept every old connection and answered every new one", async () => {
-    expect(await client.ping("old")).toMatchObject([{ states: { open: count }, failures: {} }]);
+    expect(await client.ping("old")).toMatchObject([{ states: { open: count }, failures: none }]);
     const { visits } = await client.report();
     expect(visits.length).toBeGreaterThan(100);
     expect(visits.filter(({ failure }) => failure !== undefined)).toEqual([]);

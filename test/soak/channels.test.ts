@@ -2,12 +2,14 @@
  * Remaps through every kind of tunnel that this machine's kernel supports, on a fabric with room for their headers. Other
  * kinds are not registered.
  */
+
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { fabricPrefixes } from "../../services/lab/addresses.ts";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { LabFixture, until } from "../system/lab-fixture.ts";
 
 const connections = 20;
@@ -54,7 +56,7 @@ describe.each(["ipv4", "ipv6"] as const)("a remap over %s through a tunnel", (fa
       (await records()).every((record, index) => record.bytes > (seen[index]?.bytes ?? 0) + 100),
     );
     for (const summary of (await client.report({ group: kind })).kinds)
-      expect(summary).toMatchObject({ servers: { [source]: summary.count }, failures: {} });
+      expect(summary).toMatchObject({ servers: { [source]: summary.count }, failures: none });
     expect(await readCardWatch(fixture.namespace("client1"))).toMatchObject({ privateSource: 0 });
     await client.close(kind);
     await fixture.follow(remap.id, (now) => now.phase === "completed");

@@ -1,4 +1,5 @@
 /** The members of a secure lab over time: hosted trackers, renewal, a new gossip key, and revocation. */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -8,6 +9,7 @@ import type { Client } from "../../services/lab/traffic/driver.ts";
 import { Identity, writeSecretFile } from "../../src/authority/identity.ts";
 import { repositoryRoot } from "../check/files.ts";
 import { testIdentity } from "../support/identities.ts";
+import { none } from "../support/none.ts";
 import { LabFixture, publicAddress } from "../system/lab-fixture.ts";
 
 const minute = { timeout: 60_000, interval: 1_000 };
@@ -99,6 +101,6 @@ describe("a secure cluster with a hosted tracker", { timeout: 300_000 }, () => {
     await client.open({ group: "old", kind: "echo", to: publicAddress, count });
     await expect.poll(flows, minute).toHaveLength(2 * count);
     await fixture.remap("vm-b", "draining");
-    expect(await client.ping("old")).toMatchObject([{ states: { open: 2 * count }, failures: {} }]);
+    expect(await client.ping("old")).toMatchObject([{ states: { open: 2 * count }, failures: none }]);
   });
 });

@@ -2,6 +2,7 @@
  * Replaces the released version by this one, service by service, while connections live and a remap drains; then goes back
  * in the same way. docs/upgrading.md gives operators the same order.
  */
+
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -14,6 +15,7 @@ import { Client, startServer } from "../../services/lab/traffic/driver.ts";
 import type { KindSummary } from "../../services/lab/traffic/protocol.ts";
 import { repositoryRoot } from "../check/files.ts";
 import { type Checkout, unpackCheckout } from "../support/checkout.ts";
+import { none } from "../support/none.ts";
 
 const run = promisify(execFile);
 
@@ -70,7 +72,7 @@ describe("an upgrade from the released version, and back", () => {
       expect(kind, `${kind.kind} ${when}`).toMatchObject({
         states: { open: kind.count },
         servers: { [server]: kind.count },
-        failures: {},
+        failures: none,
       });
   }
 

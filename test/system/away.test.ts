@@ -3,6 +3,7 @@
  * packets are still forwarded, and the remap ends as it should. Nodes reach their coordinator through a slow proxy, so
  * that every phase lasts long enough for the test.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -12,6 +13,7 @@ import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts"
 import { serviceOf, untilReady } from "../../services/lab/lab.ts";
 import { killService, pauseService, resumeService, startService, stopService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
 const coordinatorPort = 7400;
@@ -132,10 +134,10 @@ describe("a remap while trackers or NATS are unavailable", () => {
   async function expectForwarding(group: string, the: Case): Promise<void> {
     if (the.when !== "finalizing")
       for (const kind of await client.ping(group))
-        expect(kind).toMatchObject({ states: { open: count }, failures: {} });
+        expect(kind).toMatchObject({ states: { open: count }, failures: none });
     const fresh = `fresh ${group}`;
     for (const kind of await client.open({ group: fresh, kind: "echo", to: publicAddress, count }))
-      expect(kind).toMatchObject({ states: { open: count }, failures: {} });
+      expect(kind).toMatchObject({ states: { open: count }, failures: none });
     for (const kind of await client.close(fresh)) expect(kind.failures).toEqual({});
   }
 

@@ -1,4 +1,5 @@
 /** Faulty nodes: an agent that never answers, a gateway that is offline, two hosts with the same name. */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -6,6 +7,7 @@ import type { BatonResult } from "../../services/lab/demo/baton.ts";
 import { hostOf, powerCycle, serviceOf, untilReady } from "../../services/lab/lab.ts";
 import { pauseService, resumeService, startService, stopService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { Service } from "./bad-service.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
@@ -60,7 +62,7 @@ describe("a cluster with faulty nodes", () => {
 
   async function nothingBroken(): Promise<void> {
     for (const kind of (await client.report()).kinds)
-      expect(kind).toMatchObject({ states: { open: connections }, servers: { "vm-a": connections }, failures: {} });
+      expect(kind).toMatchObject({ states: { open: connections }, servers: { "vm-a": connections }, failures: none });
   }
 
   it("refuses a host that uses the name of a connected one (F6)", async () => {

@@ -7,6 +7,7 @@ import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts"
 import { hostOf, powerCycle, serviceOf, untilReady } from "../../services/lab/lab.ts";
 import { startService, stopService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { flowTables } from "./kernel-state.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
@@ -104,7 +105,7 @@ describe("a reboot without a coordinator", () => {
       await until("the gate to be removed", timeoutMs, async () => !/baton_gate\b/.test(await tables("gw1")));
       await expectProgress();
       const opened = await client.open({ group: "new", kind: "push", to: publicAddress, count: 5, intervalMs: 20 });
-      for (const kind of opened) expect(kind).toMatchObject({ servers: { "vm-b": 5 }, failures: {} });
+      for (const kind of opened) expect(kind).toMatchObject({ servers: { "vm-b": 5 }, failures: none });
       await nothingBroken();
     });
   });

@@ -1,7 +1,9 @@
 /** Failover behind gateways. test/soak/failover.test.ts has every single cut of the network, and a LAN. */
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import { hasEnded } from "../../src/api/goal.ts";
+import { none } from "../support/none.ts";
 import { until } from "./lab-fixture.ts";
 import { OperatedLab, withinMs } from "./operated-lab.ts";
 
@@ -59,7 +61,7 @@ describe("an address with standbys", { timeout: 180_000 }, () => {
     expect((await lab.open(client, 1)).servers).toEqual({ "vm-b": 1 });
     await lab.setCable("vm-c", "up");
     expect((await client.ping(idle.group))[0]).toMatchObject({ states: { open: 20 }, servers: { "vm-c": 20 } });
-    expect((await client.close("pushed"))[0]).toMatchObject({ states: { closed: 5 }, failures: {} });
+    expect((await client.close("pushed"))[0]).toMatchObject({ states: { closed: 5 }, failures: none });
     await lab.calls.cutRemap(remap.id);
     await lab.remapWhere(remap.id, "ends", hasEnded);
   });

@@ -1,8 +1,10 @@
 /** An operator reloads a host's own rules with `nft flush ruleset`, which also removes baton's (SPEC D15). */
+
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { serviceOf, untilReady } from "../../services/lab/lab.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { setEntries } from "./kernel-state.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
@@ -52,11 +54,11 @@ describe("a drain on hosts whose ruleset is flushed", () => {
         expect(kind).toMatchObject({
           states: { open: connections },
           servers: { [server]: connections },
-          failures: {},
+          failures: none,
         });
     const opened = await client.open({ group: `after ${host}`, kind: "echo", to: publicAddress, count: 5 });
     for (const kind of opened.filter(({ group }) => group === `after ${host}`))
-      expect(kind).toMatchObject({ servers: { "vm-b": 5 }, failures: {} });
+      expect(kind).toMatchObject({ servers: { "vm-b": 5 }, failures: none });
   });
 
   it("completes when the last old connection ends, and every service has logged that it restored its rules", async () => {

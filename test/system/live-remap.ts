@@ -1,9 +1,11 @@
 /** What the suites of remaps with live connections have in common: the connections, and what must hold for them. */
+
 import { expect } from "vitest";
 import { fabricPrefixes } from "../../services/lab/addresses.ts";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import type { KindSummary, Visit } from "../../services/lab/traffic/protocol.ts";
+import { none } from "../support/none.ts";
 import { Capture } from "./capture.ts";
 import { type KernelState, kernelState, setEntries } from "./kernel-state.ts";
 import { type LabFixture, publicAddress } from "./lab-fixture.ts";
@@ -21,7 +23,7 @@ export async function openEveryKind(client: Client, heavy: Client, echoes: numbe
 }
 
 export function expectWhole(kind: KindSummary, state: "open" | "closed", server: string): void {
-  expect(kind).toMatchObject({ states: { [state]: kind.count }, servers: { [server]: kind.count }, failures: {} });
+  expect(kind).toMatchObject({ states: { [state]: kind.count }, servers: { [server]: kind.count }, failures: none });
 }
 
 /**

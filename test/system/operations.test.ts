@@ -1,6 +1,7 @@
 /**
  * What operators rely on: configuration, metrics, health, logs, signals, and the commands `doctor` and `completion`.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -14,6 +15,7 @@ import { killService, readinessOf, startService, stopService } from "../../servi
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import { checkHealth } from "../../src/rpc/client/health-client.ts";
 import { documentedMetrics, type MeasuredService } from "../support/metrics-page.ts";
+import { none } from "../support/none.ts";
 import { askReflection } from "../support/reflection.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
@@ -157,7 +159,7 @@ describe("the services of a cluster", () => {
         child.kill("SIGKILL");
       }
       for (const kind of await client.ping("old"))
-        expect(kind).toMatchObject({ states: { open: count }, failures: {} });
+        expect(kind).toMatchObject({ states: { open: count }, failures: none });
       await start(name);
     },
   );

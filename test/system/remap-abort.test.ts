@@ -1,4 +1,5 @@
 /** Remaps that end before their flip, because they are refused, fail, or are aborted by an operator (SPEC R3, O5). */
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { runCommand } from "../../services/lab/command.ts";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
@@ -6,6 +7,7 @@ import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts"
 import { hostOf, serviceOf, setCut } from "../../services/lab/lab.ts";
 import { pauseService, resumeService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { type KernelState, kernelState } from "./kernel-state.ts";
 import { LabFixture, publicAddress } from "./lab-fixture.ts";
 
@@ -100,7 +102,7 @@ describe("a remap that ends before its flip", () => {
     const remap = await fixture.remap("vm-b", "draining");
     expect(remap.phase).toBe("draining");
     for (const kind of await client.close("old"))
-      expect(kind).toMatchObject({ states: { closed: count }, failures: {} });
+      expect(kind).toMatchObject({ states: { closed: count }, failures: none });
     await fixture.follow(remap.id, (now) => now.phase === "completed");
   });
 
@@ -110,7 +112,7 @@ describe("a remap that ends before its flip", () => {
 
   async function expectNothingHappened(): Promise<void> {
     for (const kind of await client.ping("old")) {
-      expect(kind).toMatchObject({ states: { open: count }, servers: { "vm-a": count }, failures: {} });
+      expect(kind).toMatchObject({ states: { open: count }, servers: { "vm-a": count }, failures: none });
     }
     expect(await readCardWatch(fixture.namespace("client1"))).toEqual({ privateSource: 0, resets: 0 });
     for (const host of ["vm-a", "vm-b"]) expect(await kernelState(fixture, host), host).toEqual(before.get(host));

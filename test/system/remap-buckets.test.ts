@@ -2,11 +2,13 @@
  * Bucket changes of an address whose connections are followed, in a complete cluster with real packets (SPEC K2 to K8,
  * D1, R4).
  */
+
 import { expect, it } from "vitest";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import { serviceOf } from "../../services/lab/lab.ts";
 import { killService, startService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { setEntries } from "./kernel-state.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
@@ -131,7 +133,7 @@ async function followed(fixture: LabFixture): Promise<number> {
 async function expectAllAt(client: Client, group: string, server: string): Promise<void> {
   const kinds = (await client.ping(group)).filter((kind) => kind.group === group);
   for (const kind of kinds) {
-    expect(kind).toMatchObject({ states: { open: kind.count }, failures: {} });
+    expect(kind).toMatchObject({ states: { open: kind.count }, failures: none });
     expect(Object.keys(kind.servers)).toEqual([server]);
   }
 }

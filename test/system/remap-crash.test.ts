@@ -1,10 +1,12 @@
 /** Processes that are killed and restarted while connections are followed (SPEC D6, R2, F2). */
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import { serviceOf, untilReady } from "../../services/lab/lab.ts";
 import { killService, startService, stopService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
 const readyTimeoutMs = 30_000;
@@ -51,7 +53,7 @@ describe("a drain during crashes", () => {
       expect(kind, what).toMatchObject({
         states: { open: kind.count },
         servers: { [server]: kind.count },
-        failures: {},
+        failures: none,
       });
     }
   }
@@ -81,7 +83,7 @@ describe("a drain during crashes", () => {
     const signal = AbortSignal.timeout(readyTimeoutMs);
     for (const name of control) await killService(fixture.lab, serviceOf(fixture.lab, name), signal);
     const opened = await client.open({ group: "fresh", kind: "push", to: publicAddress, count: 10, intervalMs: 20 });
-    for (const kind of opened) expect(kind).toMatchObject({ servers: { "vm-b": 10 }, failures: {} });
+    for (const kind of opened) expect(kind).toMatchObject({ servers: { "vm-b": 10 }, failures: none });
     await expectProgress("without a control plane");
     await start(...control);
     for (const kind of await client.close("fresh")) expect(kind.failures).toEqual({});

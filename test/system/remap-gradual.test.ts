@@ -1,9 +1,11 @@
 /** Checks, shares, gentle cuts, groups and the undo of an evacuation, with real connections. The cases build on each other. */
+
 import { spawn } from "node:child_process";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import { hasEnded } from "../../src/api/goal.ts";
 import type { Remap } from "../../src/api/remap.ts";
+import { none } from "../support/none.ts";
 import { until } from "./lab-fixture.ts";
 import { OperatedLab, withinMs } from "./operated-lab.ts";
 
@@ -199,7 +201,7 @@ describe("the end of a drain", { timeout: 180_000 }, () => {
     await expect.poll(() => servers(), { timeout: withinMs }).toEqual({ "vm-a, vm-b": 2 });
     await lab.remapWhere(id, "has an estimate", ({ estimate }) => estimate);
     await servers(true);
-    expect((await client.close("kept"))[0]).toMatchObject({ states: { closed: 2 }, failures: {} });
+    expect((await client.close("kept"))[0]).toMatchObject({ states: { closed: 2 }, failures: none });
     expect(await ended(id)).toMatchObject({ outcome: "cut", flows: { cut: 14, lost: 0 } });
   });
 

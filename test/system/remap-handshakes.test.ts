@@ -1,9 +1,11 @@
 /** Handshakes that are incomplete at the flip (SPEC D1, decision rules 2 and 4). */
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import { serviceOf } from "../../services/lab/lab.ts";
 import { pauseService, resumeService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { setEntries } from "./kernel-state.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
@@ -68,7 +70,7 @@ describe.each(["channel", "direct"] as const)("handshakes that are incomplete at
       return (kind?.states.connecting ?? 0) === 0;
     });
     const [caught] = await client.ping("caught");
-    expect(caught).toMatchObject({ states: { open: caught?.count }, failures: {} });
+    expect(caught).toMatchObject({ states: { open: caught?.count }, failures: none });
     // Both servers must have completed some of them, otherwise the test proves nothing.
     expect(caught?.count).toBeGreaterThanOrEqual(40);
     expect(Object.keys(caught?.servers ?? {}).sort()).toEqual(["vm-a", "vm-b"]);
@@ -107,7 +109,7 @@ describe.each(["channel", "direct"] as const)("handshakes that are incomplete at
       return (now?.states.connecting ?? 0) === 0;
     });
     const [all] = await client.ping(group);
-    expect(all).toMatchObject({ states: { open: count }, servers: { "vm-a": count }, failures: {} });
+    expect(all).toMatchObject({ states: { open: count }, servers: { "vm-a": count }, failures: none });
     resumeService(fixture.lab, agent);
     expect(await readCardWatch(fixture.namespace("client1"))).toEqual({ privateSource: 0, resets: 0 });
   });

@@ -1,4 +1,5 @@
 /** Hosts with firewalls, containers and connections of their own (SPEC D9, O5). */
+
 import { type ChildProcessByStdio, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
@@ -8,6 +9,7 @@ import type { RemapJson } from "../../services/lab/demo/baton.ts";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import { Client, startServer } from "../../services/lab/traffic/driver.ts";
 import { ports } from "../../services/lab/traffic/protocol.ts";
+import { none } from "../support/none.ts";
 import { clientAddress, LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
 const exitFailed = 1;
@@ -73,7 +75,7 @@ describe("a remap between hosts with firewalls and containers", () => {
     remap = await fixture.remap("vm-b", "draining");
     expect(await shared.echoes("after the switch")).toBe(true);
     for (const kind of (await client.report()).kinds)
-      expect(kind).toMatchObject({ states: { open: kind.count }, servers: { box: kind.count }, failures: {} });
+      expect(kind).toMatchObject({ states: { open: kind.count }, servers: { box: kind.count }, failures: none });
     expect(remap.flows.atSwitch).toBe(11);
   });
 
@@ -108,7 +110,7 @@ describe("a remap between hosts with firewalls and containers", () => {
     const outward = cleanUp.use(new Client(["ip", "netns", "exec", box]));
     const talk = { group: "out", to: clientAddress, count: 3, intervalMs: 20 };
     await outward.datagrams(talk);
-    expect(await outward.open({ ...talk, kind: "echo" })).toMatchObject([{ servers: { client1: 3 }, failures: {} }]);
+    expect(await outward.open({ ...talk, kind: "echo" })).toMatchObject([{ servers: { client1: 3 }, failures: none }]);
     await expect
       .poll(() => outward.collect("out", { end: false }), { timeout: 30_000 })
       .toMatchObject({ servers: { client1: 3 } });

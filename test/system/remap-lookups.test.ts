@@ -2,6 +2,7 @@
  * How a remap depends on the trackers: they are paused, they receive all events late, or they are the target's only
  * source of information (SPEC R12, O6, D1).
  */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -15,6 +16,7 @@ import { pauseService, resumeService, startService, stopService } from "../../se
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import { shardOf } from "../../src/flow/shard.ts";
 import { ip } from "../support/flows.ts";
+import { none } from "../support/none.ts";
 import { setEntries } from "./kernel-state.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
@@ -152,7 +154,7 @@ async function openUntilSwitched(fixture: LabFixture, client: Client, id: string
 /** Checks that every connection still works, and that these instances serve them. */
 async function expectAllAt(client: Client, group: string, servers: readonly string[]): Promise<void> {
   const kinds = (await client.ping(group)).filter((kind) => kind.group === group);
-  for (const kind of kinds) expect(kind).toMatchObject({ states: { open: kind.count }, failures: {} });
+  for (const kind of kinds) expect(kind).toMatchObject({ states: { open: kind.count }, failures: none });
   const found = new Set(kinds.flatMap((kind) => Object.keys(kind.servers)));
   expect([...found].sort()).toEqual(servers);
 }

@@ -2,10 +2,12 @@
  * Sources and targets that fail: a dead agent does not mean a dead host, and a dead host does not block a remap forever
  * (SPEC R14, R15).
  */
+
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { hostOf, rebootHost, serviceOf, setCut, untilReady } from "../../services/lab/lab.ts";
 import { killService, startService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { clientAddress, LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
 /** The shortest possible time, because three probes, one a second, must also stay unanswered. */
@@ -49,7 +51,7 @@ describe("a host that fails while connections are followed", () => {
       return performance.now() - sinceMs > 2 * sourceLostMs;
     });
     const [echo] = (await client.ping("old")).filter(({ kind }) => kind === "echo");
-    expect(echo).toMatchObject({ states: { open: count }, servers: { "vm-a": count }, failures: {} });
+    expect(echo).toMatchObject({ states: { open: count }, servers: { "vm-a": count }, failures: none });
     await start("agent-vm-a");
     await client.close("old");
     const done = await fixture.follow(id, (now) => now.phase === "completed");
@@ -70,7 +72,7 @@ describe("a host that fails while connections are followed", () => {
     await isolate("vm-a", false);
     await until("the source to reset its connections", actMs, async () => (await externalSockets("vm-a")) === 0);
     const [fresh] = await client.open({ group: "new", kind: "echo", to: publicAddress, count });
-    expect(fresh).toMatchObject({ states: { open: count }, servers: { "vm-b": count }, failures: {} });
+    expect(fresh).toMatchObject({ states: { open: count }, servers: { "vm-b": count }, failures: none });
     await client.close("new");
     // Nothing remains that would delay another remap in either direction.
     await fixture.remap("vm-a", "completed");
@@ -88,9 +90,9 @@ describe("a host that fails while connections are followed", () => {
     const { id } = await fixture.remap(to, "no", "--no-follow");
     await fixture.follow(id, (now) => now.phase === "finalizing", actMs);
     for (const kind of await client.ping("old"))
-      expect(kind).toMatchObject({ states: { open: count }, servers: { "vm-a": count }, failures: {} });
+      expect(kind).toMatchObject({ states: { open: count }, servers: { "vm-a": count }, failures: none });
     const [fresh] = await client.open({ group: "new", kind: "echo", to: publicAddress, count });
-    expect(fresh).toMatchObject({ states: { open: count }, servers: { [to]: count }, failures: {} });
+    expect(fresh).toMatchObject({ states: { open: count }, servers: { [to]: count }, failures: none });
     expect((await fixture.baton("instances", "rm", "vm-b")).code).toBe(0);
     await client.close("old");
     await client.close("new");

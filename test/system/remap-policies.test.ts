@@ -1,7 +1,9 @@
 /** How a remap's policy treats connections that don't end by themselves (SPEC R3, R4, R11). */
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import type { KindSummary } from "../../services/lab/traffic/protocol.ts";
+import { none } from "../support/none.ts";
 import { greetOnce, readGreeting } from "./greetings.ts";
 import { kernelState } from "./kernel-state.ts";
 import { clientAddress, LabFixture, publicAddress, until } from "./lab-fixture.ts";
@@ -28,7 +30,7 @@ describe("the policy of a remap", () => {
   it("cut resets all remaining connections at the deadline, including silent ones", async () => {
     await open("cut");
     const remap = await move("draining", "--deadline", "2s", "--on-deadline", "cut");
-    await expectAll("cut", "open");
+    await expectOpen("cut");
     const done = await fixture.follow(remap.id, (now) => now.phase === "completed");
     expect(done).toMatchObject({
       outcome: "cut",
@@ -46,7 +48,7 @@ describe("the policy of a remap", () => {
       now.waitingFor.some(({ what }) => what.includes("past the deadline")),
     );
     expect(late.phase).toBe("draining");
-    await expectAll("wait", "open");
+    await expectOpen("wait");
     await client.close("wait");
     expect(await fixture.follow(remap.id, (now) => now.phase === "completed")).toMatchObject({
       outcome: "completed",
@@ -60,7 +62,7 @@ describe("the policy of a remap", () => {
     const early = await fixture.baton("remaps", "release", remap.id);
     expect(early).toMatchObject({ code: exitRefused, stderr: expect.stringContaining("WRONG_PHASE") });
     await fixture.follow(remap.id, (now) => now.waitingFor.some(({ what }) => what.includes("release or cut")));
-    await expectAll("keep", "open");
+    await expectOpen("keep");
     expect((await fixture.baton("remaps", "release", remap.id)).code).toBe(0);
     expect(await fixture.follow(remap.id, (now) => now.phase === "completed")).toMatchObject({
       outcome: "completed",
@@ -73,12 +75,12 @@ describe("the policy of a remap", () => {
   it("a deadline can be changed and removed during the drain", async () => {
     await open("moved");
     const remap = await move("draining", "--deadline", "2s", "--on-deadline", "cut");
-    const none = await fixture.baton("remaps", "deadline", remap.id, "none");
-    expect(none).toMatchObject({ code: 0, json: [{ policy: { onDeadline: "cut" } }] });
-    expect(none.json[0]).not.toHaveProperty("policy.deadline");
+    const removed = await fixture.baton("remaps", "deadline", remap.id, "none");
+    expect(removed).toMatchObject({ code: 0, json: [{ policy: { onDeadline: "cut" } }] });
+    expect(removed.json[0]).not.toHaveProperty("policy.deadline");
     const pastMs = Date.parse((await fixture.show(remap.id)).phaseAt["draining"] ?? "") + 3_000;
     await until("the first deadline to pass", 5_000, () => Date.now() > pastMs);
-    await expectAll("moved", "open");
+    await expectOpen("moved");
     expect((await fixture.baton("remaps", "deadline", remap.id, "400d")).code).not.toBe(0);
     expect((await fixture.baton("remaps", "deadline", remap.id, "200ms")).code).toBe(0);
     await fixture.follow(remap.id, (now) => now.phase === "completed");
@@ -113,7 +115,7 @@ describe("the policy of a remap", () => {
     const remap = await move("draining", "--affinity", "client", "--affinity-grace", "3s", "--linger", "1s");
     expect(remap).toMatchObject({ policy: { affinity: "client", affinityGrace: 3_000 } });
     const together = await client.open({ group: "session-2", kind: "push", to: publicAddress, count, intervalMs: 50 });
-    expect(together).toMatchObject([{ states: { open: count }, servers: { [remap.source]: count }, failures: {} }]);
+    expect(together).toMatchObject([{ states: { open: count }, servers: { [remap.source]: count }, failures: none }]);
     await client.close("session");
     await client.close("session-2");
     expect(await serverOfNew("grace")).toBe(remap.source);
@@ -161,7 +163,7 @@ describe("the policy of a remap", () => {
   async function open(group: string): Promise<void> {
     await client.open({ group, kind: "echo", to: publicAddress, count });
     await client.open({ group, kind: "push", to: publicAddress, count, intervalMs: 50 });
-    await expectAll(group, "open");
+    await expectOpen(group);
   }
 
   async function move(wait: "draining" | "completed", ...policy: readonly string[]) {
@@ -176,9 +178,9 @@ describe("the policy of a remap", () => {
     return Object.keys(kind?.servers ?? {})[0];
   }
 
-  async function expectAll(group: string, state: "open" | "failed"): Promise<void> {
+  async function expectOpen(group: string): Promise<void> {
     const kinds = (await client.ping(group)).filter((kind) => kind.group === group);
-    for (const kind of kinds) expect(kind, kind.kind).toMatchObject({ states: { [state]: count }, failures: {} });
+    for (const kind of kinds) expect(kind, kind.kind).toMatchObject({ states: { open: count }, failures: none });
   }
 
   async function expectReset(group: string): Promise<void> {

@@ -1,8 +1,10 @@
 /** Ports that clients reuse after the switch (decision rules 3 and 4; SPEC D5). */
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import { ports } from "../../services/lab/traffic/protocol.ts";
+import { none } from "../support/none.ts";
 import { forgetFollowed } from "./kernel-state.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
@@ -49,8 +51,8 @@ describe.each(["channel", "direct"] as const)("a port that is reused after the s
     await vanish("vanished");
     const options = { fromPort: 62_000, timeoutMs: retryMs };
     const [again] = await client.open({ group: "again", kind: "echo", to: publicAddress, count, ...options });
-    expect(again).toMatchObject({ states: { open: count }, servers: { "vm-b": count }, failures: {} });
-    expect((await client.ping("again"))[0]).toMatchObject({ messages: count, failures: {} });
+    expect(again).toMatchObject({ states: { open: count }, servers: { "vm-b": count }, failures: none });
+    expect((await client.ping("again"))[0]).toMatchObject({ messages: count, failures: none });
   });
 
   it("leads to the target if the target did not know the old connection, which the owner ends without a packet to the client", async () => {
@@ -59,18 +61,18 @@ describe.each(["channel", "direct"] as const)("a port that is reused after the s
     await startCardWatch(fixture.namespace("client1"), "10.77.0.0/24");
     const options = { fromPort: 63_000, timeoutMs: retryMs };
     const [again] = await client.open({ group: "taken", kind: "echo", to: publicAddress, count, ...options });
-    expect(again).toMatchObject({ states: { open: count }, servers: { "vm-b": count }, failures: {} });
+    expect(again).toMatchObject({ states: { open: count }, servers: { "vm-b": count }, failures: none });
     const peers = `( dport >= :63000 and dport < :${63_000 + count} )`;
     await until("the owner to end the superseded connections", endMs, async () => {
       return (await fixture.exec("vm-a", "ss", "-Htn", "state", "established", peers)).trim() === "";
     });
-    expect((await client.ping("taken"))[0]).toMatchObject({ messages: count, failures: {} });
+    expect((await client.ping("taken"))[0]).toMatchObject({ messages: count, failures: none });
     expect(await readCardWatch(fixture.namespace("client1"))).toEqual({ privateSource: 0, resets: 0 });
   });
 
   it("affects no other connection", async () => {
     const [kept] = (await client.report({ group: "kept" })).kinds;
-    expect(kept).toMatchObject({ states: { open: count }, servers: { "vm-a": count }, failures: {} });
+    expect(kept).toMatchObject({ states: { open: count }, servers: { "vm-a": count }, failures: none });
   });
 
   /** Removes the clients' connections without informing the servers. */

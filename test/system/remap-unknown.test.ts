@@ -1,9 +1,11 @@
 /** Packets of unrelated senders and invalid packets at the target (SPEC D3, D7, D9, decision rules 6 and 7). */
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import type { TcpPacket } from "../../services/lab/traffic/packets.ts";
 import { ports } from "../../services/lab/traffic/protocol.ts";
+import { none } from "../support/none.ts";
 import { setEntries, trackedConnections } from "./kernel-state.ts";
 import { clientAddress, LabFixture, privateOf, publicAddress } from "./lab-fixture.ts";
 
@@ -77,7 +79,7 @@ describe("packets that belong to no connection", () => {
     for (const group of ["old", "own"]) {
       const server = group === "old" ? "vm-a" : "vm-b";
       for (const kind of (await client.ping(group)).filter((one) => one.group === group)) {
-        expect(kind).toMatchObject({ states: { open: kind.count }, servers: { [server]: kind.count }, failures: {} });
+        expect(kind).toMatchObject({ states: { open: kind.count }, servers: { [server]: kind.count }, failures: none });
       }
     }
   }

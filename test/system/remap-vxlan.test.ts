@@ -1,12 +1,14 @@
 /**
  * Remaps through a tunnel, on a fabric whose MTU is large enough and on one whose MTU is too small (SPEC D1, D2, O5).
  */
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import { serviceOf, untilReady } from "../../services/lab/lab.ts";
 import { killService, startService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { type KernelState, kernelState } from "./kernel-state.ts";
 import { LabFixture, publicAddress, until } from "./lab-fixture.ts";
 
@@ -49,7 +51,7 @@ describe("a remap through a VXLAN tunnel", () => {
         .every((kind) => kind.bytes > (seen.get(kind.kind) ?? 0) + movedBytes),
     );
     for (const kind of await client.ping("old"))
-      expect(kind).toMatchObject({ states: { open: kind.count }, servers: { "vm-a": kind.count }, failures: {} });
+      expect(kind).toMatchObject({ states: { open: kind.count }, servers: { "vm-a": kind.count }, failures: none });
   });
 
   it("receives answers of the source's kernel through the tunnel while the source's agent is down (R14)", async () => {

@@ -2,6 +2,7 @@
  * Another program removes everything that baton has put into a kernel, one thing after the other, at the source, the target
  * and the gateway, while connections are followed (SPEC D15).
  */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -10,6 +11,7 @@ import { fabricPrefixes } from "../../services/lab/addresses.ts";
 import { tryCommand } from "../../services/lab/command.ts";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import type { RemovalReport } from "./kernel/remover.script.ts";
 import { LabFixture, until } from "./lab-fixture.ts";
 
@@ -65,7 +67,7 @@ describe.each(remaps)("what other programs remove from a kernel, with $channel o
       (await records()).every(({ messages }, index) => messages > (seen[index]?.messages ?? 0) + connections),
     );
     for (const kind of (await client.report()).kinds)
-      expect(kind).toMatchObject({ states: { open: connections }, servers: { "vm-a": connections }, failures: {} });
+      expect(kind).toMatchObject({ states: { open: connections }, servers: { "vm-a": connections }, failures: none });
     expect(await readCardWatch(fixture.namespace("client1"))).toEqual({ privateSource: 0, resets: 0 });
   });
 });

@@ -1,7 +1,9 @@
 /** Tests for an address that is remapped back and forth under load, as often as a suite has time for. */
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
+import { none } from "../support/none.ts";
 import { Capture } from "./capture.ts";
 import { LabFixture, publicAddress } from "./lab-fixture.ts";
 
@@ -48,7 +50,7 @@ export function describeToAndFro({ theme, remaps }: ToAndFro): void {
         expect(opened, group).toMatchObject({ states: { open: perRound }, servers: { [target]: perRound } });
         if (round >= rounds) {
           const [ended] = await client.close(`round-${round - rounds}`);
-          expect(ended, `${group} of old`).toMatchObject({ states: { closed: perRound }, failures: {} });
+          expect(ended, `${group} of old`).toMatchObject({ states: { closed: perRound }, failures: none });
         }
         await client.ping("lasting");
         for (const kind of (await client.report()).kinds) {

@@ -4,6 +4,7 @@
  * The hosts are c1, c2, … (10.77.0.41, …) for the control plane, gw1, … (10.77.0.1, …), vm-a, vm-b, … (10.77.0.11, …) and
  * client1. Each has its own host name and its own directory. The client reaches 203.0.113.0/24 through the gateways.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -20,6 +21,7 @@ import { killAllIn } from "../../../services/lab/process.ts";
 import { Client, startServer } from "../../../services/lab/traffic/driver.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { killed } from "../../support/killed.ts";
+import { none } from "../../support/none.ts";
 
 /** The longest wait for one command or one condition. */
 export const waitMs = 120_000;
@@ -282,7 +284,7 @@ export class TypedCluster implements AsyncDisposable {
       expect({ states, servers, failures }, `${kind} connections of ${group}\n${this.logEnds()}`).toEqual({
         states: { open: count },
         servers: { [server]: count },
-        failures: {},
+        failures: none,
       });
   }
 
