@@ -7,12 +7,12 @@ import { epochOfKey } from "../bus/epoch-record.ts";
 import type { KvBucket } from "../bus/kv.ts";
 import { type BrakeLimits, defaultBrake } from "../failover/brake.ts";
 import type { LayoutMap } from "../flow/layout.ts";
-import { withdrawals } from "../remap/group.ts";
 import { hasEnded } from "../remap/phase.ts";
 import type { ProjectionConfig } from "../remap/projection.ts";
 import { type RemapRecord, type RemapState, takeUp } from "../remap/record.ts";
 import type { Bounds } from "../remap/transition.ts";
 import { remapOf } from "../remap/view.ts";
+import { withdrawals } from "../remap/withdrawal.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { isAbort } from "../runtime/retry.ts";
@@ -159,7 +159,7 @@ async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore,
   const stored = { ...recovered.history, store: recovered.history.store ?? term.lease };
   await store.putHistory(term.term, stored);
   const seal = new Seal((await options.sealKey?.(term.signal)) ?? stored.store);
-  const remaps = await withdrawIncompleteGroups(recovered, store, clock);
+  const remaps = await withdrawRemaps(recovered, store, clock);
   const states = remaps.map((record) => takeUp(record, true));
   const history = new TermHistory(recovered.terms, recovered.acceptedTerm, stored.marks);
   const { changed } = recovered;
@@ -182,12 +182,12 @@ async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore,
 }
 
 /** Returns the newest record of every remap. */
-async function withdrawIncompleteGroups(
-  { remaps, groups }: Recovered,
+async function withdrawRemaps(
+  { remaps, ...first }: Recovered,
   store: RemapStore,
   clock: Clock,
 ): Promise<readonly RemapRecord[]> {
-  const withdrawn = new Map(withdrawals(remaps, groups, clock.nowMs()).map((record) => [record.id, record]));
+  const withdrawn = new Map(withdrawals(remaps, first, clock.nowMs()).map((record) => [record.id, record]));
   for (const record of withdrawn.values()) await store.putRemap(record);
   return remaps.map((record) => withdrawn.get(record.id) ?? record);
 }

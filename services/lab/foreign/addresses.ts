@@ -33,12 +33,10 @@ const entries: Readonly<Partial<Record<LabEdge, readonly Entry[]>>> = {
 };
 
 export function labAddresses(plan: LabPlan): readonly LabAddress[] {
-  const instances = hostsOf(plan, "instance");
-  return (entries[plan.options.edge] ?? []).flatMap(({ number, ...edge }, index) =>
-    mappedAddresses(plan.options.family, [number]).map((address) => ({
-      address,
-      instance: instances[index]?.name ?? "",
-      ...edge,
-    })),
-  );
+  return hostsOf(plan, "instance").flatMap(({ name: instance }, index) => {
+    const entry = entries[plan.options.edge]?.[index];
+    if (entry === undefined) return [];
+    const { number, ...edge } = entry;
+    return mappedAddresses(plan.options.family, [number]).map((address) => ({ address, instance, ...edge }));
+  });
 }

@@ -16,6 +16,7 @@ import {
   subjectOf,
 } from "../../inventory/inventory.ts";
 import type { RemapRecord } from "../../remap/record.ts";
+import type { FirstRecords } from "../../remap/withdrawal.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import type { KnownTerm } from "../election/term-history.ts";
 import {
@@ -34,6 +35,7 @@ import {
   outlineOfRemap,
   readEnvelope,
   StoredValueError,
+  termOfWriter,
 } from "./stored.ts";
 import { type RecoveredMarks, StoredMarks } from "./stored-marks.ts";
 import { endedEvacuationsMax, endedRemapsMax, type StoredStep, StoredSteps } from "./stored-steps.ts";
@@ -51,12 +53,10 @@ const prunedAtOnce = 1_000;
 const recordsPerPrune = 100;
 
 /** Everything that a new leader needs. */
-export interface Recovered extends RecoveredMarks {
+export interface Recovered extends RecoveredMarks, FirstRecords {
   readonly inventory: Inventory;
   /** Oldest first. */
   readonly remaps: readonly RemapRecord[];
-  /** For each remap whose newest record is its first: the ids of those that start together with it. */
-  readonly groups: ReadonlyMap<string, readonly string[]>;
   /** Oldest first. */
   readonly evacuations: readonly EvacuationRecord[];
   /** Number of the newest inventory entry. */
@@ -95,6 +95,8 @@ export class StoredCluster {
   #auditedIds: ReadonlySet<string | undefined> | undefined;
   #acceptedTerm = 0n;
   #newestTerm: bigint | undefined;
+  /** The highest term that has stored a record. Unlike a lease, a record keeps its place in the order of the store. */
+  #writerTerm = 0n;
   #lastEntry = 0;
   #records = 0;
   #complete = false;
@@ -175,6 +177,9 @@ export class StoredCluster {
   #putRecord(key: string, data: Uint8Array): string {
     const [kind, name = "", step = ""] = key.split(".");
     const { writer, value, audit, group, write } = readEnvelope(key, data);
+    const term = termOfWriter(writer);
+    const isLate = term > 0n && term < this.#writerTerm;
+    if (term > this.#writerTerm) this.#writerTerm = term;
     if (audit !== undefined) this.#putAudit(key, audit);
     if (kind === "accepted") this.#putAccepted(BigInt(name));
     if (kind === "history") this.#marks.putHistory(key, BigInt(name), Number(step), decodeHistory(key, value));
@@ -192,7 +197,8 @@ export class StoredCluster {
     }
     if (kind === "remap" && Number(step) >= 1) {
       const outline = outlineOfRemap(value);
-      this.#remaps.put({ ...stepped(), ...outline, ...(group && { group }) });
+      const late = isLate && Number(step) === 1 && ({ late: true } as const);
+      this.#remaps.put({ ...stepped(), ...outline, ...(group && { group }), ...late });
       this.#marks.putWrite(outline.subject, writer, write);
       if (this.#complete && ++this.#records % recordsPerPrune === 0) this.#remaps.prune(prunedAtOnce);
     }
@@ -207,9 +213,10 @@ export class StoredCluster {
     for (const fault of this.#faults.values()) throw fault;
     while (this.#remaps.prune(prunedAtOnce)) yield;
     const remaps: RemapRecord[] = [];
-    const groups = new Map<string, readonly string[]>();
-    for (const { key, id, group, data } of [...this.#remaps.values]) {
-      if (group !== undefined) groups.set(id, group);
+    const first = { groups: new Map<string, readonly string[]>(), late: new Set<string>() };
+    for (const { key, id, group, late, data } of [...this.#remaps.values]) {
+      if (group !== undefined) first.groups.set(id, group);
+      if (late) first.late.add(id);
       remaps.push(decodeRemap(key, data));
       yield;
     }
@@ -224,7 +231,7 @@ export class StoredCluster {
     const terms = new Map([...this.#leases].map(([term, lease]) => [term, knownTerm(lease)] as const));
     const [lastEntry, acceptedTerm] = [this.#lastEntry, this.#acceptedTerm];
     const marks = this.#marks.recover(terms);
-    return { inventory: this.#inventory, remaps, groups, evacuations, lastEntry, terms, acceptedTerm, ...marks };
+    return { inventory: this.#inventory, remaps, ...first, evacuations, lastEntry, terms, acceptedTerm, ...marks };
   }
 
   /**

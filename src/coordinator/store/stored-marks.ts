@@ -1,7 +1,7 @@
 /** How far each leader's writes go in the store, and when each address was last written. Pure. */
 import { isBefore, type Mark, newestMarks } from "../election/mark.ts";
 import type { KnownTerm } from "../election/term-history.ts";
-import type { History } from "./stored.ts";
+import { type History, termOfWriter } from "./stored.ts";
 
 export type Written = Omit<Mark, "lease">;
 
@@ -32,9 +32,8 @@ export class StoredMarks {
     return this.#newest?.history.adopted;
   }
 
-  /** `writer` ends with the term. */
   putWrite(address: string, writer: string, write: number | undefined): void {
-    const term = BigInt(/ (\d{1,20})$/.exec(writer)?.[1] ?? 0);
+    const term = termOfWriter(writer);
     const written = { term, writes: write ?? unknownWrites };
     const known = this.#changed.get(address);
     if (known === undefined || isBefore(known, written)) this.#changed.set(address, written);

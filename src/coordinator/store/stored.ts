@@ -248,6 +248,11 @@ export function isOwnKey(key: string): boolean {
   return /^(remap|evacuation|inventory|accepted|history)\./.test(key);
 }
 
+/** A leader's `writer` ends with its term. 0 for any other. */
+export function termOfWriter(writer: string): bigint {
+  return BigInt(/ (\d{1,20})$/.exec(writer)?.[1] ?? 0);
+}
+
 /** `writer` makes the value differ from that of any other coordinator that tries to create the same key. */
 export function encodeEntry(value: unknown, writer: string, audit?: StoredAudit, write?: number): Uint8Array {
   return encode({ writer, value, audit, write });
@@ -296,7 +301,7 @@ const envelopeForm = z
     value: z.unknown(),
     whole: z.unknown().optional(),
     audit: z.exactOptional(storedAudit),
-    /** See src/remap/group.ts. */
+    /** See src/remap/withdrawal.ts. */
     group: z.exactOptional(z.array(z.string())),
     /** Number of the write among those about addresses and remaps in its term. Versions up to 0.2.0 leave it out. */
     write: z.exactOptional(count),

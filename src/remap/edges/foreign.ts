@@ -71,8 +71,12 @@ function atAgent(edge: AddressEdge, name: string, remaps: AddressRemaps, orders:
   };
 }
 
-/** The source stops only after the target has begun. */
+/** The source stops only after the target has begun, or the target of a later remap. */
 function isAnnouncing(name: string, remaps: AddressRemaps): boolean {
-  const newest = remapsInForce(remaps)[0]?.record;
-  return holderOf(remaps).instance === name || (newest?.source === name && !hasReached(newest.phase, "return"));
+  if (holderOf(remaps).instance === name) return true;
+  for (const { record } of remapsInForce(remaps)) {
+    if (hasReached(record.phase, "return")) return false;
+    if (record.source === name) return true;
+  }
+  return false;
 }

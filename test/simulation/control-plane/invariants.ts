@@ -81,8 +81,10 @@ export const invariants: readonly Invariant[] = [
     const hasFailed = ledger.failedHosts.has(record.source);
     return isSourceLost(record) && !hasFailed && `${record.id} has lost ${record.source}, whose host has never failed`;
   }),
-  after(["record"], "W1", ({ record: { failover, address, source } }, { ledger }) => {
-    const hasFailed = ledger.suspects.has(source);
+  after(["record"], "W1", ({ record: { failover, address, source, companions } }, { ledger }) => {
+    // The addresses of a group go along, also from another holder.
+    const goesAlong = companions && [...ledger.suspects].some((name) => failover?.reason.includes(name));
+    const hasFailed = ledger.suspects.has(source) || goesAlong;
     return failover !== undefined && !hasFailed && `${address} fails over from ${source}, which has always answered`;
   }),
   after(["call"], "X5, X6", ({ host, request }, { ledger: { records } }) => {

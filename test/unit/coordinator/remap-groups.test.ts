@@ -69,6 +69,30 @@ describe("several remaps in one request (R19)", () => {
     expect(await allRemaps(cluster)).toMatchObject([{ phase: "aborted" }, { phase: "aborted" }]);
   });
 
+  it("do not start if their records arrive after the next leader has given away their private addresses (R13)", async () => {
+    const cluster = await twoAddresses();
+    const write = cluster.store.write.bind(cluster.store);
+    const late: (() => void)[] = [];
+    const leader = await cluster.leader();
+    cluster.store.write = (key, value): void => {
+      if (late.length > 0 || !key.startsWith("remap.")) return void write(key, value);
+      late.push(() => write(key, value));
+      leader.crash();
+    };
+    void leader.coordinator.createRemap(remapRequest(publicA, "vm-b"));
+    const arrive = await cluster.clock.until("the crash", () => late[0]);
+    await cluster.ask((next) => next.createRemap(remapRequest(publicB, "vm-b")));
+    await cluster.clock.advance(3_000);
+    arrive();
+    await cluster.clock.advance(10_000);
+    expect(await allRemaps(cluster)).toContainEqual(
+      expect.objectContaining({ address: publicA, error: expect.objectContaining({ code: "STORE_UNAVAILABLE" }) }),
+    );
+    expect(await cluster.ask((next) => next.createRemap(remapRequest(publicA, "vm-b")))).toMatchObject({
+      targetPrivate: "10.77.0.112",
+    });
+  });
+
   it.each([2, 3, 4])("all go on if the leader crashes after %i records", async (records) => {
     const cluster = await twoAddresses();
     const crashing = crashAfterRecords(cluster, records);

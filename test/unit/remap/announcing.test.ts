@@ -1,6 +1,8 @@
 /** The flip of an edge whose instances announce the address. */
 import { expect, it } from "vitest";
 import type { Egress } from "../../../src/node/state.ts";
+import type { AddressRemaps } from "../../../src/remap/address-remaps.ts";
+import type { AgentOrders } from "../../../src/remap/edge.ts";
 import { announcingEdge } from "../../../src/remap/edges/announcing.ts";
 import type { Proposal } from "../../../src/remap/proposal.ts";
 import type { RemapState, SwitchStage } from "../../../src/remap/record.ts";
@@ -8,7 +10,8 @@ import type { View } from "../../../src/remap/waits.ts";
 import { publicA as address } from "../../support/fake-cluster.ts";
 
 function remap(source: string, target: string, sourceGeneration: bigint, stage: SwitchStage): RemapState {
-  return { record: { address, source, target, sourceGeneration, phase: { kind: "switching", stage } } } as RemapState;
+  const generations = { sourceGeneration, generation: sourceGeneration + 1n };
+  return { record: { address, source, target, ...generations, phase: { kind: "switching", stage } } } as RemapState;
 }
 
 /** Whom a remap back to vm-a awaits, while the remap away from it is at this stage and vm-a reports this egress. */
@@ -42,4 +45,17 @@ it("a remap back does not rely on an announcement that its target was ordered to
 it("a remap back relies on the announcement of a target that is the source of a later switch too (X2)", () => {
   const between = [remap("vm-a", "vm-b", 3n, "flip"), remap("vm-b", "vm-a", 2n, "flip")];
   expect(awaited("return", { kind: "armed", link: 1 }, between)).toEqual(["routers"]);
+});
+
+it.each([
+  ["flip", "flip", ["vm-a", "vm-b", "vm-c"]],
+  ["return", "flip", ["vm-b", "vm-c"]],
+  ["flip", "return", ["vm-c"]],
+] as const)("with two overlapping switches at %s and %s, %j announce the address (X2)", (first, second, announcing) => {
+  const flipped = [remap("vm-b", "vm-c", 2n, second), remap("vm-a", "vm-b", 1n, first)];
+  const remaps = { base: { address, instance: "vm-a", generation: 1n }, flipped } as unknown as AddressRemaps;
+  const orders = { address: { address }, links: [], discards: [], proofs: [] } as unknown as AgentOrders;
+  const edge = announcingEdge({ name: "lan", onHost: true }, "lan");
+  const announces = (name: string) => edge.atAgent(name, remaps, orders).address?.onHost?.announce === "lan";
+  expect(["vm-a", "vm-b", "vm-c"].filter(announces)).toEqual(announcing);
 });
