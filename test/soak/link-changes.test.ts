@@ -13,6 +13,7 @@ import { addressesOf, LabFixture } from "../system/lab-fixture.ts";
 import {
   bridgeFiltering,
   endDrains,
+  forgetNeighbours,
   intoBridge,
   moveAddresses,
   newLinkAddress,
@@ -33,7 +34,7 @@ describe.each(ways)("a remap with %s", { timeout: 120_000 }, (way) => {
   const at = (host: string, script: string) => runAt(fixture, host, script);
   /** The gateway and the servers of the cluster find a host again at once, as if it had announced itself. */
   const announce = async () => {
-    for (const { name, role } of fixture.lab.plan.hosts) if (role !== "instance") await at(name, "ip neigh flush all");
+    for (const { name, role } of fixture.lab.plan.hosts) if (role !== "instance") await at(name, forgetNeighbours);
   };
 
   beforeAll(async () => {

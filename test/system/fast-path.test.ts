@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import { addressesOf, LabFixture, until } from "./lab-fixture.ts";
+import { forgetNeighbours, runAt } from "./link-changes.ts";
 
 const count = 16;
 const intervalMs = 50;
@@ -47,11 +48,6 @@ describe("the fast path", () => {
     expect(Math.min(first, second)).toBeGreaterThan(0);
   });
 
-  it("goes on when the target forgets its neighbours", async () => {
-    await fixture.exec("vm-b", "ip", "neighbour", "flush", "all");
-    await everyConnectionEchoes();
-  });
-
   it("follows a changed default route", async () => {
     for (const { flag, gateways } of families) await route(flag, "via", gateways[1]);
     await until("no reply to pass gw1", 20_000, async () => (await repliesThroughGateways())[0] === 0);
@@ -72,6 +68,12 @@ describe("the fast path", () => {
       const { id = "", followed } = remaps[index] ?? {};
       await fixture.follow(id, (now) => Number(now.followed.packets) > Number(followed?.packets) + 10 * count);
     }
+  });
+
+  // The kernel drops a packet whose neighbour entry is being deleted, so the datagrams have ended before.
+  it("goes on when the target forgets its neighbours", async () => {
+    await runAt(fixture, "vm-b", forgetNeighbours);
+    await everyConnectionEchoes();
   });
 
   it("gives way to a default route with a smaller MTU, and says so", async () => {

@@ -32,6 +32,9 @@ export function intoBridge(device: string, bridge: string): string {
 ${moveAddresses(device, bridge, `ip link set ${device} master ${bridge}`)}`;
 }
 
+/** `ip neighbour flush` repeats until the table is empty, and fails if traffic fills it again ten times. */
+export const forgetNeighbours = `ip neighbour | awk '{print "neighbour del", $1, $2, $3}' | ip -force -batch - || true`;
+
 /** Docker and Kubernetes turn this on. */
 export function bridgeFiltering(value: 0 | 1): string {
   return `sysctl -qw net.bridge.bridge-nf-call-iptables=${value} net.bridge.bridge-nf-call-ip6tables=${value}`;

@@ -28,6 +28,12 @@ export const moments = [
 ] as const;
 export type Moment = (typeof moments)[number];
 
+interface LogLine {
+  readonly remap?: string;
+  readonly phase?: string;
+  readonly stage?: string;
+}
+
 export const cutMs = 300_000;
 const stepMs = 90_000;
 const [coordinatorPort, slowPort] = [7400, 7401];
@@ -133,6 +139,8 @@ export class PowerCuts implements AsyncDisposable {
   async #remapUntil(moment: Moment, target: string, group: string): Promise<string> {
     const { lab } = this.fixture;
     const before = this.#logged(/remap advanced/).map(({ remap }) => remap);
+    const linkedStates = () => this.#logged(/"links":[1-9].*state applied/, "agent").length;
+    const linkedBefore = linkedStates();
     const stop = new AbortController();
     const ask = (...args: string[]) => void runBaton(lab, args, { signal: stop.signal }).catch(() => undefined);
     const reached = async (wanted: string): Promise<string> => {
@@ -153,6 +161,8 @@ export class PowerCuts implements AsyncDisposable {
         for (const kind of await this.#client.close(group)) expect(kind.failures).toEqual({});
       }
       const id = await reached(moment);
+      // A remap of which no node has heard is lost with the store's last writes.
+      await this.#explained(until("an agent to get the remap's link", stepMs, () => linkedStates() > linkedBefore));
       await this.#kill(this.#services("nats", "coordinator", ...(moment === "aborting" ? [] : ["tracker" as const])));
       return id;
     } finally {
@@ -224,8 +234,8 @@ export class PowerCuts implements AsyncDisposable {
     };
   }
 
-  #logged(pattern: RegExp): readonly { readonly remap?: string; readonly phase?: string; readonly stage?: string }[] {
-    const logs = this.#services("coordinator").map(({ name }) =>
+  #logged(pattern: RegExp, kind: Service["kind"] = "coordinator"): readonly LogLine[] {
+    const logs = this.#services(kind).map(({ name }) =>
       readFileSync(this.fixture.lab.directory.log(name), "utf8"),
     );
     const lines = logs.flatMap((log) => log.split("\n").slice(0, -1));
