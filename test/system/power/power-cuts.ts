@@ -235,9 +235,7 @@ export class PowerCuts implements AsyncDisposable {
   }
 
   #logged(pattern: RegExp, kind: Service["kind"] = "coordinator"): readonly LogLine[] {
-    const logs = this.#services(kind).map(({ name }) =>
-      readFileSync(this.fixture.lab.directory.log(name), "utf8"),
-    );
+    const logs = this.#services(kind).map(({ name }) => readFileSync(this.fixture.lab.directory.log(name), "utf8"));
     const lines = logs.flatMap((log) => log.split("\n").slice(0, -1));
     return lines.filter((line) => pattern.test(line)).map((line) => JSON.parse(line));
   }

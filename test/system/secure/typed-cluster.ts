@@ -141,7 +141,10 @@ export class TypedCluster implements AsyncDisposable {
   async run(host: string, args: readonly string[], typing: Typing = {}): Promise<CommandResult> {
     const [program, ...prefix] = this.inside(host, typing);
     const pipe = typing.input === undefined ? [] : ["sh", "-c", 'echo "$0" | "$@"', typing.input];
-    const result = await tryCommand(program, [...prefix, ...pipe, this.#baton(typing), ...args], { timeoutMs: waitMs });
+    const words = [...prefix, ...pipe, this.#baton(typing), ...args];
+    const result = await tryCommand(program, words, { timeoutMs: waitMs }).catch((cause: unknown) => {
+      throw new Error(`baton ${args.join(" ")} on ${host} has not ended\n${this.logEnds()}`, { cause });
+    });
     appendFileSync(this.lab.directory.log(`${host}-commands`), result.stderr);
     return result;
   }
@@ -306,7 +309,14 @@ export class TypedCluster implements AsyncDisposable {
   logEnds(): string {
     const end = (text: string): string =>
       text.replace(unimportant, "").trimEnd().split("\n").slice(-shownLinesMax).join("\n");
-    return [...this.logs()].flatMap(([name, text]) => (text === "" ? [] : `--- ${name}\n${end(text)}`)).join("\n");
+    // A coordinator writes this file if it has started nats-server itself.
+    const restarted = this.lab.plan.hosts.flatMap(({ name }) => {
+      const file = this.at(name, "run/nats-server.log");
+      return existsSync(file) ? [[`${name}-nats, restarted`, readFileSync(file, "utf8")] as const] : [];
+    });
+    return [...this.logs(), ...restarted]
+      .flatMap(([name, text]) => (text === "" ? [] : `--- ${name}\n${end(text)}`))
+      .join("\n");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
