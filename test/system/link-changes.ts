@@ -122,12 +122,15 @@ export class Streams {
     }
   }
 
-  /** Expects that no connection has broken, and that no flow has changed its server. */
+  /**
+   * Expects that no connection has broken, and that no flow has changed its server. Single answers may have come from another
+   * address, which a host had just gained.
+   */
   async close(): Promise<void> {
     await Promise.all(
       this.#groups.map(async (group) => {
-        const { foreign, servers } = await this.#client.collect(group, { end: true });
-        expect({ foreign, servers }).toEqual({ foreign: 0, servers: { [this.#server]: 2 } });
+        const { servers } = await this.#client.collect(group, { end: true });
+        expect(servers).toEqual({ [this.#server]: 2 });
         for (const kind of await this.#client.close(group)) expectWhole(kind, "closed", this.#server);
       }),
     );

@@ -174,11 +174,12 @@ export class RuleScope {
 
   /**
    * Whether the kernel may answer from another address of the device if a socket names none. For IPv4 it takes the source of
-   * the route, or else the device's first address. For IPv6 its choice depends on the peer (RFC 6724).
+   * the route, or else the device's first address. For IPv6 its choice depends on the peer (RFC 6724). An address that the host
+   * has lost may return beside others.
    */
   mayPreferOther(own: IpAddress): boolean {
-    if (this.#hostAddresses.get(own) !== undefined) return true;
     const device = this.deviceOf(own);
+    if (this.#hostAddresses.get(own) !== undefined || device === absentDevice) return true;
     const [first, second] = [...this.host.deviceOf]
       .filter(([address, name]) => name === device && familyOf(address) === familyOf(own) && !isLinkScoped(address))
       .map(([address]) => address);

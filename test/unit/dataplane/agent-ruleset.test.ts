@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import type { UnknownPolicy } from "../../../src/api/policy.ts";
 import { renderAgentRuleset } from "../../../src/dataplane/agent/agent-ruleset.ts";
-import type { AgentHost } from "../../../src/dataplane/agent/rule-scope.ts";
+import { type AgentHost, absentDevice } from "../../../src/dataplane/agent/rule-scope.ts";
 import { noObjects } from "../../../src/dataplane/nft/table-update.ts";
 import type { AgentAddress, Link } from "../../../src/node/state.ts";
 import { agentState, follow, host, ip, plain, sourceLink, states, targetLink } from "./agent-states.ts";
@@ -30,6 +30,12 @@ describe("the agent's ruleset", () => {
     expect(rulesOf(text, "output_route")).toContain(
       "ip saddr 10.77.0.12 ip daddr != 10.77.0.0/24 ip daddr != { 192.0.2.21 } tcp flags & (fin | syn | rst | ack) == syn drop",
     );
+  });
+
+  test("still corrects the answers of a wildcard server while the host has lost the address (U5, D39)", () => {
+    const deviceOf = new Map([[ip("10.77.0.12"), absentDevice]]);
+    const { text } = renderAgentRuleset(holder({}), { ...host, deviceOf }, noObjects);
+    expect(text).toContain("socket wildcard 1 ip saddr set 10.77.0.12 ");
   });
 
   test("writes everything if only the names in the kernel are known", () => {
