@@ -69,15 +69,23 @@ export class AccessStore {
 
   async #follow(bucket: KvBucket, signal: AbortSignal): Promise<void> {
     const { records, apply, clock, log } = this.#options;
-    const stored = new Set<string>();
+    /** The first reading counts as a whole. A part of it could show a rotation that has ended as one under way. */
+    const stored = new Map<string, string>();
     const lost = new AbortController();
     const stop = AbortSignal.any([signal, lost.signal]);
     let isComplete = false;
+    const add = (key: string, text: string): boolean => {
+      const isAdded = records.add(key, text);
+      if (!isAdded) log.error({ key }, "skipped an access record that can't be read");
+      return isAdded;
+    };
     const complete = async (): Promise<void> => {
       isComplete = true;
+      for (const [key, text] of stored) add(key, text);
       // Another coordinator has removed these.
       for (const key of records.obsolete(clock.nowMs())) if (!stored.has(key)) records.remove(key);
       const missing = Object.entries(records.entries()).filter(([key]) => !stored.has(key));
+      stored.clear();
       for (const [key, text] of missing) await bucket.create(key, Buffer.from(text), stop);
       if (records.all("gossip").length === 0) await this.#addKey("gossip.1", bucket, stop);
       if (!records.has("seal.1")) await this.#addKey("seal.1", bucket, stop);
@@ -92,10 +100,9 @@ export class AccessStore {
       await bucket.watch(
         ({ key, value }) => {
           if (value === undefined) return;
-          if (!isComplete) stored.add(key);
-          if (!records.add(key, Buffer.from(value).toString()))
-            log.error({ key }, "skipped an access record that can't be read");
-          else if (isComplete) void apply();
+          const text = Buffer.from(value).toString();
+          if (!isComplete) stored.set(key, text);
+          else if (add(key, text)) void apply();
         },
         () => void complete().catch(() => lost.abort()),
         stop,

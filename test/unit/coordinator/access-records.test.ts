@@ -130,3 +130,20 @@ describe("expired access records", () => {
     stop.abort();
   });
 });
+
+it("a coordinator takes the records of its first reading together (A10)", async () => {
+  const [records, stop] = [new AccessRecords(), new AbortController()];
+  const known: boolean[] = [];
+  using clock = new SimulatedClock();
+  const bucket = new MemoryKv(clock).connect();
+  bucket.watch = async (onChange, onComplete) => {
+    onChange({ key: "certificate.aa", value: Buffer.from(JSON.stringify(certificate)), revision: 1 });
+    known.push(records.has("certificate.aa"));
+    onComplete();
+    known.push(records.has("certificate.aa"));
+    stop.abort();
+  };
+  const parts = { records, openBucket: async () => bucket, apply: async () => {}, log: pino({ level: "silent" }) };
+  await new AccessStore({ ...parts, clock }).run(stop.signal);
+  expect(known).toEqual([false, true]);
+});
