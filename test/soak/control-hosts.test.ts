@@ -181,6 +181,8 @@ describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
 
     await cluster.eventually("c1", ["nodes", "remove", "c1"]);
     await expectCopies(cluster, "c4", ["c2_2", "c3", "c4"]);
+    // As the command advises. The others' servers call a removed one many times a second for as long as it runs.
+    await cluster.powerOff("c1");
     await cluster.eventually("c4", ["nodes", "remove", "c2"]);
     await expectCopies(cluster, "c3", []);
     await cluster.eventually("c4", ["nodes", "remove", "c3"]);

@@ -99,7 +99,12 @@ describe("a secure cluster with a hosted tracker", { timeout: 300_000 }, () => {
     await expect.poll(states, minute).toMatchObject({ tracker1: "left" });
     expect(logOf("tracker1")).toContain("no connection to NATS");
     await client.open({ group: "old", kind: "echo", to: publicAddress, count });
-    await expect.poll(flows, minute).toHaveLength(2 * count);
+    await expect
+      .poll(flows, minute)
+      .toHaveLength(2 * count)
+      .catch(async (cause: unknown) => {
+        throw new Error(await fixture.explain(await fixture.baton("flows", publicAddress)), { cause });
+      });
     await fixture.remap("vm-b", "draining");
     expect(await client.ping("old")).toMatchObject([{ states: { open: 2 * count }, failures: none }]);
   });
