@@ -32,6 +32,7 @@ export interface ArmResult extends Armed {
   readonly bench: "arm";
   /** Growth of the whole machine's kernel memory, so other programs can disturb it. */
   readonly kernelBytes: number;
+  readonly trackerHeldMs: number;
   /** Round trips through the rules of the target while it loads. */
   readonly pingsMs: readonly number[];
   readonly verdicts: readonly VerdictRow[];
@@ -63,13 +64,15 @@ export async function benchArm({ flows, say, signal }: ArmOptions): Promise<ArmR
     await agent.call("forget");
   }
   const before = kernelBytes();
+  await tracker.call("watchLoop");
   const ping = spawn("ip", ["netns", "exec", other.name, "ping", "-i", "0.01", "10.77.0.12"]);
   const [armed, pings] = await Promise.all([
     agent.call("arm", endpoint).finally(() => ping.kill("SIGINT")),
     text(ping.stdout),
   ]);
   const pingsMs = [...pings.matchAll(/time=([\d.]+)/g)].map(([, timeMs]) => Number(timeMs));
-  return { bench: "arm", ...armed, kernelBytes: kernelBytes() - before, pingsMs, verdicts };
+  const trackerHeldMs = await tracker.call("heldMs");
+  return { bench: "arm", ...armed, kernelBytes: kernelBytes() - before, trackerHeldMs, pingsMs, verdicts };
 }
 
 function kernelBytes(): number {
@@ -82,6 +85,7 @@ export function armTable(result: ArmResult): string {
   const rows = [
     [`${result.entries} flows, until they are in the kernel`, `${(result.elapsedMs / 1_000).toFixed(2)} s`],
     ["longest hold of the agent's event loop", `${result.heldMs.toFixed(1)} ms`],
+    ["longest hold of the tracker's event loop", `${result.trackerHeldMs.toFixed(1)} ms`],
     [`longest of ${result.pingsMs.length} pings meanwhile`, `${percentile(result.pingsMs, 100).toFixed(2)} ms`],
     ["memory of the agent, peak", megabytes(result.peakBytes)],
     ["memory of the sets in the kernel", megabytes(result.kernelBytes)],

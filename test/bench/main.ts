@@ -10,6 +10,7 @@ import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
 import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
 import { benchFollow, followDefaults, followParts, followTable } from "./follow.ts";
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
+import { benchPublish, publishDefaults, publishTable } from "./publish.ts";
 import { benchScale, scaleDefaults, scaleMeasurements, scaleTable } from "./scale.ts";
 import { benchStore, storeDefaults, storeTable } from "./store.ts";
 import { benchSwitch, switchDefaults, switchTable } from "./switch.ts";
@@ -31,6 +32,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --deaths ${failoverDefaults.deaths}
   arm      a target that loads many flows: time, memory, verdicts on unknown packets
              --flows ${armDefaults.flows}
+  publish  a source that publishes 100,000 connections: time, and the longest block of its event loop
+             --rounds ${publishDefaults.rounds}
   udp      cost of many UDP flows in a remap, compared with as many TCP connections
              --flows ${udpDefaults.flows}  --pairs ${udpDefaults.pairs}
   events   cost of short connections for an agent: processor time, messages, lost events
@@ -121,6 +124,16 @@ const measurements: Readonly<
     of: (values) => {
       const flows = Math.trunc(within(values["flows"] ?? armDefaults.flows, 10_000, 1_000_000));
       return (surroundings) => arm({ flows, ...surroundings });
+    },
+  },
+  publish: {
+    options: ["rounds"],
+    of: (values) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? publishDefaults.rounds, 1, 100));
+      return async ({ signal }) => {
+        const result = await benchPublish(rounds, signal);
+        return { result, table: publishTable(result) };
+      };
     },
   },
   udp: {
