@@ -85,6 +85,16 @@ export function isIdle(draft: Draft, name: string): boolean {
 
 const idleMargin = 0.5;
 
+/** True if the member was overloaded and is still busier than the others. More copies would overload it again. */
+export function staysBusy(draft: Draft, name: string): boolean {
+  if (draft.situation.loads.members.get(name)?.lastOverloadedMs === undefined) return false;
+  const level = levelAt(draft, name);
+  return level > (meanLevelOfOthers(draft, name) ?? level) + smoothingRest;
+}
+
+/** Smoothed levels approach each other, but never become equal. */
+const smoothingRest = 0.1;
+
 export function meanLevelOfOthers(draft: Draft, name: string): number | undefined {
   const alive = [...draft.members.values()].filter(isAlive);
   return meanOfOthers(new Map(alive.map((member) => [member.name, levelAt(draft, member.name)])), name);

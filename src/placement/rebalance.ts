@@ -6,7 +6,7 @@
  * its share and idle, and a member is only relieved if its load is far above that of the others.
  */
 import { sharesZone } from "./candidate.ts";
-import { hasRoom, isIdle, isOverloaded, least, ratio } from "./choice.ts";
+import { hasRoom, isIdle, isOverloaded, least, ratio, staysBusy } from "./choice.ts";
 import type { Draft } from "./draft.ts";
 import { shardToMove } from "./movable.ts";
 import type { MoveReason } from "./move.ts";
@@ -37,7 +37,7 @@ function giveExcess(draft: Draft): void {
 function fill(draft: Draft): void {
   while (draft.handoffsLeft > 0) {
     const recipients = byRatio(draft, recipientsBelow(draft, 1)).filter(
-      (name) => draft.copies(name) < leastOf(draft, name) && isIdle(draft, name),
+      (name) => draft.copies(name) < leastOf(draft, name) && isIdle(draft, name) && !staysBusy(draft, name),
     );
     const donors = byRatio(draft, [...draft.members.keys()])
       .reverse()

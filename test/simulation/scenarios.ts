@@ -140,7 +140,8 @@ export const scenarios: readonly Scenario[] = [
     nodes: 200,
     durationMs: 3 * minuteMs,
     conditions: lossy,
-    bounds: usual,
+    // The loss never ends, so a healthy node may be suspected for a moment at any time.
+    bounds: { ...usual, convergedMs: Number.POSITIVE_INFINITY },
     plan: (nodes, random) => [at(30 * secondMs, { kind: "crash", nodes: random.sample(nodes, 1) })],
   },
   {

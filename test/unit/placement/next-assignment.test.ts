@@ -134,6 +134,17 @@ describe("an overloaded member", () => {
     expect(epochs.copies("m2")).toBeGreaterThanOrEqual(least);
   });
 
+  test("is not filled up again while it is a little busier than the others (P6)", () => {
+    const loaded = (...loads: number[]) => candidates(4).map((member, at) => ({ ...member, load: loads[at] ?? 0 }));
+    const epochs = settled(4);
+    epochs.settle(loaded(0.3, 0.9, 0.3, 0.2));
+    const low = epochs.copies("m2");
+    for (let minute = 0; minute < 60; minute++) epochs.step(loaded(0.3, 0.3, 0.3, 0.2), 60_000);
+    expect(epochs.copies("m2")).toBe(low);
+    epochs.settle(loaded(0.3, 0.2, 0.3, 0.2));
+    expect(epochs.copies("m2")).toBeGreaterThan(low);
+  });
+
   test("hands over only the role of primary in a cluster of two, where both members hold all shards", () => {
     const epochs = settled(2);
     const busy = candidates(2).map((member) => (member.name === "m2" ? { ...member, load: 0.9 } : member));
