@@ -3,6 +3,7 @@
  * and Debian's package mirror. The variable DEB names a package to test instead of building one.
  */
 import { randomUUID } from "node:crypto";
+import { dirname } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { fabricPrefixes } from "../../services/lab/addresses.ts";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
@@ -13,7 +14,7 @@ import { filterBetween, instances, narrowScript, tunnelAddressOf, uplinkScript }
 import { explainFailures } from "./debian/journal.ts";
 import { eventually, LabMachine } from "./debian/lab-machine.ts";
 import { Machine, stepMs } from "./debian/machine.ts";
-import { installedSystem, packageUnderTest } from "./debian/system.ts";
+import { installedSystem, packageUnderTest, patienceFile } from "./debian/system.ts";
 
 const testMs = 6 * stepMs;
 vi.setConfig({ testTimeout: testMs, hookTimeout: testMs });
@@ -320,7 +321,7 @@ systemctl enable --now baton-agent-gate baton-agent`);
   });
 
   it("removes units, rules and state with the package", async () => {
-    await machine.run("dpkg --purge baton");
+    await machine.run(`dpkg --purge baton && rm -r ${dirname(patienceFile)}`);
     const left =
       "nft list tables; systemctl list-units --state active; find /etc /var/lib /usr/lib/systemd -name '*baton*'";
     expect((await machine.run(left)).match(/.*baton.*/g)).toBeNull();

@@ -68,10 +68,12 @@ export class Provider {
 
   #move({ address, private: to }: DriverRequest<"move">): DriverOutcome<"move"> {
     const { clock, random, ledger } = this.#world;
-    // No remap guards the call by which the leader moves an address back, so each flip away displaces it again (X6).
-    const isCorrection = this.displaced.has(address) && ledger.newestFlipped(address)?.phase.kind !== "switching";
-    const { answer, flipsMs }: Conduct = conducts[this.nextConducts.shift() ?? "prompt"](random);
     const from = this.places.get(address) ?? to;
+    const remap = ledger.newestFlipped(address);
+    // A remap guards only its source. Each flip back to another place displaces the address again (X6).
+    const isGuarded = remap?.phase.kind === "switching" && remap.sourcePrivate === from;
+    const isCorrection = this.displaced.has(address) && !isGuarded;
+    const { answer, flipsMs }: Conduct = conducts[this.nextConducts.shift() ?? "prompt"](random);
     for (const [index, ms] of flipsMs.entries()) {
       this.flipsDue++;
       const place = index % 2 === 0 ? to : from;
