@@ -49,6 +49,19 @@ export async function streamsLackingCopies(connection: NatsConnection): Promise<
   return await translated("count the copies of the streams", find());
 }
 
+const healthSchema = z.object({ data: z.object({ error: z.string().optional() }).optional() });
+
+/**
+ * Whether this server still fetches the messages of a stream. The stream's leader may call that copy current already, but it
+ * can't take over. `connection`: of the system account. Throws BusError.
+ */
+export async function isCatchingUp(connection: NatsConnection): Promise<boolean> {
+  const subject = `$SYS.REQ.SERVER.${connection.info?.server_id}.HEALTHZ`;
+  const answer = connection.request(subject, "{}", { timeout: requestTimeoutMs });
+  const { data } = healthSchema.parse((await translated("ask a NATS server for its health", answer)).json());
+  return /\bstream\b.* not current/.test(data?.error ?? "");
+}
+
 const serverNotMember = 10044;
 const removalSchema = z.object({ error: z.object({ err_code: z.number(), description: z.string() }).optional() });
 

@@ -18,10 +18,10 @@ import { translated } from "../bus/nats-fault.ts";
 import { greetingOf } from "../bus/nats-greeting.ts";
 import { NatsKvBucket } from "../bus/nats-kv.ts";
 import { keepsCopiesEqual, replicationVersionMin } from "../bus/nats-version.ts";
-import { clusterCopies, managedClusterName, streamsLackingCopies } from "../bus/stream-copies.ts";
+import { clusterCopies, isCatchingUp, managedClusterName, streamsLackingCopies } from "../bus/stream-copies.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
-import { waitFor } from "../runtime/retry.ts";
+import { type WaitOptions, waitFor } from "../runtime/retry.ts";
 import type { HostKeys } from "./host-keys.ts";
 import type { LocalServer } from "./local-server.ts";
 import {
@@ -147,6 +147,7 @@ export class StoreMove {
         what: "the copies of the streams",
       };
       await waitFor(async () => (await streamsLackingCopies(connection)).length === 0, wait);
+      if (isClustered(plan)) await this.#untilCaughtUp(situation, wait);
     });
     await server.flush(signal);
     saved.discard();
@@ -154,6 +155,14 @@ export class StoreMove {
     const hosts = storeHosts(plan).map(({ name }) => name);
     audit("store-moved", { by: host.name, hosts: hosts.join(", ") });
     log.info({ hosts }, "moved the store");
+  }
+
+  /** If a host failed before that, a stream could stay without a leader. */
+  async #untilCaughtUp({ plan, keys }: Situation, wait: WaitOptions): Promise<void> {
+    for (const host of storeHosts(plan))
+      await atServer({ host, key: keys.system, identity: this.#options.identity }, (connection) =>
+        waitFor(async () => !(await isCatchingUp(connection)), wait),
+      );
   }
 
   /** Returns the plan that has the number. */
