@@ -51,19 +51,23 @@ describe.each(["channel", "direct"] as const)("handshakes that are incomplete at
     const old = await client.open({ group: "old", kind: "push", to: publicAddress, count: 5, intervalMs: 20 });
     expect(old[0]?.states).toEqual({ open: 5 });
     await fixture.nft("client1", dropAnswers);
+    let opened = 0;
+    const openWave = async () => {
+      const options = { fromPort: firstPort + opened++ * perWave, timeoutMs: handshakeMs, eager: true } as const;
+      await client.open({ group: "caught", kind: "echo", to: publicAddress, count: perWave, ...options });
+      await fixture.exec("client1", "ss", "-Htn", "state", "syn-sent");
+    };
+    // One wave comes before the remap and one after the switch, however fast that is.
+    await openWave();
     const remap = await fixture.remap("vm-b", "no", "--return", way);
     const flipped = fixture.follow(remap.id, (now) => now.phaseAt["draining"] !== undefined);
     let over = false;
     void flipped.then(() => {
       over = true;
     });
-    for (let wave = 0; wave < waves || !over; wave++) {
-      const fromPort = firstPort + wave * perWave;
-      const options = { fromPort, timeoutMs: handshakeMs, eager: true } as const;
-      await client.open({ group: "caught", kind: "echo", to: publicAddress, count: perWave, ...options });
-      await fixture.exec("client1", "ss", "-Htn", "state", "syn-sent");
-    }
+    while (opened < waves || !over) await openWave();
     await flipped;
+    await openWave();
     await fixture.nft("client1", "delete table inet straddle");
     await until("all handshakes to complete", handshakeMs, async () => {
       const [kind] = (await client.report({ group: "caught" })).kinds;
