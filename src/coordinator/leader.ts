@@ -176,6 +176,7 @@ async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore,
   const cluster = new ClusterState(options.projection, leadership);
   await inSlices(cluster.load(recovered.inventory, states), clock, term.signal);
   cluster.onRecord = (address, instances) => receipts.noteChange(address, instances);
+  cluster.onGateways = () => receipts.noteGateways();
   for (const [index, { address }] of remaps.entries())
     if (remaps[index] !== recovered.remaps[index]) receipts.noteChange(address, []);
   return { cluster, states, history, stored, seal };

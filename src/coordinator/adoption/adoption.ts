@@ -19,9 +19,9 @@ import type { Reconciler } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { LeaderStore } from "../store/store.ts";
 import type { History } from "../store/stored.ts";
-import { type Finding, findingOf, nodesOf, storeFindings, summaryOf } from "./findings.ts";
+import { type Finding, findingOf, type NamedNode, nodesOf, storeFindings, summaryOf } from "./findings.ts";
 import { newerRecords } from "./merge.ts";
-import { type OpenedReceipt, openReceipt, recordsOf } from "./receipt.ts";
+import { type OpenedReceipt, openCover, openReceipt, recordsOf } from "./receipt.ts";
 import type { Seal } from "./seal.ts";
 
 export interface AdoptionOptions {
@@ -61,7 +61,7 @@ export class Adoption {
 
   /** Call it at intervals. Throws StoreFault. */
   async advance(): Promise<void> {
-    const { cluster, reconciler, clock } = this.#options;
+    const { cluster, reconciler, seal, clock } = this.#options;
     if (reconciler.stopped) return;
     for (const [node, { session }] of this.#hearings)
       if (node.session !== session || !node.awaitsHearing) this.#hearings.delete(node);
@@ -71,8 +71,10 @@ export class Adoption {
     if (first === undefined || this.#awaits(cluster.world.gateways.keys())) return;
     if (heard.size < this.#hearings.size && clock.monotonicMs() - first.askedMs < hearingMs) return;
     const findings = this.#findings(heard);
-    if (this.#awaits(findings.flatMap((finding) => nodesOf(finding).map(({ name }) => name)))) return;
-    if (findings.some(({ changesOrders }) => changesOrders)) await this.#adopt(findings, heard);
+    const covers = [...heard.keys()].flatMap(({ hello }) => (hello && openCover(hello, seal)) ?? []);
+    const nodes = nodesOf(findings, covers);
+    if (this.#awaits(nodes.map(({ name }) => name))) return;
+    if (findings.some(({ changesOrders }) => changesOrders)) await this.#adopt(findings, nodes, heard);
     else await this.#release(findings, heard);
   }
 
@@ -117,7 +119,11 @@ export class Adoption {
     );
   }
 
-  async #adopt(findings: readonly Finding[], heard: ReadonlyMap<FencedNode, Hearing>): Promise<void> {
+  async #adopt(
+    findings: readonly Finding[],
+    nodes: readonly NamedNode[],
+    heard: ReadonlyMap<FencedNode, Hearing>,
+  ): Promise<void> {
     const { cluster, reconciler, store, term, clock, log } = this.#options;
     const changed = findings.filter(({ changesOrders }) => changesOrders);
     const entry = { addresses: changed.length, nodes: heard.size, changes: summaryOf(changed) };
@@ -125,7 +131,7 @@ export class Adoption {
     // No order may follow from the old records any more.
     reconciler.stop();
     log.warn(entry, "the store has lost writes; adopting what the nodes prove to be newer");
-    await storeFindings(findings, cluster.inventory, store, clock.nowMs());
+    await storeFindings(findings, nodes, cluster.inventory, store, clock.nowMs());
     const adopted = { atMs: clock.nowMs(), addresses: changed.length };
     await store.putHistory(
       term.term,

@@ -3,17 +3,17 @@ import type { IpAddress } from "../../flow/address.ts";
 import type { Inventory, NodeRecord } from "../../inventory/inventory.ts";
 import { hasEnded, isFlipped } from "../../remap/phase.ts";
 import type { RemapStore } from "../dependencies.ts";
+import { isBefore, newestMarks } from "../election/mark.ts";
 import { type AddressRecords, changesOrders, newerRecords } from "./merge.ts";
-import type { OpenedReceipt } from "./receipt.ts";
+import type { Cover, OpenedReceipt } from "./receipt.ts";
 
 export interface Finding {
   readonly address: IpAddress;
   readonly newer: AddressRecords;
   readonly changesOrders: boolean;
-  readonly gateways: readonly string[];
 }
 
-type NamedNode = Pick<NodeRecord, "name" | "kind">;
+export type NamedNode = Pick<NodeRecord, "name" | "kind">;
 
 /** Addresses whose records are being written at a time. */
 const writtenAtOnce = 16;
@@ -27,34 +27,36 @@ export function findingOf(
   nowMs: number,
 ): Finding {
   const newer = newerRecords(stored, receipts, nowMs);
-  const gateways = newer.remaps.every(hasEnded) ? [] : receipts.flatMap((receipt) => receipt.gateways);
-  return { address, newer, changesOrders: changesOrders(stored, newer), gateways };
+  return { address, newer, changesOrders: changesOrders(stored, newer) };
 }
 
-/** The nodes that have a part in the address according to the new records. */
-export function nodesOf({ newer: { entry, remaps }, gateways }: Finding): readonly NamedNode[] {
+/** The instances that have a part in the new records. If these change orders, also the gateways in the newest covers. */
+export function nodesOf(findings: readonly Finding[], covers: readonly Cover[]): readonly NamedNode[] {
+  const newest = newestMarks(covers.map(({ mark }) => mark)).at(-1);
+  const isNeeded = newest !== undefined && findings.some(({ changesOrders }) => changesOrders);
+  const gateways = isNeeded ? covers.flatMap(({ mark, gateways }) => (isBefore(mark, newest) ? [] : gateways)) : [];
+  return [
+    ...Array.from(new Set(findings.flatMap(instancesOf)), (name) => ({ name, kind: "agent" as const })),
+    ...Array.from(new Set(gateways), (name) => ({ name, kind: "gateway" as const })),
+  ];
+}
+
+function instancesOf({ newer: { entry, remaps } }: Finding): readonly string[] {
   const places = entry?.kind === "address-set" ? [entry.record, ...(entry.record.ports ?? [])] : [];
   const open = remaps.filter((record) => !hasEnded(record));
-  const instances = [
-    ...places.map(({ instance }) => instance),
-    ...open.flatMap(({ source, target }) => [source, target]),
-  ];
-  return [
-    ...instances.map((name) => ({ name, kind: "agent" as const })),
-    ...gateways.map((name) => ({ name, kind: "gateway" as const })),
-  ];
+  return [...places.map(({ instance }) => instance), ...open.flatMap(({ source, target }) => [source, target])];
 }
 
 /** Rejects with StoreFault. */
 export async function storeFindings(
   findings: readonly Finding[],
+  nodes: readonly NamedNode[],
   inventory: Inventory,
   store: RemapStore,
   nowMs: number,
 ): Promise<void> {
   // A remap takes a node that the inventory lacks for one that an operator has removed, and does not wait for it.
-  const unknown = findings.flatMap(nodesOf).filter(({ name }) => !inventory.nodes.has(name));
-  for (const node of new Map(unknown.map((each) => [each.name, each])).values())
+  for (const node of nodes.filter(({ name }) => !inventory.nodes.has(name)))
     await store.putInventory({
       kind: "node-set",
       record: { ...node, privateAddresses: [], version: "unknown", firstSeenMs: nowMs },

@@ -43,20 +43,22 @@ export class ReceiptIssuer implements ReceiptSource {
   }
 
   coverOf(hello: NodeHello): Mark | undefined {
-    return openCover(hello, this.#options.seal);
+    return openCover(hello, this.#options.seal)?.mark;
   }
 
   /** Also nodes whose states stay the same get the receipt, so that more than the gateways know of a flip. */
   noteChange(address: IpAddress, instances: readonly string[]): void {
-    const { changed, clock } = this.#options;
     const { nodes, world } = this.#options.cluster();
-    changed.set(address, this.mark);
-    const wasIdle = this.#behind.size === 0;
+    this.#options.changed.set(address, this.mark);
     for (const name of [...instances, ...world.gateways.keys()]) {
       const node = nodes.get(name);
-      if (node?.session !== undefined && this.#due.get(node.session)?.add(address)) this.#behind.add(node);
+      if (node?.session !== undefined && this.#due.get(node.session)?.add(address)) this.#supplySoon(node);
     }
-    if (wasIdle && this.#behind.size > 0) clock.defer(() => this.#supplyAll());
+  }
+
+  /** Every node gets a new cover, because covers name the gateways. */
+  noteGateways(): void {
+    for (const node of this.#options.cluster().nodes.values()) if (node.connected) this.#supplySoon(node);
   }
 
   supply(node: FencedNode): void {
@@ -69,9 +71,14 @@ export class ReceiptIssuer implements ReceiptSource {
     session.sendReceipts?.({
       addresses: due ?? this.#lacking(node),
       read: (address) => sealReceipt(cluster(), address as IpAddress, kind, seal),
-      cover: sealCover(this.mark, hello, seal),
+      cover: sealCover({ mark: this.mark, gateways: [...cluster().world.gateways.keys()] }, hello, seal),
       reset: due === undefined && cover === undefined,
     });
+  }
+
+  #supplySoon(node: FencedNode): void {
+    if (this.#behind.size === 0) this.#options.clock.defer(() => this.#supplyAll());
+    this.#behind.add(node);
   }
 
   #supplyAll(): void {

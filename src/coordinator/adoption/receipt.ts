@@ -14,7 +14,11 @@ import type { Seal } from "./seal.ts";
 
 export interface OpenedReceipt extends AddressRecords {
   readonly entry: AddressEntry;
-  /** The gateways that the open remaps wait for. */
+}
+
+export interface Cover {
+  readonly mark: Mark;
+  /** The gateways that the leader knew. Remaps wait for all of them. */
   readonly gateways: readonly string[];
 }
 
@@ -33,8 +37,7 @@ export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: Nod
   const remaps = remapsToKeep(all, generationOf(entry), kind).map(({ warnings: _warnings, ...record }) =>
     withRetirementAsStage(record),
   );
-  const gateways = remaps.every(hasEnded) ? [] : [...cluster.world.gateways.keys()];
-  return seal.close(`receipt ${address}`, encode({ entry, remaps, gateways }));
+  return seal.close(`receipt ${address}`, encode({ entry, remaps }));
 }
 
 /** Undefined if the receipt is not one of this cluster, or is from a later version. */
@@ -50,14 +53,16 @@ export function openReceipt({ address, data }: Receipt, seal: Seal): OpenedRecei
 }
 
 /** A cover is valid only for the node that got it: that of a gateway speaks for all addresses. */
-export function sealCover({ term, lease, writes }: Mark, { kind, name }: NodeHello, seal: Seal): Uint8Array {
-  return seal.close(`cover ${kind} ${name}`, Buffer.from(`${term} ${lease} ${writes}`));
+export function sealCover({ mark, gateways }: Cover, { kind, name }: NodeHello, seal: Seal): Uint8Array {
+  return seal.close(`cover ${kind} ${name}`, Buffer.from([mark.term, mark.lease, mark.writes, ...gateways].join(" ")));
 }
 
-export function openCover({ kind, name, receiptCover }: NodeHello, seal: Seal): Mark | undefined {
+export function openCover({ kind, name, receiptCover }: NodeHello, seal: Seal): Cover | undefined {
   const content = receiptCover && seal.open(`cover ${kind} ${name}`, receiptCover);
-  const [, term, lease = "", writes] = /^(\d+) (\w+) (\d+)/.exec(Buffer.from(content ?? []).toString()) ?? [];
-  return term === undefined ? undefined : { term: BigInt(term), lease, writes: Number(writes) };
+  const words = /^(\d+) (\w+) (\d+)(.*)/.exec(Buffer.from(content ?? []).toString());
+  if (words === null) return undefined;
+  const [, term = "", lease = "", writes, rest = ""] = words;
+  return { mark: { term: BigInt(term), lease, writes: Number(writes) }, gateways: rest.split(" ").slice(1) };
 }
 
 /**

@@ -46,6 +46,8 @@ export class ClusterState implements Holdings {
   failoverTroubles: ReadonlyMap<string, readonly string[]> = new Map();
   /** Called when a stored record of an address has changed, with the instances that had or have a part in it. */
   onRecord: ((address: IpAddress, instances: readonly string[]) => void) | undefined;
+  /** Called when a gateway was stored or removed. */
+  onGateways: (() => void) | undefined;
   readonly #leadership: Leadership;
   readonly #nodes = new Map<string, FencedNode>();
   readonly #agents = new Map<string, AgentFacts>();
@@ -259,13 +261,14 @@ export class ClusterState implements Holdings {
         return;
       case "node-set":
         this.#addNode(entry.record.name, entry.record.kind);
+        if (entry.record.kind === "gateway") this.onGateways?.();
         return;
       case "node-removed":
         this.#nodes.delete(entry.name);
         this.#hosts.set(entry.name, undefined);
         this.#agents.delete(entry.name);
         this.floating.set(entry.name, undefined);
-        this.#gateways.delete(entry.name);
+        if (this.#gateways.delete(entry.name)) this.onGateways?.();
         return;
       case "address-settings":
       case "cordon":

@@ -224,7 +224,6 @@ export type History = z.infer<typeof history>;
 const addressRecords = z.object({
   entry: inventoryEntry,
   remaps: z.array(remapRecord.transform(withRetirementInDrain)),
-  gateways: z.array(text),
 });
 
 export const leaseKey = (term: bigint): string => `lease.${term}`;

@@ -395,6 +395,25 @@ describe("receipts", () => {
     expect([secure.heldBack, await secure.mappings()]).toEqual([[], { [publicA]: "vm-b" }]);
   });
 
+  it("bring back a gateway that is away, even one that joined last, and none that was removed (F12)", async () => {
+    const site = new Site({ coordinators: 1, gateways: 3, instances: 2, sealKey: "secret" });
+    onTestFinished(() => site[Symbol.dispose]());
+    site.cutOff.add("gw2");
+    await site.leader();
+    await site.clock.advance(50);
+    await site.add(publicA, "vm-a");
+    site.cutOff.clear();
+    await site.clock.until("gw2", () => site.state?.inventory.nodes.has("gw2"));
+    await site.clock.advance(50);
+    site.cutOff.add("gw3");
+    await site.clock.until("the loss of gw3", () => site.state?.nodes.get("gw3")?.connected === false);
+    await site.ask((leader) => leader.removeGateway("gw3", "test"));
+    await site.clock.advance(50);
+    site.cutOff.add("gw2");
+    await site.recover(0);
+    expect([...(site.state?.world.gateways.keys() ?? [])].sort()).toEqual(["gw1", "gw2"]);
+  });
+
   it("are sent to a gateway that connects only if they have changed since its cover", async () => {
     const site = await Site.open();
     await site.add(publicB, "vm-b");

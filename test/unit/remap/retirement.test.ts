@@ -148,7 +148,7 @@ describe("the stored record of such a remap (O4)", () => {
     expect(value).not.toHaveProperty("sourceRetiring");
     expect(decodeRemap("key", data)).toEqual(record);
     const entry = { kind: "address-removed", address: publicA, generation: 0n };
-    const receipt = encode({ entry, remaps: [withRetirementAsStage(record)], gateways: [] });
+    const receipt = encode({ entry, remaps: [withRetirementAsStage(record)] });
     expect(decodeAddressRecords(publicA, receipt).remaps).toEqual([record]);
   });
 
