@@ -56,14 +56,21 @@ export function nodesOfRemaps(requests: readonly MoveRequest[]): AwaitedNodes {
   };
 }
 
-/** An abort after the flip starts a remap back. Other orders need no node. */
+/**
+ * An abort after the flip starts a remap back. An abort before it needs no node, but a node may know of a flip that the store
+ * has lost (SPEC F12). Other orders wait for nobody.
+ */
 export function nodesOfOrder(id: string, order: RemapOrder): AwaitedNodes {
   const names: Names = (cluster) => {
     const record = cluster.remaps.get(id)?.record;
-    if (order.kind !== "abort" || record === undefined || !isFlipped(record) || hasEnded(record)) return [];
-    return nodesOfRemap({ ...record, target: record.source }).names(cluster);
+    if (order.kind !== "abort" || record === undefined || hasEnded(record)) return [];
+    return nodesOfRemap(isFlipped(record) ? { ...record, target: record.source } : record).names(cluster);
   };
-  return { names, needed: names };
+  const needed: Names = (cluster) => {
+    const record = cluster.remaps.get(id)?.record;
+    return record !== undefined && isFlipped(record) ? names(cluster) : [];
+  };
+  return { names, needed };
 }
 
 export function nodesOfList(kind: "agents" | "gateways"): AwaitedNodes {
