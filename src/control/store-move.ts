@@ -157,7 +157,7 @@ export class StoreMove {
     log.info({ hosts }, "moved the store");
   }
 
-  /** If a host failed before that, a stream could stay without a leader. */
+  /** A copy that is incomplete can't lead its stream, so the failure of one host could leave the stream without a leader. */
   async #untilCaughtUp({ plan, keys }: Situation, wait: WaitOptions): Promise<void> {
     for (const host of storeHosts(plan))
       await atServer({ host, key: keys.system, identity: this.#options.identity }, (connection) =>

@@ -89,11 +89,11 @@ const idleMargin = 0.5;
 export function staysBusy(draft: Draft, name: string): boolean {
   if (draft.situation.loads.members.get(name)?.lastOverloadedMs === undefined) return false;
   const level = levelAt(draft, name);
-  return level > (meanLevelOfOthers(draft, name) ?? level) + smoothingRest;
+  return level > (meanLevelOfOthers(draft, name) ?? level) + levelTolerance;
 }
 
 /** Smoothed levels approach each other, but never become equal. */
-const smoothingRest = 0.1;
+const levelTolerance = 0.1;
 
 export function meanLevelOfOthers(draft: Draft, name: string): number | undefined {
   const alive = [...draft.members.values()].filter(isAlive);

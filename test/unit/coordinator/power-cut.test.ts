@@ -237,7 +237,8 @@ describe("a power cut", () => {
     },
   );
 
-  it("keeps an operator's abort waiting while a gateway that may have flipped has time to connect (F12)", async () => {
+  /** Only gw1 has flipped. The store has lost the flip, and the new leader can't reach gw1. */
+  async function withLostFlip() {
     const site = await Site.open();
     const id = await site.move("vm-b");
     await site.clock.until("the flip to be stored", () => site.phaseOf(id) === "switching");
@@ -247,6 +248,11 @@ describe("a power cut", () => {
     site.cutOff.clear();
     site.cutOff.add("gw1");
     await site.recover(beforeFlip);
+    return { site, id };
+  }
+
+  it("keeps an operator's abort waiting while a gateway that may have flipped has time to connect (F12)", async () => {
+    const { site, id } = await withLostFlip();
     const answer = site.leaders[0]?.coordinator.orderRemap(id, { kind: "abort" }, "test");
     await site.clock.advance(4_000);
     expect(await answer).toMatchObject({ error: { code: "NOT_LEADER", message: expect.stringContaining("gw1") } });
@@ -256,15 +262,7 @@ describe("a power cut", () => {
   });
 
   it("lets a flip that only one gateway has seen outweigh the abort by a leader that did not hear it", async () => {
-    const site = await Site.open();
-    const id = await site.move("vm-b");
-    await site.clock.until("the flip to be stored", () => site.phaseOf(id) === "switching");
-    const beforeFlip = revisionsSince(site, 0).at(-1) ?? 0;
-    for (const name of ["gw2", "vm-a", "vm-b"]) site.cutOff.add(name);
-    await site.clock.until("the flip", () => site.node("gw1").gatewayState?.mappings[0]?.generation === 2n);
-    site.cutOff.clear();
-    site.cutOff.add("gw1");
-    await site.recover(beforeFlip);
+    const { site, id } = await withLostFlip();
     await site.reach(id, "aborted");
     site.cutOff.clear();
     await site.complete(id, "vm-a");
