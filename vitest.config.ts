@@ -9,118 +9,10 @@ if (Number(process.versions.node.split(".")[0]) < nodeMajor)
     `the tests need Node.js ${nodeMajor} or newer, and this is ${process.version}: run  npm test , or start it with  bin/node node_modules/vitest/vitest.mjs`,
   );
 
-const systemFiles = (names: readonly string[]): string[] => names.map((name) => `test/system/${name}.test.ts`);
-
-/**
- * Tests that take minutes each: failures in every phase, runs with 100,000 flows, tracker clusters that grow, are
- * partitioned or overloaded, a tracker beside an agent, gossip with single rules removed, and millions of malformed
- * datagrams. Also those that mostly wait for timeouts. `npm run soak` runs them.
- */
-const long = [
-  "test/system/away.test.ts",
-  "test/system/many-flows*.test.ts",
-  "test/system/hosting.test.ts",
-  "test/system/floating-moves.test.ts",
-  "test/system/floating-routed.test.ts",
-  "test/system/flow-events.test.ts",
-  "test/system/new-leader.test.ts",
-  "test/system/removals.test.ts",
-  "test/system/gossip-members.test.ts",
-  "test/system/hosting-offline.test.ts",
-  "test/system/remap-auto.test.ts",
-  "test/system/remap-buckets.test.ts",
-  "test/system/remap-direct-drain.test.ts",
-  "test/system/remap-lookups.test.ts",
-  "test/system/remap-lost.test.ts",
-  "test/system/remap-policies.test.ts",
-  "test/system/remap-reuse-back.test.ts",
-  "test/system/shard-moves.test.ts",
-  "test/system/tracker-placement.test.ts",
-  "test/soak/*.test.ts",
-];
-
-/**
- * System tests that the soak's part `system` runs. They show options, faults and commands whose decisions the unit tests and the
- * simulation cover, or they need minutes of processor time.
- */
-const further = systemFiles([
-  "backup",
-  "bad-nodes",
-  "bad-store",
-  "boot",
-  "buckets",
-  "channel-ports",
-  "console",
-  "control-hosts",
-  "control-plane",
-  "coordinator",
-  "documented-commands",
-  "failover",
-  "floating-cluster",
-  "floating-commands",
-  "floating-fast-path",
-  "floating-keepalived",
-  "flush",
-  "gossip-sigstop",
-  "host-conditions",
-  "lab",
-  "lab-pair",
-  "learned-endpoints",
-  "operations",
-  "package",
-  "power-cut",
-  "refusals",
-  "remap-abort",
-  "remap-affinity",
-  "remap-back",
-  "remap-combined",
-  "remap-crash",
-  "remap-direct",
-  "remap-drain",
-  "remap-gradual",
-  "remap-hosts",
-  "remap-links",
-  "remap-load",
-  "remap-order",
-  "remap-ports",
-  "remap-reuse",
-  "remap-stall",
-  "remap-steer",
-  "remap-translated",
-  "remap-unknown",
-  "remap-vxlan",
-  "scale",
-  "secure-cluster",
-  "shard-loss",
-  "status",
-  "tracker-crash",
-  "tracking-on-demand",
-]);
-
-/** System tests that judge steady traffic. Another lab would take the processors from their clients, so they run alone. */
-const withTraffic = systemFiles([
-  "buckets",
-  "fast-path",
-  "flush",
-  "gateway",
-  "gossip-sigstop",
-  "remap-back",
-  "remap-crash",
-  "remap-direct",
-  "remap-drain",
-  "remap-handshakes",
-  "remap-hosts",
-  "remap-ipv6",
-  "remap-live",
-  "remap-load",
-  "remap-order",
-  "remap-reuse",
-  "remap-udp",
-  "remap-unknown",
-  "remap-vxlan",
-  "scale",
-  "tracker-crash",
-]);
+/** The folders of system tests that `npm test` runs. */
+const basic = "test/system/{kernel,basic}";
+/** These tests judge steady traffic. Another lab would take the processors from their clients. */
+const alone = "test/system/*/alone/*.test.ts";
 
 /** Unit tests that take seconds, because they simulate hours, start processes or wait for real timers. */
 const slowUnits = [
@@ -128,7 +20,7 @@ const slowUnits = [
   "property/placement",
   "simulation/**/*",
   "unit/agent/tracker-keeper",
-  "unit/bus/flow-publisher",
+  "unit/cluster/bus/flow-publisher",
   "unit/check/breaking",
   "unit/cli/baton",
   "unit/cli/doctor",
@@ -139,12 +31,12 @@ const slowUnits = [
   "unit/coordinator/gradual",
   "unit/coordinator/power-cut",
   "unit/cli/unknown-outcomes",
-  "unit/cluster/events",
-  "unit/cluster/membership",
-  "unit/cluster/seeds",
-  "unit/rpc/failover",
-  "unit/rpc/tracker-directory",
-  "unit/rpc/tracker-service",
+  "unit/cluster/membership/events",
+  "unit/cluster/membership/membership",
+  "unit/cluster/membership/seeds",
+  "unit/cluster/rpc/failover",
+  "unit/cluster/rpc/tracker-directory",
+  "unit/cluster/rpc/tracker-service",
   "unit/tracker/replica",
   "unit/tracker/store-keeper",
   "unit/tracker/tracker",
@@ -190,13 +82,13 @@ export default defineConfig(({ mode }) => ({
           ...longTimeouts,
         },
       },
-      system("system", 3, { include: ["test/system/**/*.test.ts"], exclude: [...long, ...further, ...withTraffic] }),
-      system("system-traffic", 1, { include: withTraffic, exclude: further }),
-      system("system-further", 2, { include: further, exclude: withTraffic }),
-      system("system-further-traffic", 1, { include: further.filter((path) => withTraffic.includes(path)) }),
+      system("system", 3, { include: [`${basic}/*.test.ts`] }),
+      system("system-traffic", 1, { include: [`${basic}/alone/*.test.ts`] }),
+      system("system-further", 2, { include: ["test/system/**/*.test.ts"], exclude: [`${basic}/**`, alone] }),
+      system("system-further-traffic", 1, { include: [alone], exclude: [`${basic}/**`] }),
       { test: { name: "containers", include: ["test/containers/*.test.ts"], ...inContainers } },
       { test: { name: "containers-long", include: ["test/containers/long/*.test.ts"], ...inContainers } },
-      system("soak", 1, { include: long }),
+      system("soak", 1, { include: ["test/soak/*.test.ts"] }),
     ],
   },
 }));

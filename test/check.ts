@@ -27,7 +27,7 @@ const steps: readonly Step[] = [
   { name: "layers", about: "which folders import which", run: checkLayers },
   { name: "proto", about: "buf lint", run: () => tool("buf", ["lint"]) },
   { name: "breaking", about: "proto/ is compatible with the last promised version", run: checkBreaking },
-  { name: "generated", about: "src/gen matches proto/", run: checkGenerated },
+  { name: "generated", about: "src/cluster/gen matches proto/", run: checkGenerated },
   { name: "invariants", about: "docs/invariants.md matches SPEC.md and the tests", run: checkInvariants },
 ];
 
@@ -60,13 +60,15 @@ function checkGenerated(): string {
   try {
     const failed = tool("buf", ["generate", "--include-imports", "--output", directory]);
     if (failed !== "") return failed;
-    const pathOf = (path: string): string => path.slice("src/gen/".length);
-    const wanted = new Map(sourceFiles(directory, ["src/gen"]).map(({ path, text }) => [pathOf(path), text]));
-    const present = new Map(sourceFiles(repositoryRoot, ["src/gen"]).map(({ path, text }) => [pathOf(path), text]));
+    const pathOf = (path: string): string => path.slice("src/cluster/gen/".length);
+    const wanted = new Map(sourceFiles(directory, ["src/cluster/gen"]).map(({ path, text }) => [pathOf(path), text]));
+    const present = new Map(
+      sourceFiles(repositoryRoot, ["src/cluster/gen"]).map(({ path, text }) => [pathOf(path), text]),
+    );
     const differing = [...new Set([...wanted.keys(), ...present.keys()])].filter(
       (path) => wanted.get(path) !== present.get(path),
     );
-    return differing.map((path) => `src/gen/${path} does not match proto/: run  npm run generate`).join("\n");
+    return differing.map((path) => `src/cluster/gen/${path} does not match proto/: run  npm run generate`).join("\n");
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
@@ -83,7 +85,7 @@ function checkInvariants(): string {
 function nameLongFiles(): void {
   for (const { path, text } of sourceFiles(repositoryRoot, ["src", "services"])) {
     const lines = text.split("\n").length - 1;
-    if (lines > fileLinesMax && !path.startsWith("src/gen/"))
+    if (lines > fileLinesMax && !path.startsWith("src/cluster/gen/"))
       process.stdout.write(`note: ${path} has ${lines} lines\n`);
   }
 }

@@ -1,10 +1,10 @@
 /** The process of an agent for floating addresses. When it exits, its rules stay in the kernel. */
-import { type FloatingConfig, floatingConfigSchema } from "../../src/agent/floating/config.ts";
-import { FloatingAgent, tickMs } from "../../src/agent/floating/floating-agent.ts";
-import { removeFloating, sysctlFile } from "../../src/agent/floating/removal.ts";
-import { claimHost, explainKernelError } from "../../src/kernel/host-claim.ts";
-import { SavedSysctls } from "../../src/kernel/sysctl.ts";
-import { notifyReady } from "../../src/kernel/systemd-notify.ts";
+import { type FloatingConfig, floatingConfigSchema } from "../../src/floating/config.ts";
+import { FloatingAgent, tickMs } from "../../src/floating/floating-agent.ts";
+import { removeFloating, sysctlFile } from "../../src/floating/removal.ts";
+import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
+import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
+import { notifyReady } from "../../src/host/kernel/systemd-notify.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort, sleep } from "../../src/runtime/retry.ts";

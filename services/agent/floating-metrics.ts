@@ -1,10 +1,10 @@
 /** Metrics and readiness of an agent for floating addresses. */
 import { Counter, Gauge, Registry } from "prom-client";
-import type { FloatingAgent } from "../../src/agent/floating/floating-agent.ts";
-import { surveyPeers } from "../../src/agent/floating/survey.ts";
-import { fastTable } from "../../src/dataplane/floating/fast-path.ts";
-import { type FloatingAddress, familiesOf, floatingTable } from "../../src/dataplane/floating/layout.ts";
-import { readCounters } from "../../src/kernel/nftables/nft-objects.ts";
+import type { FloatingAgent } from "../../src/floating/floating-agent.ts";
+import { surveyPeers } from "../../src/floating/survey.ts";
+import { fastTable } from "../../src/host/dataplane/floating/fast-path.ts";
+import { type FloatingAddress, familiesOf, floatingTable } from "../../src/host/dataplane/floating/layout.ts";
+import { readCounters } from "../../src/host/kernel/nftables/nft-objects.ts";
 import { type AdminOptions, type AdminServer, serveAdmin } from "../../src/runtime/admin.ts";
 
 export function serveFloatingAdmin(

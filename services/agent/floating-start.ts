@@ -1,5 +1,5 @@
 /** When an agent with floating addresses counts as started. */
-import type { FloatingAgent } from "../../src/agent/floating/floating-agent.ts";
+import type { FloatingAgent } from "../../src/floating/floating-agent.ts";
 
 /** The longest time for which the agent lets keepalived wait for a peer that does not answer. */
 const peersWaitMs = 2_000;

@@ -5,7 +5,7 @@ import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
 import type { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
 import type { Pace } from "../../src/agent/pace.ts";
-import { conntrackUsage } from "../../src/kernel/conntrack/conntrack.ts";
+import { conntrackUsage } from "../../src/host/kernel/conntrack/conntrack.ts";
 
 export interface AgentMetricsParts {
   readonly agent: Agent;

@@ -1,18 +1,19 @@
 /** Creates the agent's parts that watch its host's services, and that reset the clients of a lost host. */
+
+import { CheckRunner } from "../../src/agent/checks/check-runner.ts";
+import type { Listeners } from "../../src/agent/checks/listeners.ts";
+import { type ProbeHost, probe } from "../../src/agent/checks/probes.ts";
+import { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
 import { CensusWatch } from "../../src/agent/drain/census-watch.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import type { HostListings } from "../../src/agent/flows/host-listings.ts";
 import { Orphans } from "../../src/agent/follow/orphans.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
-import { CheckRunner } from "../../src/agent/services/check-runner.ts";
-import type { Listeners } from "../../src/agent/services/listeners.ts";
-import { type ProbeHost, probe } from "../../src/agent/services/probes.ts";
-import { ServiceWatch } from "../../src/agent/services/service-watch.ts";
-import { EchoSocket } from "../../src/kernel/sockets/echo-socket.ts";
-import { RawIpSocket } from "../../src/kernel/sockets/raw-socket.ts";
-import { HostWatch } from "../../src/proof/host-watch.ts";
-import type { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
+import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
+import { EchoSocket } from "../../src/host/kernel/sockets/echo-socket.ts";
+import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
+import { HostWatch } from "../../src/host/proof/host-watch.ts";
 import { systemClock as clock } from "../../src/runtime/clock.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 

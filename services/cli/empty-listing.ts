@@ -1,7 +1,8 @@
 /** An empty list may mean that the store was lost. A listing then says that, and not that there is nothing. */
-import type { Json } from "../../src/api/json.ts";
-import type { BatonClient } from "../../src/rpc/client/baton-client.ts";
-import { heldBack, storeLostAdvice } from "../../src/status/findings.ts";
+
+import type { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
+import type { Json } from "../../src/core/api/json.ts";
+import { heldBack, storeLostAdvice } from "../../src/core/status/findings.ts";
 import type { Line } from "./render/text.ts";
 import type { CommonOptions, Shell } from "./shell.ts";
 

@@ -1,5 +1,5 @@
 /** Exit codes of the `baton` command. */
-import type { ErrorCode } from "../../src/api/error.ts";
+import type { ErrorCode } from "../../src/core/api/error.ts";
 
 export const exitCodes = {
   done: 0,

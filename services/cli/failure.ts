@@ -1,5 +1,5 @@
 /** Converts every exception of a command into an error message and an exit code. */
-import type { CallFailed } from "../../src/rpc/client/failover.ts";
+import type { CallFailed } from "../../src/cluster/rpc/client/failover.ts";
 import { type ExitCode, exitCodeOf, exitCodes } from "./exit-code.ts";
 import { withOptionNames } from "./option-names.ts";
 

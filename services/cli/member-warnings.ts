@@ -1,6 +1,6 @@
 /** Warnings after a command has changed the cluster's members. The change has succeeded, so a failed call only omits them. */
-import type { Subject } from "../../src/authority/role.ts";
-import type { AuthorityClient } from "../../src/rpc/client/authority-client.ts";
+import type { Subject } from "../../src/cluster/authority/role.ts";
+import type { AuthorityClient } from "../../src/cluster/rpc/client/authority-client.ts";
 import type { Shell } from "./shell.ts";
 
 export async function warnOfOutdatedNats({ terminal }: Shell, authority: AuthorityClient): Promise<void> {

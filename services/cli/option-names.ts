@@ -2,7 +2,7 @@
  * Coordinators name the options of a remap by the fields of its policy, as in `policy.returnPath=direct`, because programs
  * read their messages, too. The command line shows its own options instead.
  */
-import type { RemapPreview } from "../../src/api/remap.ts";
+import type { RemapPreview } from "../../src/core/api/remap.ts";
 
 /** Options whose names don't follow from those of their fields. */
 const irregular: Readonly<Record<string, string>> = {

@@ -1,10 +1,10 @@
 /** Options of the commands that start remaps, and the policy that follows from them. */
 
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { type Check, checkForms, parseCheck } from "../../src/api/check.ts";
-import type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../../src/api/policy.ts";
-import { defaultUdpPolicy, parseUdpChoice } from "../../src/api/udp-policy.ts";
-import { type Port, parsePort, sortedPorts } from "../../src/flow/port.ts";
+import { type Check, checkForms, parseCheck } from "../../src/core/api/check.ts";
+import type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../../src/core/api/policy.ts";
+import { defaultUdpPolicy, parseUdpChoice } from "../../src/core/api/udp-policy.ts";
+import { type Port, parsePort, sortedPorts } from "../../src/core/flow/port.ts";
 import { durationArgument } from "./command.ts";
 
 type UdpChoice = NonNullable<ReturnType<typeof parseUdpChoice>>;

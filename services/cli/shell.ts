@@ -3,9 +3,9 @@ import { randomUUID } from "node:crypto";
 import { accessSync, constants, existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
-import { ownIdentity, useIdentity } from "../../src/authority/own-identity.ts";
-import type { AuthorityClient } from "../../src/rpc/client/authority-client.ts";
-import type { BatonClient } from "../../src/rpc/client/baton-client.ts";
+import { ownIdentity, useIdentity } from "../../src/cluster/authority/own-identity.ts";
+import type { AuthorityClient } from "../../src/cluster/rpc/client/authority-client.ts";
+import type { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
 import type { Clock } from "../../src/runtime/clock.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { CommandFailed } from "./failure.ts";
@@ -36,7 +36,7 @@ export async function withCoordinators(
   options: CommonOptions,
   body: (coordinators: BatonClient) => Promise<ExitCode>,
 ): Promise<ExitCode> {
-  const { BatonClient } = await import("../../src/rpc/client/baton-client.ts");
+  const { BatonClient } = await import("../../src/cluster/rpc/client/baton-client.ts");
   const endpoints = await usableEndpoints(shell, options);
   await using _learning = await learnEndpoints(endpoints, shell.terminal);
   using coordinators = new BatonClient(endpoints, {
@@ -52,7 +52,7 @@ export async function withAuthority(
   options: CommonOptions,
   body: (authority: AuthorityClient) => Promise<ExitCode>,
 ): Promise<ExitCode> {
-  const { AuthorityClient } = await import("../../src/rpc/client/authority-client.ts");
+  const { AuthorityClient } = await import("../../src/cluster/rpc/client/authority-client.ts");
   const endpoints = await usableEndpoints(shell, options);
   await using _learning = await learnEndpoints(endpoints, shell.terminal, identityGraceMs);
   using authority = new AuthorityClient({ endpoints, signal: shell.signal });
@@ -75,7 +75,7 @@ export async function learnEndpoints(
   const identity = ownIdentity();
   const remote = endpoints.filter((endpoint) => !endpoint.startsWith("unix:"));
   if (identity === undefined || remote.length === 0) return undefined;
-  const { PersonEndpoints } = await import("../../src/rpc/client/person-endpoints.ts");
+  const { PersonEndpoints } = await import("../../src/cluster/rpc/client/person-endpoints.ts");
   const learning = new PersonEndpoints(identity, remote);
   const { serial } = identity;
   const learnt = learning.begin();
@@ -104,7 +104,7 @@ export async function refreshOwnIdentity(shell: Shell, options: CommonOptions): 
 }
 
 export async function usableEndpoints(shell: Shell, options: CommonOptions): Promise<readonly string[]> {
-  const { endpointForms, parseEndpoint } = await import("../../src/rpc/endpoint.ts");
+  const { endpointForms, parseEndpoint } = await import("../../src/runtime/endpoint.ts");
   const own = await adoptOwnIdentity(shell.env);
   const named = endpointTexts(shell, options);
   const endpoints = named.length > 0 ? named : defaultEndpoints(own);
@@ -143,8 +143,8 @@ export async function adoptOwnIdentity(env: NodeJS.ProcessEnv): Promise<readonly
   const file = personIdentityFile(env);
   if (env["BATON_IDENTITY"] === undefined && !existsSync(file)) return [];
   const [{ Identity }, { knownEndpoints }] = await Promise.all([
-    import("../../src/authority/identity.ts"),
-    import("../../src/rpc/known-endpoints.ts"),
+    import("../../src/cluster/authority/identity.ts"),
+    import("../../src/cluster/rpc/known-endpoints.ts"),
   ]);
   const identity = Identity.follow(file);
   useIdentity(identity);

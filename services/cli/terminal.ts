@@ -1,5 +1,5 @@
 /** Output of a command, and questions to its user. */
-import type { Json } from "../../src/api/json.ts";
+import type { Json } from "../../src/core/api/json.ts";
 import { endAtClosedPipe } from "./process-end.ts";
 import { type Line, renderLines, type TextStyle } from "./render/text.ts";
 

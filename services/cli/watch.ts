@@ -3,12 +3,12 @@
  * other output gets one line per phase, and one when a stall begins or ends.
  */
 
-import { hasReached, type RemapGoal } from "../../src/api/goal.ts";
-import type { Remap } from "../../src/api/remap.ts";
-import { remapToJson } from "../../src/api/remap-json.ts";
-import { placeOfPort } from "../../src/inventory/port-mappings.ts";
-import { onlyEndsRelay } from "../../src/remap/entry.ts";
-import type { BatonClient } from "../../src/rpc/client/baton-client.ts";
+import type { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
+import { hasReached, type RemapGoal } from "../../src/core/api/goal.ts";
+import type { Remap } from "../../src/core/api/remap.ts";
+import { remapToJson } from "../../src/core/api/remap-json.ts";
+import { placeOfPort } from "../../src/core/inventory/port-mappings.ts";
+import { onlyEndsRelay } from "../../src/core/remap/entry.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { CommandFailed } from "./failure.ts";
 import { advanceView, type LiveView, liveFrame, phaseChangeLine } from "./render/live.ts";

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { basename } from "node:path";
 import { stringify } from "yaml";
 import { Enrolment } from "../../src/coordinator/authority/enrolment.ts";
-import { administratorFile, type ClusterPlan, configFile, machinesOf, natsAccess } from "../../src/testing/plan.ts";
+import { administratorFile, type ClusterPlan, configFile, machinesOf, natsAccess } from "../../src/sdk/testing/plan.ts";
 import { endpointsOf, files, natsServerConfiguration, serviceConfiguration } from "./configurations.ts";
 
 export interface VolumeContent {

@@ -1,10 +1,16 @@
 /** The configuration of each service of a cluster in containers. */
 
 import { relative } from "node:path";
-import { ports } from "../../src/api/ports.ts";
-import type { NodeRole } from "../../src/authority/role.ts";
-import { formatPrefix } from "../../src/flow/address.ts";
-import { type ClusterPlan, machinesOf, natsAccess, ownDirectory, type PlannedMachine } from "../../src/testing/plan.ts";
+import type { NodeRole } from "../../src/cluster/authority/role.ts";
+import { ports } from "../../src/core/api/ports.ts";
+import { formatPrefix } from "../../src/core/flow/address.ts";
+import {
+  type ClusterPlan,
+  machinesOf,
+  natsAccess,
+  ownDirectory,
+  type PlannedMachine,
+} from "../../src/sdk/testing/plan.ts";
 
 /** Paths as the services see them. */
 export const files = {

@@ -5,8 +5,8 @@
 import { chmodSync, chownSync, existsSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { parse } from "yaml";
-import { writeSecretFile } from "../../src/authority/identity.ts";
-import { checkedSpec, natsAccess, ownDirectory, planCluster, setupDirectory } from "../../src/testing/plan.ts";
+import { writeSecretFile } from "../../src/cluster/authority/identity.ts";
+import { checkedSpec, natsAccess, ownDirectory, planCluster, setupDirectory } from "../../src/sdk/testing/plan.ts";
 import { clusterFiles, type VolumeContent } from "./cluster-files.ts";
 import { files } from "./configurations.ts";
 

@@ -1,27 +1,27 @@
 /** The coordinator's part in the control hosts: it answers requests about them, and manages the NATS server beside it. */
 
 import { dirname, join } from "node:path";
-import { hostNameOf } from "../../src/api/control-host.ts";
-import { accept, type Result } from "../../src/api/result.ts";
-import { revokedReason } from "../../src/authority/call-access.ts";
-import type { Identity } from "../../src/authority/identity.ts";
-import type { NatsBus } from "../../src/bus/nats.ts";
-import { streamsLackingCopies } from "../../src/bus/stream-copies.ts";
-import type { Membership } from "../../src/cluster/membership.ts";
-import { ControlHosts } from "../../src/control/control-hosts.ts";
-import type { OwnServices } from "../../src/control/first-host.ts";
-import { keysFileBeside } from "../../src/control/host-keys.ts";
-import { ControlKeeper, type PeerAnswer } from "../../src/control/keeper.ts";
-import { LocalServer } from "../../src/control/local-server.ts";
-import { type ControlHost, parsedOr, planSchema } from "../../src/control/plan.ts";
-import { SavedStore, savedStoreBeside } from "../../src/control/saved-store.ts";
+import { revokedReason } from "../../src/cluster/authority/call-access.ts";
+import type { Identity } from "../../src/cluster/authority/identity.ts";
+import type { NatsBus } from "../../src/cluster/bus/nats.ts";
+import { streamsLackingCopies } from "../../src/cluster/bus/stream-copies.ts";
+import type { Membership } from "../../src/cluster/membership/membership.ts";
+import { ControlClient } from "../../src/cluster/rpc/client/control-client.ts";
 import { accessBucketName } from "../../src/coordinator/authority/access-store.ts";
 import type { ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
 import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
-import { ControlClient } from "../../src/rpc/client/control-client.ts";
-import { parseEndpoint } from "../../src/rpc/endpoint.ts";
+import { ControlHosts } from "../../src/coordinator/control-hosts/control-hosts.ts";
+import type { OwnServices } from "../../src/coordinator/control-hosts/first-host.ts";
+import { keysFileBeside } from "../../src/coordinator/control-hosts/host-keys.ts";
+import { ControlKeeper, type PeerAnswer } from "../../src/coordinator/control-hosts/keeper.ts";
+import { LocalServer } from "../../src/coordinator/control-hosts/local-server.ts";
+import { type ControlHost, parsedOr, planSchema } from "../../src/coordinator/control-hosts/plan.ts";
+import { SavedStore, savedStoreBeside } from "../../src/coordinator/control-hosts/saved-store.ts";
+import { hostNameOf } from "../../src/core/api/control-host.ts";
+import { accept, type Result } from "../../src/core/api/result.ts";
 import { abortable } from "../../src/runtime/abortable.ts";
 import { systemClock as clock } from "../../src/runtime/clock.ts";
+import { parseEndpoint } from "../../src/runtime/endpoint.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 
 export interface ControlParts {

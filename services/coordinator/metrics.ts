@@ -1,9 +1,9 @@
 /** Prometheus metrics of a coordinator. */
 import { Counter, Gauge, Histogram, Registry } from "prom-client";
-import { type Remap, remapPhases } from "../../src/api/remap.ts";
 import type { Leader } from "../../src/coordinator/leader.ts";
-import type { Move } from "../../src/placement/move.ts";
-import { stallOf } from "../../src/remap/stall-watch.ts";
+import { type Remap, remapPhases } from "../../src/core/api/remap.ts";
+import type { Move } from "../../src/core/placement/move.ts";
+import { stallOf } from "../../src/core/remap/stall-watch.ts";
 
 const switchBucketsMs = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000];
 const storeBucketsMs = [1, 2, 5, 10, 20, 50, 100, 500, 1_000];

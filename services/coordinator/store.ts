@@ -1,9 +1,9 @@
 /** Opens the key-value bucket of the cluster, and knows why it can't be used. */
-import type { KvBucket } from "../../src/bus/kv.ts";
-import type { NatsBus } from "../../src/bus/nats.ts";
-import { NatsKvBucket } from "../../src/bus/nats-kv.ts";
-import { natsUpgradeAdvice } from "../../src/bus/nats-program.ts";
-import { keepsCopiesEqual, replicationVersionMin } from "../../src/bus/nats-version.ts";
+import type { KvBucket } from "../../src/cluster/bus/kv.ts";
+import type { NatsBus } from "../../src/cluster/bus/nats.ts";
+import { NatsKvBucket } from "../../src/cluster/bus/nats-kv.ts";
+import { natsUpgradeAdvice } from "../../src/cluster/bus/nats-program.ts";
+import { keepsCopiesEqual, replicationVersionMin } from "../../src/cluster/bus/nats-version.ts";
 import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { retry } from "../../src/runtime/retry.ts";

@@ -1,11 +1,11 @@
 /** Connects the coordinator's core and its calls to the trackers. */
 
+import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
 import type { TrackerQueries } from "../../src/coordinator/dependencies.ts";
 import type { FlowAges } from "../../src/coordinator/requests/preview.ts";
-import type { IpAddress } from "../../src/flow/address.ts";
-import { Census } from "../../src/flow/census.ts";
-import { isSelected, type PortSelection } from "../../src/flow/port.ts";
-import type { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
+import type { IpAddress } from "../../src/core/flow/address.ts";
+import { Census } from "../../src/core/flow/flow-summary.ts";
+import { isSelected, type PortSelection } from "../../src/core/flow/port.ts";
 
 /** Deadline of one barrier call. The remap's state machine repeats the call. */
 const barrierDeadlineMs = 4_000;

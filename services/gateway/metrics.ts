@@ -1,8 +1,8 @@
 /** The gateway's metrics: the kernel's packet counters, and the status of the control plane. */
 import { Counter, Gauge, Registry } from "prom-client";
-import { type GatewayCounter, gatewayCounters } from "../../src/dataplane/gateway/gateway-ruleset.ts";
+import type { NodeStatus } from "../../src/core/node/status.ts";
 import type { FastPath } from "../../src/gateway/fast-path.ts";
-import type { NodeStatus } from "../../src/node/status.ts";
+import { type GatewayCounter, gatewayCounters } from "../../src/host/dataplane/gateway/gateway-ruleset.ts";
 
 export interface MetricSources {
   /** Packets since the table was created. */

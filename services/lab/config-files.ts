@@ -2,8 +2,8 @@
 
 import { basename } from "node:path";
 import { stringify } from "yaml";
-import { ports } from "../../src/api/ports.ts";
-import { shippedDrivers } from "../../src/remap/edges/driver-contract.ts";
+import { ports } from "../../src/core/api/ports.ts";
+import { shippedDrivers } from "../../src/core/remap/edges/driver-contract.ts";
 import { fabricPrefixes, mappedAddresses, probeSource, publicPrefixes } from "./addresses.ts";
 import type { LabDirectory } from "./directory.ts";
 import { labAddresses } from "./foreign/addresses.ts";

@@ -3,9 +3,9 @@
  * newest address table, and the first public addresses are mapped.
  */
 
-import { gatewaysEdge } from "../../src/api/edge.ts";
-import { BatonClient } from "../../src/rpc/client/baton-client.ts";
-import { CallFailed } from "../../src/rpc/client/failover.ts";
+import { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
+import { CallFailed } from "../../src/cluster/rpc/client/failover.ts";
+import { gatewaysEdge } from "../../src/core/api/edge.ts";
 import { sleep } from "../../src/runtime/retry.ts";
 import { outsideEndpoints } from "./config-files.ts";
 import type { OpenLab } from "./directory.ts";

@@ -1,8 +1,8 @@
 /** Makes a lab secure: an authority of its own, and an identity for every service. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { writeSecretFile } from "../../src/authority/identity.ts";
-import type { Role } from "../../src/authority/role.ts";
+import { writeSecretFile } from "../../src/cluster/authority/identity.ts";
+import type { Role } from "../../src/cluster/authority/role.ts";
 import { Enrolment } from "../../src/coordinator/authority/enrolment.ts";
 import { coordinatorEndpoints, natsAccessOf } from "./config-files.ts";
 import type { OpenLab } from "./directory.ts";

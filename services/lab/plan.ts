@@ -2,7 +2,7 @@
  * Computes the plan of a lab from its options: hosts, their network interfaces and routes, and the services that run
  * there. The same options always give the same plan, so only the options are stored.
  */
-import { formatEndpoint } from "../../src/rpc/endpoint.ts";
+import { formatEndpoint } from "../../src/runtime/endpoint.ts";
 import {
   clientNumber,
   fabricNumbers,

@@ -1,6 +1,6 @@
 /** The program behind each kind of service. */
 import { writeFileSync } from "node:fs";
-import { natsProgram } from "../../src/bus/nats-program.ts";
+import { natsProgram } from "../../src/cluster/bus/nats-program.ts";
 import { healthPortOf, renderConfig } from "./config-files.ts";
 import { bird } from "./foreign/bird.ts";
 import { ovn } from "./foreign/ovn.ts";

@@ -1,8 +1,8 @@
 /** Configuration of a tracker. */
 import { z } from "zod";
-import { gossipField } from "../../src/cluster/config.ts";
-import { shardsMax } from "../../src/flow/events.ts";
-import { endpointField, identityField, listenField, nameField, natsField } from "../../src/rpc/config-fields.ts";
+import { gossipField } from "../../src/cluster/membership/config.ts";
+import { shardsMax } from "../../src/core/flow/events.ts";
+import { endpointField, identityField, listenField, nameField, natsField } from "../../src/runtime/config-fields.ts";
 import { logLevels } from "../../src/runtime/log.ts";
 import { rebuildField, streamField } from "../../src/tracker/setup.ts";
 
@@ -30,7 +30,7 @@ export const trackerConfigSchema = z
     rebuild: rebuildField,
     /** `closed`: the tracker keeps its shards and gets no new ones. */
     hosting: z.enum(["ready", "closed"]).default("ready"),
-    /** Settings of the gossip; see src/cluster/config.ts. */
+    /** Settings of the gossip; see src/cluster/membership/config.ts. */
     gossip: gossipField,
     /** File with this service's certificate and keys, which `baton join` writes. */
     identity: identityField,

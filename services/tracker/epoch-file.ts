@@ -1,6 +1,6 @@
 /** Stores the newest epoch that a tracker knows in a file, which the tracker uses while NATS is unreachable. */
-import { decodeEpoch, encodeEpoch } from "../../src/bus/epoch-record.ts";
-import type { Assignment } from "../../src/placement/assignment.ts";
+import { decodeEpoch, encodeEpoch } from "../../src/cluster/bus/epoch-record.ts";
+import type { Assignment } from "../../src/core/placement/assignment.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { type FileCodec, readStateFile, writeStateFile } from "../../src/runtime/state-file.ts";
 

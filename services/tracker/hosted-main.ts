@@ -6,7 +6,7 @@
  */
 import "../../src/runtime/standard-library.ts";
 import { once } from "node:events";
-import { LoadMeter, loadOf } from "../../src/cluster/load.ts";
+import { LoadMeter, loadOf } from "../../src/cluster/membership/load.ts";
 import { runService } from "../../src/runtime/lifetime.ts";
 import { createLog } from "../../src/runtime/log.ts";
 import { isAbort, sleep } from "../../src/runtime/retry.ts";

@@ -1,8 +1,8 @@
 /** The tracker service: loads the configuration, joins the gossip and runs the tracker. */
 
-import { ClusterMembership, type Offer } from "../../src/cluster/membership.ts";
-import type { HostingReadiness } from "../../src/placement/candidate.ts";
-import { assignShards } from "../../src/placement/next-assignment.ts";
+import { ClusterMembership, type Offer } from "../../src/cluster/membership/membership.ts";
+import type { HostingReadiness } from "../../src/core/placement/candidate.ts";
+import { assignShards } from "../../src/core/placement/next-assignment.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { onDrainSignal } from "../../src/runtime/lifetime.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";

@@ -1,6 +1,6 @@
 /** The tracker's metrics: applied messages, lag, look-ups and database faults. */
 import { Counter, Gauge, Histogram, Registry } from "prom-client";
-import { replicaPhases } from "../../src/placement/replica-phase.ts";
+import { replicaPhases } from "../../src/core/placement/replica-phase.ts";
 import type { StoreFaultKind } from "../../src/tracker/database-fault.ts";
 import type { AppliedBatch } from "../../src/tracker/replica.ts";
 import type { ShardCopyStatus } from "../../src/tracker/shard-copy.ts";

@@ -3,31 +3,31 @@
  * own.
  */
 import { join } from "node:path";
-import { BusError, type ExistingStream } from "../../src/bus/bus.ts";
-import { announceClusterEvent } from "../../src/bus/cluster-events.ts";
-import { createFlowStream, requestFlowStream } from "../../src/bus/flow-stream.ts";
-import { KvEpochLog } from "../../src/bus/kv-epoch-log.ts";
-import { connectBus, type NatsBus } from "../../src/bus/nats.ts";
-import type { ClusterMembership } from "../../src/cluster/membership.ts";
-import { type Assignment, shardsOf } from "../../src/placement/assignment.ts";
-import type { EpochHistory } from "../../src/placement/epoch-log.ts";
-import type { ReplicaPhase } from "../../src/placement/replica-phase.ts";
+import { BusError, type ExistingStream } from "../../src/cluster/bus/bus.ts";
+import { announceClusterEvent } from "../../src/cluster/bus/cluster-events.ts";
+import { createFlowStream, requestFlowStream } from "../../src/cluster/bus/flow-stream.ts";
+import { KvEpochLog } from "../../src/cluster/bus/kv-epoch-log.ts";
+import { connectBus, type NatsBus } from "../../src/cluster/bus/nats.ts";
+import type { ClusterMembership } from "../../src/cluster/membership/membership.ts";
 import {
   adoptIdentity,
   identityTroubles,
   type KeeperOptions,
   keepIdentity,
-} from "../../src/rpc/client/identity-keeper.ts";
-import { TrackerPeers } from "../../src/rpc/client/tracker-peers.ts";
-import { refusedCalls } from "../../src/rpc/server/access.ts";
-import { serveGrpc } from "../../src/rpc/server/server.ts";
-import { trackerService } from "../../src/rpc/server/tracker-server.ts";
+} from "../../src/cluster/rpc/client/identity-keeper.ts";
+import { TrackerPeers } from "../../src/cluster/rpc/client/tracker-peers.ts";
+import { refusedCalls } from "../../src/cluster/rpc/server/access.ts";
+import { serveGrpc } from "../../src/cluster/rpc/server/server.ts";
+import { type Assignment, shardsOf } from "../../src/core/placement/assignment.ts";
+import type { EpochHistory } from "../../src/core/placement/epoch-log.ts";
+import type { ReplicaPhase } from "../../src/core/placement/replica-phase.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { isAbort, retry, sleep } from "../../src/runtime/retry.ts";
 import { version } from "../../src/runtime/version.ts";
 import { FlowStore } from "../../src/tracker/flow-store.ts";
+import { trackerService } from "../../src/tracker/server/tracker-server.ts";
 import { streamLimits, type TrackerSetup } from "../../src/tracker/setup.ts";
 import type { ShardCopyStatus } from "../../src/tracker/shard-copy.ts";
 import { StoreKeeper } from "../../src/tracker/store-keeper.ts";

@@ -1,9 +1,9 @@
 /** Keeps the list of addresses and links that this host can't serve, and logs when a fault begins or ends. */
 import { isDeepStrictEqual } from "node:util";
-import { type AgentAbilities, addressFaults } from "../dataplane/agent/address-faults.ts";
-import type { Fence } from "../node/fence.ts";
-import { type AgentState, hostAddressOf } from "../node/state.ts";
-import { faultText, type NodeFault } from "../node/status.ts";
+import type { Fence } from "../core/node/fence.ts";
+import { type AgentState, hostAddressOf } from "../core/node/state.ts";
+import { faultText, type NodeFault } from "../core/node/status.ts";
+import { type AgentAbilities, addressFaults } from "../host/dataplane/agent/address-faults.ts";
 import type { Logger } from "../runtime/log.ts";
 
 export class AddressFaultReport {

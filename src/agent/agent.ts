@@ -5,17 +5,10 @@
  */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { BatonError } from "../api/error.ts";
-import type { ChannelKind } from "../api/policy.ts";
-import { withinFabric } from "../dataplane/agent/address-faults.ts";
-import { checkAgentState } from "../dataplane/agent/agent-check.ts";
-import { portOf } from "../dataplane/agent/channel-ports.ts";
-import { beginSettling } from "../dataplane/agent/elements.ts";
-import { crowdedShare } from "../dataplane/agent/tracking-plan.ts";
-import type { ConntrackUsage } from "../kernel/conntrack/conntrack.ts";
-import type { Removals } from "../kernel/removals.ts";
-import { PortTaken } from "../kernel/sockets/taken-port.ts";
-import { type Fence, type FenceVerdict, judgeFence, withUnknownState } from "../node/fence.ts";
+import type { DesiredStateOf } from "../cluster/rpc/codec/desired-state.ts";
+import type { BatonError } from "../core/api/error.ts";
+import type { ChannelKind } from "../core/api/policy.ts";
+import { type Fence, type FenceVerdict, judgeFence, withUnknownState } from "../core/node/fence.ts";
 import {
   type AgentAddress,
   type AgentState,
@@ -23,23 +16,31 @@ import {
   type Link,
   type LinkId,
   type WatchOrder,
-} from "../node/state.ts";
-import { faultText, type NodeFault, type NodeStatus } from "../node/status.ts";
-import type { DesiredStateOf } from "../rpc/codec/desired-state.ts";
+} from "../core/node/state.ts";
+import { faultText, type NodeFault, type NodeStatus } from "../core/node/status.ts";
+import type { IpvsEntries } from "../host/connections/ipvs-entries.ts";
+import type { ProgressWatch } from "../host/connections/progress-watch.ts";
+import { withinFabric } from "../host/dataplane/agent/address-faults.ts";
+import { checkAgentState } from "../host/dataplane/agent/agent-check.ts";
+import { portOf } from "../host/dataplane/agent/channel-ports.ts";
+import { beginSettling } from "../host/dataplane/agent/elements.ts";
+import { crowdedShare } from "../host/dataplane/agent/tracking-plan.ts";
+import type { ConntrackUsage } from "../host/kernel/conntrack/conntrack.ts";
+import type { Removals } from "../host/kernel/removals.ts";
+import { PortTaken } from "../host/kernel/sockets/taken-port.ts";
 import type { KeptState } from "../runtime/kept-state.ts";
 import type { Logger } from "../runtime/log.ts";
 import { AddressFaultReport } from "./address-fault-report.ts";
 import { LinkCounters } from "./channels/link-counters.ts";
 import type { LinkProbes } from "./channels/link-probes.ts";
 import type { SshTunnels } from "./channels/ssh-tunnels.ts";
+import type { ServiceWatch } from "./checks/service-watch.ts";
 import type { DeviceReport } from "./device-report.ts";
 import type { DrainWatch } from "./drain/drain-watch.ts";
 import type { OfflineHook } from "./drain/offline-hook.ts";
-import type { ProgressWatch } from "./drain/progress-watch.ts";
 import type { EdgeDuties } from "./edges/edge-duties.ts";
 import type { Barriers } from "./flows/barriers.ts";
 import type { FlowObserver } from "./flows/flow-observer.ts";
-import type { IpvsEntries } from "./flows/ipvs-entries.ts";
 import type { Tracking } from "./flows/tracking.ts";
 import { EmptiedSets } from "./follow/emptied-sets.ts";
 import type { FollowSets } from "./follow/follow-sets.ts";
@@ -51,7 +52,6 @@ import type { HostHealth } from "./host-health.ts";
 import type { Hosting } from "./hosting/hosting.ts";
 import type { KernelState } from "./kernel/kernel-state.ts";
 import type { CheckDepth } from "./kernel/routing-state.ts";
-import type { ServiceWatch } from "./services/service-watch.ts";
 
 export type AgentDesired = DesiredStateOf<"agent">;
 

@@ -1,11 +1,13 @@
 /** Configuration of an agent. */
 import { join } from "node:path";
 import { z } from "zod";
-import { defaultBufferedMax } from "../bus/flow-publisher.ts";
-import { trackingKinds } from "../dataplane/agent/tracking-plan.ts";
-import { defaultFlushLimits } from "../flow/flush-window.ts";
-import { portsPerAddressMax } from "../flow/port.ts";
-import { conntrackReceiveBufferBytes } from "../kernel/conntrack/conntrack-events.ts";
+import { defaultBufferedMax } from "../cluster/bus/flow-publisher.ts";
+import { defaultFlushLimits } from "../core/flow/flush-window.ts";
+import { portsPerAddressMax } from "../core/flow/port.ts";
+import { floatingFields } from "../floating/config.ts";
+import { trackingKinds } from "../host/dataplane/agent/tracking-plan.ts";
+import { markMaskField } from "../host/dataplane/nft/mark-mask.ts";
+import { conntrackReceiveBufferBytes } from "../host/kernel/conntrack/conntrack-events.ts";
 import {
   addressField,
   endpointField,
@@ -14,11 +16,9 @@ import {
   nameField,
   natsField,
   udpPortField,
-} from "../rpc/config-fields.ts";
+} from "../runtime/config-fields.ts";
 import { logLevels } from "../runtime/log.ts";
-import { floatingFields } from "./floating/config.ts";
 import { hostingField, seedsOf } from "./hosting/config.ts";
-import { markMaskField } from "./mark-mask.ts";
 
 const settings = z.strictObject({
   /** Name of the instance, unique in the cluster. */

@@ -1,8 +1,8 @@
 /** What an agent tells the coordinator about this host's devices: all of them in its hello, and later changes in its status. */
 import { isDeepStrictEqual } from "node:util";
-import { type IpAddress, isLinkScoped } from "../flow/address.ts";
-import type { Device } from "../node/status.ts";
-import { addressesPerDeviceMax } from "../rpc/limits.ts";
+import { addressesPerDeviceMax } from "../cluster/rpc/limits.ts";
+import { type IpAddress, isLinkScoped } from "../core/flow/address.ts";
+import type { Device } from "../core/node/status.ts";
 import type { AgentConfig } from "./config.ts";
 
 export class DeviceReport {

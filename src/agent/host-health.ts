@@ -2,11 +2,12 @@
  * Conditions of this host and its surroundings that break connections although the agent itself works. They appear at
  * /readyz and in `baton instances`.
  */
-import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../flow/address.ts";
-import type { Port } from "../flow/port.ts";
-import type { AgentState } from "../node/state.ts";
-import type { Device, NodeStatus } from "../node/status.ts";
-import { troublesMax } from "../rpc/limits.ts";
+
+import { troublesMax } from "../cluster/rpc/limits.ts";
+import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../core/flow/address.ts";
+import type { Port } from "../core/flow/port.ts";
+import type { AgentState } from "../core/node/state.ts";
+import type { Device, NodeStatus } from "../core/node/status.ts";
 
 export interface HostHealthParts {
   readonly privateAddresses: readonly IpAddress[];

@@ -3,7 +3,7 @@
  * the kernel reports a change or an order arrives, and looks every two seconds for what the kernel does not report.
  */
 import { monitorEventLoopDelay } from "node:perf_hooks";
-import { KernelNotices } from "../kernel/notices.ts";
+import { KernelNotices } from "../host/kernel/notices.ts";
 import { sleep } from "../runtime/retry.ts";
 import type { Agent } from "./agent.ts";
 

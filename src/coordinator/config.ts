@@ -1,10 +1,10 @@
 /** Configuration of a coordinator. */
 
 import { z } from "zod";
-import { serverNameOf } from "../authority/server-names.ts";
-import { gossipField } from "../cluster/config.ts";
-import { defaultBrake } from "../failover/brake.ts";
-import { shardsMax } from "../flow/events.ts";
+import { serverNameOf } from "../cluster/authority/server-names.ts";
+import { gossipField } from "../cluster/membership/config.ts";
+import { defaultBrake } from "../core/failover/brake.ts";
+import { shardsMax } from "../core/flow/events.ts";
 import {
   addressField,
   endpointField,
@@ -13,7 +13,7 @@ import {
   nameField,
   natsField,
   prefixField,
-} from "../rpc/config-fields.ts";
+} from "../runtime/config-fields.ts";
 import { logLevels } from "../runtime/log.ts";
 import { edgesField } from "./edges/config.ts";
 
@@ -81,7 +81,7 @@ export const coordinatorConfigSchema = z.strictObject({
       streamBytesMax: z.int().min(1_048_576).exactOptional(),
     })
     .prefault({}),
-  /** Membership settings; see src/cluster/config.ts. */
+  /** Membership settings; see src/cluster/membership/config.ts. */
   gossip: gossipField,
   /** File with this service's certificate and keys, which `baton join` writes. */
   identity: identityField,

@@ -6,8 +6,13 @@
  * with NOT_LEADER and the leader's endpoint.
  */
 
-import type { DetailedError } from "../api/error.ts";
-import type { Remap, RemapPreview } from "../api/remap.ts";
+import type { KvBucket } from "../cluster/bus/kv.ts";
+import { replicationVersionMin } from "../cluster/bus/nats-version.ts";
+import type { EvacuationApi } from "../cluster/rpc/server/evacuation-server.ts";
+import { Refusal } from "../cluster/rpc/server/handler.ts";
+import type { Greeting, NodeStream } from "../cluster/rpc/server/node-stream.ts";
+import type { DetailedError } from "../core/api/error.ts";
+import type { Remap, RemapPreview } from "../core/api/remap.ts";
 import type {
   AddressQuery,
   AddressRequest,
@@ -17,19 +22,14 @@ import type {
   PageQuery,
   RemapOrder,
   RemapQuery,
-} from "../api/requests.ts";
-import type { Result } from "../api/result.ts";
-import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../api/views.ts";
-import type { KvBucket } from "../bus/kv.ts";
-import { replicationVersionMin } from "../bus/nats-version.ts";
-import type { IpAddress } from "../flow/address.ts";
-import type { NodeHello } from "../node/status.ts";
-import { hasEnded } from "../remap/phase.ts";
-import type { RemapRequest } from "../remap/plan.ts";
-import { remapOf } from "../remap/view.ts";
-import type { EvacuationApi } from "../rpc/server/evacuation-server.ts";
-import { Refusal } from "../rpc/server/handler.ts";
-import type { Greeting, NodeStream } from "../rpc/server/node-stream.ts";
+} from "../core/api/requests.ts";
+import type { Result } from "../core/api/result.ts";
+import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../core/api/views.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { NodeHello } from "../core/node/status.ts";
+import { hasEnded } from "../core/remap/phase.ts";
+import type { RemapRequest } from "../core/remap/plan.ts";
+import { remapOf } from "../core/remap/view.ts";
 import { isAbort } from "../runtime/retry.ts";
 import { Election, type ElectionOptions, stopShare } from "./election/election.ts";
 import { evacuationCalls } from "./evacuations/evacuation-calls.ts";

@@ -3,12 +3,12 @@
  * too.
  */
 
-import type { Remap } from "../api/remap.ts";
-import type { EvacuationRecord } from "../evacuation/progress.ts";
-import type { IpAddress } from "../flow/address.ts";
-import type { InventoryEntry } from "../inventory/inventory.ts";
-import type { ShardPosition } from "../node/state.ts";
-import type { RemapRecord, RemapState } from "../remap/record.ts";
+import type { Remap } from "../core/api/remap.ts";
+import type { EvacuationRecord } from "../core/evacuation/progress.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { InventoryEntry } from "../core/inventory/inventory.ts";
+import type { ShardPosition } from "../core/node/state.ts";
+import type { RemapRecord, RemapState } from "../core/remap/record.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Flipping } from "./edges/flip-driver.ts";
 

@@ -2,17 +2,17 @@
  * One leadership, from reading the store until the term ends. Owns the reconciler and the request handlers of that term.
  */
 
-import { EpochMirror } from "../bus/epoch-mirror.ts";
-import { epochOfKey } from "../bus/epoch-record.ts";
-import type { KvBucket } from "../bus/kv.ts";
-import { type BrakeLimits, defaultBrake } from "../failover/brake.ts";
-import type { LayoutMap } from "../flow/layout.ts";
-import { hasEnded } from "../remap/phase.ts";
-import type { ProjectionConfig } from "../remap/projection.ts";
-import { type RemapRecord, type RemapState, takeUp } from "../remap/record.ts";
-import type { Bounds } from "../remap/transition.ts";
-import { remapOf } from "../remap/view.ts";
-import { withdrawals } from "../remap/withdrawal.ts";
+import { EpochMirror } from "../cluster/bus/epoch-mirror.ts";
+import { epochOfKey } from "../cluster/bus/epoch-record.ts";
+import type { KvBucket } from "../cluster/bus/kv.ts";
+import { type BrakeLimits, defaultBrake } from "../core/failover/brake.ts";
+import type { LayoutMap } from "../core/flow/layout.ts";
+import { hasEnded } from "../core/remap/phase.ts";
+import type { ProjectionConfig } from "../core/remap/projection.ts";
+import { type RemapRecord, type RemapState, takeUp } from "../core/remap/record.ts";
+import type { Bounds } from "../core/remap/transition.ts";
+import { remapOf } from "../core/remap/view.ts";
+import { withdrawals } from "../core/remap/withdrawal.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { isAbort } from "../runtime/retry.ts";

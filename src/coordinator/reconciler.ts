@@ -5,15 +5,15 @@
  * node-streams.ts handles the nodes, remap-steps.ts the remaps, and leadership.ts the end of the leadership.
  */
 
-import type { RemapOrder } from "../api/requests.ts";
-import { accept, type Result, reject } from "../api/result.ts";
-import type { LayoutMap } from "../flow/layout.ts";
-import type { InventoryEntry } from "../inventory/inventory.ts";
-import type { NodeHello, NodeStatus } from "../node/status.ts";
-import { instancesOf } from "../remap/address-remaps.ts";
-import type { RemapRecord, Wait } from "../remap/record.ts";
-import { takeUp } from "../remap/record.ts";
-import type { Bounds, RemapEvent } from "../remap/transition.ts";
+import type { RemapOrder } from "../core/api/requests.ts";
+import { accept, type Result, reject } from "../core/api/result.ts";
+import type { LayoutMap } from "../core/flow/layout.ts";
+import type { InventoryEntry } from "../core/inventory/inventory.ts";
+import type { NodeHello, NodeStatus } from "../core/node/status.ts";
+import { instancesOf } from "../core/remap/address-remaps.ts";
+import type { RemapRecord, Wait } from "../core/remap/record.ts";
+import { takeUp } from "../core/remap/record.ts";
+import type { Bounds, RemapEvent } from "../core/remap/transition.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { Audit, Dependencies } from "./dependencies.ts";
 import { Leadership, noLongerLeader } from "./election/leadership.ts";

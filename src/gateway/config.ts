@@ -1,7 +1,7 @@
 /** Configuration of a gateway. */
 import { join } from "node:path";
 import { z } from "zod";
-import { endpointField, identityField, listenField, nameField, prefixField } from "../rpc/config-fields.ts";
+import { endpointField, identityField, listenField, nameField, prefixField } from "../runtime/config-fields.ts";
 import { logLevels } from "../runtime/log.ts";
 
 /** Limited to IFNAMSIZ without the final zero byte, and to characters that never need quoting. */

@@ -1,21 +1,21 @@
 /** Reads what a gateway's fast path depends on: the host's devices, routes, neighbours and filters. */
 import { isDeepStrictEqual } from "node:util";
-import type { FastPathHost, Obstacle } from "../dataplane/gateway/fast-path.ts";
-import type { HostRouting, Side } from "../dataplane/gateway/fast-ways.ts";
-import type { GatewayDevices } from "../dataplane/gateway/gateway-ruleset.ts";
-import { guardTableName } from "../dataplane/nft/guard-table.ts";
-import { tableName } from "../dataplane/nft/names.ts";
-import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from "../flow/address.ts";
-import { type Device, findDevice } from "../kernel/devices/device.ts";
-import { KernelError } from "../kernel/kernel-error.ts";
-import { NetlinkSocket, netlinkFamily } from "../kernel/netlink/netlink.ts";
-import { findFilterChain, findLegacyTable, rulesetGeneration } from "../kernel/nftables/forward-filters.ts";
-import { readForwardingRoutes } from "../kernel/routing/forwarding-routes.ts";
-import { hasIpsecPolicies } from "../kernel/routing/ipsec-policies.ts";
-import { RoutingEvents } from "../kernel/routing/routing-events.ts";
-import { hasOnlyUsualRules } from "../kernel/routing/rule.ts";
-import { SilentNeighbours } from "../kernel/routing/silent-neighbours.ts";
-import { deviceSysctlPath, readSysctl } from "../kernel/sysctl.ts";
+import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from "../core/flow/address.ts";
+import type { FastPathHost, Obstacle } from "../host/dataplane/gateway/fast-path.ts";
+import type { HostRouting, Side } from "../host/dataplane/gateway/fast-ways.ts";
+import type { GatewayDevices } from "../host/dataplane/gateway/gateway-ruleset.ts";
+import { guardTableName } from "../host/dataplane/nft/guard-table.ts";
+import { tableName } from "../host/dataplane/nft/names.ts";
+import { type Device, findDevice } from "../host/kernel/devices/device.ts";
+import { KernelError } from "../host/kernel/kernel-error.ts";
+import { NetlinkSocket, netlinkFamily } from "../host/kernel/netlink/netlink.ts";
+import { findFilterChain, findLegacyTable, rulesetGeneration } from "../host/kernel/nftables/forward-filters.ts";
+import { readForwardingRoutes } from "../host/kernel/routing/forwarding-routes.ts";
+import { hasIpsecPolicies } from "../host/kernel/routing/ipsec-policies.ts";
+import { RoutingEvents } from "../host/kernel/routing/routing-events.ts";
+import { hasOnlyUsualRules } from "../host/kernel/routing/rule.ts";
+import { SilentNeighbours } from "../host/kernel/routing/silent-neighbours.ts";
+import { deviceSysctlPath, readSysctl } from "../host/kernel/sysctl.ts";
 
 /** Interval between complete readings. The kernel announces no changes of iptables-legacy or of an MTU for IPv6. */
 const rereadMs = 2_000;

@@ -7,7 +7,7 @@ import {
   type Obstacle,
   obstacleTexts,
   planFastPath,
-} from "../dataplane/gateway/fast-path.ts";
+} from "../host/dataplane/gateway/fast-path.ts";
 import {
   canChange,
   type FastTable,
@@ -15,10 +15,10 @@ import {
   removeFastTable,
   renderFastChange,
   renderFastTable,
-} from "../dataplane/gateway/fast-table.ts";
-import type { GatewayTable } from "../dataplane/gateway/gateway-ruleset.ts";
-import { NetlinkSocket, netlinkFamily } from "../kernel/netlink/netlink.ts";
-import { readCounters } from "../kernel/nftables/nft-objects.ts";
+} from "../host/dataplane/gateway/fast-table.ts";
+import type { GatewayTable } from "../host/dataplane/gateway/gateway-ruleset.ts";
+import { NetlinkSocket, netlinkFamily } from "../host/kernel/netlink/netlink.ts";
+import { readCounters } from "../host/kernel/nftables/nft-objects.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { FastPathHostWatch } from "./fast-path-host.ts";
 

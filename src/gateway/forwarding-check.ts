@@ -1,10 +1,10 @@
 /** Checks that packets from the clients leave this gateway, and names the firewall that drops them. */
 
-import { HeldPackets } from "../dataplane/diagnosis/held-packets.ts";
-import { firewallText } from "../dataplane/diagnosis/host-conflicts.ts";
-import type { GatewayDevices } from "../dataplane/gateway/gateway-ruleset.ts";
-import type { Prefix } from "../flow/address.ts";
-import type { Nftables } from "../kernel/nftables/nftables.ts";
+import type { Prefix } from "../core/flow/address.ts";
+import { HeldPackets } from "../host/dataplane/diagnosis/held-packets.ts";
+import { firewallText } from "../host/dataplane/diagnosis/host-conflicts.ts";
+import type { GatewayDevices } from "../host/dataplane/gateway/gateway-ruleset.ts";
+import type { Nftables } from "../host/kernel/nftables/nftables.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { KernelTable } from "./kernel-table.ts";
 

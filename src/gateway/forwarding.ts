@@ -1,10 +1,11 @@
 /** Enables forwarding between the gateway's devices, and keeps it enabled. */
-import type { GatewayDevices } from "../dataplane/gateway/gateway-ruleset.ts";
-import { ipv6Forwarding } from "../dataplane/nft/ipv6-forwarding.ts";
-import type { AddressFamily } from "../flow/address.ts";
-import type { Removals } from "../kernel/removals.ts";
-import { deviceSysctlPath, readSysctl, type SavedSysctls, type Sysctl } from "../kernel/sysctl.ts";
-import type { Device } from "../node/status.ts";
+
+import type { AddressFamily } from "../core/flow/address.ts";
+import type { Device } from "../core/node/status.ts";
+import type { GatewayDevices } from "../host/dataplane/gateway/gateway-ruleset.ts";
+import { ipv6Forwarding } from "../host/dataplane/nft/ipv6-forwarding.ts";
+import type { Removals } from "../host/kernel/removals.ts";
+import { deviceSysctlPath, readSysctl, type SavedSysctls, type Sysctl } from "../host/kernel/sysctl.ts";
 
 export interface ForwardingParts extends Pick<GatewayDevices, "publicDevice" | "fabricDevice"> {
   readonly hostDevices: readonly Device[];

@@ -6,22 +6,22 @@
  * is forwarded.
  */
 
-import { checkSurroundings, GatewayChecker } from "../dataplane/gateway/gateway-check.ts";
+import type { AddressFamily, IpAddress, Prefix } from "../core/flow/address.ts";
+import { type Fence, judgeFence, withUnknownState } from "../core/node/fence.ts";
+import type { GatewayState } from "../core/node/state.ts";
+import { emptyStatus, type NodeFault, type NodeStatus } from "../core/node/status.ts";
+import { checkSurroundings, GatewayChecker } from "../host/dataplane/gateway/gateway-check.ts";
 import {
   closedTable,
   type GatewayDevices,
   gatewayTable,
   translatedFamilies,
-} from "../dataplane/gateway/gateway-ruleset.ts";
-import { dueToGo, type RetirementWatches, watchRetiring } from "../dataplane/gateway/retirement.ts";
-import { checkFence } from "../dataplane/nft/fence-table.ts";
-import { gatewayGuard } from "../dataplane/nft/guard-table.ts";
-import type { AddressFamily, IpAddress, Prefix } from "../flow/address.ts";
-import type { Removals } from "../kernel/removals.ts";
-import { type Fence, judgeFence, withUnknownState } from "../node/fence.ts";
-import type { GatewayState } from "../node/state.ts";
-import { emptyStatus, type NodeFault, type NodeStatus } from "../node/status.ts";
-import type { Prover } from "../proof/prover.ts";
+} from "../host/dataplane/gateway/gateway-ruleset.ts";
+import { dueToGo, type RetirementWatches, watchRetiring } from "../host/dataplane/gateway/retirement.ts";
+import { checkFence } from "../host/dataplane/nft/fence-table.ts";
+import { gatewayGuard } from "../host/dataplane/nft/guard-table.ts";
+import type { Removals } from "../host/kernel/removals.ts";
+import type { Prover } from "../host/proof/prover.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { KernelTable, WriteOutcome } from "./kernel-table.ts";
 

@@ -7,6 +7,8 @@
  * The table of the fast path changes in the same transactions, so the two never translate differently.
  */
 
+import { addressFamilies, type IpAddress, parseIpAddress } from "../core/flow/address.ts";
+import { type Fence, isSameFence } from "../core/node/fence.ts";
 import {
   type GatewayCounter,
   type GatewayTable,
@@ -14,19 +16,17 @@ import {
   removeTable,
   renderChange,
   renderTable,
-} from "../dataplane/gateway/gateway-ruleset.ts";
-import { gateTableName, removeGate } from "../dataplane/nft/boot-gate.ts";
-import { removeFence, renderFence } from "../dataplane/nft/fence-table.ts";
-import { tableName } from "../dataplane/nft/names.ts";
-import { familyWords } from "../dataplane/nft/rule-family.ts";
-import { addressFamilies, type IpAddress, parseIpAddress } from "../flow/address.ts";
-import { NetlinkSocket, netlinkFamily } from "../kernel/netlink/netlink.ts";
-import { hasTable, readFence, standsUnder } from "../kernel/nftables/fence-table.ts";
-import { Guard } from "../kernel/nftables/guard.ts";
-import { readCounters } from "../kernel/nftables/nft-objects.ts";
-import type { Nftables, NftablesObject } from "../kernel/nftables/nftables.ts";
-import { TableWatch } from "../kernel/nftables/table-watch.ts";
-import { type Fence, isSameFence } from "../node/fence.ts";
+} from "../host/dataplane/gateway/gateway-ruleset.ts";
+import { gateTableName, removeGate } from "../host/dataplane/nft/boot-gate.ts";
+import { removeFence, renderFence } from "../host/dataplane/nft/fence-table.ts";
+import { tableName } from "../host/dataplane/nft/names.ts";
+import { familyWords } from "../host/dataplane/nft/rule-family.ts";
+import { NetlinkSocket, netlinkFamily } from "../host/kernel/netlink/netlink.ts";
+import { hasTable, readFence, standsUnder } from "../host/kernel/nftables/fence-table.ts";
+import { Guard } from "../host/kernel/nftables/guard.ts";
+import { readCounters } from "../host/kernel/nftables/nft-objects.ts";
+import type { Nftables, NftablesObject } from "../host/kernel/nftables/nftables.ts";
+import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
 import type { FastPath, FastPathStep } from "./fast-path.ts";
 
 export type WriteOutcome = { readonly ok: true } | { readonly ok: false; readonly message: string };

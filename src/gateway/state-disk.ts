@@ -6,9 +6,9 @@
  */
 import { existsSync } from "node:fs";
 import { open, readFile, rm } from "node:fs/promises";
-import type { DesiredStateOf } from "../rpc/codec/desired-state.ts";
-import { desiredStateCodec } from "../rpc/codec/desired-state.ts";
-import { encodeGatewayChange, GatewayChangeReader } from "../rpc/codec/gateway-change-codec.ts";
+import type { DesiredStateOf } from "../cluster/rpc/codec/desired-state.ts";
+import { desiredStateCodec } from "../cluster/rpc/codec/desired-state.ts";
+import { encodeGatewayChange, GatewayChangeReader } from "../cluster/rpc/codec/gateway-change-codec.ts";
 import { checkedContents, checkedRecord } from "../runtime/checked-records.ts";
 import { type FileContent, readStateFile, writeStateFile } from "../runtime/state-file.ts";
 

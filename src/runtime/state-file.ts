@@ -9,7 +9,7 @@ import { createHash } from "node:crypto";
 import { accessSync, constants, mkdirSync } from "node:fs";
 import { type FileHandle, mkdir, open, rename } from "node:fs/promises";
 import { dirname } from "node:path";
-import type { Result } from "../api/result.ts";
+import type { Result } from "../core/api/result.ts";
 import { ServiceError } from "./service-error.ts";
 
 export interface FileCodec<T> {

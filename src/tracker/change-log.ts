@@ -5,7 +5,7 @@
  * history, because the same sequence number may then stand for different changes.
  */
 import { randomBytes } from "node:crypto";
-import type { Flow } from "../flow/flow.ts";
+import type { Flow } from "../core/flow/flow.ts";
 import type { ChangeQuery, FlowChanges } from "./flow-changes.ts";
 import type { FlowFeed } from "./replica.ts";
 

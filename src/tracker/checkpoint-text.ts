@@ -2,8 +2,8 @@
  * JSON form of the parts of a checkpoint that are small and whose format may change: senders, and places of addresses.
  * Sequences are strings. An unknown format makes decoding throw any error. Pure.
  */
-import { type IpAddress, parseIpAddress } from "../flow/address.ts";
-import type { AddressPlace } from "../flow/layout.ts";
+import { type IpAddress, parseIpAddress } from "../core/flow/address.ts";
+import type { AddressPlace } from "../core/flow/layout.ts";
 import { RecordFault } from "./record.ts";
 import type { Sender } from "./sender.ts";
 

@@ -5,7 +5,7 @@
  * A flow is stored as its twelve words in memory (flow-words.ts), little-endian, so that encoding only copies bytes.
  * The table must not change between two pages.
  */
-import { type IpAddress, ipAddressFromWords, mappedBytes, writeIpAddressWords } from "../flow/address.ts";
+import { type IpAddress, ipAddressFromWords, mappedBytes, writeIpAddressWords } from "../core/flow/address.ts";
 import {
   changedAtAt,
   keyFromWords,
@@ -18,7 +18,7 @@ import {
   writeKeyWords,
   writeLong,
   writeTime,
-} from "../flow/flow-words.ts";
+} from "../core/flow/flow-words.ts";
 import { decodePlaces, decodeSenders, encodePlace, encodeSender } from "./checkpoint-text.ts";
 import { RecordFault } from "./record.ts";
 import type { ShardTable } from "./table.ts";

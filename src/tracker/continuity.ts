@@ -1,6 +1,6 @@
 /** Decides whether a tracker can continue from its stored copy of a shard or has to rebuild the shard. */
 import { createHash } from "node:crypto";
-import type { StreamRange } from "../bus/bus.ts";
+import type { StreamRange } from "../cluster/bus/bus.ts";
 import type { Position } from "./record.ts";
 
 const fingerprintBytes = 16;

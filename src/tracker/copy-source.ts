@@ -2,8 +2,8 @@
  * Chooses the tracker from which a new copy takes over a shard, and whether to transfer the shard or build it from the
  * stream. Pure.
  */
-import { type Assignment, holdersOf, type TrackerMember } from "../placement/assignment.ts";
-import type { PeerReplica } from "../placement/peers.ts";
+import { type Assignment, holdersOf, type TrackerMember } from "../core/placement/assignment.ts";
+import type { PeerReplica } from "../core/placement/peers.ts";
 
 /** Trackers that may have a copy of the shard: the current holders, then those of earlier epochs, newest first. */
 export function candidatesFor(

@@ -2,9 +2,9 @@
  * The flow changes of one message, in order and packed. Objects are created only for changes that are read, because
  * most never are.
  */
-import type { IpAddress } from "../flow/address.ts";
-import type { Flow } from "../flow/flow.ts";
-import { generationAt, keyFromWords, longAt, openedAtAt, rowWords, stateAt, timeAt } from "../flow/flow-words.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { Flow } from "../core/flow/flow.ts";
+import { generationAt, keyFromWords, longAt, openedAtAt, rowWords, stateAt, timeAt } from "../core/flow/flow-words.ts";
 
 /** Consecutive changes of one owner's flows at one address. */
 interface Run {

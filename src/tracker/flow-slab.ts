@@ -7,8 +7,8 @@
  */
 
 import { randomInt } from "node:crypto";
-import type { IpAddress } from "../flow/address.ts";
-import type { FlowKey, LiveFlowState } from "../flow/flow.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { FlowKey, LiveFlowState } from "../core/flow/flow.ts";
 import {
   changedAtAt,
   generationAt,
@@ -21,8 +21,8 @@ import {
   stateAt,
   stateMask,
   timeAt,
-} from "../flow/flow-words.ts";
-import { slotOfWords } from "../flow/key-digest.ts";
+} from "../core/flow/flow-words.ts";
+import { slotOfWords } from "../core/flow/key-digest.ts";
 import type { FlowFacts } from "./slab-view.ts";
 import { SlabView } from "./slab-view.ts";
 

@@ -13,7 +13,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { Level } from "level";
-import type { ShardRow } from "../placement/peers.ts";
+import type { ShardRow } from "../core/placement/peers.ts";
 import { isCheckpointDue, PageReader, pagesOf } from "./checkpoint.ts";
 import { DatabaseFault, storeFault } from "./database-fault.ts";
 import { applyMessage } from "./message.ts";

@@ -2,8 +2,8 @@
  * Which instance forwards the flows of which owner, as reported by the forwarders. If two instances report the same
  * owner, the later report counts.
  */
-import type { IpAddress } from "../flow/address.ts";
-import type { Forward } from "../flow/events.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { Forward } from "../core/flow/events.ts";
 
 export class Forwarders {
   /** Address → owner → forwarder. */

@@ -1,5 +1,5 @@
 /** Applies one message of the event stream to a table, both live and when a stored shard is loaded. Pure. */
-import { decodeFlowEventBatch } from "../rpc/codec/flow-event-codec.ts";
+import { decodeFlowEventBatch } from "../cluster/rpc/codec/flow-event-codec.ts";
 import type { Applied, ShardTable } from "./table.ts";
 
 export type AppliedMessage =

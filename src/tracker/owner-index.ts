@@ -1,8 +1,8 @@
 /** The live flows of a shard by address, owner and key. Counts are kept up to date, so reading them is cheap. */
-import type { IpAddress } from "../flow/address.ts";
-import type { FlowState, LiveFlow, LiveFlowState } from "../flow/flow.ts";
-import { rowWords, stateAt } from "../flow/flow-words.ts";
-import { KeyDigest } from "../flow/key-digest.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { FlowState, LiveFlow, LiveFlowState } from "../core/flow/flow.ts";
+import { rowWords, stateAt } from "../core/flow/flow-words.ts";
+import { KeyDigest } from "../core/flow/key-digest.ts";
 import { FlowSlab } from "./flow-slab.ts";
 import type { SlabView } from "./slab-view.ts";
 

@@ -6,10 +6,10 @@
  * stream, the position is compared with the stream before further messages are read. A store that does not match the
  * stream's history is rebuilt.
  */
-import { type Bus, BusError, type BusMessage, type StreamRange } from "../bus/bus.ts";
-import { encodeResyncRequest } from "../bus/resync-request.ts";
-import type { IpAddress } from "../flow/address.ts";
-import { flowStreamName, flowSubject, resyncAllSubject, resyncSubject } from "../flow/events.ts";
+import { type Bus, BusError, type BusMessage, type StreamRange } from "../cluster/bus/bus.ts";
+import { encodeResyncRequest } from "../cluster/bus/resync-request.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import { flowStreamName, flowSubject, resyncAllSubject, resyncSubject } from "../core/flow/events.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { retry } from "../runtime/retry.ts";

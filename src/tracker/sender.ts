@@ -1,7 +1,7 @@
 /** What a shard knows of one sender: which of its boots are valid, and the last sequence of each. */
-import type { IpAddress } from "../flow/address.ts";
-import type { Forward } from "../flow/events.ts";
-import type { AddressPlace } from "../flow/layout.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { Forward } from "../core/flow/events.ts";
+import type { AddressPlace } from "../core/flow/layout.ts";
 
 export interface Sender {
   readonly instance: string;

@@ -1,6 +1,6 @@
 /** The instances that publish events of a shard: whose messages are missing, and who forwards the flows of others. */
-import type { IpAddress } from "../flow/address.ts";
-import type { Forward } from "../flow/events.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { Forward } from "../core/flow/events.ts";
 import { Forwarders } from "./forwarders.ts";
 import { newSender, type Sender } from "./sender.ts";
 

@@ -1,6 +1,6 @@
 /** The settings that a tracker starts with, as a service of its own or as a child process of an agent. */
 import { z } from "zod";
-import { newStreamBytesMax } from "../bus/stream-sizes.ts";
+import { newStreamBytesMax } from "../cluster/bus/stream-sizes.ts";
 import type { LogLevel } from "../runtime/log.ts";
 
 const dayMs = 86_400_000;

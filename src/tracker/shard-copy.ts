@@ -7,17 +7,17 @@
  * names serve the shard, and it stops answering before its data are deleted.
  */
 
-import { BusError } from "../bus/bus.ts";
-import { flowStreamName } from "../flow/events.ts";
-import { type Assignment, holdersOf, type TrackerMember } from "../placement/assignment.ts";
-import type { Peers } from "../placement/peers.ts";
+import { BusError } from "../cluster/bus/bus.ts";
+import { flowStreamName } from "../core/flow/events.ts";
+import { type Assignment, holdersOf, type TrackerMember } from "../core/placement/assignment.ts";
+import type { Peers } from "../core/placement/peers.ts";
 import {
   caughtUpLagMax,
   isCaughtUp,
   nextPhase,
   type ReplicaEvent,
   type ReplicaPhase,
-} from "../placement/replica-phase.ts";
+} from "../core/placement/replica-phase.ts";
 import { abortable } from "../runtime/abortable.ts";
 import type { Permits } from "../runtime/permits.ts";
 import { isAbort, sleep } from "../runtime/retry.ts";

@@ -2,9 +2,18 @@
  * The live and ended flows of a shard. Applies the rows of messages and the ends of flows, and collects the resulting
  * changes for watchers.
  */
-import type { IpAddress } from "../flow/address.ts";
-import { changedAtAt, keyFromWords, kindAt, kindOf, longAt, rowWords, stateAt, writeLong } from "../flow/flow-words.ts";
-import type { PackedRows } from "../flow/packed-rows.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import {
+  changedAtAt,
+  keyFromWords,
+  kindAt,
+  kindOf,
+  longAt,
+  rowWords,
+  stateAt,
+  writeLong,
+} from "../core/flow/flow-words.ts";
+import type { PackedRows } from "../core/flow/packed-rows.ts";
 import type { FlowChanges } from "./flow-changes.ts";
 import type { FlowSlab } from "./flow-slab.ts";
 import { OwnerIndex, type Place } from "./owner-index.ts";

@@ -1,8 +1,8 @@
 /** Which flows of each address belong to a shard, by the newest layout that any message has named (SPEC K3, K5). */
-import type { IpAddress } from "../flow/address.ts";
-import type { FlowKey } from "../flow/flow.ts";
-import { slotOf } from "../flow/key-digest.ts";
-import { type AddressPlace, belongsTo, type Place } from "../flow/layout.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { FlowKey } from "../core/flow/flow.ts";
+import { slotOf } from "../core/flow/key-digest.ts";
+import { type AddressPlace, belongsTo, type Place } from "../core/flow/layout.ts";
 
 export class ShardPlaces {
   readonly #places = new Map<IpAddress, Place>();

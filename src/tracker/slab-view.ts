@@ -5,9 +5,9 @@
  * itself. Before the slab changes a slot, it notifies the view, which saves the old entry if it has not been read yet.
  */
 
-import { type IpAddress, writeIpAddressWords } from "../flow/address.ts";
-import type { FlowKey, LiveFlowState } from "../flow/flow.ts";
-import { peerWords } from "../flow/flow-words.ts";
+import { type IpAddress, writeIpAddressWords } from "../core/flow/address.ts";
+import type { FlowKey, LiveFlowState } from "../core/flow/flow.ts";
+import { peerWords } from "../core/flow/flow-words.ts";
 
 /** The data of a flow besides its key. */
 export interface FlowFacts {

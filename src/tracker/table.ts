@@ -10,13 +10,13 @@
  * (SPEC K4). If messages of a sender are missing, the sender is `broken` and the shard incomplete until a snapshot of
  * all of the sender's flows arrives.
  */
-import type { IpAddress } from "../flow/address.ts";
-import type { FlowEvent, FlowEventBatch } from "../flow/events.ts";
-import type { Flow, FlowKey } from "../flow/flow.ts";
-import { keyWords, writeKeyWords, writeLong } from "../flow/flow-words.ts";
-import { isSameDigest } from "../flow/key-digest.ts";
-import { type AddressPlace, belongsTo, type Place as ShardPlace } from "../flow/layout.ts";
-import type { PackedRows } from "../flow/packed-rows.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { FlowEvent, FlowEventBatch } from "../core/flow/events.ts";
+import type { Flow, FlowKey } from "../core/flow/flow.ts";
+import { keyWords, writeKeyWords, writeLong } from "../core/flow/flow-words.ts";
+import { isSameDigest } from "../core/flow/key-digest.ts";
+import { type AddressPlace, belongsTo, type Place as ShardPlace } from "../core/flow/layout.ts";
+import type { PackedRows } from "../core/flow/packed-rows.ts";
 import { AddressFlows } from "./address-flows.ts";
 import { FlowChanges } from "./flow-changes.ts";
 import type { FlowQuery, OwnedFlows, OwnedSlab, OwnerCount } from "./owner-index.ts";

@@ -2,7 +2,7 @@
  * Recently ended flows, so that look-ups can answer "closed" instead of "absent". Their number is limited, and they
  * expire by stream messages instead of time, so that all copies of a shard stay equal.
  */
-import { type FlowKey, flowKeyText } from "../flow/flow.ts";
+import { type FlowKey, flowKeyText } from "../core/flow/flow.ts";
 
 export interface Tombstone {
   readonly key: FlowKey;

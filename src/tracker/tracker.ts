@@ -2,11 +2,11 @@
  * One tracker: its copies of shards, on one database and one bus. It follows the newest epoch; shard-copy.ts implements
  * the life cycle of each copy.
  */
-import type { Bus } from "../bus/bus.ts";
-import { changedLayouts } from "../flow/layout.ts";
-import { type Assignment, holdersOf, shardsOf, type TrackerMember } from "../placement/assignment.ts";
-import type { Peers } from "../placement/peers.ts";
-import type { ReplicaPhase } from "../placement/replica-phase.ts";
+import type { Bus } from "../cluster/bus/bus.ts";
+import { changedLayouts } from "../core/flow/layout.ts";
+import { type Assignment, holdersOf, shardsOf, type TrackerMember } from "../core/placement/assignment.ts";
+import type { Peers } from "../core/placement/peers.ts";
+import type { ReplicaPhase } from "../core/placement/replica-phase.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { Permits } from "../runtime/permits.ts";

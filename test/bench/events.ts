@@ -15,7 +15,7 @@ import { runCommand } from "../../services/lab/command.ts";
 import type { OpenLab } from "../../services/lab/directory.ts";
 import { createLab, hostOf, removeLab } from "../../services/lab/lab.ts";
 import { defaultOptions } from "../../services/lab/options.ts";
-import { defaultFlushLimits } from "../../src/flow/flush-window.ts";
+import { defaultFlushLimits } from "../../src/core/flow/flush-window.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { repositoryRoot } from "../check/files.ts";
 

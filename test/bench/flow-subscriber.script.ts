@@ -2,10 +2,10 @@
  * A subscriber that uses only the stream of flow events: `node … NATS_SERVER`. On SIGTERM it prints what it has
  * received, and ends.
  */
-import { connectBus } from "../../src/bus/nats.ts";
-import { flowStreamName } from "../../src/flow/events.ts";
-import { flowKeyText } from "../../src/flow/flow.ts";
-import { decodeFlowEventBatch } from "../../src/rpc/codec/flow-event-codec.ts";
+import { connectBus } from "../../src/cluster/bus/nats.ts";
+import { decodeFlowEventBatch } from "../../src/cluster/rpc/codec/flow-event-codec.ts";
+import { flowStreamName } from "../../src/core/flow/events.ts";
+import { flowKeyText } from "../../src/core/flow/flow.ts";
 
 const [server = ""] = process.argv.slice(2);
 const stop = new AbortController();

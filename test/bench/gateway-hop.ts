@@ -4,7 +4,7 @@
  */
 import { startGatewayKernel } from "../system/gateway/kernel.ts";
 import { Namespace } from "../system/kernel/namespace.ts";
-import { before } from "../unit/dataplane/gateway-states.ts";
+import { before } from "../unit/host/dataplane/gateway-states.ts";
 import { type LoadName, loads, type Path } from "./cost/loads.ts";
 import { Meter } from "./cost/meter.ts";
 

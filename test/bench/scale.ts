@@ -5,9 +5,9 @@
  * and bytes do not depend on that.
  */
 
-import type { Remap } from "../../src/api/remap.ts";
 import { encodeEntry, remapKey } from "../../src/coordinator/store/stored.ts";
-import type { RemapRecord } from "../../src/remap/record.ts";
+import type { Remap } from "../../src/core/api/remap.ts";
+import type { RemapRecord } from "../../src/core/remap/record.ts";
 import { sleep } from "../../src/runtime/retry.ts";
 import { type Observed, ScaleCluster } from "./scale/cluster.ts";
 import { addressAt, agentName } from "./scale/simulated-node.ts";

@@ -1,7 +1,7 @@
 /** The tables of docs/security.md: which role may make which call, and use which subjects of NATS. Pure. */
-import { callAccess, callerRoles } from "../../src/authority/call-access.ts";
-import { natsAccess } from "../../src/authority/nats-permissions.ts";
-import { gossipRoles, nodeRoles, type Role, userRoles } from "../../src/authority/role.ts";
+import { callAccess, callerRoles } from "../../src/cluster/authority/call-access.ts";
+import { natsAccess } from "../../src/cluster/authority/nats-permissions.ts";
+import { gossipRoles, nodeRoles, type Role, userRoles } from "../../src/cluster/authority/role.ts";
 
 const begin = (name: string): string => `<!-- generated: ${name} -->`;
 const roles: readonly Role[] = [...nodeRoles, ...userRoles];

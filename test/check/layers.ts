@@ -4,7 +4,7 @@
  */
 
 export interface SourceFile {
-  /** Path from the repository's root, with slashes: src/flow/flow.ts. */
+  /** Path from the repository's root, with slashes: src/core/flow/flow.ts. */
   readonly path: string;
   readonly text: string;
 }
@@ -17,66 +17,78 @@ export interface Violation {
 
 /** A folder may import only from itself and from folders before it. The longest matching path applies. */
 export const folderOrder = [
-  "src/flow",
-  "src/placement",
-  "src/api",
-  "src/node",
-  "src/inventory",
-  "src/remap",
-  "src/evacuation",
-  "src/failover",
-  "src/status",
-  "src/dataplane",
-  "src/gossip",
+  "src/core/flow",
+  "src/core/placement",
+  "src/core/api",
+  "src/core/node",
+  "src/core/inventory",
+  "src/core/remap",
+  "src/core/evacuation",
+  "src/core/failover",
+  "src/core/status",
   "src/runtime",
-  "src/authority",
-  "src/gossip/io",
-  "src/kernel",
-  "src/rpc",
-  "src/rpc/codec",
-  "src/bus",
+  "src/host/dataplane",
+  "src/host/kernel",
+  "src/host/connections",
+  "src/host/proof",
+  "src/host/rehearsal",
+  "src/floating",
+  "src/cluster/gossip",
+  "src/cluster/authority",
+  "src/cluster/gossip/io",
+  "src/cluster/rpc",
+  "src/cluster/rpc/codec",
+  "src/cluster/bus",
+  "src/cluster/rpc/client",
+  "src/cluster/rpc/server",
+  "src/cluster/membership",
   "src/tracker",
-  "src/rpc/client",
-  "src/rpc/server",
-  "src/cluster",
-  "src/client",
-  "src/events",
-  "src/control",
+  "src/tracker/server",
+  "src/coordinator/control-hosts",
   "src/coordinator",
-  "src/proof",
-  "src/rehearsal",
   "src/agent",
   "src/gateway",
-  "src/testing",
+  "src/sdk/client",
+  "src/sdk/events",
+  "src/sdk/testing",
   "services",
 ] as const;
 type Folder = (typeof folderOrder)[number];
 
+/** Folders that must not import another one, whatever their order is. */
+const separations = [
+  ["src/host", "src/cluster"],
+  ["src/cluster", "src/host"],
+  ["src/floating", "src/cluster"],
+  ["src/cluster", "src/floating"],
+] as const;
+
 /** Folders without side effects: no clock, no randomness, no input or output. */
 const pureFolders: readonly Folder[] = [
-  "src/flow",
-  "src/placement",
-  "src/api",
-  "src/node",
-  "src/inventory",
-  "src/remap",
-  "src/evacuation",
-  "src/failover",
-  "src/status",
-  "src/dataplane",
-  "src/gossip",
+  "src/core/flow",
+  "src/core/placement",
+  "src/core/api",
+  "src/core/node",
+  "src/core/inventory",
+  "src/core/remap",
+  "src/core/evacuation",
+  "src/core/failover",
+  "src/core/status",
+  "src/host/dataplane",
+  "src/cluster/gossip",
 ];
 
 /** Packages without side effects. */
 const purePackages = ["hashring", "zod"];
 
-/** Packages that src/api may load. */
+/** Packages that src/core/api may load. */
 const browserPackages = ["zod"];
 
 /** Node modules that single files of pure folders may import, because they use only functions that parse text. */
-const pureExceptions: Readonly<Record<string, readonly string[]>> = { "src/flow/address.ts": ["node:net"] };
+const pureExceptions: Readonly<Record<string, readonly string[]>> = { "src/core/flow/address.ts": ["node:net"] };
 
-const generated = "src/gen/";
+const generated = "src/cluster/gen/";
+const usersOfGenerated = ["src/cluster/rpc", "src/tracker/server"];
 
 /** Clients and servers that generate and check traffic in the demo and the tests. They must not depend on baton. */
 const traffic = "services/lab/traffic/";
@@ -110,7 +122,7 @@ interface Import {
 
 /** What only an edge may know. `world.ts` finds a node of any kind by its name. */
 const edgePattern = /\b(?:world\.gateways|policy\.steer)\b/g;
-const isOutsideEdges = (path: string): boolean => /^src\/remap\/(?!edges\/|world\.ts$)/.test(path);
+const isOutsideEdges = (path: string): boolean => /^src\/core\/remap\/(?!edges\/|world\.ts$)/.test(path);
 
 export function findViolations(files: readonly SourceFile[]): readonly Violation[] {
   const own = files.filter((file) => !file.path.startsWith(generated));
@@ -142,8 +154,12 @@ function importFault(from: string, specifier: string): string | undefined {
   if (from.startsWith(traffic))
     return target.startsWith(traffic) ? undefined : `${specifier}: traffic generators must not import baton`;
   if (from.startsWith("test/")) return undefined;
+  const separation = separations.find(([one, other]) => from.startsWith(`${one}/`) && target.startsWith(`${other}/`));
+  if (separation !== undefined) return `${specifier}: ${separation.join(" must not depend on ")}`;
   if (target.startsWith(generated))
-    return from.startsWith("src/rpc/") ? undefined : `${specifier}: only src/rpc may import generated code`;
+    return usersOfGenerated.some((folder) => from.startsWith(`${folder}/`))
+      ? undefined
+      : `${specifier}: only ${usersOfGenerated.join(" and ")} may import generated code`;
   if (target.startsWith("test/")) return `${specifier}: only tests may import tests`;
   const [fromFolder, targetFolder] = [folderOf(from), folderOf(target)];
   if (fromFolder === undefined) return undefined;
@@ -211,20 +227,24 @@ function edgeNames(file: SourceFile): readonly Violation[] {
   return [...file.text.matchAll(edgePattern)].map((match) => ({
     path: file.path,
     line: lineAt(file, match.index),
-    message: `${match[0]}: ask the remap's edge instead (src/remap/edge.ts)`,
+    message: `${match[0]}: ask the remap's edge instead (src/core/remap/edge.ts)`,
   }));
 }
 
-/** Reports modules of Node.js that src/api loads at run time, also through other files. */
+/** Reports modules of Node.js that src/core/api loads at run time, also through other files. */
 function browserFaults(imports: ReadonlyMap<string, readonly Import[]>): readonly Violation[] {
-  const loaded = new Set([...imports.keys()].filter((path) => folderOf(path) === "src/api"));
+  const loaded = new Set([...imports.keys()].filter((path) => folderOf(path) === "src/core/api"));
   const faults: Violation[] = [];
   for (const path of loaded)
     for (const { specifier, line, isTypeOnly } of imports.get(path) ?? []) {
       if (isTypeOnly) continue;
       if (specifier.startsWith(".")) loaded.add(resolve(path, specifier));
       else if (!browserPackages.includes(specifier))
-        faults.push({ path, line, message: `${specifier}: src/api loads this file, so a browser must be able to` });
+        faults.push({
+          path,
+          line,
+          message: `${specifier}: src/core/api loads this file, so a browser must be able to`,
+        });
     }
   return faults;
 }

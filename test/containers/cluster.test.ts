@@ -3,9 +3,9 @@ import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { GenericContainer, Wait } from "testcontainers";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { BatonClient } from "../../src/client/client.ts";
-import { BatonEvents } from "../../src/events/events.ts";
-import { BatonCluster, type StartedBatonCluster } from "../../src/testing/testing.ts";
+import { BatonClient } from "../../src/sdk/client/client.ts";
+import { BatonEvents } from "../../src/sdk/events/events.ts";
+import { BatonCluster, type StartedBatonCluster } from "../../src/sdk/testing/testing.ts";
 import { docker, image, leftovers, usersOf } from "./docker.ts";
 import { address, connectionsPerGroup, patient, Traffic } from "./traffic.ts";
 

@@ -2,7 +2,7 @@
 import { expect, vi } from "vitest";
 import { Client } from "../../services/lab/traffic/driver.ts";
 import { kinds } from "../../services/lab/traffic/protocol.ts";
-import type { StartedBatonCluster } from "../../src/testing/testing.ts";
+import type { StartedBatonCluster } from "../../src/sdk/testing/testing.ts";
 
 export const address = "203.0.113.10";
 export const patient = { timeout: 60_000, interval: 100 } as const;

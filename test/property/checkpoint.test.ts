@@ -5,8 +5,8 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { FlowEvent } from "../../src/flow/events.ts";
-import type { FlowRow } from "../../src/flow/flow.ts";
+import type { FlowEvent } from "../../src/core/flow/events.ts";
+import type { FlowRow } from "../../src/core/flow/flow.ts";
 import { PageReader, pagesOf } from "../../src/tracker/checkpoint.ts";
 import { RecordFault, seal, unseal } from "../../src/tracker/record.ts";
 import { ShardTable } from "../../src/tracker/table.ts";

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { FlowEvent, FlowEventBatch } from "../../src/flow/events.ts";
-import { FlowEventBatch as Message } from "../../src/gen/baton/v1/flow.ts";
-import { decodeFlowEventBatch, encodeFlowEventBatch } from "../../src/rpc/codec/flow-event-codec.ts";
+import { FlowEventBatch as Message } from "../../src/cluster/gen/baton/v1/flow.ts";
+import { decodeFlowEventBatch, encodeFlowEventBatch } from "../../src/cluster/rpc/codec/flow-event-codec.ts";
+import type { FlowEvent, FlowEventBatch } from "../../src/core/flow/events.ts";
 import { anyAddress, anyRow, rowOf } from "../support/flows.ts";
 import { unpacked } from "../support/packed.ts";
 

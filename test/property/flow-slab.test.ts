@@ -1,8 +1,13 @@
 /** Compares the packed flows of one owner with a plain map, and addresses as words with addresses as bytes. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type IpAddress, ipAddressFromWords, ipAddressToBytes, writeIpAddressWords } from "../../src/flow/address.ts";
-import { type FlowKey, flowKeyText, type LiveFlow } from "../../src/flow/flow.ts";
+import {
+  type IpAddress,
+  ipAddressFromWords,
+  ipAddressToBytes,
+  writeIpAddressWords,
+} from "../../src/core/flow/address.ts";
+import { type FlowKey, flowKeyText, type LiveFlow } from "../../src/core/flow/flow.ts";
 import { FlowSlab } from "../../src/tracker/flow-slab.ts";
 import { keptMax } from "../../src/tracker/slab-view.ts";
 import { anyAddress, anyKey, flowOf, keyOf, publicAddress } from "../support/flows.ts";

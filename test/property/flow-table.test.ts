@@ -1,10 +1,10 @@
 /** Compares the flow table with a simple but slow model. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type IpAddress, ipAddressFromBytes } from "../../src/flow/address.ts";
-import { type Flow, flowKeyText, type LiveFlowState } from "../../src/flow/flow.ts";
-import { FlowTable } from "../../src/flow/flow-table.ts";
-import type { ObservedChange } from "../../src/flow/observe.ts";
+import { type IpAddress, ipAddressFromBytes } from "../../src/core/flow/address.ts";
+import { type Flow, flowKeyText, type LiveFlowState } from "../../src/core/flow/flow.ts";
+import { FlowTable } from "../../src/core/flow/flow-table.ts";
+import type { ObservedChange } from "../../src/core/flow/observe.ts";
 import { reconciled } from "../support/reconciled.ts";
 
 const owner = "vm-a";

@@ -2,10 +2,10 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { FlowRow, LiveFlow } from "../../src/flow/flow.ts";
-import { rowWords } from "../../src/flow/flow-words.ts";
-import { KeyDigest } from "../../src/flow/key-digest.ts";
-import { PackedRows } from "../../src/flow/packed-rows.ts";
+import type { FlowRow, LiveFlow } from "../../src/core/flow/flow.ts";
+import { rowWords } from "../../src/core/flow/flow-words.ts";
+import { KeyDigest } from "../../src/core/flow/key-digest.ts";
+import { PackedRows } from "../../src/core/flow/packed-rows.ts";
 import { FlowChanges } from "../../src/tracker/flow-changes.ts";
 import { anyKey } from "../support/flows.ts";
 import { flowInWords, keyInWords } from "../support/packed.ts";

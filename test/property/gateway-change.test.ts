@@ -1,15 +1,15 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { checkGatewayState } from "../../src/dataplane/gateway/gateway-check.ts";
+import type { IpAddress } from "../../src/core/flow/address.ts";
+import type { GatewayState } from "../../src/core/node/state.ts";
+import { checkGatewayState } from "../../src/host/dataplane/gateway/gateway-check.ts";
 import {
   type GatewayTable,
   gatewayTable,
   renderChange,
   renderTable,
-} from "../../src/dataplane/gateway/gateway-ruleset.ts";
-import type { IpAddress } from "../../src/flow/address.ts";
-import type { GatewayState } from "../../src/node/state.ts";
-import { before, devices, ip, prefix } from "../unit/dataplane/gateway-states.ts";
+} from "../../src/host/dataplane/gateway/gateway-ruleset.ts";
+import { before, devices, ip, prefix } from "../unit/host/dataplane/gateway-states.ts";
 
 /** Models an nftables table. Like nft, it rejects the deletion of an absent element and a second value for a key. */
 class TableModel {

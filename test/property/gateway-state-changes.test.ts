@@ -1,15 +1,15 @@
 /** A gateway that is sent changes has the state that it would have been sent whole. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { acceptKey, changedGateway, compareText, gatewayChange, proofKey } from "../../src/node/gateway-change.ts";
-import type { GatewayState } from "../../src/node/state.ts";
 import {
   type DesiredGateway,
   GatewayChangeReader,
   gatewayChangeParts,
-} from "../../src/rpc/codec/gateway-change-codec.ts";
-import { digestOfGateway } from "../../src/rpc/codec/gateway-digest.ts";
-import { before, ip } from "../unit/dataplane/gateway-states.ts";
+} from "../../src/cluster/rpc/codec/gateway-change-codec.ts";
+import { digestOfGateway } from "../../src/cluster/rpc/codec/gateway-digest.ts";
+import { acceptKey, changedGateway, compareText, gatewayChange, proofKey } from "../../src/core/node/gateway-change.ts";
+import type { GatewayState } from "../../src/core/node/state.ts";
+import { before, ip } from "../unit/host/dataplane/gateway-states.ts";
 
 const publicAddress = fc.integer({ min: 1, max: 12 }).map((host) => ip(`203.0.113.${host}`));
 const privateAddress = fc.integer({ min: 11, max: 30 }).map((host) => ip(`10.77.0.${host}`));

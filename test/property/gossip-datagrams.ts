@@ -6,12 +6,12 @@
  * last. Otherwise, the script prints the seed and ends with exit code 1.
  */
 
-import { lanConfig } from "../../src/gossip/config.ts";
-import { Envelope } from "../../src/gossip/io/envelope.ts";
-import { Gossip } from "../../src/gossip/io/node.ts";
-import { noTraffic, type Transport, type TransportHandlers } from "../../src/gossip/io/transport.ts";
-import type { PacketMessage } from "../../src/gossip/message.ts";
-import { encodePacket } from "../../src/gossip/wire.ts";
+import { lanConfig } from "../../src/cluster/gossip/config.ts";
+import { Envelope } from "../../src/cluster/gossip/io/envelope.ts";
+import { Gossip } from "../../src/cluster/gossip/io/node.ts";
+import { noTraffic, type Transport, type TransportHandlers } from "../../src/cluster/gossip/io/transport.ts";
+import type { PacketMessage } from "../../src/cluster/gossip/message.ts";
+import { encodePacket } from "../../src/cluster/gossip/wire.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 
 const count = Number(process.argv[2] ?? 10_000_000);

@@ -1,13 +1,13 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { lanConfig } from "../../src/gossip/config.ts";
-import type { Effect } from "../../src/gossip/effect.ts";
-import { incarnationMax } from "../../src/gossip/member.ts";
-import type { StreamMessage } from "../../src/gossip/message.ts";
-import { encodeStreamMessage } from "../../src/gossip/stream-wire.ts";
-import { Swim } from "../../src/gossip/swim.ts";
-import { encodePacket } from "../../src/gossip/wire.ts";
-import { profileOf, seeded } from "../unit/gossip/small-cluster.ts";
+import { lanConfig } from "../../src/cluster/gossip/config.ts";
+import type { Effect } from "../../src/cluster/gossip/effect.ts";
+import { incarnationMax } from "../../src/cluster/gossip/member.ts";
+import type { StreamMessage } from "../../src/cluster/gossip/message.ts";
+import { encodeStreamMessage } from "../../src/cluster/gossip/stream-wire.ts";
+import { Swim } from "../../src/cluster/gossip/swim.ts";
+import { encodePacket } from "../../src/cluster/gossip/wire.ts";
+import { profileOf, seeded } from "../unit/cluster/gossip/small-cluster.ts";
 import { packetMessage, streamMessage } from "./gossip-messages.ts";
 
 type Input =

@@ -1,7 +1,7 @@
 /** Arbitrary valid messages, for property tests of codecs and machines. */
 import fc from "fast-check";
-import { incarnationMax, type MemberProfile, memberStates, metadataBytesMax } from "../../src/gossip/member.ts";
-import type { LoadReport, PacketMessage, StreamMessage, SyncEntry } from "../../src/gossip/message.ts";
+import { incarnationMax, type MemberProfile, memberStates, metadataBytesMax } from "../../src/cluster/gossip/member.ts";
+import type { LoadReport, PacketMessage, StreamMessage, SyncEntry } from "../../src/cluster/gossip/message.ts";
 
 const u32 = fc.integer({ min: 0, max: 0xffff_ffff });
 const incarnation = fc.oneof(fc.integer({ min: 0, max: 5 }), fc.integer({ min: 0, max: incarnationMax }));

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { messageBytes, packetHeadBytes, streamMessageBytes } from "../../src/gossip/size.ts";
-import { decodeStreamMessage, encodeStreamMessage } from "../../src/gossip/stream-wire.ts";
-import { decodePacket, encodePacket } from "../../src/gossip/wire.ts";
+import { messageBytes, packetHeadBytes, streamMessageBytes } from "../../src/cluster/gossip/size.ts";
+import { decodeStreamMessage, encodeStreamMessage } from "../../src/cluster/gossip/stream-wire.ts";
+import { decodePacket, encodePacket } from "../../src/cluster/gossip/wire.ts";
 import { packetMessage, streamMessage } from "./gossip-messages.ts";
 
 const canonical = <T>(value: T): unknown =>

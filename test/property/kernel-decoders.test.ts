@@ -4,13 +4,13 @@
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { parseIpAddress } from "../../src/flow/address.ts";
-import { ConntrackRowWriter, conntrackMessage } from "../../src/kernel/conntrack/conntrack-codec.ts";
-import { setMarkRequest } from "../../src/kernel/conntrack/conntrack-request.ts";
-import { ConntrackRows } from "../../src/kernel/conntrack/conntrack-row.ts";
-import { concatBytes, encodeMessage } from "../../src/kernel/netlink/attributes.ts";
-import { decodeSocket } from "../../src/kernel/sockets/sock-diag-codec.ts";
-import { bytesOf, fixture } from "../unit/kernel/conntrack-fixtures.ts";
+import { parseIpAddress } from "../../src/core/flow/address.ts";
+import { ConntrackRowWriter, conntrackMessage } from "../../src/host/kernel/conntrack/conntrack-codec.ts";
+import { setMarkRequest } from "../../src/host/kernel/conntrack/conntrack-request.ts";
+import { ConntrackRows } from "../../src/host/kernel/conntrack/conntrack-row.ts";
+import { concatBytes, encodeMessage } from "../../src/host/kernel/netlink/attributes.ts";
+import { decodeSocket } from "../../src/host/kernel/sockets/sock-diag-codec.ts";
+import { bytesOf, fixture } from "../unit/host/kernel/conntrack-fixtures.ts";
 
 const whole = Object.values(fixture).map(bytesOf);
 

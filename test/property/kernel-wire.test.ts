@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { buildTcpPacket, parseTcpPacket } from "../../src/dataplane/packets/packet.ts";
-import { ipAddressFromBytes } from "../../src/flow/address.ts";
+import { ipAddressFromBytes } from "../../src/core/flow/address.ts";
+import { buildTcpPacket, parseTcpPacket } from "../../src/host/dataplane/packets/packet.ts";
 import {
   type Attributes,
   attribute,
@@ -11,8 +11,8 @@ import {
   encodeMessage,
   nestedAttribute,
   walkAttributes,
-} from "../../src/kernel/netlink/attributes.ts";
-import { decodeLoggedPackets } from "../../src/kernel/nftables/nflog-source.ts";
+} from "../../src/host/kernel/netlink/attributes.ts";
+import { decodeLoggedPackets } from "../../src/host/kernel/nftables/nflog-source.ts";
 
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength });
 const attributeType = fc.integer({ min: 0, max: 0x3fff });

@@ -1,9 +1,9 @@
 /** Checks where flows are stored, for any address, number of buckets and number of shards. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type FlowKey, flowKeyText } from "../../src/flow/flow.ts";
-import { keyWords, writeKeyWords } from "../../src/flow/flow-words.ts";
-import { KeyDigest, SlotDigests, slotOf, slotOfWords } from "../../src/flow/key-digest.ts";
+import { type FlowKey, flowKeyText } from "../../src/core/flow/flow.ts";
+import { keyWords, writeKeyWords } from "../../src/core/flow/flow-words.ts";
+import { KeyDigest, SlotDigests, slotOf, slotOfWords } from "../../src/core/flow/key-digest.ts";
 import {
   belongsTo,
   bucketsMax,
@@ -17,9 +17,9 @@ import {
   shardsOf,
   shardsToAsk,
   shardsUnder,
-} from "../../src/flow/layout.ts";
-import { Layouts } from "../../src/flow/layouts.ts";
-import { shardOf } from "../../src/flow/shard.ts";
+} from "../../src/core/flow/layout.ts";
+import { Layouts } from "../../src/core/flow/layouts.ts";
+import { shardOf } from "../../src/core/flow/shard.ts";
 import { anyAddress, anyKey, keyOf, publicAddress } from "../support/flows.ts";
 
 const anyShards = fc.integer({ min: 1, max: 128 });

@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { FlowAnswer } from "../../src/flow/answer.ts";
-import { LookupFlowsRequest, LookupFlowsResponse } from "../../src/gen/baton/v1/tracker.ts";
-import { FieldFault } from "../../src/rpc/codec/fields.ts";
-import { lookupResponse, readAnswerColumns } from "../../src/rpc/codec/lookup-answers.ts";
-import { keysOf, keysToColumns, readLookupKeys } from "../../src/rpc/codec/lookup-keys.ts";
+import { LookupFlowsRequest, LookupFlowsResponse } from "../../src/cluster/gen/baton/v1/tracker.ts";
+import { FieldFault } from "../../src/cluster/rpc/codec/fields.ts";
+import { lookupResponse, readAnswerColumns } from "../../src/cluster/rpc/codec/lookup-answers.ts";
+import { keysOf, keysToColumns, readLookupKeys } from "../../src/cluster/rpc/codec/lookup-keys.ts";
+import type { FlowAnswer } from "../../src/core/flow/answer.ts";
 import { anyKey } from "../support/flows.ts";
 
 const sequence = fc.bigInt({ min: 0n, max: 0xffff_ffff_ffff_ffffn });

@@ -1,7 +1,7 @@
 /** Compares a PartedMap with a plain map. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { PartedMap, partOf, parts } from "../../src/flow/parted-map.ts";
+import { PartedMap, partOf, parts } from "../../src/core/flow/parted-map.ts";
 
 const key = fc.oneof(
   fc.string({ maxLength: 3 }),

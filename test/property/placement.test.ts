@@ -1,12 +1,12 @@
 /** Checks what must hold for every assignment, for any members, sizes, zones, loads and history of epochs. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type Assignment, holdersOf, type ShardHolders } from "../../src/placement/assignment.ts";
-import type { Candidate } from "../../src/placement/candidate.ts";
-import type { Move } from "../../src/placement/move.ts";
-import { nextAssignment } from "../../src/placement/next-assignment.ts";
-import { defaultPolicy } from "../../src/placement/policy.ts";
-import { sharesOf } from "../../src/placement/share.ts";
+import { type Assignment, holdersOf, type ShardHolders } from "../../src/core/placement/assignment.ts";
+import type { Candidate } from "../../src/core/placement/candidate.ts";
+import type { Move } from "../../src/core/placement/move.ts";
+import { nextAssignment } from "../../src/core/placement/next-assignment.ts";
+import { defaultPolicy } from "../../src/core/placement/policy.ts";
+import { sharesOf } from "../../src/core/placement/share.ts";
 import { candidate, candidates, countOf, Epochs, handoffs, situation } from "../support/placement.ts";
 
 const gibibyte = 1024 ** 3;

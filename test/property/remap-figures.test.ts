@@ -4,12 +4,12 @@
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { DrainReport, LinkReport, NodeHello } from "../../src/node/status.ts";
-import { emptyStatus } from "../../src/node/status.ts";
-import { measure } from "../../src/remap/figures.ts";
-import { type RemapState, takeUp } from "../../src/remap/record.ts";
-import type { Context } from "../../src/remap/transition.ts";
-import type { AgentFacts } from "../../src/remap/world.ts";
+import type { DrainReport, LinkReport, NodeHello } from "../../src/core/node/status.ts";
+import { emptyStatus } from "../../src/core/node/status.ts";
+import { measure } from "../../src/core/remap/figures.ts";
+import { type RemapState, takeUp } from "../../src/core/remap/record.ts";
+import type { Context } from "../../src/core/remap/transition.ts";
+import type { AgentFacts } from "../../src/core/remap/world.ts";
 import { FakeCluster, publicA } from "../support/fake-cluster.ts";
 
 const link = 5;

@@ -4,9 +4,9 @@
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { ReturnPath } from "../../src/api/policy.ts";
-import type { IpAddress } from "../../src/flow/address.ts";
-import type { Port } from "../../src/flow/port.ts";
+import type { ReturnPath } from "../../src/core/api/policy.ts";
+import type { IpAddress } from "../../src/core/flow/address.ts";
+import type { Port } from "../../src/core/flow/port.ts";
 import { FakeCluster, publicA, publicB, sourceLostMs } from "../support/fake-cluster.ts";
 import { type FakeNode, flowPort } from "../support/fake-node.ts";
 import { brokenInvariants, entryOf, translationOf } from "../support/packet-invariants.ts";

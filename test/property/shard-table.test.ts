@@ -5,13 +5,13 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { IpAddress } from "../../src/flow/address.ts";
-import type { FlowEventBatch } from "../../src/flow/events.ts";
-import type { FlowRow } from "../../src/flow/flow.ts";
-import { type FlowKey, flowKeyText } from "../../src/flow/flow.ts";
-import { KeyDigest } from "../../src/flow/key-digest.ts";
-import { Layouts } from "../../src/flow/layouts.ts";
-import { FlowSequencer } from "../../src/flow/sequencer.ts";
+import type { IpAddress } from "../../src/core/flow/address.ts";
+import type { FlowEventBatch } from "../../src/core/flow/events.ts";
+import type { FlowRow } from "../../src/core/flow/flow.ts";
+import { type FlowKey, flowKeyText } from "../../src/core/flow/flow.ts";
+import { KeyDigest } from "../../src/core/flow/key-digest.ts";
+import { Layouts } from "../../src/core/flow/layouts.ts";
+import { FlowSequencer } from "../../src/core/flow/sequencer.ts";
 import { ShardTable } from "../../src/tracker/table.ts";
 import { ip, keyOf } from "../support/flows.ts";
 import { packed } from "../support/packed.ts";

@@ -4,10 +4,10 @@
  * The simulated clock jumps from event to event. Runs do not depend on real time, and all random numbers follow from
  * the seed.
  */
-import type { GossipConfig } from "../../src/gossip/config.ts";
-import type { Effect } from "../../src/gossip/effect.ts";
-import type { MemberAddress, MemberEvent } from "../../src/gossip/member.ts";
-import type { StreamMessage } from "../../src/gossip/message.ts";
+import type { GossipConfig } from "../../src/cluster/gossip/config.ts";
+import type { Effect } from "../../src/cluster/gossip/effect.ts";
+import type { MemberAddress, MemberEvent } from "../../src/cluster/gossip/member.ts";
+import type { StreamMessage } from "../../src/cluster/gossip/message.ts";
 import type { Dial } from "./dial.ts";
 import type { Delivery, SimulationEvent } from "./event.ts";
 import { EventHeap } from "./event-heap.ts";

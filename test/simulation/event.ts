@@ -1,6 +1,6 @@
 /** Events of the simulator. `boot` distinguishes a process from earlier ones of the same node. */
-import type { MemberAddress } from "../../src/gossip/member.ts";
-import type { PacketMessage, StreamMessage } from "../../src/gossip/message.ts";
+import type { MemberAddress } from "../../src/cluster/gossip/member.ts";
+import type { PacketMessage, StreamMessage } from "../../src/cluster/gossip/message.ts";
 import type { Dial } from "./dial.ts";
 import type { Fault } from "./scenario.ts";
 

@@ -1,6 +1,6 @@
 /** Runs gossip scenarios in simulated time with a few seeds. `npm run soak` runs them at full size. */
 import { describe, expect, test } from "vitest";
-import { lanConfig } from "../../src/gossip/config.ts";
+import { lanConfig } from "../../src/cluster/gossip/config.ts";
 import { median, runSeeds, seedsTo, violationsOf } from "./repeated.ts";
 import type { RunResult } from "./result.ts";
 import { type RunOptions, runScenario } from "./run.ts";

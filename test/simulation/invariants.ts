@@ -1,7 +1,7 @@
 /**
  * Invariants that must hold at every moment of a run. Each violation is recorded with its time and the nodes concerned.
  */
-import type { MemberEvent } from "../../src/gossip/member.ts";
+import type { MemberEvent } from "../../src/cluster/gossip/member.ts";
 import { alive, type Belief, dead, left, suspect, unknown } from "./beliefs.ts";
 import type { SimulatedNode } from "./node.ts";
 

@@ -2,10 +2,10 @@
  * A simulated host: a process that is running, paused or down, and the socket buffer where input waits while the
  * process is paused.
  */
-import type { GossipConfig } from "../../src/gossip/config.ts";
-import type { GossipMachine } from "../../src/gossip/machine.ts";
-import type { MemberAddress, MemberProfile } from "../../src/gossip/member.ts";
-import { Swim } from "../../src/gossip/swim.ts";
+import type { GossipConfig } from "../../src/cluster/gossip/config.ts";
+import type { GossipMachine } from "../../src/cluster/gossip/machine.ts";
+import type { MemberAddress, MemberProfile } from "../../src/cluster/gossip/member.ts";
+import { Swim } from "../../src/cluster/gossip/swim.ts";
 import type { Delivery } from "./event.ts";
 import type { Random } from "./random.ts";
 

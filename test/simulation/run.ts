@@ -1,6 +1,6 @@
 /** Runs a gossip scenario, measures it, and checks its invariants. */
-import { type GossipConfig, lanConfig, withoutLifeguard } from "../../src/gossip/config.ts";
-import type { MemberEvent } from "../../src/gossip/member.ts";
+import { type GossipConfig, lanConfig, withoutLifeguard } from "../../src/cluster/gossip/config.ts";
+import type { MemberEvent } from "../../src/cluster/gossip/member.ts";
 import { alive, type Belief, Beliefs, dead, left, suspect } from "./beliefs.ts";
 import { Cluster } from "./cluster.ts";
 import { Invariants } from "./invariants.ts";

@@ -1,6 +1,6 @@
 /** Counts the bytes that all nodes send, including protocol headers. */
-import type { StreamMessage } from "../../src/gossip/message.ts";
-import { streamMessageBytes } from "../../src/gossip/size.ts";
+import type { StreamMessage } from "../../src/cluster/gossip/message.ts";
+import { streamMessageBytes } from "../../src/cluster/gossip/size.ts";
 
 /** IPv4 and UDP headers. */
 const datagramHeaderBytes = 28;

@@ -1,4 +1,4 @@
-/** Backups of clusters and hosts that differ from the common case, which test/system/backup.test.ts has. */
+/** Backups of clusters and hosts that differ from the common case, which test/system/operations/backup.test.ts has. */
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -7,9 +7,9 @@ import { describe, expect, it, vi } from "vitest";
 import { readArchive, unpack, writeArchive } from "../../services/cli/backup/archive.ts";
 import { runCommand } from "../../services/lab/command.ts";
 import { hostOf } from "../../services/lab/lab.ts";
-import { issue } from "../../src/authority/certificate.ts";
-import type { IdentityContent } from "../../src/authority/identity.ts";
-import { createKeyPair } from "../../src/authority/key-pair.ts";
+import { issue } from "../../src/cluster/authority/certificate.ts";
+import type { IdentityContent } from "../../src/cluster/authority/identity.ts";
+import { createKeyPair } from "../../src/cluster/authority/key-pair.ts";
 import { repositoryRoot } from "../check/files.ts";
 import { unpackCheckout } from "../support/checkout.ts";
 import { killed } from "../support/killed.ts";

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
-import { protocols } from "../../src/flow/flow.ts";
+import { protocols } from "../../src/core/flow/flow.ts";
 import { families } from "../system/dual-lab.ts";
 import { addressesOf } from "../system/lab-fixture.ts";
 import {

@@ -9,14 +9,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { describe, expect, test } from "vitest";
-import { trialRulesets } from "../../src/dataplane/diagnosis/trial-rulesets.ts";
-import { defaultMarks } from "../../src/dataplane/nft/mark.ts";
+import { trialRulesets } from "../../src/host/dataplane/diagnosis/trial-rulesets.ts";
+import { defaultMarks } from "../../src/host/dataplane/nft/mark.ts";
 import { repositoryRoot } from "../check/files.ts";
 
 const run = promisify(execFile);
 const minuteMs = 60_000;
 const scripts = join(repositoryRoot, "test/soak/debian");
-const golden = join(repositoryRoot, "test/unit/dataplane/golden");
+const golden = join(repositoryRoot, "test/unit/host/dataplane/golden");
 
 /** Kernels before 6.5 refuse a rule that looks up a map as if it were a set. */
 const refusedBefore65 = `add table inet t

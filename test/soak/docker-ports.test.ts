@@ -1,7 +1,7 @@
 /** Remaps between two hosts with real Docker engines. It needs what test/containers/engine/check names. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { defaultMarkMask, formatMark } from "../../src/dataplane/nft/mark.ts";
-import { protocols } from "../../src/flow/flow.ts";
+import { protocols } from "../../src/core/flow/flow.ts";
+import { defaultMarkMask, formatMark } from "../../src/host/dataplane/nft/mark.ts";
 import { DualLab, instances } from "../system/dual-lab.ts";
 import {
   Conversations,

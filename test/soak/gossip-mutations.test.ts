@@ -11,7 +11,7 @@ import { repositoryRoot } from "../check/files.ts";
 
 interface Mutation {
   readonly rule: string;
-  /** In src/gossip. */
+  /** In src/cluster/gossip. */
   readonly file: string;
   readonly from: string;
   readonly to: string;
@@ -20,7 +20,7 @@ interface Mutation {
   readonly test: string;
 }
 
-const unit = "test/unit/gossip/";
+const unit = "test/unit/cluster/gossip/";
 
 const mutations: readonly Mutation[] = [
   {
@@ -135,7 +135,7 @@ describe("gossip without one of its rules", () => {
   it.each(mutations)(
     "fails the test \u201c$test\u201d without $rule",
     (mutation) => {
-      const path = join(copy, "src/gossip", mutation.file);
+      const path = join(copy, "src/cluster/gossip", mutation.file);
       const source = readFileSync(path, "utf8");
       expect(source.split(mutation.from)).toHaveLength(2);
       expect(outcomeOf(mutation)).toBe("passed");

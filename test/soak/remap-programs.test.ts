@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { runCommand } from "../../services/lab/command.ts";
-import { formatEndpoint } from "../../src/rpc/endpoint.ts";
+import { formatEndpoint } from "../../src/runtime/endpoint.ts";
 import { addressesOf, LabFixture, until } from "../system/lab-fixture.ts";
 import { Program } from "./program.ts";
 

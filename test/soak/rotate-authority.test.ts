@@ -5,7 +5,7 @@ import { copyFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { generationOf, generationsIn } from "../../src/authority/trusted-authorities.ts";
+import { generationOf, generationsIn } from "../../src/cluster/authority/trusted-authorities.ts";
 import { type Checkout, unpackCheckout } from "../support/checkout.ts";
 import { killed } from "../support/killed.ts";
 import { goProgram, Person, pythonProgram } from "../system/secure/standard-clients.ts";

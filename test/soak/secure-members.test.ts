@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { serviceOf, untilReady } from "../../services/lab/lab.ts";
 import { startService, stopService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
-import { Identity, writeSecretFile } from "../../src/authority/identity.ts";
+import { Identity, writeSecretFile } from "../../src/cluster/authority/identity.ts";
 import { repositoryRoot } from "../check/files.ts";
 import { testIdentity } from "../support/identities.ts";
 import { none } from "../support/none.ts";

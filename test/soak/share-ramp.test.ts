@@ -1,7 +1,7 @@
 /** A ramp up and down under many connections, while the leader and both agents are killed; shares behind each edge. */
 import { expect, it } from "vitest";
 import type { Visit } from "../../services/lab/traffic/protocol.ts";
-import { hasEnded } from "../../src/api/goal.ts";
+import { hasEnded } from "../../src/core/api/goal.ts";
 import { until } from "../system/lab-fixture.ts";
 import { OperatedLab } from "../system/operated-lab.ts";
 

@@ -3,14 +3,14 @@
  * arrive. The partition lasts until gossip has declared them dead, and then ends.
  */
 import { expect, test } from "vitest";
-import type { FlowAnswer } from "../../src/flow/answer.ts";
-import type { FlowKey } from "../../src/flow/flow.ts";
-import { TrackerServiceClient } from "../../src/gen/baton/v1/tracker.ts";
-import type { ShardPosition } from "../../src/node/state.ts";
-import { holdersOf } from "../../src/placement/assignment.ts";
-import { dial, unary } from "../../src/rpc/client/client.ts";
-import { fromServiceError } from "../../src/rpc/codec/errors.ts";
-import { flowKeyToProto, positionsToProto } from "../../src/rpc/codec/flow-codec.ts";
+import { TrackerServiceClient } from "../../src/cluster/gen/baton/v1/tracker.ts";
+import { dial, unary } from "../../src/cluster/rpc/client/client.ts";
+import { fromServiceError } from "../../src/cluster/rpc/codec/errors.ts";
+import { flowKeyToProto, positionsToProto } from "../../src/cluster/rpc/codec/flow-codec.ts";
+import type { FlowAnswer } from "../../src/core/flow/answer.ts";
+import type { FlowKey } from "../../src/core/flow/flow.ts";
+import type { ShardPosition } from "../../src/core/node/state.ts";
+import { holdersOf } from "../../src/core/placement/assignment.ts";
 import { CutNetwork } from "../support/cut-network.ts";
 import { compareWithTrackers, Traffic } from "../support/flow-traffic.ts";
 import { ip } from "../support/flows.ts";

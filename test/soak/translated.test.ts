@@ -1,6 +1,6 @@
 /** Hosts that pass connections on, with the options of a remap that `npm test` leaves out. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { protocols } from "../../src/flow/flow.ts";
+import { protocols } from "../../src/core/flow/flow.ts";
 import { families } from "../system/dual-lab.ts";
 import { addressesOf } from "../system/lab-fixture.ts";
 import { Conversations, cutAll, expectServerReset } from "../system/translated/conversations.ts";

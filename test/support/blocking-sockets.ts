@@ -1,6 +1,6 @@
 /** Blocking sockets of the C library. They need a few system calls, where Node needs a turn of the event loop. */
 import koffi from "koffi";
-import { type IpAddress, ipAddressToBytes } from "../../src/flow/address.ts";
+import { type IpAddress, ipAddressToBytes } from "../../src/core/flow/address.ts";
 
 const libc = koffi.load(null);
 const cSocket = libc.func("int socket(int domain, int type, int protocol)");

@@ -1,8 +1,9 @@
 /** Keeps a tracker at a given load with look-ups of unknown flows, which do not depend on the shards that it holds. */
-import type { FlowKey } from "../../src/flow/flow.ts";
-import { TrackerServiceClient } from "../../src/gen/baton/v1/tracker.ts";
-import { dial, unary } from "../../src/rpc/client/client.ts";
-import { flowKeyToProto } from "../../src/rpc/codec/flow-codec.ts";
+
+import { TrackerServiceClient } from "../../src/cluster/gen/baton/v1/tracker.ts";
+import { dial, unary } from "../../src/cluster/rpc/client/client.ts";
+import { flowKeyToProto } from "../../src/cluster/rpc/codec/flow-codec.ts";
+import type { FlowKey } from "../../src/core/flow/flow.ts";
 import { sleep } from "../../src/runtime/retry.ts";
 import type { TrackerProcess } from "./tracker-process.ts";
 

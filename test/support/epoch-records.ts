@@ -1,7 +1,7 @@
 /** Reads all epochs of a cluster from their store, and checks their order and content. */
-import { decodeEpoch, epochKeys, epochOfKey } from "../../src/bus/epoch-record.ts";
-import type { NatsBus } from "../../src/bus/nats.ts";
-import { type Assignment, holdersOf } from "../../src/placement/assignment.ts";
+import { decodeEpoch, epochKeys, epochOfKey } from "../../src/cluster/bus/epoch-record.ts";
+import type { NatsBus } from "../../src/cluster/bus/nats.ts";
+import { type Assignment, holdersOf } from "../../src/core/placement/assignment.ts";
 
 export interface EpochRecord {
   readonly atMs: number;

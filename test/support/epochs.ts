@@ -1,7 +1,7 @@
 /** The ports of placement in memory: an epoch log that several members share, and candidates that a test changes. */
-import type { Assignment } from "../../src/placement/assignment.ts";
-import type { Candidate, Candidates } from "../../src/placement/candidate.ts";
-import type { EpochLog } from "../../src/placement/epoch-log.ts";
+import type { Assignment } from "../../src/core/placement/assignment.ts";
+import type { Candidate, Candidates } from "../../src/core/placement/candidate.ts";
+import type { EpochLog } from "../../src/core/placement/epoch-log.ts";
 
 export class SharedEpochs {
   readonly created: Assignment[] = [];

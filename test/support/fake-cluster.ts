@@ -4,9 +4,6 @@
  */
 
 import pino from "pino";
-import { defaultPolicy, type RemapPolicy } from "../../src/api/policy.ts";
-import type { Remap } from "../../src/api/remap.ts";
-import type { Result } from "../../src/api/result.ts";
 import { type Audit, type AuditEntry, type Dependencies, StoreFault } from "../../src/coordinator/dependencies.ts";
 import { DriverCalls } from "../../src/coordinator/edges/driver-calls.ts";
 import { type KnownTerm, nextTerm, TermHistory } from "../../src/coordinator/election/term-history.ts";
@@ -16,15 +13,18 @@ import { InventoryRequests } from "../../src/coordinator/requests/inventory-requ
 import { RemapRequests } from "../../src/coordinator/requests/remap-requests.ts";
 import { SerialQueue } from "../../src/coordinator/requests/serial-queue.ts";
 import { ClusterState } from "../../src/coordinator/state/cluster-state.ts";
-import { type IpAddress, parseIpAddress, parsePrefix } from "../../src/flow/address.ts";
+import { defaultPolicy, type RemapPolicy } from "../../src/core/api/policy.ts";
+import type { Remap } from "../../src/core/api/remap.ts";
+import type { Result } from "../../src/core/api/result.ts";
+import { type IpAddress, parseIpAddress, parsePrefix } from "../../src/core/flow/address.ts";
 import {
   applyEntry,
   emptyInventory,
   type InventoryEntry,
   type InventoryTables,
-} from "../../src/inventory/inventory.ts";
-import type { AgentState, GatewayState } from "../../src/node/state.ts";
-import { type RemapRecord, takeUp } from "../../src/remap/record.ts";
+} from "../../src/core/inventory/inventory.ts";
+import type { AgentState, GatewayState } from "../../src/core/node/state.ts";
+import { type RemapRecord, takeUp } from "../../src/core/remap/record.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import type { FakeNode } from "./fake-node.ts";
 import { FakeNodes, type FakeNodesOptions } from "./fake-nodes.ts";

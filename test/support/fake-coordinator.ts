@@ -1,10 +1,10 @@
 /** A coordinator that a test controls, and that records what nodes send. */
 
-import type { DetailedError } from "../../src/api/error.ts";
-import type { NodeHello, NodeStatus } from "../../src/node/status.ts";
-import type { DesiredState } from "../../src/rpc/codec/node-codec.ts";
-import { type NodeStream, nodeService } from "../../src/rpc/server/node-stream.ts";
-import { type GrpcServer, serveGrpc } from "../../src/rpc/server/server.ts";
+import type { DesiredState } from "../../src/cluster/rpc/codec/node-codec.ts";
+import { type NodeStream, nodeService } from "../../src/cluster/rpc/server/node-stream.ts";
+import { type GrpcServer, serveGrpc } from "../../src/cluster/rpc/server/server.ts";
+import type { DetailedError } from "../../src/core/api/error.ts";
+import type { NodeHello, NodeStatus } from "../../src/core/node/status.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 
 const waitMs = 10_000;

@@ -1,9 +1,11 @@
 /** An agent or a gateway without a kernel. It checks fences, keeps its state, and reports like a real node. */
+
+import type { DesiredState } from "../../src/cluster/rpc/codec/node-codec.ts";
 import type { NodeSession } from "../../src/coordinator/nodes/fenced-node.ts";
-import { type IpAddress, ipAddressFromBytes } from "../../src/flow/address.ts";
-import { isSelected, type Port } from "../../src/flow/port.ts";
-import { type Fence, judgeFence } from "../../src/node/fence.ts";
-import type { ReceiptBook } from "../../src/node/receipts.ts";
+import { type IpAddress, ipAddressFromBytes } from "../../src/core/flow/address.ts";
+import { isSelected, type Port } from "../../src/core/flow/port.ts";
+import { type Fence, judgeFence } from "../../src/core/node/fence.ts";
+import type { ReceiptBook } from "../../src/core/node/receipts.ts";
 import {
   type AgentAddress,
   type AgentState,
@@ -12,7 +14,7 @@ import {
   noWatch,
   type ShardPosition,
   type WatchOrder,
-} from "../../src/node/state.ts";
+} from "../../src/core/node/state.ts";
 import {
   emptyStatus,
   type HookReport,
@@ -23,8 +25,7 @@ import {
   type NodeKind,
   type NodeStatus,
   nodeFeatures,
-} from "../../src/node/status.ts";
-import type { DesiredState } from "../../src/rpc/codec/node-codec.ts";
+} from "../../src/core/node/status.ts";
 
 /** All flows of these nodes have this port. */
 export const flowPort: Port = "tcp/443";

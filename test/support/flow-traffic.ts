@@ -1,14 +1,14 @@
 /** Publishes flow events like a busy instance. A Map holds the flows that the trackers must know at the end. */
 import { randomBytes } from "node:crypto";
-import type { Bus } from "../../src/bus/bus.ts";
-import { FlowPublisher } from "../../src/bus/flow-publisher.ts";
-import type { IpAddress } from "../../src/flow/address.ts";
-import { type Flow, type FlowKey, flowKeyText } from "../../src/flow/flow.ts";
-import { defaultFlushLimits } from "../../src/flow/flush-window.ts";
-import type { Layout } from "../../src/flow/layout.ts";
-import { Layouts } from "../../src/flow/layouts.ts";
-import type { ShardPosition } from "../../src/node/state.ts";
-import type { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
+import type { Bus } from "../../src/cluster/bus/bus.ts";
+import { FlowPublisher } from "../../src/cluster/bus/flow-publisher.ts";
+import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
+import type { IpAddress } from "../../src/core/flow/address.ts";
+import { type Flow, type FlowKey, flowKeyText } from "../../src/core/flow/flow.ts";
+import { defaultFlushLimits } from "../../src/core/flow/flush-window.ts";
+import type { Layout } from "../../src/core/flow/layout.ts";
+import { Layouts } from "../../src/core/flow/layouts.ts";
+import type { ShardPosition } from "../../src/core/node/state.ts";
 import { sleep, waitFor } from "../../src/runtime/retry.ts";
 import { flowOf, keyOf } from "./flows.ts";
 

@@ -1,8 +1,8 @@
 /** Flows for tests: short constructors, and random flows for property tests. */
 
 import fc from "fast-check";
-import { type IpAddress, parseIpAddress } from "../../src/flow/address.ts";
-import type { Flow, FlowKey, FlowRow, FlowState, LiveFlowState } from "../../src/flow/flow.ts";
+import { type IpAddress, parseIpAddress } from "../../src/core/flow/address.ts";
+import type { Flow, FlowKey, FlowRow, FlowState, LiveFlowState } from "../../src/core/flow/flow.ts";
 
 export function ip(text: string): IpAddress {
   const address = parseIpAddress(text);

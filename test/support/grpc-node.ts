@@ -1,8 +1,8 @@
 /** A {@link FakeNode} that connects to real coordinators over gRPC, and applies each state at once. */
 
-import { NodeClient } from "../../src/rpc/client/node-client.ts";
-import { desiredStateCodec } from "../../src/rpc/codec/desired-state.ts";
-import type { DesiredState } from "../../src/rpc/codec/node-codec.ts";
+import { NodeClient } from "../../src/cluster/rpc/client/node-client.ts";
+import { desiredStateCodec } from "../../src/cluster/rpc/codec/desired-state.ts";
+import type { DesiredState } from "../../src/cluster/rpc/codec/node-codec.ts";
 import type { FakeNode } from "./fake-node.ts";
 
 export class GrpcNode implements AsyncDisposable {

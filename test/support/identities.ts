@@ -1,8 +1,8 @@
 /** A certificate authority for tests, and identities that it has issued. */
-import { type Authority, createAuthority, issue } from "../../src/authority/certificate.ts";
-import { Identity, type Trust } from "../../src/authority/identity.ts";
-import { createKeyPair } from "../../src/authority/key-pair.ts";
-import type { Subject } from "../../src/authority/role.ts";
+import { type Authority, createAuthority, issue } from "../../src/cluster/authority/certificate.ts";
+import { Identity, type Trust } from "../../src/cluster/authority/identity.ts";
+import { createKeyPair } from "../../src/cluster/authority/key-pair.ts";
+import type { Subject } from "../../src/cluster/authority/role.ts";
 
 const hourMs = 3_600_000;
 export const closedTrust: Trust = { plainAccepted: false, revoked: [] };

@@ -1,10 +1,10 @@
 /** Continuously looks up flows whose state is known, and records wrong answers. */
 
-import type { FlowAnswer } from "../../src/flow/answer.ts";
-import { type FlowKey, flowKeyText } from "../../src/flow/flow.ts";
-import { shardOf } from "../../src/flow/shard.ts";
-import type { ShardPosition } from "../../src/node/state.ts";
-import type { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
+import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
+import type { FlowAnswer } from "../../src/core/flow/answer.ts";
+import { type FlowKey, flowKeyText } from "../../src/core/flow/flow.ts";
+import { shardOf } from "../../src/core/flow/shard.ts";
+import type { ShardPosition } from "../../src/core/node/state.ts";
 import { sleep } from "../../src/runtime/retry.ts";
 import type { Traffic } from "./flow-traffic.ts";
 

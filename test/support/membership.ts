@@ -1,5 +1,5 @@
 /** Members of a cluster, and a view of the membership, without any gossip. */
-import type { ClusterMember, Membership, MembershipChange } from "../../src/cluster/membership.ts";
+import type { ClusterMember, Membership, MembershipChange } from "../../src/cluster/membership/membership.ts";
 import { BoundedQueue } from "../../src/runtime/queue.ts";
 
 export function member(name: string, state: ClusterMember["state"] = "alive", incarnation = 1): ClusterMember {

@@ -9,7 +9,7 @@ import {
   type PublishOptions,
   type StreamConfig,
   type StreamRange,
-} from "../../src/bus/bus.ts";
+} from "../../src/cluster/bus/bus.ts";
 import { abortable } from "../../src/runtime/abortable.ts";
 
 interface Stream {

@@ -1,9 +1,9 @@
 /** Epochs in memory, with the semantics of kv-epoch-log.ts. For tests and simulations in one process. */
 
-import { EpochMirror, type EpochMirrorOptions } from "../../src/bus/epoch-mirror.ts";
-import { encodeEpoch, epochKey } from "../../src/bus/epoch-record.ts";
-import type { Assignment } from "../../src/placement/assignment.ts";
-import type { EpochHistory } from "../../src/placement/epoch-log.ts";
+import { EpochMirror, type EpochMirrorOptions } from "../../src/cluster/bus/epoch-mirror.ts";
+import { encodeEpoch, epochKey } from "../../src/cluster/bus/epoch-record.ts";
+import type { Assignment } from "../../src/core/placement/assignment.ts";
+import type { EpochHistory } from "../../src/core/placement/epoch-log.ts";
 
 export class MemoryEpochLog implements EpochHistory {
   readonly #records = new Map<string, Uint8Array>();

@@ -1,5 +1,5 @@
-/** A key-value bucket in memory, with the behaviour of src/bus/nats-kv.ts. Requests, answers and changes take time. */
-import { BusError } from "../../src/bus/bus.ts";
+/** A key-value bucket in memory, with the behaviour of src/cluster/bus/nats-kv.ts. Requests, answers and changes take time. */
+import { BusError } from "../../src/cluster/bus/bus.ts";
 import {
   type Created,
   type KvBucket,
@@ -7,7 +7,7 @@ import {
   type KvExtent,
   markersKeptMs,
   type OnChange,
-} from "../../src/bus/kv.ts";
+} from "../../src/cluster/bus/kv.ts";
 import { abortable } from "../../src/runtime/abortable.ts";
 import type { Clock } from "../../src/runtime/clock.ts";
 import { isAbort } from "../../src/runtime/retry.ts";

@@ -1,7 +1,7 @@
 /** A network in one process, for tests. Everything arrives at once and in order, unless its path is cut. */
 
-import { noTraffic, type Transport, type TransportHandlers } from "../../src/gossip/io/transport.ts";
-import type { MemberAddress } from "../../src/gossip/member.ts";
+import { noTraffic, type Transport, type TransportHandlers } from "../../src/cluster/gossip/io/transport.ts";
+import type { MemberAddress } from "../../src/cluster/gossip/member.ts";
 
 type Lane = "udp" | "tcp";
 

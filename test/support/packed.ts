@@ -1,8 +1,15 @@
 /** Converts messages and flows between objects and the packed form that tables use. */
-import type { FlowEventBatch } from "../../src/flow/events.ts";
-import type { FlowKey, LiveFlow, LiveFlowState } from "../../src/flow/flow.ts";
-import { changedAtAt, keyWords, rowWords, writeKeyWords, writeLong, writeRowWords } from "../../src/flow/flow-words.ts";
-import { PackedRows } from "../../src/flow/packed-rows.ts";
+import type { FlowEventBatch } from "../../src/core/flow/events.ts";
+import type { FlowKey, LiveFlow, LiveFlowState } from "../../src/core/flow/flow.ts";
+import {
+  changedAtAt,
+  keyWords,
+  rowWords,
+  writeKeyWords,
+  writeLong,
+  writeRowWords,
+} from "../../src/core/flow/flow-words.ts";
+import { PackedRows } from "../../src/core/flow/packed-rows.ts";
 import type { FlowSlab } from "../../src/tracker/flow-slab.ts";
 
 /** The form that a tracker's table accepts. */

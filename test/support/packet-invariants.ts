@@ -2,8 +2,8 @@
  * Invariants of packets that must hold at every moment, checked with the states that the nodes have applied. Returns a
  * description of each violation.
  */
-import type { IpAddress } from "../../src/flow/address.ts";
-import type { AgentAddress, GatewayState, Link } from "../../src/node/state.ts";
+import type { IpAddress } from "../../src/core/flow/address.ts";
+import type { AgentAddress, GatewayState, Link } from "../../src/core/node/state.ts";
 import { type FakeNode, flowPort, movesFlows } from "./fake-node.ts";
 
 /** Whether the packets of an instance and an address must have a way. */

@@ -1,11 +1,11 @@
 /** Members, and series of assignments, for tests of placement. */
-import { type Assignment, holdersOf } from "../../src/placement/assignment.ts";
-import type { Candidate } from "../../src/placement/candidate.ts";
-import { foldLoads, type LoadHistory, noLoads } from "../../src/placement/load-history.ts";
-import type { Move } from "../../src/placement/move.ts";
-import { nextAssignment, type Placement } from "../../src/placement/next-assignment.ts";
-import type { PlacementPolicy } from "../../src/placement/policy.ts";
-import { nothingKnown, type Situation } from "../../src/placement/situation.ts";
+import { type Assignment, holdersOf } from "../../src/core/placement/assignment.ts";
+import type { Candidate } from "../../src/core/placement/candidate.ts";
+import { foldLoads, type LoadHistory, noLoads } from "../../src/core/placement/load-history.ts";
+import type { Move } from "../../src/core/placement/move.ts";
+import { nextAssignment, type Placement } from "../../src/core/placement/next-assignment.ts";
+import type { PlacementPolicy } from "../../src/core/placement/policy.ts";
+import { nothingKnown, type Situation } from "../../src/core/placement/situation.ts";
 
 const gibibyte = 1024 ** 3;
 

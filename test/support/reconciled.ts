@@ -1,8 +1,8 @@
 /** Applies a complete listing to a flow table at once. */
-import type { IpAddress } from "../../src/flow/address.ts";
-import type { Flow } from "../../src/flow/flow.ts";
-import type { FlowTable } from "../../src/flow/flow-table.ts";
-import type { ObservedChange } from "../../src/flow/observe.ts";
+import type { IpAddress } from "../../src/core/flow/address.ts";
+import type { Flow } from "../../src/core/flow/flow.ts";
+import type { FlowTable } from "../../src/core/flow/flow-table.ts";
+import type { ObservedChange } from "../../src/core/flow/observe.ts";
 
 export function reconciled(
   table: FlowTable,

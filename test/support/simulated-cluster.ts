@@ -3,12 +3,12 @@
  * are those of the product. The same seed gives the same run.
  */
 
-import type { Result } from "../../src/api/result.ts";
+import type { NodeListener, NodeStream } from "../../src/cluster/rpc/server/node-stream.ts";
 import type { Coordinator } from "../../src/coordinator/coordinator.ts";
 import type { TrackerQueries } from "../../src/coordinator/dependencies.ts";
-import { ReceiptBook } from "../../src/node/receipts.ts";
-import { heartbeatMs } from "../../src/node/state.ts";
-import type { NodeListener, NodeStream } from "../../src/rpc/server/node-stream.ts";
+import type { Result } from "../../src/core/api/result.ts";
+import { ReceiptBook } from "../../src/core/node/receipts.ts";
+import { heartbeatMs } from "../../src/core/node/state.ts";
 import { Random } from "../simulation/random.ts";
 import type { FakeNode } from "./fake-node.ts";
 import { FakeNodes, type FakeNodesOptions } from "./fake-nodes.ts";

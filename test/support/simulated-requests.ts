@@ -1,13 +1,13 @@
 /** A simulated cluster in which vm-a holds two addresses, and the steps that tests of requests share. */
 import { onTestFinished } from "vitest";
-import type { EvacuationOrder } from "../../src/api/evacuation.ts";
-import { defaultPolicy, type RemapPolicy } from "../../src/api/policy.ts";
-import type { Remap } from "../../src/api/remap.ts";
-import type { Result } from "../../src/api/result.ts";
 import type { Coordinator } from "../../src/coordinator/coordinator.ts";
 import { readEnvelope } from "../../src/coordinator/store/stored.ts";
-import type { IpAddress } from "../../src/flow/address.ts";
-import type { RemapRequest } from "../../src/remap/plan.ts";
+import type { EvacuationOrder } from "../../src/core/api/evacuation.ts";
+import { defaultPolicy, type RemapPolicy } from "../../src/core/api/policy.ts";
+import type { Remap } from "../../src/core/api/remap.ts";
+import type { Result } from "../../src/core/api/result.ts";
+import type { IpAddress } from "../../src/core/flow/address.ts";
+import type { RemapRequest } from "../../src/core/remap/plan.ts";
 import { publicA, publicB } from "./fake-cluster.ts";
 import { SimulatedCluster } from "./simulated-cluster.ts";
 

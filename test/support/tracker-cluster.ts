@@ -1,7 +1,7 @@
 /** A cluster of processes: trackers and coordinators that gossip, and a NATS server, with a client for the trackers. */
-import { connectBus, type NatsBus } from "../../src/bus/nats.ts";
-import { TrackerClient } from "../../src/rpc/client/tracker-client.ts";
-import { TrackerPeers } from "../../src/rpc/client/tracker-peers.ts";
+import { connectBus, type NatsBus } from "../../src/cluster/bus/nats.ts";
+import { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
+import { TrackerPeers } from "../../src/cluster/rpc/client/tracker-peers.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 import { EpochRecords } from "./epoch-records.ts";
 import { freePort } from "./free-port.ts";

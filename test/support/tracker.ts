@@ -2,9 +2,9 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Bus, StreamConfig } from "../../src/bus/bus.ts";
-import { type FlowEvent, flowStreamName, flowSubject, flowSubjects } from "../../src/flow/events.ts";
-import { encodeFlowEventBatch } from "../../src/rpc/codec/flow-event-codec.ts";
+import type { Bus, StreamConfig } from "../../src/cluster/bus/bus.ts";
+import { encodeFlowEventBatch } from "../../src/cluster/rpc/codec/flow-event-codec.ts";
+import { type FlowEvent, flowStreamName, flowSubject, flowSubjects } from "../../src/core/flow/events.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { createLog } from "../../src/runtime/log.ts";
 import { FlowStore } from "../../src/tracker/flow-store.ts";

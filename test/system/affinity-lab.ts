@@ -1,6 +1,6 @@
 /** A lab of both families with three clients, in which each instance has a container behind its own NAT. */
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
-import type { Protocol } from "../../src/flow/flow.ts";
+import type { Protocol } from "../../src/core/flow/flow.ts";
 import { families, instances } from "./dual-lab.ts";
 import { Actor } from "./kernel/actor.ts";
 import type { NamedServerCalls } from "./kernel/named-server.script.ts";

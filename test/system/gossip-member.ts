@@ -2,9 +2,9 @@
  * A gossip member in a process of its own: `node gossip-member.ts NAME LABEL SEED...`. Prints its address, then every
  * membership event.
  */
-import { lanConfig } from "../../src/gossip/config.ts";
-import { Gossip } from "../../src/gossip/io/node.ts";
-import { openSockets } from "../../src/gossip/io/sockets.ts";
+import { lanConfig } from "../../src/cluster/gossip/config.ts";
+import { Gossip } from "../../src/cluster/gossip/io/node.ts";
+import { openSockets } from "../../src/cluster/gossip/io/sockets.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 
 const [name = "", label = "", ...seeds] = process.argv.slice(2);

@@ -9,8 +9,8 @@ import type { LabOptions } from "../../services/lab/options.ts";
 import type { Service } from "../../services/lab/plan.ts";
 import { killService, serviceState, startService } from "../../services/lab/services.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
-import type { Remap } from "../../src/api/remap.ts";
-import { BatonClient } from "../../src/rpc/client/baton-client.ts";
+import { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
+import type { Remap } from "../../src/core/api/remap.ts";
 import { LabFixture, until } from "./lab-fixture.ts";
 
 export const withinMs = 60_000;

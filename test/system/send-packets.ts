@@ -4,8 +4,8 @@
  */
 
 import { type TcpPacket, tcpPacketBytes } from "../../services/lab/traffic/packets.ts";
-import { parseIpAddress } from "../../src/flow/address.ts";
-import { RawIpSocket } from "../../src/kernel/sockets/raw-socket.ts";
+import { parseIpAddress } from "../../src/core/flow/address.ts";
+import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
 
 const firstSource = 20;
 const sources = 200;

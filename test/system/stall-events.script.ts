@@ -1,5 +1,5 @@
 /** Prints the first stored events about stalls as JSON lines, and ends. Arguments: NATS servers, number of events. */
-import { BatonEvents } from "../../src/events/events.ts";
+import { BatonEvents } from "../../src/sdk/events/events.ts";
 
 const [servers = "", count] = process.argv.slice(2);
 let left = Number(count);

@@ -4,7 +4,7 @@ import { runCommand } from "../../services/lab/command.ts";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
 import { type Client, startServer } from "../../services/lab/traffic/driver.ts";
 import type { OpenCommand } from "../../services/lab/traffic/protocol.ts";
-import type { Place } from "../../src/remap/stall-places.ts";
+import type { Place } from "../../src/core/remap/stall-places.ts";
 import { DualLab, families } from "./dual-lab.ts";
 import { Namespace } from "./kernel/namespace.ts";
 import { addressesOf, type LabFixture } from "./lab-fixture.ts";

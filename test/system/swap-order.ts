@@ -12,17 +12,17 @@ const at = (path: string) => new URL(path, import.meta.url).href;
 const swaps: readonly Swap[] = [
   {
     importer: at("../../src/coordinator/state/cluster-state.ts"),
-    right: at("../../src/remap/projection.ts"),
+    right: at("../../src/core/remap/projection.ts"),
     swapped: at("swapped-projection.ts"),
   },
   {
-    importer: at("../../src/remap/edges/gateways.ts"),
-    right: at("../../src/remap/edges/gateway-orders.ts"),
+    importer: at("../../src/core/remap/edges/gateways.ts"),
+    right: at("../../src/core/remap/edges/gateway-orders.ts"),
     swapped: at("swapped-projection.ts"),
   },
   {
-    importer: at("../../src/remap/before-flip.ts"),
-    right: at("../../src/remap/checklist.ts"),
+    importer: at("../../src/core/remap/before-flip.ts"),
+    right: at("../../src/core/remap/checklist.ts"),
     swapped: at("swapped-checklist.ts"),
   },
 ];

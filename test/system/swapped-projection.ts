@@ -2,14 +2,14 @@
  * The projection with the wrong order: the source uses the channel before the gateways accept E_T→P. This violates SPEC
  * O1 and O3 on purpose. swap-order.ts loads it instead of the right one.
  */
-import type { GatewayTables } from "../../src/node/gateway-change.ts";
-import type { AgentState } from "../../src/node/state.ts";
-import type { AddressRemaps } from "../../src/remap/address-remaps.ts";
-import { gatewayOrders as rightOrders } from "../../src/remap/edges/gateway-orders.ts";
-import * as right from "../../src/remap/projection.ts";
+import type { GatewayTables } from "../../src/core/node/gateway-change.ts";
+import type { AgentState } from "../../src/core/node/state.ts";
+import type { AddressRemaps } from "../../src/core/remap/address-remaps.ts";
+import { gatewayOrders as rightOrders } from "../../src/core/remap/edges/gateway-orders.ts";
+import * as right from "../../src/core/remap/projection.ts";
 
 // biome-ignore lint/performance/noBarrelFile: replaces the whole module
-export * from "../../src/remap/projection.ts";
+export * from "../../src/core/remap/projection.ts";
 
 export function projectAgent(
   name: string,

@@ -6,8 +6,8 @@ import { createHash } from "node:crypto";
 import { type FileHandle, open, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
-import { nodeRoles } from "../../../src/authority/role.ts";
-import { type SavedStream, savedStreamSchema } from "../../../src/bus/stream-snapshot.ts";
+import { nodeRoles } from "../../../src/cluster/authority/role.ts";
+import { type SavedStream, savedStreamSchema } from "../../../src/cluster/bus/stream-snapshot.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 

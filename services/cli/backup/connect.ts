@@ -1,10 +1,10 @@
 /** The connections of the commands: to NATS as a coordinator, and to coordinators as a guest. */
 import type { NatsConnection } from "nats";
-import type { Identity, IdentityContent } from "../../../src/authority/identity.ts";
-import { useIdentity } from "../../../src/authority/own-identity.ts";
-import { connectBus } from "../../../src/bus/nats.ts";
-import { checkHealth, type Health } from "../../../src/rpc/client/health-client.ts";
-import { guestIdentity } from "../../../src/rpc/client/join-client.ts";
+import type { Identity, IdentityContent } from "../../../src/cluster/authority/identity.ts";
+import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
+import { connectBus } from "../../../src/cluster/bus/nats.ts";
+import { checkHealth, type Health } from "../../../src/cluster/rpc/client/health-client.ts";
+import { guestIdentity } from "../../../src/cluster/rpc/client/join-client.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";

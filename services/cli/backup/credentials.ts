@@ -3,11 +3,11 @@
  * host still has their keys.
  */
 import { nkeys } from "nats";
-import { issue } from "../../../src/authority/certificate.ts";
-import { Identity, type IdentityContent } from "../../../src/authority/identity.ts";
-import { createKeyPair } from "../../../src/authority/key-pair.ts";
-import type { NodeRole, Subject } from "../../../src/authority/role.ts";
-import { namesIn, serverNames } from "../../../src/authority/server-names.ts";
+import { issue } from "../../../src/cluster/authority/certificate.ts";
+import { Identity, type IdentityContent } from "../../../src/cluster/authority/identity.ts";
+import { createKeyPair } from "../../../src/cluster/authority/key-pair.ts";
+import type { NodeRole, Subject } from "../../../src/cluster/authority/role.ts";
+import { namesIn, serverNames } from "../../../src/cluster/authority/server-names.ts";
 import type { AuthorityKeys } from "../../../src/coordinator/authority/cluster-authority.ts";
 import { nodeLifetimeMs } from "../../../src/coordinator/authority/issuer.ts";
 import { AccessRecords } from "../../../src/coordinator/authority/records.ts";

@@ -1,11 +1,11 @@
 /** What a restored host replaces: the saved host, and all other control hosts of its cluster. Pure. */
-import type { IdentityContent } from "../../../src/authority/identity.ts";
-import type { Subject } from "../../../src/authority/role.ts";
-import { serverNames } from "../../../src/authority/server-names.ts";
-import { parsedOr, planSchema } from "../../../src/control/plan.ts";
+import type { IdentityContent } from "../../../src/cluster/authority/identity.ts";
+import type { Subject } from "../../../src/cluster/authority/role.ts";
+import { serverNames } from "../../../src/cluster/authority/server-names.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
-import { parseIpAddress } from "../../../src/flow/address.ts";
-import { parseEndpoint } from "../../../src/rpc/endpoint.ts";
+import { parsedOr, planSchema } from "../../../src/coordinator/control-hosts/plan.ts";
+import { parseIpAddress } from "../../../src/core/flow/address.ts";
+import { parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import type { SavedHost } from "./archive.ts";
 
 /** The kind of the access records that describe control hosts. */

@@ -1,11 +1,11 @@
 /** Writes the configuration of a restored host's single NATS server. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { writeSecretFile } from "../../../src/authority/identity.ts";
-import { storeAccount } from "../../../src/authority/nats-accounts.ts";
-import { natsConfiguration } from "../../../src/authority/nats-configuration.ts";
-import { withReloadCheck } from "../../../src/authority/reload-check.ts";
-import { namesIn } from "../../../src/authority/server-names.ts";
+import { writeSecretFile } from "../../../src/cluster/authority/identity.ts";
+import { storeAccount } from "../../../src/cluster/authority/nats-accounts.ts";
+import { natsConfiguration } from "../../../src/cluster/authority/nats-configuration.ts";
+import { withReloadCheck } from "../../../src/cluster/authority/reload-check.ts";
+import { namesIn } from "../../../src/cluster/authority/server-names.ts";
 import { issueNatsKeys } from "../../../src/coordinator/authority/enrolment.ts";
 import type { HostFacts } from "../config/host-facts.ts";
 import { draftedText, type HostFiles, natsFiles } from "../setup/host-files.ts";

@@ -1,7 +1,7 @@
 /** Rewrites a service's configuration for a control plane that has moved to another host or directory. Pure. */
 import { type Document, isScalar, isSeq, visit } from "yaml";
-import { serverNames } from "../../../src/authority/server-names.ts";
-import { formatEndpoint, natsAddress } from "../../../src/rpc/endpoint.ts";
+import { serverNames } from "../../../src/cluster/authority/server-names.ts";
+import { formatEndpoint, natsAddress } from "../../../src/runtime/endpoint.ts";
 import type { HostFiles } from "../setup/host-files.ts";
 
 export interface HostMove {

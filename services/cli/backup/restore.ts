@@ -2,12 +2,12 @@
 
 import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
-import { ports } from "../../../src/api/ports.ts";
-import { Identity, writeSecretFile } from "../../../src/authority/identity.ts";
-import { natsProgram, natsUpgradeAdvice } from "../../../src/bus/nats-program.ts";
+import { Identity, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
+import { natsProgram, natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
 import type { AuthorityKeys } from "../../../src/coordinator/authority/cluster-authority.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
-import { formatEndpoint, parseEndpoint } from "../../../src/rpc/endpoint.ts";
+import { ports } from "../../../src/core/api/ports.ts";
+import { formatEndpoint, parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import type { HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";

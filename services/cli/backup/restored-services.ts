@@ -1,8 +1,8 @@
 /** The configurations of a backup's services for the host that restores it. Pure. */
 import { join } from "node:path";
 import { type Document, parseDocument } from "yaml";
-import type { NodeRole } from "../../../src/authority/role.ts";
-import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
+import type { NodeRole } from "../../../src/cluster/authority/role.ts";
+import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import { authorityFileOf, directoriesOf, type HostFiles, natsFiles } from "../setup/host-files.ts";
 import type { SavedHost } from "./archive.ts";
 import { type HostMove, moveEndpoints, movePaths } from "./relocate.ts";

@@ -2,9 +2,9 @@
 import { mkdir, mkdtemp, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { NatsConnection } from "nats";
-import { natsUpgradeAdvice } from "../../../src/bus/nats-program.ts";
-import { isAtLeast } from "../../../src/bus/nats-version.ts";
-import { restoreStream, streamNames } from "../../../src/bus/stream-snapshot.ts";
+import { natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
+import { isAtLeast } from "../../../src/cluster/bus/nats-version.ts";
+import { restoreStream, streamNames } from "../../../src/cluster/bus/stream-snapshot.ts";
 import { accessBucketName } from "../../../src/coordinator/authority/access-store.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";

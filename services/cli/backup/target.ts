@@ -1,8 +1,8 @@
 /** Decides whether this host may restore a backup, and at which address. Changes nothing. */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { IdentityContent } from "../../../src/authority/identity.ts";
-import { formatPrefix, type Prefix, parseIpAddress, prefixContains } from "../../../src/flow/address.ts";
+import type { IdentityContent } from "../../../src/cluster/authority/identity.ts";
+import { formatPrefix, type Prefix, parseIpAddress, prefixContains } from "../../../src/core/flow/address.ts";
 import type { HostAddress, HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";

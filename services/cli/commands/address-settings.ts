@@ -1,7 +1,7 @@
 /** `baton addresses set`: changes the group, the standbys and the checks of an address. */
 import { type Command, InvalidArgumentError } from "commander";
-import type { AddressUpdate } from "../../../src/api/requests.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
+import type { AddressUpdate } from "../../../src/core/api/requests.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { action, addCommand, addressArgument, type Host } from "../command.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";

@@ -1,8 +1,8 @@
 /** `baton addresses`: lists, adds, changes and removes public addresses. */
 
 import type { Command } from "commander";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, addressArgument, type Host, removeAliases } from "../command.ts";
 import { printListing } from "../empty-listing.ts";

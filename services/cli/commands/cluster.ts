@@ -1,9 +1,9 @@
 /** `baton cluster`: cluster members, and the placement of flow shards. */
 import type { Command } from "commander";
-import type { ShardView } from "../../../src/api/views.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { bucketsMax } from "../../../src/flow/layout.ts";
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import type { ShardView } from "../../../src/core/api/views.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { bucketsMax } from "../../../src/core/flow/layout.ts";
 import { sleep } from "../../../src/runtime/retry.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, addressArgument, type Host, integerArgument } from "../command.ts";

@@ -1,8 +1,8 @@
 /** `baton config`: writes a configuration for this host. */
 import { writeFile } from "node:fs/promises";
 import { Argument, type Command, InvalidArgumentError } from "commander";
-import { type Prefix, parseIpAddress, parsePrefix } from "../../../src/flow/address.ts";
-import { bareHost } from "../../../src/rpc/endpoint.ts";
+import { type Prefix, parseIpAddress, parsePrefix } from "../../../src/core/flow/address.ts";
+import { bareHost } from "../../../src/runtime/endpoint.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type Host } from "../command.ts";
 import { type DraftedService, draftConfig, draftedServices } from "../config/draft.ts";

@@ -1,8 +1,8 @@
 /** `baton nodes remove`, and the part of `baton nodes add` and `baton join` that concerns control hosts. */
 import type { Command } from "commander";
-import type { ControlHostList } from "../../../src/api/control-host.ts";
-import type { CreatedToken } from "../../../src/rpc/client/authority-client.ts";
-import type { ControlClient } from "../../../src/rpc/client/control-client.ts";
+import type { CreatedToken } from "../../../src/cluster/rpc/client/authority-client.ts";
+import type { ControlClient } from "../../../src/cluster/rpc/client/control-client.ts";
+import type { ControlHostList } from "../../../src/core/api/control-host.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -17,7 +17,7 @@ async function withControl<T>(
   options: CommonOptions,
   body: (control: ControlClient) => Promise<T>,
 ): Promise<T> {
-  const { ControlClient } = await import("../../../src/rpc/client/control-client.ts");
+  const { ControlClient } = await import("../../../src/cluster/rpc/client/control-client.ts");
   const endpoints = await usableEndpoints(shell, options);
   await using _learning = await learnEndpoints(endpoints);
   using control = new ControlClient({ endpoints, signal: shell.signal });

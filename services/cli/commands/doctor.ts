@@ -1,7 +1,7 @@
 /** `baton doctor`: checks this host, and the coordinators and NATS servers that it must reach. */
 
 import { type Command, Option } from "commander";
-import { withoutLogin } from "../../../src/rpc/endpoint.ts";
+import { withoutLogin } from "../../../src/runtime/endpoint.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import type { CheckResult } from "../doctor/check.ts";

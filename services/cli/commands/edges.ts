@@ -1,7 +1,7 @@
 /** `baton edges` and `baton rehearse`: try a network before an address with clients moves on it. */
 import type { Command } from "commander";
-import { ports } from "../../../src/api/ports.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
+import { ports } from "../../../src/core/api/ports.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addGroup, addressArgument, durationArgument, type Host, integerArgument } from "../command.ts";
 import type { RehearseOptions } from "../edges/rehearse.ts";

@@ -1,8 +1,8 @@
 /** `baton evacuate`: moves every address of an instance. */
 import { type Command, Option } from "commander";
-import { parallelDefault, parallelMax } from "../../../src/api/evacuation.ts";
-import type { RemapGoal } from "../../../src/api/goal.ts";
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { parallelDefault, parallelMax } from "../../../src/core/api/evacuation.ts";
+import type { RemapGoal } from "../../../src/core/api/goal.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host, integerArgument } from "../command.ts";
 import { withEvacuations } from "../evacuation/calls.ts";

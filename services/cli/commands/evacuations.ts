@@ -1,8 +1,8 @@
 /** `baton evacuations`: lists, shows, watches and stops evacuations. */
 
 import type { Command } from "commander";
-import { type Evacuation, evacuationToJson } from "../../../src/api/evacuation.ts";
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { type Evacuation, evacuationToJson } from "../../../src/core/api/evacuation.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, type CommandText, type Host } from "../command.ts";
 import { printListing } from "../empty-listing.ts";

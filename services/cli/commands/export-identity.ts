@@ -1,7 +1,7 @@
 /** `baton users export`: writes the person's identity as the files that other clients read. */
 import { join, resolve } from "node:path";
 import type { Command } from "commander";
-import { ownIdentity } from "../../../src/authority/own-identity.ts";
+import { ownIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -32,8 +32,8 @@ async function exportIdentity(shell: Shell, directory: string, options: CommonOp
       "ask an administrator for  baton users add NAME",
     );
   const [{ writeSecretFile }, { inboxOf }] = await Promise.all([
-    import("../../../src/authority/identity.ts"),
-    import("../../../src/authority/nats-permissions.ts"),
+    import("../../../src/cluster/authority/identity.ts"),
+    import("../../../src/cluster/authority/nats-permissions.ts"),
   ]);
   const write = (name: string, text: string): string => {
     const file = join(resolve(directory), name);

@@ -1,8 +1,8 @@
 /** `baton floating`: addresses that other software moves between this host and its peers. These commands need no cluster. */
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { ChannelSettings } from "../../../src/dataplane/floating/layout.ts";
-import { tunnelKinds } from "../../../src/dataplane/floating/tunnel.ts";
-import { type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
+import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
+import type { ChannelSettings } from "../../../src/host/dataplane/floating/layout.ts";
+import { tunnelKinds } from "../../../src/host/dataplane/floating/tunnel.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type CommandText, durationArgument, type Host, removeAliases } from "../command.ts";
 import type { RemoveOptions } from "../floating/edit.ts";

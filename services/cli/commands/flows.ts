@@ -1,9 +1,9 @@
 /** `baton flows`: lists the open connections of a public address and their owners. */
 import type { Command } from "commander";
-import type { FlowFilter } from "../../../src/api/requests.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { Flow } from "../../../src/flow/flow.ts";
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import type { FlowFilter } from "../../../src/core/api/requests.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { Flow } from "../../../src/core/flow/flow.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addressArgument, type Host, integerArgument } from "../command.ts";
 import { exitCodes } from "../exit-code.ts";

@@ -2,13 +2,13 @@
 
 import { readFileSync } from "node:fs";
 import { type Command, Option } from "commander";
-import { nameFault } from "../../../src/api/name.ts";
-import { ports } from "../../../src/api/ports.ts";
-import { controlRole, parseControlToken } from "../../../src/authority/control-token.ts";
-import { type NodeRole, nodeRoles, type UserRole, userRoles } from "../../../src/authority/role.ts";
-import { type Prefix, parsePrefix } from "../../../src/flow/address.ts";
-import type { AuthorityClient, CreatedToken, Credential } from "../../../src/rpc/client/authority-client.ts";
-import { bareHost, formatEndpoint, parseEndpoint } from "../../../src/rpc/endpoint.ts";
+import { controlRole, parseControlToken } from "../../../src/cluster/authority/control-token.ts";
+import { type NodeRole, nodeRoles, type UserRole, userRoles } from "../../../src/cluster/authority/role.ts";
+import type { AuthorityClient, CreatedToken, Credential } from "../../../src/cluster/rpc/client/authority-client.ts";
+import { nameFault } from "../../../src/core/api/name.ts";
+import { ports } from "../../../src/core/api/ports.ts";
+import { type Prefix, parsePrefix } from "../../../src/core/flow/address.ts";
+import { bareHost, formatEndpoint, parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, durationArgument, type Host } from "../command.ts";
 import { withExamples } from "../examples.ts";
@@ -243,9 +243,9 @@ async function addUser(
   { role, json }: CommonOptions & { readonly role: UserRole },
 ): Promise<ExitCode> {
   const [{ createKeyPair }, { createNatsKey }, { clusterOf }] = await Promise.all([
-    import("../../../src/authority/key-pair.ts"),
-    import("../../../src/authority/nats-key.ts"),
-    import("../../../src/authority/subject.ts"),
+    import("../../../src/cluster/authority/key-pair.ts"),
+    import("../../../src/cluster/authority/nats-key.ts"),
+    import("../../../src/cluster/authority/subject.ts"),
   ]);
   const { key, publicKey } = createKeyPair();
   const nats = createNatsKey();

@@ -1,8 +1,8 @@
 /** `baton instances` and `baton gateways`: list the nodes, remove dead ones, and cordon instances. */
 
 import type { Command } from "commander";
-import type { Json } from "../../../src/api/json.ts";
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import type { Json } from "../../../src/core/api/json.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, type Host, removeAliases } from "../command.ts";
 import { printListing } from "../empty-listing.ts";

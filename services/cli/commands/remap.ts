@@ -1,15 +1,15 @@
 /** `baton remap`: moves public addresses to another instance. */
 import type { Command } from "commander";
-import type { BatonError } from "../../../src/api/error.ts";
-import type { RemapGoal } from "../../../src/api/goal.ts";
-import type { Remap } from "../../../src/api/remap.ts";
-import { remapToJson } from "../../../src/api/remap-json.ts";
-import type { RemapRequest } from "../../../src/api/requests.ts";
-import { keyInGroup } from "../../../src/api/requests.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
-import { CallFailed } from "../../../src/rpc/client/failover.ts";
-import { isUnknownCall } from "../../../src/rpc/client/leader-calls.ts";
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
+import { isUnknownCall } from "../../../src/cluster/rpc/client/leader-calls.ts";
+import type { BatonError } from "../../../src/core/api/error.ts";
+import type { RemapGoal } from "../../../src/core/api/goal.ts";
+import type { Remap } from "../../../src/core/api/remap.ts";
+import { remapToJson } from "../../../src/core/api/remap-json.ts";
+import type { RemapRequest } from "../../../src/core/api/requests.ts";
+import { keyInGroup } from "../../../src/core/api/requests.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addressArgument, type Host } from "../command.ts";
 import type { Example } from "../examples.ts";

@@ -1,11 +1,11 @@
 /** `baton remaps`: lists, watches and changes remaps. */
 
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { Remap } from "../../../src/api/remap.ts";
-import { remapToJson } from "../../../src/api/remap-json.ts";
-import { formatPrefix, type IpAddress, parsePrefix } from "../../../src/flow/address.ts";
-import type { Port } from "../../../src/flow/port.ts";
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import type { Remap } from "../../../src/core/api/remap.ts";
+import { remapToJson } from "../../../src/core/api/remap-json.ts";
+import { formatPrefix, type IpAddress, parsePrefix } from "../../../src/core/flow/address.ts";
+import type { Port } from "../../../src/core/flow/port.ts";
 import { catalogue } from "../catalogue.ts";
 import {
   action,

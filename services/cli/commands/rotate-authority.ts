@@ -1,7 +1,7 @@
 /** `baton nodes rotate-authority`: replaces the cluster's authority, and shows whom that waits for. */
 import { type Command, Option } from "commander";
-import { ownIdentity } from "../../../src/authority/own-identity.ts";
-import type { AuthorityClient, RotationProgress } from "../../../src/rpc/client/authority-client.ts";
+import { ownIdentity } from "../../../src/cluster/authority/own-identity.ts";
+import type { AuthorityClient, RotationProgress } from "../../../src/cluster/rpc/client/authority-client.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";

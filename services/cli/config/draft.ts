@@ -1,8 +1,8 @@
 /** Drafts the configuration of a service for a host, as text with comments. Pure. */
-import { serviceNames } from "../../../src/api/control-host.ts";
-import { ports } from "../../../src/api/ports.ts";
-import { familyOf, formatPrefix, type Prefix, parsePrefix, prefixContains } from "../../../src/flow/address.ts";
-import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
+import { serviceNames } from "../../../src/core/api/control-host.ts";
+import { ports } from "../../../src/core/api/ports.ts";
+import { familyOf, formatPrefix, type Prefix, parsePrefix, prefixContains } from "../../../src/core/flow/address.ts";
+import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import type { HostAddress, HostFacts } from "./host-facts.ts";
 
 export const draftedServices = ["agent", "coordinator", "gateway", "nats", "tracker"] as const;

@@ -9,7 +9,7 @@ import {
   type Prefix,
   parseIpAddress,
   parsePrefix,
-} from "../../../src/flow/address.ts";
+} from "../../../src/core/flow/address.ts";
 
 export interface HostAddress {
   readonly device: string;

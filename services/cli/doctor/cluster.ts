@@ -1,12 +1,12 @@
 /** Checks whether this host can reach coordinators and NATS servers. */
 
 import { connect } from "node:net";
-import { natsUpgradeAdvice } from "../../../src/bus/nats-program.ts";
-import { keepsCopiesEqual, replicationVersionMin } from "../../../src/bus/nats-version.ts";
-import { BatonClient } from "../../../src/rpc/client/baton-client.ts";
-import { checkHealth } from "../../../src/rpc/client/health-client.ts";
-import { natsAddress } from "../../../src/rpc/endpoint.ts";
+import { natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
+import { keepsCopiesEqual, replicationVersionMin } from "../../../src/cluster/bus/nats-version.ts";
+import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { checkHealth } from "../../../src/cluster/rpc/client/health-client.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
+import { natsAddress } from "../../../src/runtime/endpoint.ts";
 import type { CheckResult } from "./check.ts";
 
 const reachTimeoutMs = 3_000;

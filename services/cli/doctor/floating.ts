@@ -1,8 +1,8 @@
 /** The checks of `baton doctor` for an agent with floating addresses. */
-import { Census } from "../../../src/agent/floating/census.ts";
-import { floatingConfigSchema } from "../../../src/agent/floating/config.ts";
-import { surveyPeers, troublesOf } from "../../../src/agent/floating/survey.ts";
-import type { FloatingAddress } from "../../../src/dataplane/floating/layout.ts";
+import { Census } from "../../../src/floating/census.ts";
+import { floatingConfigSchema } from "../../../src/floating/config.ts";
+import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
+import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import type { CheckResult } from "./check.ts";
 

@@ -7,12 +7,12 @@ import { readFile } from "node:fs/promises";
 import { connect, createServer, type Socket } from "node:net";
 import { promisify } from "node:util";
 import koffi from "koffi";
-import { trialRulesets } from "../../../src/dataplane/diagnosis/trial-rulesets.ts";
-import { defaultMarks, formatMark } from "../../../src/dataplane/nft/mark.ts";
-import { findMarkConflict } from "../../../src/kernel/marks-in-use.ts";
-import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
-import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
-import { openSockDiag } from "../../../src/kernel/sockets/sock-diag.ts";
+import { trialRulesets } from "../../../src/host/dataplane/diagnosis/trial-rulesets.ts";
+import { defaultMarks, formatMark } from "../../../src/host/dataplane/nft/mark.ts";
+import { findMarkConflict } from "../../../src/host/kernel/marks-in-use.ts";
+import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
+import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
+import { openSockDiag } from "../../../src/host/kernel/sockets/sock-diag.ts";
 import { fromSource } from "../../../src/runtime/installation.ts";
 import type { CheckResult } from "./check.ts";
 

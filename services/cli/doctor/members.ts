@@ -1,7 +1,7 @@
 /** Whether everybody who uses the cluster has a certificate, and what is left to do. */
-import { AuthorityClient, type RotationProgress } from "../../../src/rpc/client/authority-client.ts";
-import { BatonClient } from "../../../src/rpc/client/baton-client.ts";
-import { CallFailed } from "../../../src/rpc/client/failover.ts";
+import { AuthorityClient, type RotationProgress } from "../../../src/cluster/rpc/client/authority-client.ts";
+import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
 import { adviceFor, awaitedText } from "../render/rotation.ts";
 import type { CheckResult } from "./check.ts";
 

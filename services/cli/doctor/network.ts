@@ -9,20 +9,20 @@ import { promisify } from "node:util";
 import type { z } from "zod";
 import type { AgentConfig } from "../../../src/agent/config.ts";
 import { isStandalone } from "../../../src/agent/standalone.ts";
-import type { Result } from "../../../src/api/result.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
-import { firstPreference } from "../../../src/dataplane/agent/routing.ts";
+import type { Result } from "../../../src/core/api/result.ts";
+import { type IpAddress, type Prefix, parseIpAddress, prefixContains } from "../../../src/core/flow/address.ts";
+import type { GatewayConfig } from "../../../src/gateway/config.ts";
+import { firstPreference } from "../../../src/host/dataplane/agent/routing.ts";
 import {
   type Conflict,
   divertingRules,
   droppingChains,
   type Forwarded,
   precedenceText,
-} from "../../../src/dataplane/diagnosis/host-conflicts.ts";
-import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts";
-import { type IpAddress, type Prefix, parseIpAddress, prefixContains } from "../../../src/flow/address.ts";
-import type { GatewayConfig } from "../../../src/gateway/config.ts";
-import { deviceSysctlPath, readSysctl } from "../../../src/kernel/sysctl.ts";
+} from "../../../src/host/dataplane/diagnosis/host-conflicts.ts";
+import { defaultMarkMask, markLayout } from "../../../src/host/dataplane/nft/mark.ts";
+import { deviceSysctlPath, readSysctl } from "../../../src/host/kernel/sysctl.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import type { CheckResult } from "./check.ts";
 

@@ -1,8 +1,8 @@
 /** Reads the fabric from the state that this host's agent or gateway has saved. Their configurations don't have it. */
 import { agentStateFile } from "../../../src/agent/config.ts";
-import type { Prefix } from "../../../src/flow/address.ts";
+import { desiredStateCodec } from "../../../src/cluster/rpc/codec/desired-state.ts";
+import type { Prefix } from "../../../src/core/flow/address.ts";
 import { gatewayStateFile } from "../../../src/gateway/config.ts";
-import { desiredStateCodec } from "../../../src/rpc/codec/desired-state.ts";
 import { readStateFile } from "../../../src/runtime/state-file.ts";
 
 interface Stateful {

@@ -3,10 +3,10 @@
  * JetStream reports a server's limits only to the system account.
  */
 
-import { BusError } from "../../../src/bus/bus.ts";
-import { connectBus } from "../../../src/bus/nats.ts";
-import { newStreamBytesMax } from "../../../src/bus/stream-sizes.ts";
-import { flowStreamName } from "../../../src/flow/events.ts";
+import { BusError } from "../../../src/cluster/bus/bus.ts";
+import { connectBus } from "../../../src/cluster/bus/nats.ts";
+import { newStreamBytesMax } from "../../../src/cluster/bus/stream-sizes.ts";
+import { flowStreamName } from "../../../src/core/flow/events.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import type { CheckResult } from "./check.ts";
 

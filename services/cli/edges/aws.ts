@@ -1,6 +1,6 @@
 /** The driver for AWS. A public address is an Elastic IP, and a private one a secondary address of a network interface. */
 import { z } from "zod";
-import { familyOf, type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
+import { familyOf, type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
 import { isPrivateAddress } from "../config/draft.ts";
 import { change, read, refusal, type ShippedProgram, type Surroundings, type Tool } from "./provider-tool.ts";
 

@@ -1,14 +1,14 @@
 /** The checks of `baton edges test`. Only the check with `to` changes anything at the provider. */
 
 import type { Driver } from "../../../src/coordinator/edges/driver.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import {
   type DriverOutcome,
   type DriverVerb,
   keptFlowsText,
   type Location,
   placeText,
-} from "../../../src/remap/edges/driver-contract.ts";
+} from "../../../src/core/remap/edges/driver-contract.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
 
 export interface ContractTrial {

@@ -1,6 +1,6 @@
 /** The driver for floating IPs of Hetzner Cloud. */
 import { z } from "zod";
-import { familyOf, type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
+import { familyOf, type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
 import { change, read, refusal, type ShippedProgram, type Surroundings, type Tool } from "./provider-tool.ts";
 
 const tool: Tool = {

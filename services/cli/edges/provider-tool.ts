@@ -1,6 +1,6 @@
 /** What the drivers that come with baton share: they run the provider's command-line tool, which has the credentials. */
 import type { z } from "zod";
-import type { DriverAnswer, DriverRequest, DriverVerb } from "../../../src/remap/edges/driver-contract.ts";
+import type { DriverAnswer, DriverRequest, DriverVerb } from "../../../src/core/remap/edges/driver-contract.ts";
 import { failureText, type ProgramRun, runProgram } from "../../../src/runtime/program.ts";
 
 export interface Surroundings {

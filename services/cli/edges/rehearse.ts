@@ -1,6 +1,6 @@
 /** `baton rehearse` */
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { type KindResult, Rehearsal, whoAnswers } from "../../../src/rehearsal/rehearsal.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { type KindResult, Rehearsal, whoAnswers } from "../../../src/host/rehearsal/rehearsal.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { table } from "../render/table.ts";

@@ -6,7 +6,7 @@ import {
   type DriverVerb,
   driverVerbs,
   type ShippedDriver,
-} from "../../../src/remap/edges/driver-contract.ts";
+} from "../../../src/core/remap/edges/driver-contract.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";

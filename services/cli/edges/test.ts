@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { z } from "zod";
 import { driverSettings, edgesField } from "../../../src/coordinator/edges/config.ts";
 import { driverProgram } from "../../../src/coordinator/edges/driver-program.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";

@@ -1,7 +1,7 @@
 /** Access to the coordinators for the commands about evacuations, which explain refusals in their own way. */
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
-import { CallFailed } from "../../../src/rpc/client/failover.ts";
-import { isUnknownCall } from "../../../src/rpc/client/leader-calls.ts";
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
+import { isUnknownCall } from "../../../src/cluster/rpc/client/leader-calls.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";

@@ -1,9 +1,9 @@
 /** Follows an evacuation that the coordinators carry out, and each of its remaps. */
 
-import { type EvacuationMove, type Move, movesIn } from "../../../src/api/evacuation.ts";
-import { hasReached, type RemapGoal } from "../../../src/api/goal.ts";
-import type { Remap } from "../../../src/api/remap.ts";
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { type EvacuationMove, type Move, movesIn } from "../../../src/core/api/evacuation.ts";
+import { hasReached, type RemapGoal } from "../../../src/core/api/goal.ts";
+import type { Remap } from "../../../src/core/api/remap.ts";
 import { withOptionNames } from "../option-names.ts";
 
 /** The state of one remap. `move` is the same object in all its states; an address can have several remaps. */

@@ -1,8 +1,9 @@
 /** Shows the progress of an evacuation's remaps until each has reached a goal or has failed. */
-import type { Move } from "../../../src/api/evacuation.ts";
-import type { RemapGoal } from "../../../src/api/goal.ts";
-import { remapToJson } from "../../../src/api/remap-json.ts";
-import type { BatonClient } from "../../../src/rpc/client/baton-client.ts";
+
+import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import type { Move } from "../../../src/core/api/evacuation.ts";
+import type { RemapGoal } from "../../../src/core/api/goal.ts";
+import { remapToJson } from "../../../src/core/api/remap-json.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { progressLines } from "../render/evacuation.ts";

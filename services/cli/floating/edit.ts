@@ -5,16 +5,16 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { Document, isSeq, parseDocument } from "yaml";
-import { Census, countOf } from "../../../src/agent/floating/census.ts";
-import { readHostNetwork } from "../../../src/agent/floating/peers.ts";
-import { removeFloating } from "../../../src/agent/floating/removal.ts";
-import { surveyPeers } from "../../../src/agent/floating/survey.ts";
-import { settingsOf, wayTo } from "../../../src/agent/floating/ways.ts";
-import type { ChannelSettings, FloatingAddress, Way } from "../../../src/dataplane/floating/layout.ts";
-import { tunnelTraffic } from "../../../src/dataplane/floating/tunnel.ts";
-import { familyOf, type IpAddress } from "../../../src/flow/address.ts";
-import { claimHost } from "../../../src/kernel/host-claim.ts";
-import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
+import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
+import { Census, countOf } from "../../../src/floating/census.ts";
+import { pathToPeer, settingsOf } from "../../../src/floating/peer-paths.ts";
+import { readHostNetwork } from "../../../src/floating/peers.ts";
+import { removeFloating } from "../../../src/floating/removal.ts";
+import { surveyPeers } from "../../../src/floating/survey.ts";
+import type { ChannelSettings, FloatingAddress, PeerPath } from "../../../src/host/dataplane/floating/layout.ts";
+import { tunnelTraffic } from "../../../src/host/dataplane/floating/tunnel.ts";
+import { claimHost } from "../../../src/host/kernel/host-claim.ts";
+import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
 import { decodeConfigText } from "../../../src/runtime/config-text.ts";
 import { prepareStateDirectory } from "../../../src/runtime/state-file.ts";
@@ -58,7 +58,7 @@ export async function add(shell: Shell, wanted: FloatingAddress, options: Floati
   using routes = openRouteSocket();
   const [host, addresses] = [readHostNetwork(routes), [...others, entry]];
   const ways = entry.peers.map((peer) => {
-    const way = wayTo(peer, addresses, host);
+    const way = pathToPeer(peer, addresses, host);
     if (!way.ok) throw new CommandFailed(exitCodes.refused, way.error.found, way.error.next);
     return way.value;
   });
@@ -73,7 +73,7 @@ export async function add(shell: Shell, wanted: FloatingAddress, options: Floati
 }
 
 function stepsAtPeer(
-  { address: peer, local, tunnel }: Way,
+  { address: peer, local, tunnel }: PeerPath,
   entry: FloatingAddress,
   settings: ChannelSettings,
 ): string[] {

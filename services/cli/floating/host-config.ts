@@ -1,10 +1,10 @@
 /** Reads this host's configuration of floating addresses. */
 import { existsSync } from "node:fs";
 import type { z } from "zod";
-import { type FloatingConfig, floatingConfigSchema } from "../../../src/agent/floating/config.ts";
-import type { FloatingAddress } from "../../../src/dataplane/floating/layout.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { requireNetworkCapabilities } from "../../../src/kernel/capabilities.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { type FloatingConfig, floatingConfigSchema } from "../../../src/floating/config.ts";
+import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
+import { requireNetworkCapabilities } from "../../../src/host/kernel/capabilities.ts";
 import { hasSetting, loadConfig } from "../../../src/runtime/config.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";

@@ -1,6 +1,6 @@
 /** `baton floating list` */
-import { Census, countOf } from "../../../src/agent/floating/census.ts";
-import { surveyPeers, troublesOf } from "../../../src/agent/floating/survey.ts";
+import { Census, countOf } from "../../../src/floating/census.ts";
+import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { table } from "../render/table.ts";
 import { paint } from "../render/text.ts";

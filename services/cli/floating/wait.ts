@@ -1,9 +1,10 @@
 /** `baton floating wait` */
-import { Census, type Connections, countOf } from "../../../src/agent/floating/census.ts";
-import { cutConnections } from "../../../src/agent/floating/removal.ts";
-import { surveyPeers, troublesOf } from "../../../src/agent/floating/survey.ts";
-import { type FloatingAddress, straySet } from "../../../src/dataplane/floating/layout.ts";
-import { familyOf, type IpAddress } from "../../../src/flow/address.ts";
+
+import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
+import { Census, type Connections, countOf } from "../../../src/floating/census.ts";
+import { cutConnections } from "../../../src/floating/removal.ts";
+import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
+import { type FloatingAddress, straySet } from "../../../src/host/dataplane/floating/layout.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { counted } from "../render/units.ts";

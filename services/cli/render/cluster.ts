@@ -1,6 +1,6 @@
 /** Renders cluster members and shards as tables and as JSON. */
-import type { Json } from "../../../src/api/json.ts";
-import type { AddressShardsView, MemberView, ShardView } from "../../../src/api/views.ts";
+import type { Json } from "../../../src/core/api/json.ts";
+import type { AddressShardsView, MemberView, ShardView } from "../../../src/core/api/views.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, paint } from "./text.ts";
 import { counted, formatCount } from "./units.ts";

@@ -1,5 +1,5 @@
 /** Renders the results of `baton doctor` as a table and as JSON. */
-import type { Json } from "../../../src/api/json.ts";
+import type { Json } from "../../../src/core/api/json.ts";
 import type { CheckResult, CheckState } from "../doctor/check.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, paint } from "./text.ts";

@@ -1,8 +1,8 @@
 /** Renders the checks and the share of a remap, and who keeps its source busy, as pairs of a label and its content. */
 
-import type { FlowGroup, SideCounts } from "../../../src/api/drain.ts";
-import { hasEnded } from "../../../src/api/goal.ts";
-import type { Remap } from "../../../src/api/remap.ts";
+import type { FlowGroup, SideCounts } from "../../../src/core/api/drain.ts";
+import { hasEnded } from "../../../src/core/api/goal.ts";
+import type { Remap } from "../../../src/core/api/remap.ts";
 import { formatDuration } from "../duration.ts";
 import { paint, type Span } from "./text.ts";
 import { counted, formatCount } from "./units.ts";

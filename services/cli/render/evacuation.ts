@@ -1,9 +1,9 @@
 /** Renders evacuations, their plans and their progress. */
 
-import { type Evacuation, type EvacuationPlan, moveStates, movesIn } from "../../../src/api/evacuation.ts";
-import type { Json } from "../../../src/api/json.ts";
-import { timeText } from "../../../src/api/json.ts";
-import type { RemapPhase } from "../../../src/api/remap.ts";
+import { type Evacuation, type EvacuationPlan, moveStates, movesIn } from "../../../src/core/api/evacuation.ts";
+import type { Json } from "../../../src/core/api/json.ts";
+import { timeText } from "../../../src/core/api/json.ts";
+import type { RemapPhase } from "../../../src/core/api/remap.ts";
 import type { Progress } from "../evacuation/follow.ts";
 import { withOptionNames } from "../option-names.ts";
 import { labelled, phasePiece } from "./remap.ts";

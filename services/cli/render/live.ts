@@ -2,8 +2,8 @@
  * The live view of a remap: a pure reducer over its updates, and a function that renders one frame. Phase times are
  * from the coordinator's clock. If that clock is ahead of this host's, elapsed times are 0 and not negative.
  */
-import { hasEnded } from "../../../src/api/goal.ts";
-import { type Remap, remapPhases } from "../../../src/api/remap.ts";
+import { hasEnded } from "../../../src/core/api/goal.ts";
+import { type Remap, remapPhases } from "../../../src/core/api/remap.ts";
 import { formatDuration } from "../duration.ts";
 import {
   drainLines,

@@ -1,19 +1,19 @@
 /** Renders remaps as a table, in detail and as a preview. The live view is in live.ts. */
 
-import type { BatonError } from "../../../src/api/error.ts";
-import type { Json } from "../../../src/api/json.ts";
-import type { RemapPolicy } from "../../../src/api/policy.ts";
-import { policyToJson } from "../../../src/api/policy.ts";
-import type { RemapPreview } from "../../../src/api/remap.ts";
+import type { BatonError } from "../../../src/core/api/error.ts";
+import type { Json } from "../../../src/core/api/json.ts";
+import type { RemapPolicy } from "../../../src/core/api/policy.ts";
+import { policyToJson } from "../../../src/core/api/policy.ts";
+import type { RemapPreview } from "../../../src/core/api/remap.ts";
 import {
   type MtuVerdict,
   type Remap,
   type RemapChannel,
   type RemapPhase,
   remapPhases,
-} from "../../../src/api/remap.ts";
-import { channelToJson } from "../../../src/api/remap-json.ts";
-import { udpText } from "../../../src/api/udp-policy.ts";
+} from "../../../src/core/api/remap.ts";
+import { channelToJson } from "../../../src/core/api/remap-json.ts";
+import { udpText } from "../../../src/core/api/udp-policy.ts";
 import { formatDuration } from "../duration.ts";
 import { busyRows, steeringRows } from "./drain.ts";
 import { table } from "./table.ts";

@@ -1,6 +1,6 @@
 /** A rotation of the authority in words. */
-import { isNodeRole, roleOf } from "../../../src/authority/role.ts";
-import type { RotationProgress } from "../../../src/rpc/client/authority-client.ts";
+import { isNodeRole, roleOf } from "../../../src/cluster/authority/role.ts";
+import type { RotationProgress } from "../../../src/cluster/rpc/client/authority-client.ts";
 
 const namedMax = 20;
 

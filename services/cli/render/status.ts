@@ -1,10 +1,10 @@
 /** Renders the judgement of a cluster on one screen, and as JSON. */
-import type { Json } from "../../../src/api/json.ts";
-import type { Facts } from "../../../src/status/facts.ts";
-import type { Finding, Severity } from "../../../src/status/findings.ts";
-import type { Health, Judgement, Part } from "../../../src/status/judge.ts";
-import type { SingleFailure } from "../../../src/status/single-failures.ts";
-import { count, listed } from "../../../src/status/words.ts";
+import type { Json } from "../../../src/core/api/json.ts";
+import type { Facts } from "../../../src/core/status/facts.ts";
+import type { Finding, Severity } from "../../../src/core/status/findings.ts";
+import type { Health, Judgement, Part } from "../../../src/core/status/judge.ts";
+import type { SingleFailure } from "../../../src/core/status/single-failures.ts";
+import { count, listed } from "../../../src/core/status/words.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, paint } from "./text.ts";
 

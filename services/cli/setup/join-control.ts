@@ -1,27 +1,32 @@
 /** `baton join` with the token of a control host: sets up a coordinator, a tracker and a NATS server. */
 
 import { rmSync, writeFileSync } from "node:fs";
-import { ports } from "../../../src/api/ports.ts";
-import { type ControlToken, controlRole } from "../../../src/authority/control-token.ts";
-import { Identity, writeSecretFile } from "../../../src/authority/identity.ts";
-import { natsConfiguration } from "../../../src/authority/nats-configuration.ts";
-import { natsProgram, natsUpgradeAdvice } from "../../../src/bus/nats-program.ts";
-import { keepsCopiesEqual, replicationVersionMin } from "../../../src/bus/nats-version.ts";
-import { admissionOf } from "../../../src/control/admission.ts";
+import { type ControlToken, controlRole } from "../../../src/cluster/authority/control-token.ts";
+import { Identity, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
+import { natsConfiguration } from "../../../src/cluster/authority/nats-configuration.ts";
+import { natsProgram, natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
+import { keepsCopiesEqual, replicationVersionMin } from "../../../src/cluster/bus/nats-version.ts";
+import { ControlClient } from "../../../src/cluster/rpc/client/control-client.ts";
+import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
+import { admissionOf } from "../../../src/coordinator/control-hosts/admission.ts";
 import {
   createHostKeys,
   type HostKeys,
   keysFileBeside,
   publicPartOf,
   writeHostKeys,
-} from "../../../src/control/host-keys.ts";
-import { writeServerFiles } from "../../../src/control/local-server.ts";
-import { type ControlPlan, type HostDescription, planSchema, serverOf } from "../../../src/control/plan.ts";
-import { planKey } from "../../../src/control/plan-log.ts";
-import { savedStoreBeside } from "../../../src/control/saved-store.ts";
-import { ControlClient } from "../../../src/rpc/client/control-client.ts";
-import { CallFailed } from "../../../src/rpc/client/failover.ts";
-import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
+} from "../../../src/coordinator/control-hosts/host-keys.ts";
+import { writeServerFiles } from "../../../src/coordinator/control-hosts/local-server.ts";
+import {
+  type ControlPlan,
+  type HostDescription,
+  planSchema,
+  serverOf,
+} from "../../../src/coordinator/control-hosts/plan.ts";
+import { planKey } from "../../../src/coordinator/control-hosts/plan-log.ts";
+import { savedStoreBeside } from "../../../src/coordinator/control-hosts/saved-store.ts";
+import { ports } from "../../../src/core/api/ports.ts";
+import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import { retry } from "../../../src/runtime/retry.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";

@@ -1,6 +1,6 @@
 /** The configuration and the start command of a host's nats-server. */
 import { join } from "node:path";
-import { natsProgram } from "../../../src/bus/nats-program.ts";
+import { natsProgram } from "../../../src/cluster/bus/nats-program.ts";
 import type { HostFiles } from "./host-files.ts";
 
 export function natsConfFile(files: HostFiles): string {

@@ -1,8 +1,9 @@
 /** `baton status` on a host that has floating addresses and no cluster. */
-import { Census } from "../../../src/agent/floating/census.ts";
-import { surveyPeers, troublesOf } from "../../../src/agent/floating/survey.ts";
+
+import { count } from "../../../src/core/status/words.ts";
+import { Census } from "../../../src/floating/census.ts";
+import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { version } from "../../../src/runtime/version.ts";
-import { count } from "../../../src/status/words.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { readFloating } from "../floating/host-config.ts";
 import { findingLines } from "../render/status.ts";

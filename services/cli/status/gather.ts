@@ -1,13 +1,14 @@
 /** Gathers the facts about a cluster, with calls that the role `view` may make. */
-import { type ControlStatus, groupShards, type ServiceStatus, serviceRoleOf } from "../../../src/api/status.ts";
-import type { MemberView } from "../../../src/api/views.ts";
-import { natsUpgradeAdvice } from "../../../src/bus/nats-program.ts";
-import { AuthorityClient } from "../../../src/rpc/client/authority-client.ts";
-import { BatonClient } from "../../../src/rpc/client/baton-client.ts";
-import { CallFailed } from "../../../src/rpc/client/failover.ts";
-import { askStatus } from "../../../src/rpc/client/status-client.ts";
-import { parseEndpoint } from "../../../src/rpc/endpoint.ts";
-import type { AccessFacts, Facts, NodeFacts } from "../../../src/status/facts.ts";
+
+import { natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
+import { AuthorityClient } from "../../../src/cluster/rpc/client/authority-client.ts";
+import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
+import { askStatus } from "../../../src/cluster/rpc/client/status-client.ts";
+import { type ControlStatus, groupShards, type ServiceStatus, serviceRoleOf } from "../../../src/core/api/status.ts";
+import type { MemberView } from "../../../src/core/api/views.ts";
+import type { AccessFacts, Facts, NodeFacts } from "../../../src/core/status/facts.ts";
+import { parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import type { Shell } from "../shell.ts";
 
 /** A new leader lists its nodes only when they have had ten seconds to connect. */

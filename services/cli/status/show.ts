@@ -1,10 +1,10 @@
 /** `baton status`: finds the cluster, or else this host's floating addresses, and prints the judgement. */
 import { join } from "node:path";
-import { Identity } from "../../../src/authority/identity.ts";
-import { useIdentity } from "../../../src/authority/own-identity.ts";
-import { knownEndpoints } from "../../../src/rpc/known-endpoints.ts";
-import type { Finding } from "../../../src/status/findings.ts";
-import { type Health, judge } from "../../../src/status/judge.ts";
+import { Identity } from "../../../src/cluster/authority/identity.ts";
+import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
+import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
+import type { Finding } from "../../../src/core/status/findings.ts";
+import { type Health, judge } from "../../../src/core/status/judge.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { explainFailure } from "../failure.ts";
 import { hostKind } from "../host-kind.ts";

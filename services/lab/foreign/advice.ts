@@ -1,5 +1,5 @@
 /** What to try in a lab without gateways. */
-import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
+import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import { firstPublicAddresses } from "../addresses.ts";
 import { labCommand } from "../lab-error.ts";
 import { defaultOptions } from "../options.ts";

@@ -1,6 +1,6 @@
 /** BIRD on the router and on each instance. An instance announces the addresses that its agent puts on baton's device. */
 import { writeFileSync } from "node:fs";
-import { routedDevice } from "../../../src/dataplane/agent/on-host-routing.ts";
+import { routedDevice } from "../../../src/host/dataplane/agent/on-host-routing.ts";
 import { tryCommand } from "../command.ts";
 import { type Host, hostsOf, type LabPlan } from "../plan.ts";
 import type { ProgramKind } from "../program-kind.ts";

@@ -1,5 +1,5 @@
 /** What to try with a pair. */
-import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
+import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import { labCommand } from "../lab-error.ts";
 import { defaultOptions } from "../options.ts";
 import { type LabPlan, pairHosts } from "../plan.ts";

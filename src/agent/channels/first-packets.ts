@@ -1,9 +1,9 @@
 /** Sends a container's first packet to a destination again, so that it takes the channel (dataplane/agent/own-opens.ts). */
-import { logGroups } from "../../dataplane/nft/names.ts";
-import { withChecksum } from "../../dataplane/packets/packet.ts";
-import { NflogSubscription } from "../../kernel/nftables/nflog.ts";
-import type { LoggedPacket } from "../../kernel/nftables/nflog-source.ts";
-import type { RawIpSocket } from "../../kernel/sockets/raw-socket.ts";
+import { logGroups } from "../../host/dataplane/nft/names.ts";
+import { withChecksum } from "../../host/dataplane/packets/packet.ts";
+import { NflogSubscription } from "../../host/kernel/nftables/nflog.ts";
+import type { LoggedPacket } from "../../host/kernel/nftables/nflog-source.ts";
+import type { RawIpSocket } from "../../host/kernel/sockets/raw-socket.ts";
 
 const wholePacketBytes = 65_535;
 

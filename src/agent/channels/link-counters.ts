@@ -2,11 +2,12 @@
  * Reads the links' packet counters from the kernel, and notices when they change and when this host no longer forwards
  * packets to an owner. The gateways' proofs pass here all the time, so that is noticed even while the clients are silent.
  */
-import { blockedTunnelText } from "../../dataplane/diagnosis/blocked-tunnel.ts";
-import { HeldPackets } from "../../dataplane/diagnosis/held-packets.ts";
-import { counterName } from "../../dataplane/nft/names.ts";
-import type { AgentState, Link, LinkId } from "../../node/state.ts";
-import type { LinkReport } from "../../node/status.ts";
+
+import type { AgentState, Link, LinkId } from "../../core/node/state.ts";
+import type { LinkReport } from "../../core/node/status.ts";
+import { blockedTunnelText } from "../../host/dataplane/diagnosis/blocked-tunnel.ts";
+import { HeldPackets } from "../../host/dataplane/diagnosis/held-packets.ts";
+import { counterName } from "../../host/dataplane/nft/names.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 import type { LinkProbes } from "./link-probes.ts";

@@ -3,12 +3,13 @@
  * each channel. The owner's kernel answers without its agent, along the path of return traffic, and the kernel here
  * counts the answers. This distinguishes a dead agent from a dead host.
  */
-import { type MarkLayout, packetMark } from "../../dataplane/nft/mark.ts";
-import { buildEchoRequest } from "../../dataplane/packets/packet.ts";
-import { probeSourceFor } from "../../dataplane/packets/probe-source.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { RawSendOutcome } from "../../kernel/sockets/raw-socket.ts";
-import type { AgentState, LinkId } from "../../node/state.ts";
+
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { AgentState, LinkId } from "../../core/node/state.ts";
+import { type MarkLayout, packetMark } from "../../host/dataplane/nft/mark.ts";
+import { buildEchoRequest } from "../../host/dataplane/packets/packet.ts";
+import { probeSourceFor } from "../../host/dataplane/packets/probe-source.ts";
+import type { RawSendOutcome } from "../../host/kernel/sockets/raw-socket.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 

@@ -1,7 +1,8 @@
 /** Builds a link's report for the coordinator from the kernel's counters. */
-import { counterName, fastShareOf } from "../../dataplane/nft/names.ts";
-import type { Link } from "../../node/state.ts";
-import type { LinkReport } from "../../node/status.ts";
+
+import type { Link } from "../../core/node/state.ts";
+import type { LinkReport } from "../../core/node/status.ts";
+import { counterName, fastShareOf } from "../../host/dataplane/nft/names.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 
 /** `fastPathObstacle`: see {@link LinkReport}. */

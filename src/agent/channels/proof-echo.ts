@@ -2,11 +2,12 @@
  * Answers channel proofs at the owner's end. A full-size packet that arrived on the path of followed packets returns on
  * the path of return traffic, at the same size. The kernel routes both by the rules for real traffic.
  */
-import { buildTcpPacket, parseTcpPacket, tcpFlags, tcpPacketHeaderBytes } from "../../dataplane/packets/packet.ts";
-import { probeSourceFor } from "../../dataplane/packets/probe-source.ts";
-import { decodeProof, encodeProof } from "../../dataplane/packets/proof.ts";
-import { familyOf, type IpAddress } from "../../flow/address.ts";
-import type { AgentState } from "../../node/state.ts";
+
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import type { AgentState } from "../../core/node/state.ts";
+import { buildTcpPacket, parseTcpPacket, tcpFlags, tcpPacketHeaderBytes } from "../../host/dataplane/packets/packet.ts";
+import { probeSourceFor } from "../../host/dataplane/packets/probe-source.ts";
+import { decodeProof, encodeProof } from "../../host/dataplane/packets/proof.ts";
 
 /**
  * The answer to a complete, well-formed proof request through one of the state's links; undefined for other packets.

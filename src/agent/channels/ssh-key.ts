@@ -3,7 +3,7 @@
  * client. The key is created once, and only root can read its file.
  */
 import { generateKeyPairSync, randomBytes } from "node:crypto";
-import { readDurableFile, writeDurableFile } from "../../kernel/durable-file.ts";
+import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
 
 const algorithm = "ssh-ed25519";
 const keyBytes = 32;

@@ -8,11 +8,11 @@
 import { spawn, spawnSync } from "node:child_process";
 import { accessSync, constants, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { sshDeviceNumber, sshPort } from "../../dataplane/nft/names.ts";
-import { familyOf } from "../../flow/address.ts";
-import { tunPath } from "../../kernel/devices/tun.ts";
-import { requireTcpPort } from "../../kernel/sockets/taken-port.ts";
-import type { Link } from "../../node/state.ts";
+import { familyOf } from "../../core/flow/address.ts";
+import type { Link } from "../../core/node/state.ts";
+import { sshDeviceNumber, sshPort } from "../../host/dataplane/nft/names.ts";
+import { tunPath } from "../../host/kernel/devices/tun.ts";
+import { requireTcpPort } from "../../host/kernel/sockets/taken-port.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { loadSshKey, publicKeyLine } from "./ssh-key.ts";
 

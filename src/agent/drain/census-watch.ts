@@ -1,10 +1,10 @@
 /** Groups the flows of the addresses that are leaving this host. */
-import type { IpAddress } from "../../flow/address.ts";
-import { Census } from "../../flow/census.ts";
-import type { Flow } from "../../flow/flow.ts";
-import { isSelected } from "../../flow/port.ts";
-import type { AgentAddress, AgentState } from "../../node/state.ts";
-import type { CensusReport } from "../../node/status.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Flow } from "../../core/flow/flow.ts";
+import { Census } from "../../core/flow/flow-summary.ts";
+import { isSelected } from "../../core/flow/port.ts";
+import type { AgentAddress, AgentState } from "../../core/node/state.ts";
+import type { CensusReport } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";

@@ -6,23 +6,23 @@
  * an entry as long as anybody sends, also a client whose server has died.
  */
 
-import { defaultUdpPolicy, staysWithOwner, type UdpPolicy } from "../../api/udp-policy.ts";
-import { addServedPorts } from "../../dataplane/agent/elements.ts";
-import { cutFlows, type SetChange, sentFlows } from "../../dataplane/agent/flow-sets.ts";
-import { clientPortMin } from "../../dataplane/agent/rule-scope.ts";
-import type { MarkLayout } from "../../dataplane/nft/mark.ts";
-import { parseRefusal } from "../../dataplane/packets/port-unreachable.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { FlowKey } from "../../flow/flow.ts";
-import { type ConntrackRecord, observeConntrack, reversed } from "../../flow/observe.ts";
-import { isSelected } from "../../flow/port.ts";
-import { deleteConntrack, openConntrack, streamConntrack } from "../../kernel/conntrack/conntrack.ts";
-import type { ConntrackRows } from "../../kernel/conntrack/conntrack-row.ts";
-import { SetFull } from "../../kernel/nftables/set-changes.ts";
-import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../node/state.ts";
+import { defaultUdpPolicy, staysWithOwner, type UdpPolicy } from "../../core/api/udp-policy.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
+import { type ConntrackRecord, observeConntrack, reversed } from "../../core/flow/observe.ts";
+import { isSelected } from "../../core/flow/port.ts";
+import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../core/node/state.ts";
+import { vantageOf } from "../../host/connections/open-connections.ts";
+import { addServedPorts } from "../../host/dataplane/agent/elements.ts";
+import { cutFlows, type SetChange, sentFlows } from "../../host/dataplane/agent/flow-sets.ts";
+import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
+import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
+import { parseRefusal } from "../../host/dataplane/packets/port-unreachable.ts";
+import { deleteConntrack, openConntrack, streamConntrack } from "../../host/kernel/conntrack/conntrack.ts";
+import type { ConntrackRows } from "../../host/kernel/conntrack/conntrack-row.ts";
+import { SetFull } from "../../host/kernel/nftables/set-changes.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { FlowObserver } from "../flows/flow-observer.ts";
-import { vantageOf } from "../flows/open-connections.ts";
 import { visitSent } from "../follow/set-entries.ts";
 
 const sliceMs = 4;

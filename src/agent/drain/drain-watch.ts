@@ -6,23 +6,23 @@
  * their tracking entries count, as do those of UDP. Listings run in slices, and a report shows the result of the last complete one.
  */
 
-import type { IpAddress } from "../../flow/address.ts";
-import type { FlowKey } from "../../flow/flow.ts";
-import type { ConntrackRecord } from "../../flow/observe.ts";
-import { KernelError } from "../../kernel/kernel-error.ts";
-import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
-import { type AgentAddress, type AgentState, cutsSome, hasSwitched, type LinkId } from "../../node/state.ts";
-import type { DrainReport } from "../../node/status.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
+import type { ConntrackRecord } from "../../core/flow/observe.ts";
+import { type AgentAddress, type AgentState, cutsSome, hasSwitched, type LinkId } from "../../core/node/state.ts";
+import type { DrainReport } from "../../core/node/status.ts";
+import type { OpenConnections } from "../../host/connections/open-connections.ts";
+import { PartialCuts, type PartialCutsParts } from "../../host/connections/partial-cuts.ts";
+import { Timeouts, type TimeoutsParts } from "../../host/connections/timeouts.ts";
+import type { TranslatedResets } from "../../host/connections/translated-resets.ts";
+import { KernelError } from "../../host/kernel/kernel-error.ts";
+import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
-import type { OpenConnections } from "../flows/open-connections.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
-import { PartialCuts, type PartialCutsParts } from "./partial-cuts.ts";
 import type { SilenceWatch } from "./silence-watch.ts";
 import type { SupersededSockets } from "./superseded-sockets.ts";
-import { Timeouts, type TimeoutsParts } from "./timeouts.ts";
-import type { TranslatedResets } from "./translated-resets.ts";
 
 export interface DrainWatchParts extends Pick<PartialCutsParts, "silences"> {
   readonly connections: OpenConnections;

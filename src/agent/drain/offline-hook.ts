@@ -8,8 +8,8 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Readable } from "node:stream";
 import { z } from "zod";
-import { hookOutcomes, type OfflineReport } from "../../api/remap.ts";
-import type { HookReport } from "../../node/status.ts";
+import { hookOutcomes, type OfflineReport } from "../../core/api/remap.ts";
+import type { HookReport } from "../../core/node/status.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { type FileCodec, readStateFile, writeStateFile } from "../../runtime/state-file.ts";
 

@@ -4,9 +4,9 @@
  *
  * If sampling would cost the host too much, there is no figure.
  */
-import type { IpAddress } from "../../flow/address.ts";
-import { SilenceMeter, type SilenceSample } from "../../flow/silence.ts";
-import { type AgentAddress, type AgentState, hasSwitched } from "../../node/state.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { SilenceMeter, type SilenceSample } from "../../core/flow/silence.ts";
+import { type AgentAddress, type AgentState, hasSwitched } from "../../core/node/state.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 

@@ -6,10 +6,10 @@
  * Only this positive evidence counts. The reset that such a socket sends is dropped at the holder, which has the tuple
  * in its set of accepted handshakes.
  */
-import type { FlowAnswer } from "../../flow/answer.ts";
-import type { FlowKey } from "../../flow/flow.ts";
-import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
-import type { AgentAddress } from "../../node/state.ts";
+import type { FlowAnswer } from "../../core/flow/answer.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
+import type { AgentAddress } from "../../core/node/state.ts";
+import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 

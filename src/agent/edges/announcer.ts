@@ -1,9 +1,10 @@
 /** Tells the neighbours on a LAN which addresses this host holds. */
-import { announcements } from "../../dataplane/packets/announcement.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { NetworkDevice } from "../../kernel/devices/device.ts";
-import type { FrameSocket } from "../../kernel/sockets/frame-socket.ts";
-import type { AgentState } from "../../node/state.ts";
+
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { AgentState } from "../../core/node/state.ts";
+import { announcements } from "../../host/dataplane/packets/announcement.ts";
+import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
+import type { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 

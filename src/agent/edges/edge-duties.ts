@@ -1,14 +1,15 @@
 /** What an agent does for addresses without gateways, besides its rules: it announces them, and proves their channels. */
-import { type MarkLayout, packetMark } from "../../dataplane/nft/mark.ts";
-import { logGroups } from "../../dataplane/nft/names.ts";
-import { proofSnapBytes } from "../../dataplane/packets/proof.ts";
-import type { NetworkDevice } from "../../kernel/devices/device.ts";
-import { NflogSubscription } from "../../kernel/nftables/nflog.ts";
-import { FrameSocket } from "../../kernel/sockets/frame-socket.ts";
-import { RawIpSocket } from "../../kernel/sockets/raw-socket.ts";
-import type { AgentState } from "../../node/state.ts";
-import type { ProofReport } from "../../node/status.ts";
-import { Prover } from "../../proof/prover.ts";
+
+import type { AgentState } from "../../core/node/state.ts";
+import type { ProofReport } from "../../core/node/status.ts";
+import { type MarkLayout, packetMark } from "../../host/dataplane/nft/mark.ts";
+import { logGroups } from "../../host/dataplane/nft/names.ts";
+import { proofSnapBytes } from "../../host/dataplane/packets/proof.ts";
+import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
+import { NflogSubscription } from "../../host/kernel/nftables/nflog.ts";
+import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
+import { RawIpSocket } from "../../host/kernel/sockets/raw-socket.ts";
+import { Prover } from "../../host/proof/prover.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { Announcer } from "./announcer.ts";

@@ -1,6 +1,6 @@
 /** Publishes each barrier that a state requests, once, and keeps its stream positions for the reports. */
-import type { BarrierRequest } from "../../node/state.ts";
-import type { BarrierReport } from "../../node/status.ts";
+import type { BarrierRequest } from "../../core/node/state.ts";
+import type { BarrierReport } from "../../core/node/status.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { retry } from "../../runtime/retry.ts";
 

@@ -1,9 +1,9 @@
 /** Creates the parts that publish an agent's flow events (bus, publisher, observer), and their metrics. */
 import { Gauge, type Registry } from "prom-client";
-import { FlowPublisher } from "../../bus/flow-publisher.ts";
-import { connectBus, type NatsBus } from "../../bus/nats.ts";
-import { markLayout } from "../../dataplane/nft/mark.ts";
-import { Layouts } from "../../flow/layouts.ts";
+import { FlowPublisher } from "../../cluster/bus/flow-publisher.ts";
+import { connectBus, type NatsBus } from "../../cluster/bus/nats.ts";
+import { Layouts } from "../../core/flow/layouts.ts";
+import { markLayout } from "../../host/dataplane/nft/mark.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { AgentConfig } from "../config.ts";

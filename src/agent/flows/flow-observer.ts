@@ -5,14 +5,14 @@
  * overflow, after the kernel dropped a tracking entry, before a barrier), the observer first lists tracking entries and
  * sockets, and makes the table equal to them. Events are still applied while a listing runs.
  */
-import type { MarkLayout } from "../../dataplane/nft/mark.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { Forward } from "../../flow/events.ts";
-import type { Flow, FlowKey, FlowState } from "../../flow/flow.ts";
-import { FlowTable } from "../../flow/flow-table.ts";
-import { type Digest, KeyDigest } from "../../flow/key-digest.ts";
-import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../flow/layout.ts";
-import type { Layouts } from "../../flow/layouts.ts";
+
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Forward } from "../../core/flow/events.ts";
+import type { Flow, FlowKey, FlowState } from "../../core/flow/flow.ts";
+import { FlowTable } from "../../core/flow/flow-table.ts";
+import { type Digest, KeyDigest } from "../../core/flow/key-digest.ts";
+import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../core/flow/layout.ts";
+import type { Layouts } from "../../core/flow/layouts.ts";
 import {
   type ConntrackRecord,
   createVantage,
@@ -20,11 +20,13 @@ import {
   type ObservedChange,
   observeConntrack,
   type Vantage,
-} from "../../flow/observe.ts";
-import type { Reconciliation } from "../../flow/reconciliation.ts";
-import type { FlowChange } from "../../flow/sequencer.ts";
-import type { AgentState, BarrierRequest, ShardPosition } from "../../node/state.ts";
-import type { BarrierReport } from "../../node/status.ts";
+} from "../../core/flow/observe.ts";
+import type { Reconciliation } from "../../core/flow/reconciliation.ts";
+import type { FlowChange } from "../../core/flow/sequencer.ts";
+import type { AgentState, BarrierRequest, ShardPosition } from "../../core/node/state.ts";
+import type { BarrierReport } from "../../core/node/status.ts";
+import { publicAddressOf } from "../../host/connections/open-connections.ts";
+import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
@@ -32,7 +34,6 @@ import { forwardsByShard } from "../follow/forwards.ts";
 import { KeptDatagrams, type VisitSent } from "./kept-datagrams.ts";
 import { ListingQueue } from "./listing-queue.ts";
 import type { ListedFlows, Listings } from "./listings.ts";
-import { publicAddressOf } from "./open-connections.ts";
 import { Relistings } from "./relistings.ts";
 
 /** Publishes flows. An iterable of flows is read while it is sent, and changes may be published meanwhile. */

@@ -1,7 +1,8 @@
 /** Lists this host's tracking entries, TCP sockets and listeners on demand, and adds or removes single ones. */
-import type { IpAddress } from "../../flow/address.ts";
-import { type ConntrackRecord, createVantage, isEndedConnection } from "../../flow/observe.ts";
-import { entryOfSocket } from "../../flow/socket-entries.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { type ConntrackRecord, createVantage, isEndedConnection } from "../../core/flow/observe.ts";
+import { entryOfSocket } from "../../core/flow/socket-entries.ts";
+import type { AgentState } from "../../core/node/state.ts";
 import {
   conntrackUsage,
   createConntrack,
@@ -9,11 +10,15 @@ import {
   dumpConntrack,
   entryTimeouts,
   openConntrack,
-} from "../../kernel/conntrack/conntrack.ts";
-import { KernelListing } from "../../kernel/conntrack/listing.ts";
-import { destroyTcpSocket, listTcpListeners, listTcpSockets, openSockDiag } from "../../kernel/sockets/sock-diag.ts";
-import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
-import type { AgentState } from "../../node/state.ts";
+} from "../../host/kernel/conntrack/conntrack.ts";
+import { KernelListing } from "../../host/kernel/conntrack/listing.ts";
+import {
+  destroyTcpSocket,
+  listTcpListeners,
+  listTcpSockets,
+  openSockDiag,
+} from "../../host/kernel/sockets/sock-diag.ts";
+import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { Listings, ListingVisitor } from "./listings.ts";
 
 export class HostListings implements Listings, Disposable {

@@ -2,10 +2,10 @@
  * The UDP flows that don't end with their tracking entries, because other programs may delete these: the flows of an address
  * that moves away. The kernel's set `udp_sent` has them, and drain/datagram-flows.ts reports their ends.
  */
-import type { IpAddress } from "../../flow/address.ts";
-import type { Flow, FlowKey } from "../../flow/flow.ts";
-import { isSelected } from "../../flow/port.ts";
-import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../node/state.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Flow, FlowKey } from "../../core/flow/flow.ts";
+import { isSelected } from "../../core/flow/port.ts";
+import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../core/node/state.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 
 /** Visits the flows of an address in which this host has sent within the idle time. */

@@ -1,7 +1,7 @@
 /** What the flow observer needs from the kernel: tracking entries and sockets. Implemented by host-listings.ts. */
-import type { IpAddress } from "../../flow/address.ts";
-import type { ConntrackRecord, ObservedChange } from "../../flow/observe.ts";
-import type { TcpSocket } from "../../kernel/sockets/sock-diag-codec.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { ConntrackRecord, ObservedChange } from "../../core/flow/observe.ts";
+import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 
 /** Receives the entries of a listing: first all tracking entries, then the sockets. */
 export interface ListingVisitor {

@@ -5,8 +5,8 @@
  * Entries of stray packets end at once, and then no listing is needed. For these reasons an address is listed at most
  * once a second.
  */
-import type { IpAddress } from "../../flow/address.ts";
-import { type FlowKey, flowKeyText } from "../../flow/flow.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { type FlowKey, flowKeyText } from "../../core/flow/flow.ts";
 
 /** Shortest time between two such listings of an address. */
 const relistIntervalMs = 1_000;

@@ -4,12 +4,12 @@
  * With `tracking: on-demand` the agent subscribes while it takes part in a remap. With either kind it pauses tracking if the
  * table is nearly full and no remap needs it. A snapshot follows each start.
  */
-import type { BatonError } from "../../api/error.ts";
-import { crowdedShare, type TrackingKind } from "../../dataplane/agent/tracking-plan.ts";
-import { type Port, portsPerAddressMax } from "../../flow/port.ts";
-import type { ConntrackUsage } from "../../kernel/conntrack/conntrack.ts";
-import { type AgentState, isAtRest } from "../../node/state.ts";
-import type { TrackingReport } from "../../node/status.ts";
+import type { BatonError } from "../../core/api/error.ts";
+import { type Port, portsPerAddressMax } from "../../core/flow/port.ts";
+import { type AgentState, isAtRest } from "../../core/node/state.ts";
+import type { TrackingReport } from "../../core/node/status.ts";
+import { crowdedShare, type TrackingKind } from "../../host/dataplane/agent/tracking-plan.ts";
+import type { ConntrackUsage } from "../../host/kernel/conntrack/conntrack.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { HostTracking } from "../kernel/host-tracking.ts";

@@ -5,7 +5,7 @@
  * Until the tracker has named the owner's flows again, an unknown packet most likely belongs to one of them. It goes to
  * the owner, whatever the policy says, as before the switch has settled (SPEC O6).
  */
-import type { AgentState, Follow } from "../../node/state.ts";
+import type { AgentState, Follow } from "../../core/node/state.ts";
 
 export class EmptiedSets {
   readonly #loads: Set<string>;

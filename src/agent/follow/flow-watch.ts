@@ -1,5 +1,5 @@
 /** Watches the flows of one owner at the trackers, and begins again whenever the watch fails. */
-import type { WatchEvent, WatchQuery } from "../../rpc/client/tracker-queries.ts";
+import type { WatchEvent, WatchQuery } from "../../cluster/rpc/client/tracker-queries.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 

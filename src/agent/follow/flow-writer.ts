@@ -2,10 +2,11 @@
  * Writes the trackers' reports into the kernel's sets, as far as the sets have room. A full set must not keep flows out of
  * the others: a SYN flood at the owner fills the set of handshakes. Flows that are left out count as unknown.
  */
-import { followFlows, type ReportedFlow, type SetChange } from "../../dataplane/agent/flow-sets.ts";
-import { setName } from "../../dataplane/nft/names.ts";
-import { SetFull } from "../../kernel/nftables/set-changes.ts";
-import type { LinkId } from "../../node/state.ts";
+
+import type { LinkId } from "../../core/node/state.ts";
+import { followFlows, type ReportedFlow, type SetChange } from "../../host/dataplane/agent/flow-sets.ts";
+import { setName } from "../../host/dataplane/nft/names.ts";
+import { SetFull } from "../../host/kernel/nftables/set-changes.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 

@@ -7,14 +7,14 @@
  * or the tracker was offline.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { ReportedFlow } from "../../dataplane/agent/flow-sets.ts";
-import { setName } from "../../dataplane/nft/names.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { FlowAnswer } from "../../flow/answer.ts";
-import type { Flow, FlowKey } from "../../flow/flow.ts";
-import type { AgentAddress, Follow, Link, LinkId, ShardPosition } from "../../node/state.ts";
-import type { LoadReport } from "../../node/status.ts";
-import type { WatchEvent } from "../../rpc/client/tracker-queries.ts";
+import type { WatchEvent } from "../../cluster/rpc/client/tracker-queries.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { FlowAnswer } from "../../core/flow/answer.ts";
+import type { Flow, FlowKey } from "../../core/flow/flow.ts";
+import type { AgentAddress, Follow, Link, LinkId, ShardPosition } from "../../core/node/state.ts";
+import type { LoadReport } from "../../core/node/status.ts";
+import type { ReportedFlow } from "../../host/dataplane/agent/flow-sets.ts";
+import { setName } from "../../host/dataplane/nft/names.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 import { type FlowWatcher, keepWatching } from "./flow-watch.ts";

@@ -2,11 +2,11 @@
  * Knows which clients have TCP connections or UDP flows at an owner, for remaps with affinity: new traffic of these clients
  * goes to the owner, too, until some time after their last flow has ended. Keeps the kernel's set of clients up to date.
  */
-import { defaultUdpPolicy, staysWithOwner, type UdpPolicy } from "../../api/udp-policy.ts";
-import { addClients, expireClients } from "../../dataplane/agent/elements.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { Flow, FlowKey } from "../../flow/flow.ts";
-import { isSelected, type PortSelection } from "../../flow/port.ts";
+import { defaultUdpPolicy, staysWithOwner, type UdpPolicy } from "../../core/api/udp-policy.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Flow, FlowKey } from "../../core/flow/flow.ts";
+import { isSelected, type PortSelection } from "../../core/flow/port.ts";
+import { addClients, expireClients } from "../../host/dataplane/agent/elements.ts";
 
 export interface Affinity {
   readonly graceMs: number;

@@ -1,7 +1,7 @@
 /** Determines from a state whose flows this instance forwards. Pure. */
-import type { IpAddress } from "../../flow/address.ts";
-import type { Forward } from "../../flow/events.ts";
-import type { AgentState } from "../../node/state.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Forward } from "../../core/flow/events.ts";
+import type { AgentState } from "../../core/node/state.ts";
 
 /** Leaves out addresses whose opens are held: their packets may still reach the owner without this instance. */
 export function forwardsByShard(

@@ -5,11 +5,11 @@
  * acknowledgement. The client answers with its numbers, and this host's kernel resets the connection, which it does not know.
  */
 import { randomInt } from "node:crypto";
-import { buildTcpPacket, tcpFlags } from "../../dataplane/packets/packet.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { Flow, FlowKey } from "../../flow/flow.ts";
-import type { AgentState, OrphanRequest } from "../../node/state.ts";
-import type { LoadReport } from "../../node/status.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Flow, FlowKey } from "../../core/flow/flow.ts";
+import type { AgentState, OrphanRequest } from "../../core/node/state.ts";
+import type { LoadReport } from "../../core/node/status.ts";
+import { buildTcpPacket, tcpFlags } from "../../host/dataplane/packets/packet.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 

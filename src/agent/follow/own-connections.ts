@@ -2,11 +2,12 @@
  * Keeps in the kernel's sets what belongs to this host, whatever packets arrive: connections that existed before it
  * started to follow another owner, and ports with a listener of its own.
  */
-import { setBoundPorts } from "../../dataplane/agent/elements.ts";
-import { keepSockets } from "../../dataplane/agent/flow-sets.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { SocketSighting } from "../../flow/observe.ts";
-import type { AgentAddress, AgentState } from "../../node/state.ts";
+
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { SocketSighting } from "../../core/flow/observe.ts";
+import type { AgentAddress, AgentState } from "../../core/node/state.ts";
+import { setBoundPorts } from "../../host/dataplane/agent/elements.ts";
+import { keepSockets } from "../../host/dataplane/agent/flow-sets.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 
 export interface OwnConnectionsParts {

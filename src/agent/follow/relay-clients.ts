@@ -5,13 +5,13 @@
  * flows then adds the clients of containers and of UDP, and removes clients that have left.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { addClients, expireClients } from "../../dataplane/agent/elements.ts";
-import { ownClientsMs } from "../../dataplane/agent/new-flows.ts";
-import { setName } from "../../dataplane/nft/names.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import { isSelected } from "../../flow/port.ts";
-import type { AgentAddress, Link } from "../../node/state.ts";
-import type { WatchEvent } from "../../rpc/client/tracker-queries.ts";
+import type { WatchEvent } from "../../cluster/rpc/client/tracker-queries.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { isSelected } from "../../core/flow/port.ts";
+import type { AgentAddress, Link } from "../../core/node/state.ts";
+import { addClients, expireClients } from "../../host/dataplane/agent/elements.ts";
+import { ownClientsMs } from "../../host/dataplane/agent/new-flows.ts";
+import { setName } from "../../host/dataplane/nft/names.ts";
 import { type FlowWatcher, keepWatching } from "./flow-watch.ts";
 import { FollowedClients } from "./followed-clients.ts";
 import type { OwnConnectionsParts } from "./own-connections.ts";

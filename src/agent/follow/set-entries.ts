@@ -2,16 +2,17 @@
  * Reads the flows in the kernel's sets of a link. Nothing else shows what an earlier run of the agent has added and
  * what the kernel has learnt from packets.
  */
-import { flowOfElement } from "../../dataplane/agent/flow-sets.ts";
-import { portOfElement } from "../../dataplane/agent/untracked-ports.ts";
-import { setName, tableName } from "../../dataplane/nft/names.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { FlowKey } from "../../flow/flow.ts";
-import { type Port, sortedPorts } from "../../flow/port.ts";
-import { KernelError } from "../../kernel/kernel-error.ts";
-import { NetlinkSocket, netlinkFamily } from "../../kernel/netlink/netlink.ts";
-import { streamSetKeys } from "../../kernel/nftables/set-elements.ts";
-import type { LinkId } from "../../node/state.ts";
+
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
+import { type Port, sortedPorts } from "../../core/flow/port.ts";
+import type { LinkId } from "../../core/node/state.ts";
+import { flowOfElement } from "../../host/dataplane/agent/flow-sets.ts";
+import { portOfElement } from "../../host/dataplane/agent/untracked-ports.ts";
+import { setName, tableName } from "../../host/dataplane/nft/names.ts";
+import { KernelError } from "../../host/kernel/kernel-error.ts";
+import { NetlinkSocket, netlinkFamily } from "../../host/kernel/netlink/netlink.ts";
+import { streamSetKeys } from "../../host/kernel/nftables/set-elements.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 
 const sliceMs = 4;

@@ -5,12 +5,13 @@
  *
  * A single packet is looked up at once. Packets that arrive during a look-up or shortly after it share the next one.
  */
-import { logGroups } from "../../dataplane/nft/names.ts";
-import { parseTcpPacket } from "../../dataplane/packets/packet.ts";
-import type { FlowAnswer } from "../../flow/answer.ts";
-import type { Flow, FlowKey } from "../../flow/flow.ts";
-import { flowKeyText } from "../../flow/flow.ts";
-import type { AgentState } from "../../node/state.ts";
+
+import type { FlowAnswer } from "../../core/flow/answer.ts";
+import type { Flow, FlowKey } from "../../core/flow/flow.ts";
+import { flowKeyText } from "../../core/flow/flow.ts";
+import type { AgentState } from "../../core/node/state.ts";
+import { logGroups } from "../../host/dataplane/nft/names.ts";
+import { parseTcpPacket } from "../../host/dataplane/packets/packet.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { BoundedQueue } from "../../runtime/queue.ts";
 import { sleep } from "../../runtime/retry.ts";

@@ -6,12 +6,12 @@
 
 import { isIPv4 } from "node:net";
 import { z } from "zod";
-import { type GossipSection, gossipSection, seedsMax } from "../../cluster/config.ts";
-import type { HostedPort } from "../../dataplane/agent/rule-scope.ts";
-import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
-import type { HostingReadiness } from "../../placement/candidate.ts";
-import { endpointField, listenField } from "../../rpc/config-fields.ts";
-import { parseEndpoint } from "../../rpc/endpoint.ts";
+import { type GossipSection, gossipSection, seedsMax } from "../../cluster/membership/config.ts";
+import { type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
+import type { HostingReadiness } from "../../core/placement/candidate.ts";
+import type { HostedPort } from "../../host/dataplane/agent/rule-scope.ts";
+import { endpointField, listenField } from "../../runtime/config-fields.ts";
+import { parseEndpoint } from "../../runtime/endpoint.ts";
 import type { LogLevel } from "../../runtime/log.ts";
 import { rebuildField, streamField, type TrackerSetup } from "../../tracker/setup.ts";
 

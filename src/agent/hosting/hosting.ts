@@ -7,12 +7,12 @@
  */
 import { performance } from "node:perf_hooks";
 import type { Registry } from "prom-client";
-import { KvEpochLog } from "../../bus/kv-epoch-log.ts";
-import { connectBus, type NatsBus } from "../../bus/nats.ts";
-import { ClusterMembership, type Offer } from "../../cluster/membership.ts";
-import type { HostingReport } from "../../node/status.ts";
-import { shardsOf } from "../../placement/assignment.ts";
-import type { EpochLog } from "../../placement/epoch-log.ts";
+import { KvEpochLog } from "../../cluster/bus/kv-epoch-log.ts";
+import { connectBus, type NatsBus } from "../../cluster/bus/nats.ts";
+import { ClusterMembership, type Offer } from "../../cluster/membership/membership.ts";
+import type { HostingReport } from "../../core/node/status.ts";
+import { shardsOf } from "../../core/placement/assignment.ts";
+import type { EpochLog } from "../../core/placement/epoch-log.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 import type { HostingPlan } from "./config.ts";

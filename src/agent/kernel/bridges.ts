@@ -1,9 +1,10 @@
 /** Finds the bridges of this host that pass their frames to the hooks of IP. */
-import type { FilteringBridge } from "../../dataplane/agent/rule-scope.ts";
-import { type AddressFamily, addressFamilies } from "../../flow/address.ts";
-import { type Device, inspectDevice } from "../../kernel/devices/device.ts";
-import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
-import { readSysctl } from "../../kernel/sysctl.ts";
+
+import { type AddressFamily, addressFamilies } from "../../core/flow/address.ts";
+import type { FilteringBridge } from "../../host/dataplane/agent/rule-scope.ts";
+import { type Device, inspectDevice } from "../../host/kernel/devices/device.ts";
+import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { readSysctl } from "../../host/kernel/sysctl.ts";
 
 /** The sysctl for all bridges, and the attribute of a single one (IFLA_BR_NF_CALL_IPTABLES and _IP6TABLES). */
 const switches: Readonly<Record<AddressFamily, { readonly sysctl: string; readonly field: number }>> = {

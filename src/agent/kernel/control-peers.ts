@@ -3,8 +3,8 @@
  * fabric, and the agent needs them during a remap, so its rules never hold connections to them.
  */
 import { lookup } from "node:dns/promises";
-import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
-import { parseEndpoint } from "../../rpc/endpoint.ts";
+import { type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
+import { parseEndpoint } from "../../runtime/endpoint.ts";
 
 const refreshMs = 10_000;
 

@@ -1,26 +1,26 @@
-/** Keeps the table of the fast path (src/dataplane/agent/fast-path.ts) in the kernel, and follows changes of the host's routes. */
+/** Keeps the table of the fast path (src/host/dataplane/agent/fast-path.ts) in the kernel, and follows changes of the host's routes. */
 import { isDeepStrictEqual } from "node:util";
+import { familyOf } from "../../core/flow/address.ts";
+import type { LinkId } from "../../core/node/state.ts";
 import {
   type FastPathHost,
   fastPathLinks,
   fastPathObstacles,
   fastPathTable,
   fastTableName,
-} from "../../dataplane/agent/fast-path.ts";
-import type { RuleScope } from "../../dataplane/agent/rule-scope.ts";
+} from "../../host/dataplane/agent/fast-path.ts";
+import type { RuleScope } from "../../host/dataplane/agent/rule-scope.ts";
 import {
   noObjects,
   objectsOf,
   removeTable,
   renderUpdate,
   type TableObjects,
-} from "../../dataplane/nft/table-update.ts";
-import { familyOf } from "../../flow/address.ts";
-import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
-import type { Nftables } from "../../kernel/nftables/nftables.ts";
-import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
-import { readWayOut } from "../../kernel/routing/way-out.ts";
-import type { LinkId } from "../../node/state.ts";
+} from "../../host/dataplane/nft/table-update.ts";
+import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import type { Nftables } from "../../host/kernel/nftables/nftables.ts";
+import { RoutingEvents } from "../../host/kernel/routing/routing-events.ts";
+import { readWayOut } from "../../host/kernel/routing/way-out.ts";
 
 export interface FastPathUpdate {
   /** Commands for the transaction that also writes baton's other tables. */

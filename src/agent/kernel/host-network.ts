@@ -3,18 +3,18 @@
  * of a change, so that a switch does not wait for the listings.
  */
 
-import { copiesDevice, routedDevice } from "../../dataplane/agent/on-host-routing.ts";
-import type { HostRule } from "../../dataplane/agent/routing.ts";
-import type { FilteringBridge } from "../../dataplane/agent/rule-scope.ts";
-import { isChannelDevice } from "../../dataplane/nft/names.ts";
-import { type IpAddress, isLinkScoped } from "../../flow/address.ts";
-import { listDevices, type NetworkDevice } from "../../kernel/devices/device.ts";
-import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
-import { sourceTowards } from "../../kernel/routing/route.ts";
-import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
-import { batonProtocol } from "../../kernel/routing/rtnetlink.ts";
-import { listAllRules } from "../../kernel/routing/rule.ts";
-import { isFloatingDevice } from "../floating/routing.ts";
+import { type IpAddress, isLinkScoped } from "../../core/flow/address.ts";
+import { isFloatingDevice } from "../../floating/routing.ts";
+import { copiesDevice, routedDevice } from "../../host/dataplane/agent/on-host-routing.ts";
+import type { HostRule } from "../../host/dataplane/agent/routing.ts";
+import type { FilteringBridge } from "../../host/dataplane/agent/rule-scope.ts";
+import { isChannelDevice } from "../../host/dataplane/nft/names.ts";
+import { listDevices, type NetworkDevice } from "../../host/kernel/devices/device.ts";
+import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { sourceTowards } from "../../host/kernel/routing/route.ts";
+import { RoutingEvents } from "../../host/kernel/routing/routing-events.ts";
+import { batonProtocol } from "../../host/kernel/routing/rtnetlink.ts";
+import { listAllRules } from "../../host/kernel/routing/rule.ts";
 import { readBridges } from "./bridges.ts";
 
 export interface NetworkListing {

@@ -1,11 +1,12 @@
 /** The facts from which the agent's part in connection tracking follows. tracking-plan.ts decides. */
-import type { AgentHost } from "../../dataplane/agent/rule-scope.ts";
-import { planTracking, type TrackingKind, type TrackingPlan } from "../../dataplane/agent/tracking-plan.ts";
-import type { Port } from "../../flow/port.ts";
-import { conntrackUsage, loadConntrack } from "../../kernel/conntrack/conntrack.ts";
-import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
-import { readForeignTracking } from "../../kernel/nftables/tracking-rules.ts";
-import { type AgentState, isAtRest } from "../../node/state.ts";
+
+import type { Port } from "../../core/flow/port.ts";
+import { type AgentState, isAtRest } from "../../core/node/state.ts";
+import type { AgentHost } from "../../host/dataplane/agent/rule-scope.ts";
+import { planTracking, type TrackingKind, type TrackingPlan } from "../../host/dataplane/agent/tracking-plan.ts";
+import { conntrackUsage, loadConntrack } from "../../host/kernel/conntrack/conntrack.ts";
+import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { readForeignTracking } from "../../host/kernel/nftables/tracking-rules.ts";
 
 export interface TrackingOptions {
   readonly trackExternalOnly: boolean;

@@ -1,12 +1,18 @@
 /** Puts the addresses that this host announces on their devices, and takes the others away. */
-import { copiesDevice, type HostedAddress, localTable, routedDevice } from "../../dataplane/agent/on-host-routing.ts";
-import { addressFamilies, familyOf, parsePrefix } from "../../flow/address.ts";
-import { emptyBridge, keepCopies } from "../../kernel/devices/address-copies.ts";
-import { deleteDevice, listDevices, type NetworkDevice } from "../../kernel/devices/device.ts";
-import { addServedAddress, deleteAddress } from "../../kernel/devices/device-address.ts";
-import { ensureTunnel } from "../../kernel/devices/tunnel.ts";
-import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
-import { listRoutes } from "../../kernel/routing/route.ts";
+
+import { addressFamilies, familyOf, parsePrefix } from "../../core/flow/address.ts";
+import {
+  copiesDevice,
+  type HostedAddress,
+  localTable,
+  routedDevice,
+} from "../../host/dataplane/agent/on-host-routing.ts";
+import { emptyBridge, keepCopies } from "../../host/kernel/devices/address-copies.ts";
+import { deleteDevice, listDevices, type NetworkDevice } from "../../host/kernel/devices/device.ts";
+import { addServedAddress, deleteAddress } from "../../host/kernel/devices/device-address.ts";
+import { ensureTunnel } from "../../host/kernel/devices/tunnel.ts";
+import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { listRoutes } from "../../host/kernel/routing/route.ts";
 
 /** Call it after the routes were added, by which {@link removeHosted} finds the addresses again. */
 export function addHosted(socket: NetlinkSocket, hosted: readonly HostedAddress[]): void {

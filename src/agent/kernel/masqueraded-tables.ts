@@ -1,14 +1,15 @@
-/** Keeps the tables of src/dataplane/agent/masqueraded-rules.ts in the kernel. */
-import { masqueradedTable, masqueradedTableName } from "../../dataplane/agent/masqueraded-rules.ts";
-import type { RuleScope } from "../../dataplane/agent/rule-scope.ts";
+/** Keeps the tables of src/host/dataplane/agent/masqueraded-rules.ts in the kernel. */
+
+import { addressFamilies } from "../../core/flow/address.ts";
+import { masqueradedTable, masqueradedTableName } from "../../host/dataplane/agent/masqueraded-rules.ts";
+import type { RuleScope } from "../../host/dataplane/agent/rule-scope.ts";
 import {
   noObjects,
   objectsOf,
   removeTable,
   renderUpdate,
   type TableObjects,
-} from "../../dataplane/nft/table-update.ts";
-import { addressFamilies } from "../../flow/address.ts";
+} from "../../host/dataplane/nft/table-update.ts";
 
 export const masqueradedTableNames: readonly string[] = addressFamilies.map(masqueradedTableName);
 

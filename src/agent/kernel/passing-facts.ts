@@ -1,11 +1,12 @@
 /** Finds out how this host passes traffic on. The listings are kept, so that a switch does not wait for them. */
-import type { NearbyNetworks, PassingHost } from "../../dataplane/agent/rule-scope.ts";
-import { type IpAddress, prefixContains } from "../../flow/address.ts";
-import { type IpvsService, listIpvsServices } from "../../kernel/ipvs.ts";
-import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
-import { readNearbyRoutes } from "../../kernel/routing/nearby-networks.ts";
-import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
-import type { AgentState } from "../../node/state.ts";
+
+import { type IpAddress, prefixContains } from "../../core/flow/address.ts";
+import type { AgentState } from "../../core/node/state.ts";
+import type { NearbyNetworks, PassingHost } from "../../host/dataplane/agent/rule-scope.ts";
+import { type IpvsService, listIpvsServices } from "../../host/kernel/ipvs.ts";
+import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { readNearbyRoutes } from "../../host/kernel/routing/nearby-networks.ts";
+import { RoutingEvents } from "../../host/kernel/routing/routing-events.ts";
 import type { HostNetwork } from "./host-network.ts";
 
 export class PassingFacts implements Disposable {

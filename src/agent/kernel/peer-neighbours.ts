@@ -2,10 +2,10 @@
  * The link-layer addresses that this host's kernel has found for the other ends of direct channels. By them the rules
  * recognise a peer whose address has changed, as in the failover of a bond, without a coordinator.
  */
-import type { IpAddress } from "../../flow/address.ts";
-import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
-import { forgetNeighbour, listNeighbours } from "../../kernel/routing/neighbour.ts";
-import { type Link, localEndOf } from "../../node/state.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { type Link, localEndOf } from "../../core/node/state.ts";
+import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { forgetNeighbour, listNeighbours } from "../../host/kernel/routing/neighbour.ts";
 import type { NetworkListing } from "./host-network.ts";
 
 export class PeerNeighbours {

@@ -1,26 +1,26 @@
-/** Applies the routing that src/dataplane/agent/routing.ts has computed to the kernel. */
+/** Applies the routing that src/host/dataplane/agent/routing.ts has computed to the kernel. */
 
-import { vxlanPort } from "../../dataplane/agent/channel-ports.ts";
-import { localTable } from "../../dataplane/agent/on-host-routing.ts";
-import { type ChannelDevice, isAgentTable, type Routing } from "../../dataplane/agent/routing.ts";
-import { isFloatingTable } from "../../dataplane/floating/layout.ts";
-import { isChannelDevice } from "../../dataplane/nft/names.ts";
-import { addressFamilies, type IpAddress, ipAddressFromBytes } from "../../flow/address.ts";
-import { deleteDevice, listBareDevices, listDevices } from "../../kernel/devices/device.ts";
-import { ensureHostAddress } from "../../kernel/devices/device-address.ts";
-import { greType, ipipType } from "../../kernel/devices/ip-tunnel.ts";
-import { ensureTun, tunType } from "../../kernel/devices/tun.ts";
-import { ensureTunnel, hasTunnel, type TunnelType } from "../../kernel/devices/tunnel.ts";
-import { vxlanType } from "../../kernel/devices/vxlan.ts";
-import { type Wireguard, type WireguardPeer, wireguardType } from "../../kernel/devices/wireguard.ts";
-import { KernelError } from "../../kernel/kernel-error.ts";
-import { isInstalled, isLoaded } from "../../kernel/kernel-module.ts";
-import type { NetlinkSocket } from "../../kernel/netlink/netlink.ts";
-import { hasNeighbour, replaceNeighbour } from "../../kernel/routing/neighbour.ts";
-import { missingRoutes, reconcileRoutes, replaceRoute } from "../../kernel/routing/route.ts";
-import { batonProtocol } from "../../kernel/routing/rtnetlink.ts";
-import { addRule, listAllRules, listRules, missingRules, reconcileRules } from "../../kernel/routing/rule.ts";
-import { bindingUdpPort } from "../../kernel/sockets/taken-port.ts";
+import { addressFamilies, type IpAddress, ipAddressFromBytes } from "../../core/flow/address.ts";
+import { vxlanPort } from "../../host/dataplane/agent/channel-ports.ts";
+import { localTable } from "../../host/dataplane/agent/on-host-routing.ts";
+import { type ChannelDevice, isAgentTable, type Routing } from "../../host/dataplane/agent/routing.ts";
+import { isFloatingTable } from "../../host/dataplane/floating/layout.ts";
+import { isChannelDevice } from "../../host/dataplane/nft/names.ts";
+import { deleteDevice, listBareDevices, listDevices } from "../../host/kernel/devices/device.ts";
+import { ensureHostAddress } from "../../host/kernel/devices/device-address.ts";
+import { greType, ipipType } from "../../host/kernel/devices/ip-tunnel.ts";
+import { ensureTun, tunType } from "../../host/kernel/devices/tun.ts";
+import { ensureTunnel, hasTunnel, type TunnelType } from "../../host/kernel/devices/tunnel.ts";
+import { vxlanType } from "../../host/kernel/devices/vxlan.ts";
+import { type Wireguard, type WireguardPeer, wireguardType } from "../../host/kernel/devices/wireguard.ts";
+import { KernelError } from "../../host/kernel/kernel-error.ts";
+import { isInstalled, isLoaded } from "../../host/kernel/kernel-module.ts";
+import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { hasNeighbour, replaceNeighbour } from "../../host/kernel/routing/neighbour.ts";
+import { missingRoutes, reconcileRoutes, replaceRoute } from "../../host/kernel/routing/route.ts";
+import { batonProtocol } from "../../host/kernel/routing/rtnetlink.ts";
+import { addRule, listAllRules, listRules, missingRules, reconcileRules } from "../../host/kernel/routing/rule.ts";
+import { bindingUdpPort } from "../../host/kernel/sockets/taken-port.ts";
 import { addHosted, missingHosted, removeHosted } from "./hosted-addresses.ts";
 
 /** Sockets of this process. */

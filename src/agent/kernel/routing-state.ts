@@ -1,17 +1,17 @@
 /** Keeps the devices, routes, routing rules and sysctls of the applied state in this host's kernel. */
 
 import { isDeepStrictEqual } from "node:util";
-import type { BatonError } from "../../api/error.ts";
-import type { ChannelKind } from "../../api/policy.ts";
-import { reservedPortsPath, withChannelPorts } from "../../dataplane/agent/channel-ports.ts";
-import { type Routing, renderRouting } from "../../dataplane/agent/routing.ts";
-import type { MarkLayout } from "../../dataplane/nft/mark.ts";
-import { ipvsTrackingPath } from "../../kernel/ipvs.ts";
-import { KernelError } from "../../kernel/kernel-error.ts";
-import { RoutingEvents } from "../../kernel/routing/routing-events.ts";
-import { PortTaken } from "../../kernel/sockets/taken-port.ts";
-import { readSysctl, type SavedSysctls, type Sysctl } from "../../kernel/sysctl.ts";
-import type { AgentState, Link } from "../../node/state.ts";
+import type { BatonError } from "../../core/api/error.ts";
+import type { ChannelKind } from "../../core/api/policy.ts";
+import type { AgentState, Link } from "../../core/node/state.ts";
+import { reservedPortsPath, withChannelPorts } from "../../host/dataplane/agent/channel-ports.ts";
+import { type Routing, renderRouting } from "../../host/dataplane/agent/routing.ts";
+import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
+import { ipvsTrackingPath } from "../../host/kernel/ipvs.ts";
+import { KernelError } from "../../host/kernel/kernel-error.ts";
+import { RoutingEvents } from "../../host/kernel/routing/routing-events.ts";
+import { PortTaken } from "../../host/kernel/sockets/taken-port.ts";
+import { readSysctl, type SavedSysctls, type Sysctl } from "../../host/kernel/sysctl.ts";
 import type { HostNetwork, NetworkListing } from "./host-network.ts";
 import { addRouting, missingRouting, type RoutingSockets, removeRouting } from "./routing-kernel.ts";
 

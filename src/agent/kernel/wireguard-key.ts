@@ -1,7 +1,7 @@
 /** This host's WireGuard key. It is created once, and only root can read its file. */
 
-import { createWireguardKeys, type WireguardKeys, wireguardKeysOf } from "../../kernel/devices/wireguard.ts";
-import { readDurableFile, writeDurableFile } from "../../kernel/durable-file.ts";
+import { createWireguardKeys, type WireguardKeys, wireguardKeysOf } from "../../host/kernel/devices/wireguard.ts";
+import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
 
 export function loadWireguardKeys(file: string): WireguardKeys {
   const saved = Buffer.from(readDurableFile(file) ?? "", "base64");

@@ -5,14 +5,14 @@
  * concerned are heard, or have had their time, the leader stores what is newer and resigns. The next leader goes on from the
  * store as after any takeover, finds nothing new in the receipts, and lets the nodes go. Every step can be repeated.
  */
-import type { IpAddress } from "../../flow/address.ts";
-import type { Receipts } from "../../node/receipts.ts";
-import { takeUp } from "../../remap/record.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Receipts } from "../../core/node/receipts.ts";
+import { takeUp } from "../../core/remap/record.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Term } from "../election/election.ts";
-import { type Mark, newestMarks } from "../election/mark.ts";
 import type { TermHistory } from "../election/term-history.ts";
+import { type Mark, newestMarks } from "../election/write-position.ts";
 import type { FencedNode, NodeSession } from "../nodes/fenced-node.ts";
 import { arrivalMs } from "../nodes/node-pace.ts";
 import type { Reconciler } from "../reconciler.ts";

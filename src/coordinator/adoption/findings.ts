@@ -1,9 +1,9 @@
 /** What the receipts of an address have that the store has not, and the order in which it is stored. */
-import type { IpAddress } from "../../flow/address.ts";
-import type { Inventory, NodeRecord } from "../../inventory/inventory.ts";
-import { hasEnded, isFlipped } from "../../remap/phase.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Inventory, NodeRecord } from "../../core/inventory/inventory.ts";
+import { hasEnded, isFlipped } from "../../core/remap/phase.ts";
 import type { RemapStore } from "../dependencies.ts";
-import { isBefore, newestMarks } from "../election/mark.ts";
+import { isBefore, newestMarks } from "../election/write-position.ts";
 import { type AddressRecords, changesOrders, newerRecords } from "./merge.ts";
 import type { Cover, OpenedReceipt } from "./receipt.ts";
 

@@ -2,9 +2,9 @@
  * Decides what the store must take from the receipts of an address. Only the content decides, so the order in which nodes
  * connect does not matter, and an old receipt changes nothing. Pure.
  */
-import type { InventoryEntry } from "../../inventory/inventory.ts";
-import { hasEnded, isFlipped } from "../../remap/phase.ts";
-import type { RemapRecord } from "../../remap/record.ts";
+import type { InventoryEntry } from "../../core/inventory/inventory.ts";
+import { hasEnded, isFlipped } from "../../core/remap/phase.ts";
+import type { RemapRecord } from "../../core/remap/record.ts";
 
 export type AddressEntry = Extract<InventoryEntry, { readonly kind: "address-set" | "address-removed" }>;
 

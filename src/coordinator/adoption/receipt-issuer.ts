@@ -4,12 +4,12 @@
  * Invariant: a node has the receipts behind a state before it has the state. A node that connects gets only those that
  * have changed since its cover.
  */
-import type { IpAddress } from "../../flow/address.ts";
-import type { NodeHello } from "../../node/status.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { NodeHello } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Term } from "../election/election.ts";
-import { isBefore, type Mark } from "../election/mark.ts";
 import type { TermHistory } from "../election/term-history.ts";
+import { isBefore, type Mark } from "../election/write-position.ts";
 import type { FencedNode, NodeSession, ReceiptSource } from "../nodes/fenced-node.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { Written } from "../store/stored-marks.ts";

@@ -1,12 +1,12 @@
 /** What receipts and their covers contain. A receipt has everything from which the nodes' orders for an address follow. */
-import type { IpAddress } from "../../flow/address.ts";
-import type { InventoryEntry } from "../../inventory/inventory.ts";
-import type { Receipt } from "../../node/receipts.ts";
-import type { NodeHello, NodeKind } from "../../node/status.ts";
-import { hasEnded, isFlipped, isSourceLost } from "../../remap/phase.ts";
-import type { RemapRecord } from "../../remap/record.ts";
-import { withRetirementAsStage } from "../../remap/retirement.ts";
-import type { Mark } from "../election/mark.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { InventoryEntry } from "../../core/inventory/inventory.ts";
+import type { Receipt } from "../../core/node/receipts.ts";
+import type { NodeHello, NodeKind } from "../../core/node/status.ts";
+import { hasEnded, isFlipped, isSourceLost } from "../../core/remap/phase.ts";
+import type { RemapRecord } from "../../core/remap/record.ts";
+import { withRetirementAsStage } from "../../core/remap/retirement.ts";
+import type { Mark } from "../election/write-position.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import { decodeAddressRecords, encode, StoredValueError } from "../store/stored.ts";
 import { type AddressEntry, type AddressRecords, byGeneration, generationOf } from "./merge.ts";

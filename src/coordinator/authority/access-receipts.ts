@@ -6,9 +6,9 @@
  * few, so they keep the certificates of all nodes, and the tokens that were used.
  */
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
-import { accept, type Result } from "../../api/result.ts";
-import { digestOfReceipts, type HeldReceipts, type ReceiptAnswer } from "../../authority/access-receipt.ts";
-import { isNodeRole, type Subject } from "../../authority/role.ts";
+import { digestOfReceipts, type HeldReceipts, type ReceiptAnswer } from "../../cluster/authority/access-receipt.ts";
+import { isNodeRole, type Subject } from "../../cluster/authority/role.ts";
+import { accept, type Result } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { AccessStore } from "./access-store.ts";

@@ -2,8 +2,9 @@
  * Keeps the access records of this coordinator equal to those in NATS, and creates new ones. Known records that the store
  * has lost are stored again, and obsolete ones are removed.
  */
-import { accept, type Result, refuse } from "../../api/result.ts";
-import type { KvBucket } from "../../bus/kv.ts";
+
+import type { KvBucket } from "../../cluster/bus/kv.ts";
+import { accept, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";

@@ -6,15 +6,14 @@
  * lost, they are stored again.
  */
 
-import { accept, type Result, refuse } from "../../api/result.ts";
-import type { Authority } from "../../authority/certificate.ts";
-import type { Identity, Trust } from "../../authority/identity.ts";
-import { createKeyPair } from "../../authority/key-pair.ts";
-import type { NatsUser } from "../../authority/nats-permissions.ts";
-import { reloadCheckKey, withReloadCheck } from "../../authority/reload-check.ts";
-import { isNodeRole, type Role, type Subject } from "../../authority/role.ts";
-import { namesIn } from "../../authority/server-names.ts";
-import type { KvBucket } from "../../bus/kv.ts";
+import type { Authority } from "../../cluster/authority/certificate.ts";
+import type { Identity, Trust } from "../../cluster/authority/identity.ts";
+import { createKeyPair } from "../../cluster/authority/key-pair.ts";
+import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
+import { reloadCheckKey, withReloadCheck } from "../../cluster/authority/reload-check.ts";
+import { isNodeRole, type Role, type Subject } from "../../cluster/authority/role.ts";
+import { namesIn } from "../../cluster/authority/server-names.ts";
+import type { KvBucket } from "../../cluster/bus/kv.ts";
 import type {
   AdmissionRequest,
   AuthorityApi,
@@ -26,7 +25,8 @@ import type {
   RenewalRequest,
   UserAdded,
   UserKeys,
-} from "../../rpc/server/authority-server.ts";
+} from "../../cluster/rpc/server/authority-server.ts";
+import { accept, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { AccessReceipts } from "./access-receipts.ts";

@@ -2,15 +2,15 @@
  * The first members of a new authority. They get their certificates before any coordinator runs, from the program that
  * creates the authority: `baton init`, or the lab.
  */
-import { type Authority, createAuthority, issue } from "../../authority/certificate.ts";
-import type { IdentityContent } from "../../authority/identity.ts";
-import { createKeyPair, type KeyPair } from "../../authority/key-pair.ts";
-import { type AnonymousAccess, type NatsTls, natsConfiguration } from "../../authority/nats-configuration.ts";
-import { createNatsKey } from "../../authority/nats-key.ts";
-import { withReloadCheck } from "../../authority/reload-check.ts";
-import { isNodeRole, type Subject } from "../../authority/role.ts";
-import { serverNames } from "../../authority/server-names.ts";
-import { createToken, formatToken, hashSecret } from "../../authority/token.ts";
+import { type Authority, createAuthority, issue } from "../../cluster/authority/certificate.ts";
+import type { IdentityContent } from "../../cluster/authority/identity.ts";
+import { createKeyPair, type KeyPair } from "../../cluster/authority/key-pair.ts";
+import { type AnonymousAccess, type NatsTls, natsConfiguration } from "../../cluster/authority/nats-configuration.ts";
+import { createNatsKey } from "../../cluster/authority/nats-key.ts";
+import { withReloadCheck } from "../../cluster/authority/reload-check.ts";
+import { isNodeRole, type Subject } from "../../cluster/authority/role.ts";
+import { serverNames } from "../../cluster/authority/server-names.ts";
+import { createToken, formatToken, hashSecret } from "../../cluster/authority/token.ts";
 import type { AuthorityKeys } from "./cluster-authority.ts";
 import { nodeLifetimeMs, userLifetimeMs } from "./issuer.ts";
 import { AccessRecords, newGossipKey } from "./records.ts";

@@ -3,8 +3,8 @@
  * tracker or agent gets no name with which it could pass as a coordinator or NATS server of another host.
  */
 import { isIP } from "node:net";
-import type { Role } from "../../authority/role.ts";
-import { serverNameOf, serverNames, serverNamesMax } from "../../authority/server-names.ts";
+import type { Role } from "../../cluster/authority/role.ts";
+import { serverNameOf, serverNames, serverNamesMax } from "../../cluster/authority/server-names.ts";
 
 /** What the coordinator's host knows of the network. */
 export interface Resolver {

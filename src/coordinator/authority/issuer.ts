@@ -1,6 +1,7 @@
 /** Issues the certificates of members, each with its record. */
-import { accept, type Result } from "../../api/result.ts";
-import { isNodeRole, type Subject } from "../../authority/role.ts";
+
+import { isNodeRole, type Subject } from "../../cluster/authority/role.ts";
+import { accept, type Result } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { AccessStore } from "./access-store.ts";
 import type { RecordOf } from "./records.ts";
@@ -46,7 +47,7 @@ export class Issuer {
 
   /** The caller must keep the record. */
   async sign({ subject: { role, name }, publicKey, natsKey, names }: Signing): Promise<Signed> {
-    const { issue } = await import("../../authority/certificate.ts");
+    const { issue } = await import("../../cluster/authority/certificate.ts");
     const nowMs = this.#options.clock.nowMs();
     const lifetimeMs = isNodeRole(role) ? nodeLifetimeMs : userLifetimeMs;
     const request = { subject: { role, name }, publicKey, addresses: names, nowMs, lifetimeMs };

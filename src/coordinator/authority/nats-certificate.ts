@@ -5,10 +5,15 @@
 import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
 import { closeSync, constants, existsSync, fsyncSync, ftruncateSync, openSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Authority } from "../../authority/certificate.ts";
-import type { NatsTls } from "../../authority/nats-configuration.ts";
-import { namesIn, serverNames } from "../../authority/server-names.ts";
-import { generationOf, hasKeyIdentifiers, issuerIn, parseAuthorities } from "../../authority/trusted-authorities.ts";
+import type { Authority } from "../../cluster/authority/certificate.ts";
+import type { NatsTls } from "../../cluster/authority/nats-configuration.ts";
+import { namesIn, serverNames } from "../../cluster/authority/server-names.ts";
+import {
+  generationOf,
+  hasKeyIdentifiers,
+  issuerIn,
+  parseAuthorities,
+} from "../../cluster/authority/trusted-authorities.ts";
 import { readOrNothing, replacePublicFile } from "./nats-users-file.ts";
 
 export interface NatsCertificateOptions {

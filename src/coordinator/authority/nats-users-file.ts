@@ -5,12 +5,12 @@
 import { randomUUID } from "node:crypto";
 import { chmodSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Trust } from "../../authority/identity.ts";
-import { type NatsTls, natsConfiguration } from "../../authority/nats-configuration.ts";
-import type { NatsUser } from "../../authority/nats-permissions.ts";
-import type { Admission } from "../../control/admission.ts";
+import type { Trust } from "../../cluster/authority/identity.ts";
+import { type NatsTls, natsConfiguration } from "../../cluster/authority/nats-configuration.ts";
+import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { readPid } from "../../runtime/pid-file.ts";
+import type { Admission } from "../control-hosts/admission.ts";
 
 export interface NatsUsersFileOptions {
   /** nats-server's configuration includes this file. */

@@ -4,10 +4,10 @@
  */
 import { randomBytes } from "node:crypto";
 import { z } from "zod";
-import type { Trust } from "../../authority/identity.ts";
-import type { NatsUser } from "../../authority/nats-permissions.ts";
-import { gossipRoles, isNodeRole, nodeRoles, type Role, userRoles } from "../../authority/role.ts";
-import { planSchema } from "../../control/plan.ts";
+import type { Trust } from "../../cluster/authority/identity.ts";
+import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
+import { gossipRoles, isNodeRole, nodeRoles, type Role, userRoles } from "../../cluster/authority/role.ts";
+import { planSchema } from "../control-hosts/plan.ts";
 
 const when = z.int().min(0);
 const role = z.enum([...nodeRoles, ...userRoles]);

@@ -1,10 +1,11 @@
 /** Ends a member's access: its certificates, its tokens, and the gossip key that it knows. */
-import { accept, type Result, refuse } from "../../api/result.ts";
-import { gossipRoles, isNodeRole } from "../../authority/role.ts";
-import { refusalToRevoke } from "../../control/plan-changes.ts";
-import type { PlanLog } from "../../control/plan-log.ts";
+
+import { gossipRoles, isNodeRole } from "../../cluster/authority/role.ts";
+import { accept, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { refusalToRevoke } from "../control-hosts/plan-changes.ts";
+import type { PlanLog } from "../control-hosts/plan-log.ts";
 import type { AccessStore } from "./access-store.ts";
 import { type AccessRecords, gossipSteps, newGossipKey } from "./records.ts";
 

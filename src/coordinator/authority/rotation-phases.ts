@@ -7,8 +7,8 @@
  *   authority can reach a coordinator and catch up until then.
  * - `ended`: nobody trusts the old authority.
  */
-import { isNodeRole, type Role, type Subject } from "../../authority/role.ts";
-import type { RotationPhase } from "../../rpc/server/rotation-server.ts";
+import { isNodeRole, type Role, type Subject } from "../../cluster/authority/role.ts";
+import type { RotationPhase } from "../../cluster/rpc/server/rotation-server.ts";
 import type { AccessRecords, RecordOf } from "./records.ts";
 
 /** What a member has stored: the new authority, or also a certificate of it. */

@@ -2,16 +2,17 @@
  * Replaces the cluster's authority while all members run; rotation-phases.ts has the phases. Members report what they have
  * stored. Every coordinator begins the next phase when nobody is late, and the first record of that counts.
  */
-import { accept, type Result, refuse } from "../../api/result.ts";
-import { gossipRoles, isNodeRole, type Subject } from "../../authority/role.ts";
-import { generationOf } from "../../authority/trusted-authorities.ts";
+
+import { gossipRoles, isNodeRole, type Subject } from "../../cluster/authority/role.ts";
+import { generationOf } from "../../cluster/authority/trusted-authorities.ts";
 import type {
   Awaited,
   MemberProgress,
   RotationApi,
   RotationOrder,
   RotationView,
-} from "../../rpc/server/rotation-server.ts";
+} from "../../cluster/rpc/server/rotation-server.ts";
+import { accept, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { AccessStore } from "./access-store.ts";
@@ -136,7 +137,7 @@ export class Rotation implements RotationApi {
 
   async #begin(generation: number, by: string): Promise<Result<unknown>> {
     const { keys, records, audit, clock } = this.#options;
-    const { createAuthority } = await import("../../authority/certificate.ts");
+    const { createAuthority } = await import("../../cluster/authority/certificate.ts");
     const previous = keys.current;
     const next = await createAuthority(previous.cluster, clock.nowMs(), generation);
     const record = {

@@ -3,7 +3,7 @@
  * So the store's files do not reveal it, and nobody without that key can slip in an authority of their own.
  */
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from "node:crypto";
-import type { Authority } from "../../authority/certificate.ts";
+import type { Authority } from "../../cluster/authority/certificate.ts";
 
 const cipher = "aes-256-gcm";
 const secretBytes = 32;

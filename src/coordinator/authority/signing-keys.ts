@@ -1,15 +1,15 @@
 /** Which authority signs and which ones members trust, from this coordinator's file and the records of a rotation. */
 
-import type { Authority } from "../../authority/certificate.ts";
-import { isNodeRole, type Role } from "../../authority/role.ts";
+import type { Authority } from "../../cluster/authority/certificate.ts";
+import { isNodeRole, type Role } from "../../cluster/authority/role.ts";
 import {
   certificateOfKey,
   formatAuthorities,
   generationOf,
   hasKeyIdentifiers,
   type RetiredAuthority,
-} from "../../authority/trusted-authorities.ts";
-import type { RotationPhase } from "../../rpc/server/rotation-server.ts";
+} from "../../cluster/authority/trusted-authorities.ts";
+import type { RotationPhase } from "../../cluster/rpc/server/rotation-server.ts";
 import type { AccessRecords } from "./records.ts";
 import { isIssuedByNew, phaseOf } from "./rotation-phases.ts";
 import { openKey } from "./sealed-key.ts";
@@ -74,7 +74,7 @@ export class SigningKeys {
    */
   async addKeyIdentifiers(): Promise<void> {
     if (this.#forStrictClients !== undefined || hasKeyIdentifiers(this.#own.certificate)) return;
-    const { withKeyIdentifiers } = await import("../../authority/certificate.ts");
+    const { withKeyIdentifiers } = await import("../../cluster/authority/certificate.ts");
     this.#forStrictClients = await withKeyIdentifiers(this.#own);
   }
 

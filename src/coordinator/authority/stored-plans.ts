@@ -1,7 +1,7 @@
 /** The plans of the control hosts, as access records. So every coordinator has them on its disk, also while NATS is closed. */
-import type { Result } from "../../api/result.ts";
-import type { ControlPlan } from "../../control/plan.ts";
-import { type PlanLog, planKey } from "../../control/plan-log.ts";
+import type { Result } from "../../core/api/result.ts";
+import type { ControlPlan } from "../control-hosts/plan.ts";
+import { type PlanLog, planKey } from "../control-hosts/plan-log.ts";
 import type { AccessStore } from "./access-store.ts";
 import type { AccessRecords } from "./records.ts";
 

@@ -1,8 +1,9 @@
 /** The tokens with which hosts join. Each can be used once. */
-import { accept, type Failure, type Result, refuse } from "../../api/result.ts";
-import type { Subject } from "../../authority/role.ts";
-import { createToken, formatToken, hashSecret, matchesSecret, unusableName } from "../../authority/token.ts";
-import type { AdmissionRequest, CreatedToken } from "../../rpc/server/authority-server.ts";
+
+import type { Subject } from "../../cluster/authority/role.ts";
+import { createToken, formatToken, hashSecret, matchesSecret, unusableName } from "../../cluster/authority/token.ts";
+import type { AdmissionRequest, CreatedToken } from "../../cluster/rpc/server/authority-server.ts";
+import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { AccessStore } from "./access-store.ts";
 import type { AccessRecords } from "./records.ts";

@@ -1,9 +1,9 @@
 /** The section `edges` of a coordinator's configuration, and the drivers that come with baton. */
 import { join } from "node:path";
 import { z } from "zod";
-import { gatewaysEdge, isAgentEdge } from "../../api/edge.ts";
-import { shippedDrivers } from "../../remap/edges/driver-contract.ts";
-import { nameField } from "../../rpc/config-fields.ts";
+import { gatewaysEdge, isAgentEdge } from "../../core/api/edge.ts";
+import { shippedDrivers } from "../../core/remap/edges/driver-contract.ts";
+import { nameField } from "../../runtime/config-fields.ts";
 import { installationDirectory } from "../../runtime/installation.ts";
 
 const isShipped = (name: string): boolean => shippedDrivers.some((shipped) => shipped === name);

@@ -3,12 +3,12 @@
  * A move by somebody else is adopted by a remap, or only reported, and never undone.
  */
 
-import { defaultPolicy } from "../../api/policy.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { Place } from "../../inventory/inventory.ts";
-import { type AddressRemaps, holderOf } from "../../remap/address-remaps.ts";
-import { type Drift, driftOf, inDoubt, isMoving } from "../../remap/edges/drift.ts";
-import { type Location, placeText, troubleText } from "../../remap/edges/driver-contract.ts";
+import { defaultPolicy } from "../../core/api/policy.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Place } from "../../core/inventory/inventory.ts";
+import { type AddressRemaps, holderOf } from "../../core/remap/address-remaps.ts";
+import { type Drift, driftOf, inDoubt, isMoving } from "../../core/remap/edges/drift.ts";
+import { type Location, placeText, troubleText } from "../../core/remap/edges/driver-contract.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { AuditEntry, EventPublisher } from "../dependencies.ts";

@@ -3,8 +3,8 @@
  * while the lease is valid.
  */
 
-import type { IpAddress } from "../../flow/address.ts";
-import type { DriverOutcome, DriverRequest, DriverVerb } from "../../remap/edges/driver-contract.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { DriverOutcome, DriverRequest, DriverVerb } from "../../core/remap/edges/driver-contract.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Driver, Drivers } from "./driver.ts";
 

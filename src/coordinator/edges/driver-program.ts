@@ -5,7 +5,7 @@ import {
   type DriverRequest,
   type DriverVerb,
   driverVerbs,
-} from "../../remap/edges/driver-contract.ts";
+} from "../../core/remap/edges/driver-contract.ts";
 import { failureText, runProgram } from "../../runtime/program.ts";
 import type { DriverSettings } from "./config.ts";
 import type { Driver } from "./driver.ts";

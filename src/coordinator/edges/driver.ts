@@ -1,5 +1,5 @@
 /** A driver as the leader sees it. */
-import type { DriverOutcome, DriverRequest, DriverVerb } from "../../remap/edges/driver-contract.ts";
+import type { DriverOutcome, DriverRequest, DriverVerb } from "../../core/remap/edges/driver-contract.ts";
 
 export interface Driver {
   /** Time between two looks at an address that does not move. */

@@ -1,10 +1,10 @@
 /** Asks a driver about an address that is being added, and has it assign an address that no machine has. */
 
-import { agentEdges, gatewaysEdge } from "../../api/edge.ts";
-import type { AddressRequest } from "../../api/requests.ts";
-import { accept, type Result, refuse } from "../../api/result.ts";
-import type { AddressRecord } from "../../inventory/inventory.ts";
-import { type Location, placeText, troubleText } from "../../remap/edges/driver-contract.ts";
+import { agentEdges, gatewaysEdge } from "../../core/api/edge.ts";
+import type { AddressRequest } from "../../core/api/requests.ts";
+import { accept, type Result, refuse } from "../../core/api/result.ts";
+import type { AddressRecord } from "../../core/inventory/inventory.ts";
+import { type Location, placeText, troubleText } from "../../core/remap/edges/driver-contract.ts";
 import type { DriverCalls } from "./driver-calls.ts";
 
 export async function locateNew(

@@ -1,6 +1,6 @@
-/** Makes the calls of a flip, as src/remap/edges/driver-steps.ts decides them. */
-import { afterLocate, afterMove, type DriverStep, type Moves } from "../../remap/edges/driver-steps.ts";
-import type { DriverReport, RemapState } from "../../remap/record.ts";
+/** Makes the calls of a flip, as src/core/remap/edges/driver-steps.ts decides them. */
+import { afterLocate, afterMove, type DriverStep, type Moves } from "../../core/remap/edges/driver-steps.ts";
+import type { DriverReport, RemapState } from "../../core/remap/record.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { DriverCalls } from "./driver-calls.ts";
 

@@ -6,7 +6,7 @@
  * not agree.
  */
 
-import type { KvBucket } from "../../bus/kv.ts";
+import type { KvBucket } from "../../cluster/bus/kv.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { isAbort } from "../../runtime/retry.ts";

@@ -5,7 +5,7 @@
  * what the store holds.
  */
 
-import { type Result, reject } from "../../api/result.ts";
+import { type Result, reject } from "../../core/api/result.ts";
 import { type Dependencies, StoreFault } from "../dependencies.ts";
 
 export const noLongerLeader = {

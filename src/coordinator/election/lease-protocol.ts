@@ -1,5 +1,5 @@
 /** What a coordinator and the thread that renews its lease share. */
-import type { ConnectBusOptions } from "../../bus/nats.ts";
+import type { ConnectBusOptions } from "../../cluster/bus/nats.ts";
 import type { HeldLease } from "./lease-writer.ts";
 
 export interface LeaseWorkerStart {

@@ -1,11 +1,11 @@
 /** Entry of the thread that renews a coordinator's lease, by a connection to NATS of its own. */
 import "../../runtime/standard-library.ts";
 import { parentPort, workerData } from "node:worker_threads";
-import { Identity } from "../../authority/identity.ts";
-import type { KvBucket } from "../../bus/kv.ts";
-import { connectBus } from "../../bus/nats.ts";
-import { NatsKvBucket } from "../../bus/nats-kv.ts";
-import { knownEndpoints } from "../../rpc/known-endpoints.ts";
+import { Identity } from "../../cluster/authority/identity.ts";
+import type { KvBucket } from "../../cluster/bus/kv.ts";
+import { connectBus } from "../../cluster/bus/nats.ts";
+import { NatsKvBucket } from "../../cluster/bus/nats-kv.ts";
+import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import { hangMs, type LeaseOrder, type LeaseWorkerStart, sharedNowMs, sharedTime } from "./lease-protocol.ts";

@@ -1,5 +1,5 @@
 /** Writes a held lease to the store at intervals, and marks it as released at the end. */
-import type { KvBucket } from "../../bus/kv.ts";
+import type { KvBucket } from "../../cluster/bus/kv.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { decodeLease, encodeEntry, type Lease } from "../store/stored.ts";
 

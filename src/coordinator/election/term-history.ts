@@ -5,8 +5,8 @@
  * A store that was emptied, restored from a backup or set back by a power cut does not know which addresses the nodes serve.
  * A state computed from it would take these addresses from the node. Therefore the leader sends such a node nothing (SPEC F7).
  */
-import type { Fence } from "../../node/fence.ts";
-import { leaseInDigest, type Mark, markKey, writesInDigest } from "./mark.ts";
+import type { Fence } from "../../core/node/fence.ts";
+import { leaseInDigest, type Mark, markKey, writesInDigest } from "./write-position.ts";
 
 /** A term as the store records it. */
 export interface KnownTerm {

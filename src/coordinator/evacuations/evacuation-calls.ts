@@ -1,9 +1,10 @@
 /** The calls of EvacuationService, which only the leader answers. */
-import type { DetailedError } from "../../api/error.ts";
-import { type Evacuation, isOpen } from "../../api/evacuation.ts";
-import { accept, type Result } from "../../api/result.ts";
-import type { EvacuationApi } from "../../rpc/server/evacuation-server.ts";
-import { Refusal } from "../../rpc/server/handler.ts";
+
+import type { EvacuationApi } from "../../cluster/rpc/server/evacuation-server.ts";
+import { Refusal } from "../../cluster/rpc/server/handler.ts";
+import type { DetailedError } from "../../core/api/error.ts";
+import { type Evacuation, isOpen } from "../../core/api/evacuation.ts";
+import { accept, type Result } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Leader } from "../leader.ts";
 import { type AwaitedNodes, nodesOfEvacuation } from "../nodes/arrivals.ts";

@@ -12,10 +12,10 @@ import {
   type EvacuationQuery,
   isOpen,
   movesMax,
-} from "../../api/evacuation.ts";
-import type { Remap } from "../../api/remap.ts";
-import { accept, type Failure, type Result, refuse } from "../../api/result.ts";
-import { confirmPlan, planEvacuation } from "../../evacuation/plan.ts";
+} from "../../core/api/evacuation.ts";
+import type { Remap } from "../../core/api/remap.ts";
+import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
+import { confirmPlan, planEvacuation } from "../../core/evacuation/plan.ts";
 import {
   beginEvacuation,
   covers,
@@ -33,8 +33,8 @@ import {
   stopped,
   withMoves,
   withoutRemap,
-} from "../../evacuation/progress.ts";
-import { planUndo } from "../../evacuation/undo.ts";
+} from "../../core/evacuation/progress.ts";
+import { planUndo } from "../../core/evacuation/undo.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Audit, Dependencies, EvacuationStore } from "../dependencies.ts";
 import { nodesOfRemap, reasonToWait } from "../nodes/arrivals.ts";

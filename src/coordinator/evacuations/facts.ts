@@ -1,12 +1,12 @@
 /** Presents the leader's state to the pure code of evacuations. */
-import type { Evacuation } from "../../api/evacuation.ts";
-import type { Remap } from "../../api/remap.ts";
-import type { PlanFacts } from "../../evacuation/plan.ts";
-import type { ProgressFacts } from "../../evacuation/progress.ts";
-import { sortedIpAddresses } from "../../flow/address.ts";
-import { hasEnded } from "../../remap/phase.ts";
-import type { RemapState } from "../../remap/record.ts";
-import { remapOf } from "../../remap/view.ts";
+import type { Evacuation } from "../../core/api/evacuation.ts";
+import type { Remap } from "../../core/api/remap.ts";
+import type { PlanFacts } from "../../core/evacuation/plan.ts";
+import type { ProgressFacts } from "../../core/evacuation/progress.ts";
+import { sortedIpAddresses } from "../../core/flow/address.ts";
+import { hasEnded } from "../../core/remap/phase.ts";
+import type { RemapState } from "../../core/remap/record.ts";
+import { remapOf } from "../../core/remap/view.ts";
 import type { InventoryRequests } from "../requests/inventory-requests.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 

@@ -3,18 +3,18 @@
  * owners of addresses in the stream of flow events.
  */
 
-import type { Remap } from "../../api/remap.ts";
-import type { ExistingStream } from "../../bus/bus.ts";
-import { keepConsumerLimits } from "../../bus/consumer-limit.ts";
-import { serveFlowStream } from "../../bus/flow-stream.ts";
-import type { NatsBus } from "../../bus/nats.ts";
-import { Outbox } from "../../bus/outbox.ts";
-import { newStreamBytesMax } from "../../bus/stream-sizes.ts";
-import { clusterStream } from "../../cluster/events.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import { flowSubject } from "../../flow/events.ts";
-import { type Layout, shardsOf } from "../../flow/layout.ts";
-import { encodeFlowEventBatch } from "../../rpc/codec/flow-event-codec.ts";
+import type { ExistingStream } from "../../cluster/bus/bus.ts";
+import { keepConsumerLimits } from "../../cluster/bus/consumer-limit.ts";
+import { serveFlowStream } from "../../cluster/bus/flow-stream.ts";
+import type { NatsBus } from "../../cluster/bus/nats.ts";
+import { Outbox } from "../../cluster/bus/outbox.ts";
+import { newStreamBytesMax } from "../../cluster/bus/stream-sizes.ts";
+import { clusterStream } from "../../cluster/membership/events.ts";
+import { encodeFlowEventBatch } from "../../cluster/rpc/codec/flow-event-codec.ts";
+import type { Remap } from "../../core/api/remap.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { flowSubject } from "../../core/flow/events.ts";
+import { type Layout, shardsOf } from "../../core/flow/layout.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";

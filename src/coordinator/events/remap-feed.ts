@@ -8,9 +8,10 @@
  * Every phase and every action is published at least once. The first message of a step, and an action that was stored
  * with a record, have the same id whichever leader publishes them.
  */
-import type { Remap } from "../../api/remap.ts";
-import { remapToText } from "../../api/remap-json.ts";
-import type { Outbox } from "../../bus/outbox.ts";
+
+import type { Outbox } from "../../cluster/bus/outbox.ts";
+import type { Remap } from "../../core/api/remap.ts";
+import { remapToText } from "../../core/api/remap-json.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { StoredAudit } from "../dependencies.ts";
 

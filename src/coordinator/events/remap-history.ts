@@ -2,11 +2,11 @@
  * Reads ended remaps from the stream of remaps, newest first: the leader itself remembers only the newest of them.
  */
 
-import type { Remap } from "../../api/remap.ts";
-import { remapMessage, remapOfMessage } from "../../api/remap-json.ts";
-import type { Page, RemapQuery } from "../../api/requests.ts";
-import type { Bus } from "../../bus/bus.ts";
-import { parseIpAddress } from "../../flow/address.ts";
+import type { Bus } from "../../cluster/bus/bus.ts";
+import type { Remap } from "../../core/api/remap.ts";
+import { remapMessage, remapOfMessage } from "../../core/api/remap-json.ts";
+import type { Page, RemapQuery } from "../../core/api/requests.ts";
+import { parseIpAddress } from "../../core/flow/address.ts";
 import { remapStreamName, remapSubject } from "./remap-feed.ts";
 
 const tokenForm = /^history(?:\.(\d{1,19}))?$/;

@@ -1,7 +1,8 @@
 /** Publishes a cluster event and writes a log line when a stall of a drain begins, changes its place, or ends. */
-import type { Remap } from "../../api/remap.ts";
-import type { Outbox } from "../../bus/outbox.ts";
-import type { ClusterMessage } from "../../events/messages.ts";
+
+import type { ClusterMessage } from "../../cluster/bus/messages.ts";
+import type { Outbox } from "../../cluster/bus/outbox.ts";
+import type { Remap } from "../../core/api/remap.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 

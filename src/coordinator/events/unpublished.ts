@@ -5,7 +5,7 @@
  * Only the newest of each are checked, which is far more than a leader normally has in its queue when it dies. Open
  * remaps need no check, because every new leader publishes their current phase again.
  */
-import type { Bus } from "../../bus/bus.ts";
+import type { Bus } from "../../cluster/bus/bus.ts";
 import type { EndedRemap, StoredAudit } from "../dependencies.ts";
 import { auditStreamName, remapStreamName, remapSubject } from "./remap-feed.ts";
 

@@ -1,11 +1,11 @@
-/** Starts a remap to a standby when the holder of a guarded address has failed. src/failover decides; this file acts. */
-import { defaultPolicy } from "../../api/policy.ts";
-import { Brake, type BrakeLimits } from "../../failover/brake.ts";
-import type { Guarded } from "../../failover/guarded.ts";
-import { type FailoverFacts, failureOf, obstacleAt, troubleOf, unheardMs } from "../../failover/verdict.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import { placementOf } from "../../remap/address-remaps.ts";
-import type { Failover } from "../../remap/record.ts";
+/** Starts a remap to a standby when the holder of a guarded address has failed. src/core/failover decides; this file acts. */
+import { defaultPolicy } from "../../core/api/policy.ts";
+import { Brake, type BrakeLimits } from "../../core/failover/brake.ts";
+import type { Guarded } from "../../core/failover/guarded.ts";
+import { type FailoverFacts, failureOf, obstacleAt, troubleOf, unheardMs } from "../../core/failover/verdict.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { placementOf } from "../../core/remap/address-remaps.ts";
+import type { Failover } from "../../core/remap/record.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { EventPublisher } from "../dependencies.ts";

@@ -1,5 +1,5 @@
 /** Moves an address back when a check of its remap fails, if the policy says so. */
-import { reasonToReturn } from "../../remap/checks.ts";
+import { reasonToReturn } from "../../core/remap/checks.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";

@@ -1,8 +1,8 @@
 /** Finds the guarded addresses, and tells the nodes what to watch for them and which snapshots to publish. */
-import { type Guarded, watchOrders } from "../../failover/guarded.ts";
-import { choosePrivate } from "../../inventory/inventory.ts";
-import { type BarrierRequest, noWatch, type WatchOrder } from "../../node/state.ts";
-import { placementOf } from "../../remap/address-remaps.ts";
+import { type Guarded, watchOrders } from "../../core/failover/guarded.ts";
+import { choosePrivate } from "../../core/inventory/inventory.ts";
+import { type BarrierRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
+import { placementOf } from "../../core/remap/address-remaps.ts";
 import type { NodeSession } from "../nodes/fenced-node.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 

@@ -9,12 +9,12 @@
  * node that it needs and that has just disconnected.
  */
 
-import type { DetailedError } from "../../api/error.ts";
-import type { EvacuationQuery } from "../../api/evacuation.ts";
-import type { MoveRequest, RemapOrder } from "../../api/requests.ts";
-import { instancesOf } from "../../remap/address-remaps.ts";
-import { hasEnded, isFlipped } from "../../remap/phase.ts";
-import { isUnheard } from "../../remap/world.ts";
+import type { DetailedError } from "../../core/api/error.ts";
+import type { EvacuationQuery } from "../../core/api/evacuation.ts";
+import type { MoveRequest, RemapOrder } from "../../core/api/requests.ts";
+import { instancesOf } from "../../core/remap/address-remaps.ts";
+import { hasEnded, isFlipped } from "../../core/remap/phase.ts";
+import { isUnheard } from "../../core/remap/world.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { noLongerLeader } from "../election/leadership.ts";
 import type { Reconciler } from "../reconciler.ts";

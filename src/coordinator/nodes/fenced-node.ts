@@ -10,19 +10,19 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import type { DetailedError } from "../../api/error.ts";
-import type { Fence } from "../../node/fence.ts";
-import type { DueReceipts, Receipts } from "../../node/receipts.ts";
-import type { AgentState, GatewayState, WatchOrder } from "../../node/state.ts";
-import { emptyStatus, type NodeHello, type NodeKind, type NodeStatus } from "../../node/status.ts";
-import type { NodeFacts } from "../../remap/world.ts";
-import { agentStateBytes } from "../../rpc/codec/agent-state-bytes.ts";
-import { digestOfState } from "../../rpc/codec/fields.ts";
-import { digestOfGateway } from "../../rpc/codec/gateway-digest.ts";
-import type { DesiredState } from "../../rpc/codec/node-codec.ts";
-import type { NodePace } from "../../rpc/server/node-stream.ts";
-import { covers, isSameContent, type Mark, markedDigest } from "../election/mark.ts";
+import { agentStateBytes } from "../../cluster/rpc/codec/agent-state-bytes.ts";
+import { digestOfState } from "../../cluster/rpc/codec/fields.ts";
+import { digestOfGateway } from "../../cluster/rpc/codec/gateway-digest.ts";
+import type { DesiredState } from "../../cluster/rpc/codec/node-codec.ts";
+import type { NodePace } from "../../cluster/rpc/server/node-stream.ts";
+import type { DetailedError } from "../../core/api/error.ts";
+import type { Fence } from "../../core/node/fence.ts";
+import type { DueReceipts, Receipts } from "../../core/node/receipts.ts";
+import type { AgentState, GatewayState, WatchOrder } from "../../core/node/state.ts";
+import { emptyStatus, type NodeHello, type NodeKind, type NodeStatus } from "../../core/node/status.ts";
+import type { NodeFacts } from "../../core/remap/world.ts";
 import type { FenceOrigin, OwnTerm, TermHistory } from "../election/term-history.ts";
+import { covers, isSameContent, type Mark, markedDigest } from "../election/write-position.ts";
 import { describeHost, isSameHost } from "./same-host.ts";
 
 /** The coordinator's end of a node's stream. */

@@ -5,7 +5,7 @@
  * take more than a small part of a processor.
  */
 
-import type { NodePace } from "../../rpc/server/node-stream.ts";
+import type { NodePace } from "../../cluster/rpc/server/node-stream.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import type { ClusterState } from "../state/cluster-state.ts";

@@ -4,8 +4,8 @@
  * What a node reports takes effect at once. New nodes, and changed versions or private addresses, are also stored in
  * the inventory.
  */
-import type { InventoryEntry } from "../../inventory/inventory.ts";
-import type { NodeHello, NodeStatus } from "../../node/status.ts";
+import type { InventoryEntry } from "../../core/inventory/inventory.ts";
+import type { NodeHello, NodeStatus } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { type Leadership, noLongerLeader } from "../election/leadership.ts";

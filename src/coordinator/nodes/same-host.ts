@@ -1,5 +1,5 @@
 /** Distinguishes a node that reconnects from another host that uses the same name. Pure. */
-import type { NodeHello } from "../../node/status.ts";
+import type { NodeHello } from "../../core/node/status.ts";
 
 /**
  * True if both are the same process, or if their hosts have a network card in common. If one of them reports no card

@@ -5,9 +5,9 @@
  * election nor learn late of its result. All are accepted or sent away in slices, in the order of their arrival.
  */
 
-import type { DetailedError } from "../../api/error.ts";
-import type { NodeHello, NodeStatus } from "../../node/status.ts";
-import type { Greeting, NodeListener, NodeStream } from "../../rpc/server/node-stream.ts";
+import type { Greeting, NodeListener, NodeStream } from "../../cluster/rpc/server/node-stream.ts";
+import type { DetailedError } from "../../core/api/error.ts";
+import type { NodeHello, NodeStatus } from "../../core/node/status.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import { isAbort } from "../../runtime/retry.ts";

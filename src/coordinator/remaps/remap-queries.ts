@@ -4,10 +4,10 @@
  * The state machine requests a query at every evaluation until it has the answer. Therefore a query runs once at a
  * time, and starts again only after {@link pauseMs}.
  */
-import type { IpAddress } from "../../flow/address.ts";
-import type { ShardPosition } from "../../node/state.ts";
-import type { RemapState } from "../../remap/record.ts";
-import type { RemapEvent } from "../../remap/transition.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { ShardPosition } from "../../core/node/state.ts";
+import type { RemapState } from "../../core/remap/record.ts";
+import type { RemapEvent } from "../../core/remap/transition.ts";
 import type { Dependencies } from "../dependencies.ts";
 
 /** Minimum time between two starts of the same query. */

@@ -6,15 +6,15 @@
  * evaluation, and orders leave before the next remap is evaluated.
  */
 import { isDeepStrictEqual } from "node:util";
-import { accept, type Result, reject } from "../../api/result.ts";
-import type { ShardPosition } from "../../node/state.ts";
-import { stayingOf } from "../../remap/address-remaps.ts";
-import { step } from "../../remap/machine.ts";
-import { hasEnded } from "../../remap/phase.ts";
-import type { RemapRecord, RemapState } from "../../remap/record.ts";
-import { ownersAfterSource } from "../../remap/switching.ts";
-import type { Bounds, Effect, RemapEvent, Step } from "../../remap/transition.ts";
-import { remapOf } from "../../remap/view.ts";
+import { accept, type Result, reject } from "../../core/api/result.ts";
+import type { ShardPosition } from "../../core/node/state.ts";
+import { stayingOf } from "../../core/remap/address-remaps.ts";
+import { step } from "../../core/remap/machine.ts";
+import { hasEnded } from "../../core/remap/phase.ts";
+import type { RemapRecord, RemapState } from "../../core/remap/record.ts";
+import { ownersAfterSource } from "../../core/remap/switching.ts";
+import type { Bounds, Effect, RemapEvent, Step } from "../../core/remap/transition.ts";
+import { remapOf } from "../../core/remap/view.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Audit, Dependencies } from "../dependencies.ts";
 import { type Leadership, noLongerLeader } from "../election/leadership.ts";

@@ -4,11 +4,11 @@
  * Invariant: the state machine continues with a record only when it is stored.
  */
 
-import type { BatonError } from "../../api/error.ts";
-import { type Result, reject } from "../../api/result.ts";
-import type { AddressRecord } from "../../inventory/inventory.ts";
-import type { RemapRecord, RemapState } from "../../remap/record.ts";
-import type { RemapEvent } from "../../remap/transition.ts";
+import type { BatonError } from "../../core/api/error.ts";
+import { type Result, reject } from "../../core/api/result.ts";
+import type { AddressRecord } from "../../core/inventory/inventory.ts";
+import type { RemapRecord, RemapState } from "../../core/remap/record.ts";
+import type { RemapEvent } from "../../core/remap/transition.ts";
 import type { Audit, RemapStore } from "../dependencies.ts";
 import { type Leadership, noLongerLeader } from "../election/leadership.ts";
 

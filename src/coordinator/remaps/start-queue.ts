@@ -4,8 +4,8 @@
  * If hundreds of remaps ran together, the messages of each switch would wait behind those of all others. So a few run up to
  * their switch, and the others wait in the order of their arrival. The time limits of a remap begin when it is admitted.
  */
-import { hasReached, isPending } from "../../remap/phase.ts";
-import type { RemapRecord } from "../../remap/record.ts";
+import { hasReached, isPending } from "../../core/remap/phase.ts";
+import type { RemapRecord } from "../../core/remap/record.ts";
 
 /** Maximum number of remaps that have a place. */
 export const placesMax = 4;

@@ -1,12 +1,12 @@
 /** The leader's handler for new addresses. Other requests don't wait while it asks a driver. */
 
-import { isAgentEdge } from "../../api/edge.ts";
-import type { AddressRequest } from "../../api/requests.ts";
-import { accept, type Result, reject } from "../../api/result.ts";
-import type { AddressView } from "../../api/views.ts";
-import { type AddressRecord, planAddress } from "../../inventory/inventory.ts";
-import { planEdge } from "../../remap/edges/address-edge.ts";
-import type { Location } from "../../remap/edges/driver-contract.ts";
+import { isAgentEdge } from "../../core/api/edge.ts";
+import type { AddressRequest } from "../../core/api/requests.ts";
+import { accept, type Result, reject } from "../../core/api/result.ts";
+import type { AddressView } from "../../core/api/views.ts";
+import { type AddressRecord, planAddress } from "../../core/inventory/inventory.ts";
+import { planEdge } from "../../core/remap/edges/address-edge.ts";
+import type { Location } from "../../core/remap/edges/driver-contract.ts";
 import type { DriverCalls } from "../edges/driver-calls.ts";
 import { assignNew, locateNew } from "../edges/first-location.ts";
 import { noLongerLeader } from "../election/leadership.ts";

@@ -1,11 +1,11 @@
 /** Views for operators: members as known from gossip and node streams, and shards as reported by the trackers. */
 
-import type { AddressShardsView, MemberView, ShardView } from "../../api/views.ts";
-import { addressOf } from "../../cluster/events.ts";
-import type { ClusterMember } from "../../cluster/membership.ts";
-import { shardsOf as addressShards } from "../../flow/layout.ts";
-import type { Assignment } from "../../placement/assignment.ts";
-import type { PeerReplica, PeerReport } from "../../placement/peers.ts";
+import { addressOf } from "../../cluster/membership/events.ts";
+import type { ClusterMember } from "../../cluster/membership/membership.ts";
+import type { AddressShardsView, MemberView, ShardView } from "../../core/api/views.ts";
+import { shardsOf as addressShards } from "../../core/flow/layout.ts";
+import type { Assignment } from "../../core/placement/assignment.ts";
+import type { PeerReplica, PeerReport } from "../../core/placement/peers.ts";
 import type { Leader } from "../leader.ts";
 
 /**

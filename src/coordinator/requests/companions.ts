@@ -1,9 +1,9 @@
 /** Extends requests for remaps to the other addresses of their groups. */
-import type { IpAddress } from "../../flow/address.ts";
-import type { Inventory } from "../../inventory/inventory.ts";
-import { companionsOf } from "../../inventory/settings.ts";
-import { placementOf } from "../../remap/address-remaps.ts";
-import type { RemapRequest } from "../../remap/plan.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Inventory } from "../../core/inventory/inventory.ts";
+import { companionsOf } from "../../core/inventory/settings.ts";
+import { placementOf } from "../../core/remap/address-remaps.ts";
+import type { RemapRequest } from "../../core/remap/plan.ts";
 import type { NewRemap } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 

@@ -1,29 +1,29 @@
 /** Gathers what this coordinator sees of the control plane. It needs neither a leader nor NATS. */
 
 import { X509Certificate } from "node:crypto";
+import { ownIdentity } from "../../cluster/authority/own-identity.ts";
+import { parseAuthorities } from "../../cluster/authority/trusted-authorities.ts";
+import type { NatsBus } from "../../cluster/bus/nats.ts";
+import { surveyServers, surveyStreams } from "../../cluster/bus/nats-survey.ts";
+import type { ClusterMember, Membership } from "../../cluster/membership/membership.ts";
+import { checkHealth } from "../../cluster/rpc/client/health-client.ts";
+import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
 import {
   type ControlStatus,
   groupShards,
   type ServiceStatus,
   type ShardCopies,
   serviceRoleOf,
-} from "../../api/status.ts";
-import { ownIdentity } from "../../authority/own-identity.ts";
-import { parseAuthorities } from "../../authority/trusted-authorities.ts";
-import type { NatsBus } from "../../bus/nats.ts";
-import { surveyServers, surveyStreams } from "../../bus/nats-survey.ts";
-import type { ClusterMember, Membership } from "../../cluster/membership.ts";
-import type { ControlHosts } from "../../control/control-hosts.ts";
-import type { ControlHost } from "../../control/plan.ts";
-import type { Assignment } from "../../placement/assignment.ts";
-import type { EpochHistory } from "../../placement/epoch-log.ts";
-import type { PeerReport } from "../../placement/peers.ts";
-import { checkHealth } from "../../rpc/client/health-client.ts";
-import { isLoopback, natsEndpoint, parseEndpoint } from "../../rpc/endpoint.ts";
-import { knownEndpoints } from "../../rpc/known-endpoints.ts";
+} from "../../core/api/status.ts";
+import type { Assignment } from "../../core/placement/assignment.ts";
+import type { EpochHistory } from "../../core/placement/epoch-log.ts";
+import type { PeerReport } from "../../core/placement/peers.ts";
 import type { Clock } from "../../runtime/clock.ts";
+import { isLoopback, natsEndpoint, parseEndpoint } from "../../runtime/endpoint.ts";
 import type { ClusterAuthority } from "../authority/cluster-authority.ts";
 import type { CoordinatorConfig } from "../config.ts";
+import type { ControlHosts } from "../control-hosts/control-hosts.ts";
+import type { ControlHost } from "../control-hosts/plan.ts";
 import type { Coordinator } from "../coordinator.ts";
 import type { ClusterCalls } from "./cluster-calls.ts";
 

@@ -1,5 +1,5 @@
 /** Address mappings from the coordinator's configuration. Each is added once, when its instance is first known. */
-import type { AddressRequest } from "../../api/requests.ts";
+import type { AddressRequest } from "../../core/api/requests.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { InventoryRequests } from "./inventory-requests.ts";
 

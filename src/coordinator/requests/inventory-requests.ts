@@ -1,15 +1,15 @@
 /** The leader's handlers for requests about addresses, instances and gateways. */
 
-import type { AddressQuery, AddressRequest, AddressUpdate, Page, PageQuery } from "../../api/requests.ts";
-import { accept, type Result, refuse, reject } from "../../api/result.ts";
-import type { AddressView, GatewayView, InstanceView } from "../../api/views.ts";
-import { standbyRefusals } from "../../failover/guarded.ts";
-import { type IpAddress, sortedIpAddresses } from "../../flow/address.ts";
-import { type NodeRecord, unknownInstance } from "../../inventory/inventory.ts";
-import { planSettings } from "../../inventory/settings.ts";
-import { holderOf } from "../../remap/address-remaps.ts";
-import { hasEnded, isPending } from "../../remap/phase.ts";
-import { addressViewOf } from "../../remap/view.ts";
+import type { AddressQuery, AddressRequest, AddressUpdate, Page, PageQuery } from "../../core/api/requests.ts";
+import { accept, type Result, refuse, reject } from "../../core/api/result.ts";
+import type { AddressView, GatewayView, InstanceView } from "../../core/api/views.ts";
+import { standbyRefusals } from "../../core/failover/guarded.ts";
+import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
+import { type NodeRecord, unknownInstance } from "../../core/inventory/inventory.ts";
+import { planSettings } from "../../core/inventory/settings.ts";
+import { holderOf } from "../../core/remap/address-remaps.ts";
+import { hasEnded, isPending } from "../../core/remap/phase.ts";
+import { addressViewOf } from "../../core/remap/view.ts";
 import type { DriverCalls } from "../edges/driver-calls.ts";
 import type { FencedNode } from "../nodes/fenced-node.ts";
 import type { Reconciler } from "../reconciler.ts";

@@ -1,10 +1,10 @@
 /** Answers what a remap would do, from the leader's plan and the trackers' flows. */
-import type { Remap, RemapPreview } from "../../api/remap.ts";
-import type { MoveRequest } from "../../api/requests.ts";
-import { accept, type Result, reject } from "../../api/result.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { PortSelection } from "../../flow/port.ts";
-import { listenerWarnings } from "../../remap/listeners.ts";
+import type { Remap, RemapPreview } from "../../core/api/remap.ts";
+import type { MoveRequest } from "../../core/api/requests.ts";
+import { accept, type Result, reject } from "../../core/api/result.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { PortSelection } from "../../core/flow/port.ts";
+import { listenerWarnings } from "../../core/remap/listeners.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { RemapRequests } from "./remap-requests.ts";
 import type { Snapshots } from "./snapshots.ts";

@@ -6,20 +6,20 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import type { BatonError } from "../../api/error.ts";
-import { type OptionName, policyFrom, type RemapPolicy } from "../../api/policy.ts";
-import type { Remap } from "../../api/remap.ts";
-import type { Page, RemapQuery } from "../../api/requests.ts";
-import { accept, type Failure, type Result, refuse, reject } from "../../api/result.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import { areSamePorts } from "../../flow/port.ts";
-import { companionsOf } from "../../inventory/settings.ts";
-import { relayLinkOf } from "../../remap/entry.ts";
-import { hasEnded } from "../../remap/phase.ts";
-import { type Plan, planRemap, type RemapRequest, startRemap } from "../../remap/plan.ts";
-import type { RemapState } from "../../remap/record.ts";
-import { takeUp } from "../../remap/record.ts";
-import { remapOf } from "../../remap/view.ts";
+import type { BatonError } from "../../core/api/error.ts";
+import { type OptionName, policyFrom, type RemapPolicy } from "../../core/api/policy.ts";
+import type { Remap } from "../../core/api/remap.ts";
+import type { Page, RemapQuery } from "../../core/api/requests.ts";
+import { accept, type Failure, type Result, refuse, reject } from "../../core/api/result.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { areSamePorts } from "../../core/flow/port.ts";
+import { companionsOf } from "../../core/inventory/settings.ts";
+import { relayLinkOf } from "../../core/remap/entry.ts";
+import { hasEnded } from "../../core/remap/phase.ts";
+import { type Plan, planRemap, type RemapRequest, startRemap } from "../../core/remap/plan.ts";
+import type { RemapState } from "../../core/remap/record.ts";
+import { takeUp } from "../../core/remap/record.ts";
+import { remapOf } from "../../core/remap/view.ts";
 import type { Audit, AuditEntry, Dependencies } from "../dependencies.ts";
 import { historyToken } from "../events/remap-history.ts";
 import type { NewRemap, Reconciler, RemapCommand } from "../reconciler.ts";

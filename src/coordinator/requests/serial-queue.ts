@@ -1,5 +1,5 @@
 /** Starts requests in the order of their arrival, and keeps apart those that must not overlap. */
-import { type Result, reject } from "../../api/result.ts";
+import { type Result, reject } from "../../core/api/result.ts";
 
 /** Maximum number of waiting requests. Each one takes a write to the store, so the last one is answered within seconds. */
 const waitingMax = 2_000;

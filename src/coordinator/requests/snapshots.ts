@@ -1,8 +1,8 @@
 /** Brings the trackers up to date about an address whose instances publish their flows only on request. */
-import { accept, type Result, reject } from "../../api/result.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { BarrierRequest } from "../../node/state.ts";
-import { hasPart } from "../../remap/projection.ts";
+import { accept, type Result, reject } from "../../core/api/result.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { BarrierRequest } from "../../core/node/state.ts";
+import { hasPart } from "../../core/remap/projection.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { TrackerQueries } from "../dependencies.ts";
 import type { WatchedNodes } from "../failovers/watched-nodes.ts";

@@ -1,15 +1,15 @@
 /** Operators' requests to change an address's number of buckets. Each creates the next epoch, or is refused. */
 
-import type { DetailedError } from "../../api/error.ts";
-import type { Result } from "../../api/result.ts";
-import type { BucketsSet } from "../../api/views.ts";
-import type { Bus } from "../../bus/bus.ts";
-import { announceClusterEvent } from "../../bus/cluster-events.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import type { Layout } from "../../flow/layout.ts";
-import type { Assignment } from "../../placement/assignment.ts";
-import type { EpochLog } from "../../placement/epoch-log.ts";
-import { setBuckets } from "../../placement/operator-buckets.ts";
+import type { Bus } from "../../cluster/bus/bus.ts";
+import { announceClusterEvent } from "../../cluster/bus/cluster-events.ts";
+import type { DetailedError } from "../../core/api/error.ts";
+import type { Result } from "../../core/api/result.ts";
+import type { BucketsSet } from "../../core/api/views.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Layout } from "../../core/flow/layout.ts";
+import type { Assignment } from "../../core/placement/assignment.ts";
+import type { EpochLog } from "../../core/placement/epoch-log.ts";
+import { setBuckets } from "../../core/placement/operator-buckets.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Leader } from "../leader.ts";
 import { createNext, type Next } from "./next-epoch.ts";

@@ -6,14 +6,14 @@
  * A revoked tracker is no candidate, even if it stays in the gossip because it has not learnt of its revocation.
  */
 
-import type { ClusterMember, Membership } from "../../cluster/membership.ts";
-import { type Assignment, holdersOf, type TrackerMember } from "../../placement/assignment.ts";
-import type { Candidate, Candidates } from "../../placement/candidate.ts";
-import type { EpochLog } from "../../placement/epoch-log.ts";
-import type { PeerReport, Peers } from "../../placement/peers.ts";
-import { isCaughtUp } from "../../placement/replica-phase.ts";
-import { endpointField, nameField } from "../../rpc/config-fields.ts";
+import type { ClusterMember, Membership } from "../../cluster/membership/membership.ts";
+import { type Assignment, holdersOf, type TrackerMember } from "../../core/placement/assignment.ts";
+import type { Candidate, Candidates } from "../../core/placement/candidate.ts";
+import type { EpochLog } from "../../core/placement/epoch-log.ts";
+import type { PeerReport, Peers } from "../../core/placement/peers.ts";
+import { isCaughtUp } from "../../core/placement/replica-phase.ts";
 import type { Clock } from "../../runtime/clock.ts";
+import { endpointField, nameField } from "../../runtime/config-fields.ts";
 import { isAbort } from "../../runtime/retry.ts";
 
 export interface TrackerCandidatesOptions {

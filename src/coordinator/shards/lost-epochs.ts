@@ -2,10 +2,10 @@
  * Stores an epoch again that trackers know and the store has lost. Trackers ignore all lower numbers, and in a secure
  * cluster they can't store it themselves.
  */
-import { newestLayouts } from "../../flow/layout.ts";
-import type { Assignment } from "../../placement/assignment.ts";
-import type { EpochLog } from "../../placement/epoch-log.ts";
-import type { PeerReport } from "../../placement/peers.ts";
+import { newestLayouts } from "../../core/flow/layout.ts";
+import type { Assignment } from "../../core/placement/assignment.ts";
+import type { EpochLog } from "../../core/placement/epoch-log.ts";
+import type { PeerReport } from "../../core/placement/peers.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 

@@ -1,12 +1,12 @@
 /**
  * Checks whether the agents have republished an address's flows by its new bucket layout, and up to which positions.
  */
-import type { IpAddress } from "../../flow/address.ts";
-import { type Layout, shardsOf } from "../../flow/layout.ts";
-import type { ShardPosition } from "../../node/state.ts";
-import { type AddressRemaps, instancesOf } from "../../remap/address-remaps.ts";
-import { hasEnded } from "../../remap/phase.ts";
-import { hasPart, layoutBarrierId } from "../../remap/projection.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { type Layout, shardsOf } from "../../core/flow/layout.ts";
+import type { ShardPosition } from "../../core/node/state.ts";
+import { type AddressRemaps, instancesOf } from "../../core/remap/address-remaps.ts";
+import { hasEnded } from "../../core/remap/phase.ts";
+import { hasPart, layoutBarrierId } from "../../core/remap/projection.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
 /**

@@ -1,9 +1,9 @@
 /** Creates the next epoch for an operator's request, and tries again if another epoch is created first. */
 
-import type { DetailedError } from "../../api/error.ts";
-import type { Result } from "../../api/result.ts";
-import type { Assignment } from "../../placement/assignment.ts";
-import type { EpochLog } from "../../placement/epoch-log.ts";
+import type { DetailedError } from "../../core/api/error.ts";
+import type { Result } from "../../core/api/result.ts";
+import type { Assignment } from "../../core/placement/assignment.ts";
+import type { EpochLog } from "../../core/placement/epoch-log.ts";
 import type { Clock } from "../../runtime/clock.ts";
 
 /** Number of attempts. After that the operator should check the new assignment first. */

@@ -4,10 +4,10 @@
  * Any number of coordinators may run a placer. They coordinate by the epochs alone: the first one to create a number
  * wins, and the others compute again from that epoch. The {@link Decider} decides which shards move, and why.
  */
-import type { Candidates } from "../../placement/candidate.ts";
-import { Decider, type DeciderOptions } from "../../placement/decider.ts";
-import type { EpochLog } from "../../placement/epoch-log.ts";
-import { type Move, moveText } from "../../placement/move.ts";
+import type { Candidates } from "../../core/placement/candidate.ts";
+import { Decider, type DeciderOptions } from "../../core/placement/decider.ts";
+import type { EpochLog } from "../../core/placement/epoch-log.ts";
+import { type Move, moveText } from "../../core/placement/move.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 

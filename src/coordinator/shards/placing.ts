@@ -1,8 +1,8 @@
 /** Runs the placement of shards in a coordinator, and publishes the moves. */
-import type { Bus } from "../../bus/bus.ts";
-import { announceClusterEvent } from "../../bus/cluster-events.ts";
-import type { EpochLog } from "../../placement/epoch-log.ts";
-import { type Move, moveText } from "../../placement/move.ts";
+import type { Bus } from "../../cluster/bus/bus.ts";
+import { announceClusterEvent } from "../../cluster/bus/cluster-events.ts";
+import type { EpochLog } from "../../core/placement/epoch-log.ts";
+import { type Move, moveText } from "../../core/placement/move.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import { TrackerCandidates, type TrackerCandidatesOptions } from "./candidates.ts";

@@ -3,15 +3,15 @@
  * republished them, and every tracker assigned to the affected shards has stored them. Only the leader does this,
  * because only it knows the agents.
  */
-import type { Bus } from "../../bus/bus.ts";
-import { announceClusterEvent } from "../../bus/cluster-events.ts";
-import type { IpAddress } from "../../flow/address.ts";
-import { type Layout, shardsOf } from "../../flow/layout.ts";
-import type { ShardPosition } from "../../node/state.ts";
-import { type Assignment, holdersOf } from "../../placement/assignment.ts";
-import type { EpochLog } from "../../placement/epoch-log.ts";
-import { movingLayouts, settleBuckets } from "../../placement/operator-buckets.ts";
-import type { PeerReport } from "../../placement/peers.ts";
+import type { Bus } from "../../cluster/bus/bus.ts";
+import { announceClusterEvent } from "../../cluster/bus/cluster-events.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { type Layout, shardsOf } from "../../core/flow/layout.ts";
+import type { ShardPosition } from "../../core/node/state.ts";
+import { type Assignment, holdersOf } from "../../core/placement/assignment.ts";
+import type { EpochLog } from "../../core/placement/epoch-log.ts";
+import { movingLayouts, settleBuckets } from "../../core/placement/operator-buckets.ts";
+import type { PeerReport } from "../../core/placement/peers.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";

@@ -1,16 +1,16 @@
 /** Operators' requests to move or unpin a shard. Each creates the next epoch, or is refused. */
 
-import type { DetailedError } from "../../api/error.ts";
-import type { ShardMove } from "../../api/requests.ts";
-import type { Result } from "../../api/result.ts";
-import type { Bus } from "../../bus/bus.ts";
-import { announceClusterEvent } from "../../bus/cluster-events.ts";
-import type { Membership } from "../../cluster/membership.ts";
-import type { Assignment, TrackerMember } from "../../placement/assignment.ts";
-import type { EpochLog } from "../../placement/epoch-log.ts";
-import { type Moved, moveShard, trackersOf, unpinShard } from "../../placement/operator-move.ts";
-import type { PeerReport } from "../../placement/peers.ts";
-import { isCaughtUp } from "../../placement/replica-phase.ts";
+import type { Bus } from "../../cluster/bus/bus.ts";
+import { announceClusterEvent } from "../../cluster/bus/cluster-events.ts";
+import type { Membership } from "../../cluster/membership/membership.ts";
+import type { DetailedError } from "../../core/api/error.ts";
+import type { ShardMove } from "../../core/api/requests.ts";
+import type { Result } from "../../core/api/result.ts";
+import type { Assignment, TrackerMember } from "../../core/placement/assignment.ts";
+import type { EpochLog } from "../../core/placement/epoch-log.ts";
+import { type Moved, moveShard, trackersOf, unpinShard } from "../../core/placement/operator-move.ts";
+import type { PeerReport } from "../../core/placement/peers.ts";
+import { isCaughtUp } from "../../core/placement/replica-phase.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { livingTrackers } from "./candidates.ts";
 import { createNext, type Next } from "./next-epoch.ts";

@@ -2,9 +2,9 @@
  * The public addresses with their remaps, found by address, by instance and by link. Each change costs time in the number
  * of remaps of that address alone.
  */
-import type { IpAddress } from "../../flow/address.ts";
-import type { Reservation } from "../../inventory/inventory.ts";
-import type { LinkId } from "../../node/state.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Reservation } from "../../core/inventory/inventory.ts";
+import type { LinkId } from "../../core/node/state.ts";
 import {
   type AddressRemaps,
   holderOf,
@@ -12,8 +12,8 @@ import {
   linksInUse,
   reservationsOf,
   stayingAt,
-} from "../../remap/address-remaps.ts";
-import type { RemapState } from "../../remap/record.ts";
+} from "../../core/remap/address-remaps.ts";
+import type { RemapState } from "../../core/remap/record.ts";
 
 interface Entry {
   addressRemaps: AddressRemaps;

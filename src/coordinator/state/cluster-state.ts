@@ -3,26 +3,26 @@
  *
  * All methods are synchronous.
  */
-import type { IpAddress } from "../../flow/address.ts";
-import { changedLayouts, type LayoutMap } from "../../flow/layout.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { changedLayouts, type LayoutMap } from "../../core/flow/layout.ts";
 import {
   applyEntry,
   emptyInventory,
   type Inventory,
   type InventoryEntry,
   type Reservation,
-} from "../../inventory/inventory.ts";
-import { compareText, entriesAfter, mappingKey } from "../../node/gateway-change.ts";
-import type { LinkId } from "../../node/state.ts";
-import type { NodeKind } from "../../node/status.ts";
-import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../../remap/address-remaps.ts";
-import { withCurrentLinks } from "../../remap/current-links.ts";
-import { type ProjectionConfig, projectAgent, withSpares } from "../../remap/projection.ts";
-import type { Holdings } from "../../remap/proposal.ts";
-import type { RemapRecord, RemapState } from "../../remap/record.ts";
-import { isHeldBack } from "../../remap/switching.ts";
-import type { View } from "../../remap/waits.ts";
-import type { AgentFacts, GatewayFacts, World } from "../../remap/world.ts";
+} from "../../core/inventory/inventory.ts";
+import { compareText, entriesAfter, mappingKey } from "../../core/node/gateway-change.ts";
+import type { LinkId } from "../../core/node/state.ts";
+import type { NodeKind } from "../../core/node/status.ts";
+import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../../core/remap/address-remaps.ts";
+import { withCurrentLinks } from "../../core/remap/current-links.ts";
+import { type ProjectionConfig, projectAgent, withSpares } from "../../core/remap/projection.ts";
+import type { Holdings } from "../../core/remap/proposal.ts";
+import type { RemapRecord, RemapState } from "../../core/remap/record.ts";
+import { isHeldBack } from "../../core/remap/switching.ts";
+import type { View } from "../../core/remap/waits.ts";
+import type { AgentFacts, GatewayFacts, World } from "../../core/remap/world.ts";
 import { type Content, FencedNode, type Leadership } from "../nodes/fenced-node.ts";
 import { endedRemapsMax } from "../store/stored-steps.ts";
 import { AddressIndex } from "./address-index.ts";

@@ -1,6 +1,6 @@
 /** The addresses that do not pass the gateways. */
-import { type AddressEdge, hasDriver } from "../../api/edge.ts";
-import type { IpAddress } from "../../flow/address.ts";
+import { type AddressEdge, hasDriver } from "../../core/api/edge.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
 
 export class EdgeIndex {
   readonly #foreign = new Set<IpAddress>();

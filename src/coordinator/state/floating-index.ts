@@ -1,9 +1,9 @@
 /** The floating addresses that agents have reported to this leader. The store has nothing about them. */
-import type { BatonError, ErrorCode } from "../../api/error.ts";
-import type { FloatingAddressView } from "../../api/views.ts";
-import { type IpAddress, sortedIpAddresses } from "../../flow/address.ts";
-import type { FloatingReport } from "../../node/status.ts";
-import type { AgentFacts } from "../../remap/world.ts";
+import type { BatonError, ErrorCode } from "../../core/api/error.ts";
+import type { FloatingAddressView } from "../../core/api/views.ts";
+import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
+import type { FloatingReport } from "../../core/node/status.ts";
+import type { AgentFacts } from "../../core/remap/world.ts";
 import { addressesOf } from "./host-index.ts";
 
 type Reporter = Pick<AgentFacts, "name" | "connected" | "hello" | "status">;

@@ -4,8 +4,9 @@
  * Only addresses that have changed are projected again, and entries that stay the same stay the same objects, so that
  * a comparison of two states finds the difference quickly (see gateway-change.ts).
  */
-import { proofsMax } from "../../dataplane/gateway/gateway-check.ts";
-import type { IpAddress } from "../../flow/address.ts";
+
+import { digestOfGateway } from "../../cluster/rpc/codec/gateway-digest.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
 import {
   acceptKey,
   changedGateway,
@@ -15,12 +16,12 @@ import {
   gatewayChange,
   mappingKey,
   proofKey,
-} from "../../node/gateway-change.ts";
-import type { Accept, GatewayState, Mapping, ProofRequest } from "../../node/state.ts";
-import type { AddressRemaps } from "../../remap/address-remaps.ts";
-import { edgeOrders } from "../../remap/edges/edges.ts";
-import type { ProjectionConfig } from "../../remap/projection.ts";
-import { digestOfGateway } from "../../rpc/codec/gateway-digest.ts";
+} from "../../core/node/gateway-change.ts";
+import type { Accept, GatewayState, Mapping, ProofRequest } from "../../core/node/state.ts";
+import type { AddressRemaps } from "../../core/remap/address-remaps.ts";
+import { edgeOrders } from "../../core/remap/edges/edges.ts";
+import type { ProjectionConfig } from "../../core/remap/projection.ts";
+import { proofsMax } from "../../host/dataplane/gateway/gateway-check.ts";
 
 /** Entries in one step of {@link GatewayProjection.load}. */
 const loadedAtOnce = 500;

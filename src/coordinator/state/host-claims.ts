@@ -3,10 +3,10 @@
  * An object is valid for one state of the world.
  */
 
-import type { BatonError } from "../../api/error.ts";
-import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../../flow/address.ts";
-import { faultText } from "../../node/status.ts";
-import type { World } from "../../remap/world.ts";
+import type { BatonError } from "../../core/api/error.ts";
+import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../../core/flow/address.ts";
+import { faultText } from "../../core/node/status.ts";
+import type { World } from "../../core/remap/world.ts";
 import { addressesOf, type HostIndex } from "./host-index.ts";
 
 export class HostClaims {

@@ -1,6 +1,6 @@
 /** The agents, found by the addresses that their hosts have last reported. */
-import type { IpAddress } from "../../flow/address.ts";
-import type { NodeHello } from "../../node/status.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { NodeHello } from "../../core/node/status.ts";
 
 export class HostIndex {
   readonly #hellos = new Map<string, NodeHello>();

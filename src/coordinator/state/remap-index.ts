@@ -1,7 +1,7 @@
 /** The remaps that a leader knows, found by id, by address and by idempotency key; those that are open by themselves. */
-import type { IpAddress } from "../../flow/address.ts";
-import { hasEnded } from "../../remap/phase.ts";
-import type { RemapRecord, RemapState } from "../../remap/record.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { hasEnded } from "../../core/remap/phase.ts";
+import type { RemapRecord, RemapState } from "../../core/remap/record.ts";
 
 export class RemapIndex {
   readonly #all = new Map<string, RemapState>();

@@ -5,7 +5,7 @@
  * They can carry out a remap without its policy for UDP and without client affinity, so these are always left out. What
  * they can't carry out stays for as long as it has an effect, so that they refuse it.
  */
-import type { OwnerLink, RemapRecord } from "../../remap/record.ts";
+import type { OwnerLink, RemapRecord } from "../../core/remap/record.ts";
 
 export function compatibleRemap(record: RemapRecord): RemapRecord {
   const { udp: _udp, clientAffinityMs: _affinity, ...policy } = record.policy;

@@ -3,8 +3,8 @@
  * to read.
  */
 
-import { epochOfKey } from "../../bus/epoch-record.ts";
-import type { KvChange } from "../../bus/kv.ts";
+import { epochOfKey } from "../../cluster/bus/epoch-record.ts";
+import type { KvChange } from "../../cluster/bus/kv.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Lease } from "./stored.ts";

@@ -5,7 +5,7 @@
  * Removing is slow compared to creating keys, and never urgent: at most {@link removedAtOnce} removals run at a time.
  */
 
-import type { KvBucket } from "../../bus/kv.ts";
+import type { KvBucket } from "../../cluster/bus/kv.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";

@@ -1,9 +1,9 @@
 /** The leader's writes to the store. Each one creates a key that was never used before. */
 
-import type { KvBucket } from "../../bus/kv.ts";
-import type { EvacuationRecord } from "../../evacuation/progress.ts";
-import type { InventoryEntry } from "../../inventory/inventory.ts";
-import type { RemapRecord } from "../../remap/record.ts";
+import type { KvBucket } from "../../cluster/bus/kv.ts";
+import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
+import type { InventoryEntry } from "../../core/inventory/inventory.ts";
+import type { RemapRecord } from "../../core/remap/record.ts";
 import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import { type Audit, type EvacuationStore, type RemapStore, type StoredAudit, StoreFault } from "../dependencies.ts";
 import {

@@ -5,18 +5,18 @@
  * records of remaps, of which a leader needs only the newest. A value that can't be read does not stop a follower; a
  * leader refuses to take over because of it.
  */
-import type { KvChange } from "../../bus/kv.ts";
-import type { EvacuationRecord } from "../../evacuation/progress.ts";
-import type { IpAddress } from "../../flow/address.ts";
+import type { KvChange } from "../../cluster/bus/kv.ts";
+import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
 import {
   applyEntry,
   emptyInventory,
   type Inventory,
   type InventoryEntry,
   subjectOf,
-} from "../../inventory/inventory.ts";
-import type { RemapRecord } from "../../remap/record.ts";
-import type { FirstRecords } from "../../remap/withdrawal.ts";
+} from "../../core/inventory/inventory.ts";
+import type { RemapRecord } from "../../core/remap/record.ts";
+import type { FirstRecords } from "../../core/remap/withdrawal.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import type { KnownTerm } from "../election/term-history.ts";
 import {

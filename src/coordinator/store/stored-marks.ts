@@ -1,6 +1,7 @@
 /** How far each leader's writes go in the store, and when each address was last written. Pure. */
-import { isBefore, type Mark, newestMarks } from "../election/mark.ts";
+
 import type { KnownTerm } from "../election/term-history.ts";
+import { isBefore, type Mark, newestMarks } from "../election/write-position.ts";
 import { type History, termOfWriter } from "./stored.ts";
 
 export type Written = Omit<Mark, "lease">;

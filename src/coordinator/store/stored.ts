@@ -9,16 +9,16 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import { errorCodes } from "../../api/error.ts";
-import { evacuationPhases, isOpen, moveStates } from "../../api/evacuation.ts";
-import { storedCheck, storedPort } from "../../api/option.ts";
-import { channelKindWords, storedPolicy } from "../../api/policy.ts";
-import { hookOutcomes, remapPhases } from "../../api/remap.ts";
-import type { EvacuationRecord } from "../../evacuation/progress.ts";
-import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
-import type { InventoryEntry } from "../../inventory/inventory.ts";
-import { type RemapRecord, switchStages } from "../../remap/record.ts";
-import { withRetirementAsStage, withRetirementInDrain } from "../../remap/retirement.ts";
+import { errorCodes } from "../../core/api/error.ts";
+import { evacuationPhases, isOpen, moveStates } from "../../core/api/evacuation.ts";
+import { storedCheck, storedPort } from "../../core/api/option.ts";
+import { channelKindWords, storedPolicy } from "../../core/api/policy.ts";
+import { hookOutcomes, remapPhases } from "../../core/api/remap.ts";
+import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
+import { type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
+import type { InventoryEntry } from "../../core/inventory/inventory.ts";
+import { type RemapRecord, switchStages } from "../../core/remap/record.ts";
+import { withRetirementAsStage, withRetirementInDrain } from "../../core/remap/retirement.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import { compatibleRemap } from "./compatible-remap.ts";
 import type { StoredStep } from "./stored-steps.ts";
@@ -300,7 +300,7 @@ const envelopeForm = z
     value: z.unknown(),
     whole: z.unknown().optional(),
     audit: z.exactOptional(storedAudit),
-    /** See src/remap/withdrawal.ts. */
+    /** See src/core/remap/withdrawal.ts. */
     group: z.exactOptional(z.array(z.string())),
     /** Number of the write among those about addresses and remaps in its term. Versions up to 0.2.0 leave it out. */
     write: z.exactOptional(count),

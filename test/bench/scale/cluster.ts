@@ -4,11 +4,11 @@ import { existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "no
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { KvBucket } from "../../../src/bus/kv.ts";
-import { connectBus, type NatsBus } from "../../../src/bus/nats.ts";
-import { NatsKvBucket } from "../../../src/bus/nats-kv.ts";
+import type { KvBucket } from "../../../src/cluster/bus/kv.ts";
+import { connectBus, type NatsBus } from "../../../src/cluster/bus/nats.ts";
+import { NatsKvBucket } from "../../../src/cluster/bus/nats-kv.ts";
+import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { encodeEntry, inventoryKey } from "../../../src/coordinator/store/stored.ts";
-import { BatonClient } from "../../../src/rpc/client/baton-client.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { freePort } from "../../support/free-port.ts";
 import { killed } from "../../support/killed.ts";

@@ -3,14 +3,14 @@
  * clients, and does at once whatever it is told.
  */
 import { randomBytes } from "node:crypto";
-import type { Bus } from "../../../src/bus/bus.ts";
-import { FlowPublisher } from "../../../src/bus/flow-publisher.ts";
-import { type IpAddress, ipAddressFromBytes } from "../../../src/flow/address.ts";
-import type { Fence } from "../../../src/node/fence.ts";
-import type { AgentState, GatewayState } from "../../../src/node/state.ts";
-import { type BarrierReport, emptyStatus, type NodeHello, type NodeStatus } from "../../../src/node/status.ts";
-import { NodeClient } from "../../../src/rpc/client/node-client.ts";
-import { desiredStateCodec } from "../../../src/rpc/codec/desired-state.ts";
+import type { Bus } from "../../../src/cluster/bus/bus.ts";
+import { FlowPublisher } from "../../../src/cluster/bus/flow-publisher.ts";
+import { NodeClient } from "../../../src/cluster/rpc/client/node-client.ts";
+import { desiredStateCodec } from "../../../src/cluster/rpc/codec/desired-state.ts";
+import { type IpAddress, ipAddressFromBytes } from "../../../src/core/flow/address.ts";
+import type { Fence } from "../../../src/core/node/fence.ts";
+import type { AgentState, GatewayState } from "../../../src/core/node/state.ts";
+import { type BarrierReport, emptyStatus, type NodeHello, type NodeStatus } from "../../../src/core/node/status.ts";
 
 export interface SimulatedNodeOptions {
   readonly kind: "agent" | "gateway";

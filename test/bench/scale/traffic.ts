@@ -1,5 +1,5 @@
 /** Counts the states that coordinators send to the simulated nodes of this process. */
-import { NodeDirective } from "../../../src/gen/baton/v1/node.ts";
+import { NodeDirective } from "../../../src/cluster/gen/baton/v1/node.ts";
 
 const decode = NodeDirective.decode.bind(NodeDirective);
 

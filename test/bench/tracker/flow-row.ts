@@ -2,8 +2,8 @@
  * A flow as it is written to LevelDB and redis for comparison: one packed key and value with everything that a tracker
  * stores of it.
  */
-import { mappedBytes, writeIpAddressWords } from "../../../src/flow/address.ts";
-import type { LiveFlow } from "../../../src/flow/flow.ts";
+import { mappedBytes, writeIpAddressWords } from "../../../src/core/flow/address.ts";
+import type { LiveFlow } from "../../../src/core/flow/flow.ts";
 import {
   changedAtAt,
   keyWords,
@@ -12,7 +12,7 @@ import {
   rowWords,
   writeLong,
   writeRowWords,
-} from "../../../src/flow/flow-words.ts";
+} from "../../../src/core/flow/flow-words.ts";
 
 const wordBytes = 4;
 const kindBytes = 1;

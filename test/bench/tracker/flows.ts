@@ -1,11 +1,12 @@
 /**
  * Flows for benchmarks of trackers: generated from their number, and encoded in the messages that agents would send.
  */
-import { ipAddressFromBytes } from "../../../src/flow/address.ts";
-import type { FlowEventBatch } from "../../../src/flow/events.ts";
-import type { LiveFlow } from "../../../src/flow/flow.ts";
-import { shardOf } from "../../../src/flow/shard.ts";
-import { encodeFlowEventBatch } from "../../../src/rpc/codec/flow-event-codec.ts";
+
+import { encodeFlowEventBatch } from "../../../src/cluster/rpc/codec/flow-event-codec.ts";
+import { ipAddressFromBytes } from "../../../src/core/flow/address.ts";
+import type { FlowEventBatch } from "../../../src/core/flow/events.ts";
+import type { LiveFlow } from "../../../src/core/flow/flow.ts";
+import { shardOf } from "../../../src/core/flow/shard.ts";
 
 /** Default number of shards of a cluster. */
 export const shards = 32;

@@ -8,9 +8,9 @@
  */
 import { mkdir, rm } from "node:fs/promises";
 import { Level } from "level";
-import { flowStreamName, flowSubject, flowSubjects } from "../../../src/flow/events.ts";
-import type { LiveFlow } from "../../../src/flow/flow.ts";
-import { shardOf } from "../../../src/flow/shard.ts";
+import { flowStreamName, flowSubject, flowSubjects } from "../../../src/core/flow/events.ts";
+import type { LiveFlow } from "../../../src/core/flow/flow.ts";
+import { shardOf } from "../../../src/core/flow/shard.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { createLog } from "../../../src/runtime/log.ts";
 import { FlowStore } from "../../../src/tracker/flow-store.ts";

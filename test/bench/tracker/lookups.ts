@@ -1,8 +1,8 @@
 /** Measures look-ups of flows, single and in batches: by a tracker, its table alone, LevelDB alone, and redis. */
 import type { Level } from "level";
-import type { FlowKey } from "../../../src/flow/flow.ts";
-import { shardOf } from "../../../src/flow/shard.ts";
-import { TrackerClient } from "../../../src/rpc/client/tracker-client.ts";
+import { TrackerClient } from "../../../src/cluster/rpc/client/tracker-client.ts";
+import type { FlowKey } from "../../../src/core/flow/flow.ts";
+import { shardOf } from "../../../src/core/flow/shard.ts";
 import type { ShardReplica } from "../../../src/tracker/replica.ts";
 import { flowAt } from "./flows.ts";
 import { ownProcessorMs, processorMsOf } from "./processor-time.ts";

@@ -1,6 +1,6 @@
 /** Each service is stopped, killed, paused and cut off while a remap drains. No connection may break. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { BatonCluster, type Machine, type StartedBatonCluster } from "../../../src/testing/testing.ts";
+import { BatonCluster, type Machine, type StartedBatonCluster } from "../../../src/sdk/testing/testing.ts";
 import { image, leftovers } from "../docker.ts";
 import { address, patient, Traffic } from "../traffic.ts";
 

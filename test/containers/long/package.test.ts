@@ -1,6 +1,6 @@
 /** The program of docs/containers.md, compiled against the npm package, starts a cluster and uses its API. */
 import { describe, expect, it } from "vitest";
-import { BatonCluster } from "../../../src/testing/testing.ts";
+import { BatonCluster } from "../../../src/sdk/testing/testing.ts";
 import { PackedPackage } from "../../support/packed-package.ts";
 import { image, leftovers } from "../docker.ts";
 

@@ -8,7 +8,7 @@ export const programs: readonly string[] = [
   "services/lab/traffic/server.ts",
   "services/tracker/hosted-main.ts",
   "src/coordinator/election/lease-worker.ts",
-  "src/kernel/conntrack/listing-main.ts",
+  "src/host/kernel/conntrack/listing-main.ts",
   "test/system/gossip-member.ts",
   "test/system/tracker.process.ts",
 ];

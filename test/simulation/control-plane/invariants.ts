@@ -1,8 +1,8 @@
 /** The invariants of SPEC.md that a run checks, each after the events that can break it. */
-import { mappingIn } from "../../../src/node/gateway-change.ts";
-import type { AgentState, GatewayState } from "../../../src/node/state.ts";
-import { hasEnded, hasReached, isFlipped, isPending, isSourceLost } from "../../../src/remap/phase.ts";
-import { loadId, type RemapRecord } from "../../../src/remap/record.ts";
+import { mappingIn } from "../../../src/core/node/gateway-change.ts";
+import type { AgentState, GatewayState } from "../../../src/core/node/state.ts";
+import { hasEnded, hasReached, isFlipped, isPending, isSourceLost } from "../../../src/core/remap/phase.ts";
+import { loadId, type RemapRecord } from "../../../src/core/remap/record.ts";
 import { brokenWays } from "./packets.ts";
 import type { WorldEvent } from "./surroundings.ts";
 import type { World } from "./world.ts";

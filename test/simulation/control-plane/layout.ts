@@ -1,6 +1,6 @@
 /** Chooses the cluster of a seed: its hosts, its addresses with their edges, and the speed of its parts. */
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { Bounds } from "../../../src/remap/transition.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { Bounds } from "../../../src/core/remap/transition.ts";
 import { ip } from "../../support/fake-cluster.ts";
 import type { Random } from "../random.ts";
 

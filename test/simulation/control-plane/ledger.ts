@@ -1,7 +1,7 @@
 /** What has happened in a run, as far as the invariants need it. Unlike the store, it loses nothing. */
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { hasEnded, hasReached, isFlipped, isSourceLost } from "../../../src/remap/phase.ts";
-import type { RemapRecord } from "../../../src/remap/record.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { hasEnded, hasReached, isFlipped, isSourceLost } from "../../../src/core/remap/phase.ts";
+import type { RemapRecord } from "../../../src/core/remap/record.ts";
 
 export class Ledger {
   /** Every record of a remap that the store has ever accepted, oldest first. */

@@ -2,11 +2,16 @@
  * The process of an agent or a gateway. The product decides about its fence, its receipts and its choice of a
  * coordinator. Its kernel and its reports are those of {@link FakeNode}.
  */
-import { ReceiptBook } from "../../../src/node/receipts.ts";
-import { heartbeatMs, noWatch, type WatchOrder } from "../../../src/node/state.ts";
-import type { NodeKind } from "../../../src/node/status.ts";
-import { type ConnectionEnd, EndpointChoice, type EndpointTry } from "../../../src/rpc/client/endpoint-choice.ts";
-import type { DesiredState } from "../../../src/rpc/codec/node-codec.ts";
+
+import {
+  type ConnectionEnd,
+  EndpointChoice,
+  type EndpointTry,
+} from "../../../src/cluster/rpc/client/endpoint-choice.ts";
+import type { DesiredState } from "../../../src/cluster/rpc/codec/node-codec.ts";
+import { ReceiptBook } from "../../../src/core/node/receipts.ts";
+import { heartbeatMs, noWatch, type WatchOrder } from "../../../src/core/node/state.ts";
+import type { NodeKind } from "../../../src/core/node/status.ts";
 import { FakeNode, movesFlows } from "../../support/fake-node.ts";
 import type { SimulatedClock } from "../../support/simulated-clock.ts";
 import { Stream } from "./stream.ts";

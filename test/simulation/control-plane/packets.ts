@@ -1,6 +1,6 @@
 /** The model of packets: every open connection has a way from its edge to its owner, and back. */
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { hasReached } from "../../../src/remap/phase.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { hasReached } from "../../../src/core/remap/phase.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import { brokenInvariants, entryOf, wayFromEntry, wayThroughChannel } from "../../support/packet-invariants.ts";
 import { type AddressLayout, drivenEdge } from "./layout.ts";

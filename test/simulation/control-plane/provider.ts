@@ -1,7 +1,7 @@
 /** A provider that moves addresses when its driver asks, and the ways in which it may do that badly. */
 import type { Driver } from "../../../src/coordinator/edges/driver.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { DriverOutcome, DriverRequest, DriverVerb } from "../../../src/remap/edges/driver-contract.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { DriverOutcome, DriverRequest, DriverVerb } from "../../../src/core/remap/edges/driver-contract.ts";
 import { abortable } from "../../../src/runtime/abortable.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
 import type { Random } from "../random.ts";

@@ -1,9 +1,9 @@
 /** Decides whether the cluster has come to rest after the faults, and says what is missing otherwise. */
 
 import type { Leader } from "../../../src/coordinator/leader.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { type AgentState, isAtRest } from "../../../src/node/state.ts";
-import { holderOf, relayOf } from "../../../src/remap/address-remaps.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { type AgentState, isAtRest } from "../../../src/core/node/state.ts";
+import { holderOf, relayOf } from "../../../src/core/remap/address-remaps.ts";
 import type { SimulatedNode } from "./node.ts";
 import { entriesOf } from "./traffic.ts";
 import type { World } from "./world.ts";

@@ -1,8 +1,9 @@
 /** One run from one seed: the set-up, then faults and requests, then the wait until the cluster is at rest. */
-import type { Result } from "../../../src/api/result.ts";
+
 import type { Coordinator } from "../../../src/coordinator/coordinator.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { RemapRecord } from "../../../src/remap/record.ts";
+import type { Result } from "../../../src/core/api/result.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { RemapRecord } from "../../../src/core/remap/record.ts";
 import { nextTurn, systemClock } from "../../../src/runtime/clock.ts";
 import { Random } from "../random.ts";
 import { invariants } from "./invariants.ts";

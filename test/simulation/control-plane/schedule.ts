@@ -2,7 +2,7 @@
  * Decides when faults and requests happen. A seed uses only some kinds of faults, so that rare combinations get whole runs.
  * Many of them wait for an event, because the moments between an effect and its record are too short for chance.
  */
-import { isFlipped } from "../../../src/remap/phase.ts";
+import { isFlipped } from "../../../src/core/remap/phase.ts";
 import { type Fault, type FaultName, faults } from "./faults.ts";
 import type { WorldEvent } from "./surroundings.ts";
 import { connectClient } from "./traffic.ts";

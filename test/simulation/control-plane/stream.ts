@@ -1,11 +1,12 @@
 /** One stream between a node and a coordinator, in place of gRPC. Each end notices the end of the stream by itself. */
-import type { DetailedError } from "../../../src/api/error.ts";
-import type { WatchOrder } from "../../../src/node/state.ts";
-import type { NodeStatus } from "../../../src/node/status.ts";
-import type { ConnectionEnd } from "../../../src/rpc/client/endpoint-choice.ts";
-import type { DesiredState } from "../../../src/rpc/codec/node-codec.ts";
-import { keepaliveTimeMs, keepaliveTimeoutMs } from "../../../src/rpc/limits.ts";
-import type { NodeListener, NodePace, NodeStream } from "../../../src/rpc/server/node-stream.ts";
+
+import type { ConnectionEnd } from "../../../src/cluster/rpc/client/endpoint-choice.ts";
+import type { DesiredState } from "../../../src/cluster/rpc/codec/node-codec.ts";
+import { keepaliveTimeMs, keepaliveTimeoutMs } from "../../../src/cluster/rpc/limits.ts";
+import type { NodeListener, NodePace, NodeStream } from "../../../src/cluster/rpc/server/node-stream.ts";
+import type { DetailedError } from "../../../src/core/api/error.ts";
+import type { WatchOrder } from "../../../src/core/node/state.ts";
+import type { NodeStatus } from "../../../src/core/node/status.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import type { SimulatedCoordinator } from "../../support/simulated-coordinator.ts";

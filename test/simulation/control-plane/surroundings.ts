@@ -1,9 +1,10 @@
 /** What the models of a run share, and the events that they report. */
+
+import type { DesiredState } from "../../../src/cluster/rpc/codec/node-codec.ts";
 import type { Lease } from "../../../src/coordinator/store/stored.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { DriverRequest } from "../../../src/remap/edges/driver-contract.ts";
-import type { RemapRecord } from "../../../src/remap/record.ts";
-import type { DesiredState } from "../../../src/rpc/codec/node-codec.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { DriverRequest } from "../../../src/core/remap/edges/driver-contract.ts";
+import type { RemapRecord } from "../../../src/core/remap/record.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import type { SimulatedClock } from "../../support/simulated-clock.ts";
 import type { SimulatedCoordinator } from "../../support/simulated-coordinator.ts";

@@ -1,7 +1,8 @@
 /** The packets of a run: connections of clients, proofs of channels, and probes of sources. */
-import { newFlowList } from "../../../src/dataplane/agent/new-flows.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { mappingIn } from "../../../src/node/gateway-change.ts";
+
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { mappingIn } from "../../../src/core/node/gateway-change.ts";
+import { newFlowList } from "../../../src/host/dataplane/agent/new-flows.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import { entryOf, translationOf } from "../../support/packet-invariants.ts";
 import { type AddressLayout, drivenEdge } from "./layout.ts";

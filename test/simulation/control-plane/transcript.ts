@@ -1,7 +1,7 @@
 /** Writes down what happens in a run, one line for each event. */
 import { createHash } from "node:crypto";
-import type { AgentAddress } from "../../../src/node/state.ts";
-import type { RemapRecord } from "../../../src/remap/record.ts";
+import type { AgentAddress } from "../../../src/core/node/state.ts";
+import type { RemapRecord } from "../../../src/core/remap/record.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import type { WorldEvent } from "./surroundings.ts";

@@ -1,11 +1,12 @@
 /** What operators ask of the cluster in a run, one entry each. The leader may refuse any of it. */
-import { defaultPolicy, type RemapPolicy } from "../../../src/api/policy.ts";
-import type { RemapOrder } from "../../../src/api/requests.ts";
-import type { Result } from "../../../src/api/result.ts";
+
 import type { Coordinator } from "../../../src/coordinator/coordinator.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { hasEnded } from "../../../src/remap/phase.ts";
-import type { RemapRequest } from "../../../src/remap/plan.ts";
+import { defaultPolicy, type RemapPolicy } from "../../../src/core/api/policy.ts";
+import type { RemapOrder } from "../../../src/core/api/requests.ts";
+import type { Result } from "../../../src/core/api/result.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { hasEnded } from "../../../src/core/remap/phase.ts";
+import type { RemapRequest } from "../../../src/core/remap/plan.ts";
 import { flowPort } from "../../support/fake-node.ts";
 import type { Random } from "../random.ts";
 import type { World } from "./world.ts";

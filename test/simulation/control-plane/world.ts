@@ -1,7 +1,7 @@
 /** All parts of one run: real coordinators, and the models of store, network, nodes, trackers and provider. */
 import type { TrackerQueries } from "../../../src/coordinator/dependencies.ts";
 import { decodeLease, decodeRemap, leaseKey, readEnvelope } from "../../../src/coordinator/store/stored.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
 import { MemoryKv } from "../../support/memory-kv.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";

@@ -2,8 +2,8 @@
  * Changes the number of buckets of addresses at random times. As with real coordinators, each address has one change at
  * a time.
  */
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { type Layout, layoutOf, shardsOf } from "../../../src/flow/layout.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { type Layout, layoutOf, shardsOf } from "../../../src/core/flow/layout.ts";
 import type { Random } from "../random.ts";
 import type { Instance } from "./instance.ts";
 

@@ -1,7 +1,7 @@
 /** Checks what must hold for every epoch of a simulated cluster, and for periods of time. */
-import { holdersOf } from "../../../src/placement/assignment.ts";
-import { defaultPolicy } from "../../../src/placement/policy.ts";
-import { sharesOf } from "../../../src/placement/share.ts";
+import { holdersOf } from "../../../src/core/placement/assignment.ts";
+import { defaultPolicy } from "../../../src/core/placement/policy.ts";
+import { sharesOf } from "../../../src/core/placement/share.ts";
 import type { Epoch, SimulatedCluster } from "./cluster.ts";
 
 const violationsMax = 20;

@@ -5,10 +5,10 @@
  * The load of a member results from its shards and from other work on its machine, and deviates randomly. As in real
  * gossip, it is reported rarely, and in levels with hysteresis.
  */
-import { type Assignment, shardsOf } from "../../../src/placement/assignment.ts";
-import type { Candidate } from "../../../src/placement/candidate.ts";
-import { Decider } from "../../../src/placement/decider.ts";
-import type { Move } from "../../../src/placement/move.ts";
+import { type Assignment, shardsOf } from "../../../src/core/placement/assignment.ts";
+import type { Candidate } from "../../../src/core/placement/candidate.ts";
+import { Decider } from "../../../src/core/placement/decider.ts";
+import type { Move } from "../../../src/core/placement/move.ts";
 import { EventHeap } from "../event-heap.ts";
 import type { Random } from "../random.ts";
 

@@ -6,11 +6,11 @@
  * The oracle, a plain map, gets every flow directly, for comparison. Meanwhile, the number of buckets of addresses
  * changes, instances restart, and clients look up flows.
  */
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { FlowEventBatch } from "../../../src/flow/events.ts";
-import { type FlowKey, flowKeyText } from "../../../src/flow/flow.ts";
-import { layoutOf, shardOfKey } from "../../../src/flow/layout.ts";
-import { holdersOf } from "../../../src/placement/assignment.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { FlowEventBatch } from "../../../src/core/flow/events.ts";
+import { type FlowKey, flowKeyText } from "../../../src/core/flow/flow.ts";
+import { layoutOf, shardOfKey } from "../../../src/core/flow/layout.ts";
+import { holdersOf } from "../../../src/core/placement/assignment.ts";
 import { PageReader, pagesOf } from "../../../src/tracker/checkpoint.ts";
 import { ShardTable } from "../../../src/tracker/table.ts";
 import { packed } from "../../support/packed.ts";

@@ -1,13 +1,13 @@
 /** Simulates an agent and its flows. The real sequencer numbers its messages. */
 
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { FlowEventBatch } from "../../../src/flow/events.ts";
-import type { FlowRow } from "../../../src/flow/flow.ts";
-import { type FlowKey, flowKeyText } from "../../../src/flow/flow.ts";
-import { KeyDigest } from "../../../src/flow/key-digest.ts";
-import { type Layout, oldShardsOf, placeOf, shardsUnder } from "../../../src/flow/layout.ts";
-import { Layouts } from "../../../src/flow/layouts.ts";
-import { type FlowChange, FlowSequencer } from "../../../src/flow/sequencer.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { FlowEventBatch } from "../../../src/core/flow/events.ts";
+import type { FlowRow } from "../../../src/core/flow/flow.ts";
+import { type FlowKey, flowKeyText } from "../../../src/core/flow/flow.ts";
+import { KeyDigest } from "../../../src/core/flow/key-digest.ts";
+import { type Layout, oldShardsOf, placeOf, shardsUnder } from "../../../src/core/flow/layout.ts";
+import { Layouts } from "../../../src/core/flow/layouts.ts";
+import { type FlowChange, FlowSequencer } from "../../../src/core/flow/sequencer.ts";
 import { ip, keyOf } from "../../support/flows.ts";
 import type { Random } from "../random.ts";
 

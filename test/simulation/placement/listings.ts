@@ -3,9 +3,9 @@
  * and combines the answers. If these holders lack nothing, the list must contain every live flow, even while flows are
  * moving.
  */
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { type FlowKey, flowKeyText } from "../../../src/flow/flow.ts";
-import { type Layout, layoutOf, shardsOf } from "../../../src/flow/layout.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { type FlowKey, flowKeyText } from "../../../src/core/flow/flow.ts";
+import { type Layout, layoutOf, shardsOf } from "../../../src/core/flow/layout.ts";
 import type { Asked } from "./questions.ts";
 
 const faultsMax = 10;

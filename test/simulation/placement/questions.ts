@@ -2,8 +2,8 @@
  * Looks up flows as clients do: it asks any holder of a shard, one shard after the other, and by a layout that may be
  * one change old. A flow that is live during the whole look-up must never be reported as closed or absent.
  */
-import { type FlowKey, flowKeyText } from "../../../src/flow/flow.ts";
-import { type Layout, layoutOf, shardsToAsk } from "../../../src/flow/layout.ts";
+import { type FlowKey, flowKeyText } from "../../../src/core/flow/flow.ts";
+import { type Layout, layoutOf, shardsToAsk } from "../../../src/core/flow/layout.ts";
 import type { ShardTable } from "../../../src/tracker/table.ts";
 import type { Random } from "../random.ts";
 

@@ -1,6 +1,6 @@
 /** Takes one address through the steps of a move, and checks its connections after each. */
 import { expect } from "vitest";
-import { CallFailed, type Remap } from "../../../src/client/client.ts";
+import { CallFailed, type Remap } from "../../../src/sdk/client/client.ts";
 import { dividesConnections, type Ending, type Move, webPorts } from "./moves.ts";
 import type { Operator } from "./operator.ts";
 import type { Fault } from "./plan.ts";

@@ -1,6 +1,6 @@
 /** Draws one remap of the chaos run: its options, and how its drain ends. Pure. */
 import { ports } from "../../../services/lab/traffic/protocol.ts";
-import type { RemapPolicy } from "../../../src/api/policy.ts";
+import type { RemapPolicy } from "../../../src/core/api/policy.ts";
 import type { Random } from "../../simulation/random.ts";
 import type { ChaosAddress } from "./sites.ts";
 

@@ -1,8 +1,8 @@
 /** Gives orders about one address, as a patient operator does while parts of the cluster fail. */
 import { randomUUID } from "node:crypto";
 import { expect } from "vitest";
-import { hasEnded, hasReached, type RemapGoal } from "../../../src/api/goal.ts";
-import { type AddressView, type BatonClient, CallFailed, type Remap } from "../../../src/client/client.ts";
+import { hasEnded, hasReached, type RemapGoal } from "../../../src/core/api/goal.ts";
+import { type AddressView, type BatonClient, CallFailed, type Remap } from "../../../src/sdk/client/client.ts";
 import { until } from "../../system/lab-fixture.ts";
 import type { Move } from "./moves.ts";
 

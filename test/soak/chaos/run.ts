@@ -5,7 +5,7 @@ import { labAddresses } from "../../../services/lab/foreign/addresses.ts";
 import { untilHealthy } from "../../../services/lab/healthy.ts";
 import { untilReady } from "../../../services/lab/lab.ts";
 import { hostsOf } from "../../../services/lab/plan.ts";
-import { BatonClient, type Remap } from "../../../src/client/client.ts";
+import { BatonClient, type Remap } from "../../../src/sdk/client/client.ts";
 import type { LabFixture } from "../../system/lab-fixture.ts";
 import { inflict } from "./faults.ts";
 import { end, expectSwitch, expectUnharmed, finish, type Mover, prepare, request, settle } from "./mover.ts";

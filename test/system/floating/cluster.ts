@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { formatEndpoint } from "../../../src/rpc/endpoint.ts";
+import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import type { Lan } from "./lan.ts";
 import { type Outcome, withinMs } from "./site.ts";

@@ -1,7 +1,8 @@
 /** Sends acknowledgements in the name of one TCP connection, as fast as it can, until it is ended. */
-import { buildTcpPacket, tcpFlags } from "../../../src/dataplane/packets/packet.ts";
-import { parseIpAddress } from "../../../src/flow/address.ts";
-import { RawIpSocket } from "../../../src/kernel/sockets/raw-socket.ts";
+
+import { parseIpAddress } from "../../../src/core/flow/address.ts";
+import { buildTcpPacket, tcpFlags } from "../../../src/host/dataplane/packets/packet.ts";
+import { RawIpSocket } from "../../../src/host/kernel/sockets/raw-socket.ts";
 
 const [from = "", fromPort, to = "", toPort] = process.argv.slice(2);
 const [source, destination] = [parseIpAddress(from), parseIpAddress(to)];

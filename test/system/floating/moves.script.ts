@@ -1,5 +1,5 @@
 /** Prints each move of a floating address as a JSON line. Arguments: NATS servers, identity file. */
-import { BatonEvents } from "../../../src/events/events.ts";
+import { BatonEvents } from "../../../src/sdk/events/events.ts";
 
 const [servers = "", identity] = process.argv.slice(2);
 await using events = await BatonEvents.connect(servers, { identity });

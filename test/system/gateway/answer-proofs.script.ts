@@ -1,12 +1,12 @@
 /** Answers proofs in a host as the owner's agent does. Arguments: the host's address, the link's id. */
 
 import { answerProof } from "../../../src/agent/channels/proof-echo.ts";
-import { parseTcpPacket } from "../../../src/dataplane/packets/packet.ts";
-import { type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
-import { NflogSubscription } from "../../../src/kernel/nftables/nflog.ts";
-import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
-import { RawIpSocket } from "../../../src/kernel/sockets/raw-socket.ts";
-import type { AgentState } from "../../../src/node/state.ts";
+import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
+import type { AgentState } from "../../../src/core/node/state.ts";
+import { parseTcpPacket } from "../../../src/host/dataplane/packets/packet.ts";
+import { NflogSubscription } from "../../../src/host/kernel/nftables/nflog.ts";
+import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
+import { RawIpSocket } from "../../../src/host/kernel/sockets/raw-socket.ts";
 
 const [local = "", link = ""] = process.argv.slice(2);
 const group = 7702;

@@ -1,13 +1,13 @@
 /** An actor with the tables of a gateway between eth0 and eth1. It has no coordinator, and sends no proofs. */
 import { pino } from "pino";
-import { gatewayTable } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
-import { gatewayGuard } from "../../../src/dataplane/nft/guard-table.ts";
+import type { GatewayState } from "../../../src/core/node/state.ts";
 import { FastPath } from "../../../src/gateway/fast-path.ts";
 import { FastPathHostWatch } from "../../../src/gateway/fast-path-host.ts";
 import { KernelTable } from "../../../src/gateway/kernel-table.ts";
-import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
-import type { GatewayState } from "../../../src/node/state.ts";
-import { devices } from "../../unit/dataplane/gateway-states.ts";
+import { gatewayTable } from "../../../src/host/dataplane/gateway/gateway-ruleset.ts";
+import { gatewayGuard } from "../../../src/host/dataplane/nft/guard-table.ts";
+import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
+import { devices } from "../../unit/host/dataplane/gateway-states.ts";
 import { serveCalls } from "../kernel/actor.ts";
 
 let open: { readonly table: KernelTable; readonly fastPath: FastPath } | undefined;

@@ -1,5 +1,5 @@
 /** Gives a namespace the tables of a gateway, for as long as the returned process lives. */
-import type { GatewayState } from "../../../src/node/state.ts";
+import type { GatewayState } from "../../../src/core/node/state.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { Actor } from "../kernel/actor.ts";
 import type { Namespace } from "../kernel/namespace.ts";

@@ -3,11 +3,11 @@
  * milliseconds for the whole table, and their mean for a flip.
  */
 
-import { gatewayTable } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
-import { type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../../../src/flow/address.ts";
+import { type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../../../src/core/flow/address.ts";
+import type { GatewayState } from "../../../src/core/node/state.ts";
 import { KernelTable } from "../../../src/gateway/kernel-table.ts";
-import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
-import type { GatewayState } from "../../../src/node/state.ts";
+import { gatewayTable } from "../../../src/host/dataplane/gateway/gateway-ruleset.ts";
+import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
 
 const mappings = Number(process.argv[2]);
 const flips = 31;

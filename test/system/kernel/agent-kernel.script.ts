@@ -4,13 +4,13 @@ import { resendFirstPackets } from "../../../src/agent/channels/first-packets.ts
 import { SshTunnels } from "../../../src/agent/channels/ssh-tunnels.ts";
 import { FlowWriter } from "../../../src/agent/follow/flow-writer.ts";
 import { KernelState } from "../../../src/agent/kernel/kernel-state.ts";
-import { defaultMarkMask, markLayout } from "../../../src/dataplane/nft/mark.ts";
-import type { FlowKey, FlowState } from "../../../src/flow/flow.ts";
-import { createWireguardKeys } from "../../../src/kernel/devices/wireguard.ts";
-import { RawIpSocket } from "../../../src/kernel/sockets/raw-socket.ts";
-import type { AgentState } from "../../../src/node/state.ts";
+import type { FlowKey, FlowState } from "../../../src/core/flow/flow.ts";
+import type { AgentState } from "../../../src/core/node/state.ts";
+import { defaultMarkMask, markLayout } from "../../../src/host/dataplane/nft/mark.ts";
+import { createWireguardKeys } from "../../../src/host/kernel/devices/wireguard.ts";
+import { RawIpSocket } from "../../../src/host/kernel/sockets/raw-socket.ts";
 import { quietLog } from "../../support/tracker.ts";
-import { ip, plain, states } from "../../unit/dataplane/agent-states.ts";
+import { ip, plain, states } from "../../unit/host/dataplane/agent-states.ts";
 import { serveCalls } from "./actor.ts";
 
 let kernel: KernelState | undefined;

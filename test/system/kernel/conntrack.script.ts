@@ -1,24 +1,24 @@
 /** An actor that observes its namespace's connections like an agent, and opens its own. */
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { FlowState } from "../../../src/flow/flow.ts";
-import { FlowTable } from "../../../src/flow/flow-table.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { FlowState } from "../../../src/core/flow/flow.ts";
+import { FlowTable } from "../../../src/core/flow/flow-table.ts";
 import {
   type ConntrackRecord,
   createVantage,
   type ObservedChange,
   observeConntrack,
-} from "../../../src/flow/observe.ts";
+} from "../../../src/core/flow/observe.ts";
 import {
   conntrackUsage,
   deleteConntrack,
   dumpConntrack,
   openConntrack,
   setConntrackMark,
-} from "../../../src/kernel/conntrack/conntrack.ts";
-import { subscribeConntrack } from "../../../src/kernel/conntrack/conntrack-events.ts";
-import type { ConntrackFilter } from "../../../src/kernel/conntrack/conntrack-request.ts";
+} from "../../../src/host/kernel/conntrack/conntrack.ts";
+import { subscribeConntrack } from "../../../src/host/kernel/conntrack/conntrack-events.ts";
+import type { ConntrackFilter } from "../../../src/host/kernel/conntrack/conntrack-request.ts";
 import { serveCalls } from "./actor.ts";
 import { socketCalls } from "./sockets.ts";
 

@@ -1,9 +1,9 @@
 /** Reads route events and prints them, also after the thread was blocked for long. */
-import { decodeMessages } from "../../../src/kernel/netlink/attributes.ts";
-import { EventReader } from "../../../src/kernel/netlink/event-reader.ts";
-import { NetlinkSocket, netlinkFamily } from "../../../src/kernel/netlink/netlink.ts";
-import { deleteRoute, replaceRoute } from "../../../src/kernel/routing/route.ts";
-import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
+import { decodeMessages } from "../../../src/host/kernel/netlink/attributes.ts";
+import { EventReader } from "../../../src/host/kernel/netlink/event-reader.ts";
+import { NetlinkSocket, netlinkFamily } from "../../../src/host/kernel/netlink/netlink.ts";
+import { deleteRoute, replaceRoute } from "../../../src/host/kernel/routing/route.ts";
+import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 
 const ipv4RouteGroup = 7;

@@ -3,18 +3,18 @@
 import { randomBytes } from "node:crypto";
 import { FlowObserver } from "../../../src/agent/flows/flow-observer.ts";
 import { HostListings } from "../../../src/agent/flows/host-listings.ts";
-import { FlowPublisher } from "../../../src/bus/flow-publisher.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { flowStreamName, flowSubject } from "../../../src/flow/events.ts";
-import { Layouts } from "../../../src/flow/layouts.ts";
-import { shardOf } from "../../../src/flow/shard.ts";
-import { decodeFlowEventBatch } from "../../../src/rpc/codec/flow-event-codec.ts";
+import { FlowPublisher } from "../../../src/cluster/bus/flow-publisher.ts";
+import { decodeFlowEventBatch } from "../../../src/cluster/rpc/codec/flow-event-codec.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { flowStreamName, flowSubject } from "../../../src/core/flow/events.ts";
+import { Layouts } from "../../../src/core/flow/layouts.ts";
+import { shardOf } from "../../../src/core/flow/shard.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { ShardTable } from "../../../src/tracker/table.ts";
 import { accept, connect, endpoint, listen } from "../../support/blocking-sockets.ts";
 import { LoopHolds, ownTimeMs } from "../../support/loop-holds.ts";
 import { memoryBus, quietLog } from "../../support/tracker.ts";
-import { agentState, ip, plain } from "../../unit/dataplane/agent-states.ts";
+import { agentState, ip, plain } from "../../unit/host/dataplane/agent-states.ts";
 import { serveCalls } from "./actor.ts";
 
 const publicAddress = ip("203.0.113.10");

@@ -1,13 +1,13 @@
 /** A tracker with very many flows of one address, for tests that load them. */
 
 import { join } from "node:path";
-import { assignShards } from "../../../src/placement/next-assignment.ts";
-import { TrackerPeers } from "../../../src/rpc/client/tracker-peers.ts";
-import { serveGrpc } from "../../../src/rpc/server/server.ts";
-import { trackerService } from "../../../src/rpc/server/tracker-server.ts";
+import { TrackerPeers } from "../../../src/cluster/rpc/client/tracker-peers.ts";
+import { serveGrpc } from "../../../src/cluster/rpc/server/server.ts";
+import { assignShards } from "../../../src/core/placement/next-assignment.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { FlowStore } from "../../../src/tracker/flow-store.ts";
+import { trackerService } from "../../../src/tracker/server/tracker-server.ts";
 import { Tracker } from "../../../src/tracker/tracker.ts";
 import { ip, keyOf, rowOf } from "../../support/flows.ts";
 import { LoopHolds } from "../../support/loop-holds.ts";

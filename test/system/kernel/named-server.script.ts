@@ -2,9 +2,9 @@
 import { createSocket, type Socket as UdpSocket } from "node:dgram";
 import { once } from "node:events";
 import { connect, createServer, isIPv6, type Server } from "node:net";
-import { type IpAddress, ipAddressToBytes } from "../../../src/flow/address.ts";
-import type { Protocol } from "../../../src/flow/flow.ts";
-import { RawIpSocket } from "../../../src/kernel/sockets/raw-socket.ts";
+import { type IpAddress, ipAddressToBytes } from "../../../src/core/flow/address.ts";
+import type { Protocol } from "../../../src/core/flow/flow.ts";
+import { RawIpSocket } from "../../../src/host/kernel/sockets/raw-socket.ts";
 import { serveCalls } from "./actor.ts";
 
 const patienceMs = 6_000;

@@ -1,13 +1,13 @@
 /** Finds and sets neighbours on eth0, and prints the results. The other end has 10.77.0.12 and fd77::12. */
 import { execFileSync } from "node:child_process";
-import { parseIpAddress } from "../../../src/flow/address.ts";
+import { parseIpAddress } from "../../../src/core/flow/address.ts";
 import {
   findNeighbour,
   hasNeighbour,
   type NeighbourKey,
   replaceNeighbour,
-} from "../../../src/kernel/routing/neighbour.ts";
-import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
+} from "../../../src/host/kernel/routing/neighbour.ts";
+import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
 
 function key(text: string): NeighbourKey {
   const address = parseIpAddress(text);

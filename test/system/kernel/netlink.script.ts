@@ -1,12 +1,12 @@
 /** Sends netlink requests and dumps for a table of many rules, and prints the results. */
 
-import { parseIpAddress } from "../../../src/flow/address.ts";
-import { ensureTunnel } from "../../../src/kernel/devices/tunnel.ts";
-import { vxlanType } from "../../../src/kernel/devices/vxlan.ts";
-import { KernelError } from "../../../src/kernel/kernel-error.ts";
-import type { NetlinkMessage } from "../../../src/kernel/netlink/attributes.ts";
-import { type DumpEnd, NetlinkSocket, netlinkFamily } from "../../../src/kernel/netlink/netlink.ts";
-import { addRule, listRules } from "../../../src/kernel/routing/rule.ts";
+import { parseIpAddress } from "../../../src/core/flow/address.ts";
+import { ensureTunnel } from "../../../src/host/kernel/devices/tunnel.ts";
+import { vxlanType } from "../../../src/host/kernel/devices/vxlan.ts";
+import { KernelError } from "../../../src/host/kernel/kernel-error.ts";
+import type { NetlinkMessage } from "../../../src/host/kernel/netlink/attributes.ts";
+import { type DumpEnd, NetlinkSocket, netlinkFamily } from "../../../src/host/kernel/netlink/netlink.ts";
+import { addRule, listRules } from "../../../src/host/kernel/routing/rule.ts";
 
 const ruleCount = 2_000;
 const getRules = 34;

@@ -3,14 +3,14 @@
  * Group 7701 gets the packets with mark 0x10000, group 7702 those with 0x20000, group 7703 a flood.
  */
 import { once } from "node:events";
-import { buildTcpPacket, parseTcpPacket, tcpFlags } from "../../../src/dataplane/packets/packet.ts";
-import { type IpAddress, parseIpAddress } from "../../../src/flow/address.ts";
-import { findDevice } from "../../../src/kernel/devices/device.ts";
-import { NflogSubscription } from "../../../src/kernel/nftables/nflog.ts";
-import type { LoggedPacket } from "../../../src/kernel/nftables/nflog-source.ts";
-import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
-import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
-import { RawIpSocket } from "../../../src/kernel/sockets/raw-socket.ts";
+import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
+import { buildTcpPacket, parseTcpPacket, tcpFlags } from "../../../src/host/dataplane/packets/packet.ts";
+import { findDevice } from "../../../src/host/kernel/devices/device.ts";
+import { NflogSubscription } from "../../../src/host/kernel/nftables/nflog.ts";
+import type { LoggedPacket } from "../../../src/host/kernel/nftables/nflog-source.ts";
+import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
+import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
+import { RawIpSocket } from "../../../src/host/kernel/sockets/raw-socket.ts";
 
 const floodPackets = 20_000;
 const deadline = AbortSignal.timeout(15_000);

@@ -1,8 +1,8 @@
 /** Runs transactions with libnftables in this process, and prints the results. */
-import { KernelError } from "../../../src/kernel/kernel-error.ts";
-import { NetlinkSocket, netlinkFamily } from "../../../src/kernel/netlink/netlink.ts";
-import { Nftables, type NftablesObject } from "../../../src/kernel/nftables/nftables.ts";
-import { streamSetKeys } from "../../../src/kernel/nftables/set-elements.ts";
+import { KernelError } from "../../../src/host/kernel/kernel-error.ts";
+import { NetlinkSocket, netlinkFamily } from "../../../src/host/kernel/netlink/netlink.ts";
+import { Nftables, type NftablesObject } from "../../../src/host/kernel/nftables/nftables.ts";
+import { streamSetKeys } from "../../../src/host/kernel/nftables/set-elements.ts";
 
 const elements = Array.from(
   { length: 10_000 },

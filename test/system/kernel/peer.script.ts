@@ -1,7 +1,7 @@
 /** An actor with the sockets that the lab's clients and servers lack: unusual TCP, and UDP servers that misbehave. */
 import { createSocket, type RemoteInfo, type Socket } from "node:dgram";
 import { once } from "node:events";
-import type { FlowKey } from "../../../src/flow/flow.ts";
+import type { FlowKey } from "../../../src/core/flow/flow.ts";
 import * as sockets from "../../support/blocking-sockets.ts";
 import { serveCalls } from "./actor.ts";
 
@@ -56,7 +56,7 @@ const calls = {
   },
   async lookUp(tracker: string, keys: readonly FlowKey[]) {
     // Most actors never need gRPC, which takes long to load.
-    const { TrackerClient } = await import("../../../src/rpc/client/tracker-client.ts");
+    const { TrackerClient } = await import("../../../src/cluster/rpc/client/tracker-client.ts");
     using trackers = new TrackerClient([tracker]);
     return await trackers.lookup(keys);
   },

@@ -8,14 +8,14 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { addressFamilies, parseIpAddress } from "../../../src/flow/address.ts";
-import { deleteDevice, listDevices, setDeviceUp } from "../../../src/kernel/devices/device.ts";
-import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
-import { findNeighbour } from "../../../src/kernel/routing/neighbour.ts";
-import { deleteRoute, listRoutes } from "../../../src/kernel/routing/route.ts";
-import { batonProtocol, openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
-import { deleteRule, listAllRules } from "../../../src/kernel/routing/rule.ts";
-import { readSysctl, writeSysctl } from "../../../src/kernel/sysctl.ts";
+import { addressFamilies, parseIpAddress } from "../../../src/core/flow/address.ts";
+import { deleteDevice, listDevices, setDeviceUp } from "../../../src/host/kernel/devices/device.ts";
+import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
+import { findNeighbour } from "../../../src/host/kernel/routing/neighbour.ts";
+import { deleteRoute, listRoutes } from "../../../src/host/kernel/routing/route.ts";
+import { batonProtocol, openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
+import { deleteRule, listAllRules } from "../../../src/host/kernel/routing/rule.ts";
+import { readSysctl, writeSysctl } from "../../../src/host/kernel/sysctl.ts";
 
 export interface RemovalReport {
   readonly removed: readonly string[];

@@ -1,19 +1,19 @@
 /** Creates and removes devices, routes and rules, each twice, and prints what `ip` shows in between. */
 import { execFileSync } from "node:child_process";
-import { type IpAddress, parseIpAddress, parsePrefix } from "../../../src/flow/address.ts";
-import { deleteDevice, findDevice, listDevices, setDeviceUp } from "../../../src/kernel/devices/device.ts";
-import { ensureTunnel } from "../../../src/kernel/devices/tunnel.ts";
-import { type Vxlan, vxlanType } from "../../../src/kernel/devices/vxlan.ts";
-import { KernelError } from "../../../src/kernel/kernel-error.ts";
+import { type IpAddress, parseIpAddress, parsePrefix } from "../../../src/core/flow/address.ts";
+import { deleteDevice, findDevice, listDevices, setDeviceUp } from "../../../src/host/kernel/devices/device.ts";
+import { ensureTunnel } from "../../../src/host/kernel/devices/tunnel.ts";
+import { type Vxlan, vxlanType } from "../../../src/host/kernel/devices/vxlan.ts";
+import { KernelError } from "../../../src/host/kernel/kernel-error.ts";
 import {
   deleteRoute,
   listRoutes,
   type Route,
   reconcileRoutes,
   replaceRoute,
-} from "../../../src/kernel/routing/route.ts";
-import { openRouteSocket } from "../../../src/kernel/routing/rtnetlink.ts";
-import { addRule, deleteRule, listRules, type Rule, reconcileRules } from "../../../src/kernel/routing/rule.ts";
+} from "../../../src/host/kernel/routing/route.ts";
+import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
+import { addRule, deleteRule, listRules, type Rule, reconcileRules } from "../../../src/host/kernel/routing/rule.ts";
 
 function ip(args: string): unknown {
   return JSON.parse(execFileSync("ip", ["-j", "-d", ...args.split(" ")], { encoding: "utf8" }) || "[]");

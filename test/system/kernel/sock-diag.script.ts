@@ -6,8 +6,8 @@ import {
   listTcpSockets,
   openSockDiag,
   type TcpSocketQuery,
-} from "../../../src/kernel/sockets/sock-diag.ts";
-import type { TcpSocket } from "../../../src/kernel/sockets/sock-diag-codec.ts";
+} from "../../../src/host/kernel/sockets/sock-diag.ts";
+import type { TcpSocket } from "../../../src/host/kernel/sockets/sock-diag-codec.ts";
 import { serveCalls } from "./actor.ts";
 import { socketCalls } from "./sockets.ts";
 

@@ -5,8 +5,8 @@
  * - `apply-bad JSON`: applies settings of which one can't be set, and prints the errno
  * - `restore`: restores the original values, and prints the message about a damaged file
  */
-import { KernelError } from "../../../src/kernel/kernel-error.ts";
-import { SavedSysctls, type Sysctl } from "../../../src/kernel/sysctl.ts";
+import { KernelError } from "../../../src/host/kernel/kernel-error.ts";
+import { SavedSysctls, type Sysctl } from "../../../src/host/kernel/sysctl.ts";
 
 const [file = "", action, settings = "[]"] = process.argv.slice(2);
 let damaged: string | undefined;

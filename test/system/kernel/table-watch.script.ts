@@ -1,7 +1,7 @@
 /** Changes tables as another program would, at chosen moments, and prints whether a watch reports a change. */
 import { execFileSync } from "node:child_process";
-import { Nftables } from "../../../src/kernel/nftables/nftables.ts";
-import { TableWatch } from "../../../src/kernel/nftables/table-watch.ts";
+import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
+import { TableWatch } from "../../../src/host/kernel/nftables/table-watch.ts";
 
 using nftables = new Nftables();
 using watch = new TableWatch(nftables, ["inet baton"]);

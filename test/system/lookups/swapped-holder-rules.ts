@@ -2,12 +2,13 @@
  * The holder's rules without two safeguards: the kernel does not learn flows from the owner's packets, and it drops
  * unknown packets from the start. So only the flows that the tracker has named are followed.
  */
-import * as right from "../../../src/dataplane/agent/holder-rules.ts";
-import type { Chain, RuleScope } from "../../../src/dataplane/agent/rule-scope.ts";
-import type { AgentAddress, Link } from "../../../src/node/state.ts";
+
+import type { AgentAddress, Link } from "../../../src/core/node/state.ts";
+import * as right from "../../../src/host/dataplane/agent/holder-rules.ts";
+import type { Chain, RuleScope } from "../../../src/host/dataplane/agent/rule-scope.ts";
 
 // biome-ignore lint/performance/noBarrelFile: replaces the whole module
-export * from "../../../src/dataplane/agent/holder-rules.ts";
+export * from "../../../src/host/dataplane/agent/holder-rules.ts";
 
 export function fromOwner(scope: RuleScope, link: Link): string[] {
   return right.fromOwner(scope, link).filter((rule) => !/update @(?:learnt|half)_/.test(rule));

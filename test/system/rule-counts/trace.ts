@@ -4,10 +4,15 @@
  * The trace leaves out rules that don't match. But it names the rule at which a packet leaves a chain, or says that the packet has
  * reached the chain's end. The kernel has evaluated every rule up to there.
  */
-import { messageFlag } from "../../../src/kernel/libc.ts";
-import { type Attributes, decodeAttributes, decodeMessages, viewOf } from "../../../src/kernel/netlink/attributes.ts";
-import { datagramBytes, NetlinkSocket, netlinkFamily } from "../../../src/kernel/netlink/netlink.ts";
-import { nftHeaderBytes, nftMessage } from "../../../src/kernel/nftables/nft-message.ts";
+import { messageFlag } from "../../../src/host/kernel/libc.ts";
+import {
+  type Attributes,
+  decodeAttributes,
+  decodeMessages,
+  viewOf,
+} from "../../../src/host/kernel/netlink/attributes.ts";
+import { datagramBytes, NetlinkSocket, netlinkFamily } from "../../../src/host/kernel/netlink/netlink.ts";
+import { nftHeaderBytes, nftMessage } from "../../../src/host/kernel/nftables/nft-message.ts";
 
 /** The tables of this name start the trace of a packet, each with one rule. They are not counted. */
 export const tracerTable = "tracer";

@@ -1,5 +1,5 @@
 /** Prints the audit as JSON lines until the subscription ends. Arguments: NATS servers, identity file. */
-import { BatonEvents } from "../../../src/events/events.ts";
+import { BatonEvents } from "../../../src/sdk/events/events.ts";
 
 const [servers = "", identity] = process.argv.slice(2);
 await using events = await BatonEvents.connect(servers, { identity });

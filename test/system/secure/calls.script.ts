@@ -4,7 +4,7 @@
  */
 import { createInterface } from "node:readline";
 import { setTimeout } from "node:timers/promises";
-import { BatonClient } from "../../../src/client/client.ts";
+import { BatonClient } from "../../../src/sdk/client/client.ts";
 
 const [endpoints = "", identity = ""] = process.argv.slice(2);
 let isEnded = false;

@@ -1,6 +1,6 @@
 /** Uses both libraries with an identity and no endpoints. Prints the instances, and the start of an event's subject. */
-import { BatonClient } from "../../../src/client/client.ts";
-import { BatonEvents } from "../../../src/events/events.ts";
+import { BatonClient } from "../../../src/sdk/client/client.ts";
+import { BatonEvents } from "../../../src/sdk/events/events.ts";
 
 const identity = process.argv[2] ?? "";
 using client = new BatonClient([], { identity });

@@ -1,8 +1,8 @@
 /** Acts as an agent of a lab that does what its role does not allow. Arguments: NATS server, identity file. */
 import { headers } from "nats";
-import { Identity } from "../../../src/authority/identity.ts";
-import { connectBus } from "../../../src/bus/nats.ts";
-import { flowStreamName } from "../../../src/flow/events.ts";
+import { Identity } from "../../../src/cluster/authority/identity.ts";
+import { connectBus } from "../../../src/cluster/bus/nats.ts";
+import { flowStreamName } from "../../../src/core/flow/events.ts";
 import { rowOf } from "../../support/flows.ts";
 import { Speaker } from "../../support/tracker.ts";
 

@@ -1,6 +1,6 @@
 /** Asks a tracker without TLS, and prints the refusal. Argument: its endpoint. */
-import { TrackerServiceClient } from "../../../src/gen/baton/v1/tracker.ts";
-import { dial, unary } from "../../../src/rpc/client/client.ts";
+import { TrackerServiceClient } from "../../../src/cluster/gen/baton/v1/tracker.ts";
+import { dial, unary } from "../../../src/cluster/rpc/client/client.ts";
 
 const client = dial(TrackerServiceClient, process.argv[2] ?? "");
 const request = { keys: [], columns: undefined, atLeast: [], layouts: [] };

@@ -2,8 +2,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, vi } from "vitest";
-import { Identity } from "../../../src/authority/identity.ts";
-import { endpointsFile } from "../../../src/rpc/known-endpoints.ts";
+import { Identity } from "../../../src/cluster/authority/identity.ts";
+import { endpointsFile } from "../../../src/cluster/rpc/known-endpoints.ts";
 import { address, endDrain, remap } from "./grown-cluster.ts";
 import { type Joined, type TypedCluster, type Typing, waitMs } from "./typed-cluster.ts";
 

@@ -1,8 +1,8 @@
 /** Prints the streams of a NATS server as JSON. Arguments: a coordinator's identity, and the server. */
 import { createHash } from "node:crypto";
 import { connect } from "nats";
-import { Identity } from "../../../src/authority/identity.ts";
-import { credentialsOf } from "../../../src/bus/nats-credentials.ts";
+import { Identity } from "../../../src/cluster/authority/identity.ts";
+import { credentialsOf } from "../../../src/cluster/bus/nats-credentials.ts";
 
 const [file = "", servers = ""] = process.argv.slice(2);
 const connection = await connect({ servers, ...credentialsOf(Identity.read(file)), reconnect: false });

@@ -1,7 +1,7 @@
 /** A client's TCP connections and UDP flows to published ports of the lab's public addresses, in both families. */
 import { expect, vi } from "vitest";
 import type { RemapJson } from "../../../services/lab/demo/baton.ts";
-import { type Protocol, protocols } from "../../../src/flow/flow.ts";
+import { type Protocol, protocols } from "../../../src/core/flow/flow.ts";
 import { families } from "../dual-lab.ts";
 import { Actor } from "../kernel/actor.ts";
 import { addressesOf, type LabFixture } from "../lab-fixture.ts";

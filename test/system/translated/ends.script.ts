@@ -2,7 +2,7 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { connect, createServer, isIPv6, type Socket } from "node:net";
-import type { Protocol } from "../../../src/flow/flow.ts";
+import type { Protocol } from "../../../src/core/flow/flow.ts";
 import { serveCalls } from "../kernel/actor.ts";
 
 interface Conversation {

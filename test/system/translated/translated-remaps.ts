@@ -1,6 +1,6 @@
 /** A remap between hosts that pass their connections on (SPEC D33 to D35). Each test continues the one before. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { protocols } from "../../../src/flow/flow.ts";
+import { protocols } from "../../../src/core/flow/flow.ts";
 import { families, soon } from "../dual-lab.ts";
 import { addressesOf } from "../lab-fixture.ts";
 import { Conversations, cutAll, expectServerReset, untilUdpSettled } from "./conversations.ts";

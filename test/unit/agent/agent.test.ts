@@ -2,12 +2,12 @@
 import pino from "pino";
 import { describe, expect, it } from "vitest";
 import { Agent, type AgentParts } from "../../../src/agent/agent.ts";
+import type { DesiredState } from "../../../src/cluster/rpc/codec/node-codec.ts";
 import { TermHistory } from "../../../src/coordinator/election/term-history.ts";
 import { FencedNode } from "../../../src/coordinator/nodes/fenced-node.ts";
-import { type Fence, judgeFence } from "../../../src/node/fence.ts";
-import type { DesiredState } from "../../../src/rpc/codec/node-codec.ts";
+import { type Fence, judgeFence } from "../../../src/core/node/fence.ts";
 import { FakeNode } from "../../support/fake-node.ts";
-import { agentState } from "../dataplane/agent-states.ts";
+import { agentState } from "../host/dataplane/agent-states.ts";
 
 const state = agentState([], []);
 const inKernel: Fence = { term: 3n, leader: "c1", generation: 57n, digest: "ab".repeat(32) };

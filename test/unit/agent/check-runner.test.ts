@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
-import { CheckRunner } from "../../../src/agent/services/check-runner.ts";
-import { type ProbeHost, probe } from "../../../src/agent/services/probes.ts";
+import { CheckRunner } from "../../../src/agent/checks/check-runner.ts";
+import { type ProbeHost, probe } from "../../../src/agent/checks/probes.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";
 import { quietLog } from "../../support/tracker.ts";
-import { ip } from "../rpc/remap-samples.ts";
+import { ip } from "../cluster/rpc/remap-samples.ts";
 
 const request = { check: "ready", address: ip("203.0.113.10"), private: ip("127.0.0.1") };
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { DeviceReport } from "../../../src/agent/device-report.ts";
-import type { Device } from "../../../src/node/status.ts";
-import { addressesPerDeviceMax } from "../../../src/rpc/limits.ts";
-import { ip } from "../dataplane/agent-states.ts";
+import { addressesPerDeviceMax } from "../../../src/cluster/rpc/limits.ts";
+import type { Device } from "../../../src/core/node/status.ts";
+import { ip } from "../host/dataplane/agent-states.ts";
 
 const own = ip("10.77.0.11");
 const device = (name: string, ...addresses: readonly string[]): Device => ({

@@ -5,15 +5,15 @@ import pino from "pino";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { DrainWatch } from "../../../src/agent/drain/drain-watch.ts";
 import { SupersededSockets } from "../../../src/agent/drain/superseded-sockets.ts";
-import { isOpen, vantageOf } from "../../../src/agent/flows/open-connections.ts";
-import type { FlowAnswer } from "../../../src/flow/answer.ts";
-import type { FlowKey } from "../../../src/flow/flow.ts";
-import type { TcpSocketState } from "../../../src/flow/observe.ts";
-import { KernelError } from "../../../src/kernel/kernel-error.ts";
-import type { TcpSocket } from "../../../src/kernel/sockets/sock-diag-codec.ts";
-import type { AgentState } from "../../../src/node/state.ts";
+import type { FlowAnswer } from "../../../src/core/flow/answer.ts";
+import type { FlowKey } from "../../../src/core/flow/flow.ts";
+import type { TcpSocketState } from "../../../src/core/flow/observe.ts";
+import type { AgentState } from "../../../src/core/node/state.ts";
+import { isOpen, vantageOf } from "../../../src/host/connections/open-connections.ts";
+import { KernelError } from "../../../src/host/kernel/kernel-error.ts";
+import type { TcpSocket } from "../../../src/host/kernel/sockets/sock-diag-codec.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
-import { agentState, ip, plain, sourceLink, states } from "../dataplane/agent-states.ts";
+import { agentState, ip, plain, sourceLink, states } from "../host/dataplane/agent-states.ts";
 
 const own = ip("10.77.0.11");
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { EmptiedSets } from "../../../src/agent/follow/emptied-sets.ts";
-import type { AgentState } from "../../../src/node/state.ts";
-import { agentState, follow, ip, plain } from "../dataplane/agent-states.ts";
+import type { AgentState } from "../../../src/core/node/state.ts";
+import { agentState, follow, ip, plain } from "../host/dataplane/agent-states.ts";
 
 function following(...loadIds: string[]): AgentState {
   const follows = loadIds.map((loadId) => ({ ...follow, loadId, unknown: "reset" as const, settled: true }));

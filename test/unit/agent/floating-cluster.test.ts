@@ -2,19 +2,19 @@
 import pino from "pino";
 import { describe, expect, it } from "vitest";
 import { agentConfigSchema } from "../../../src/agent/config.ts";
-import { FloatingFlows } from "../../../src/agent/floating/cluster/flows.ts";
-import { Moves } from "../../../src/agent/floating/cluster/moves.ts";
-import { OwnerHints, possibleOwners } from "../../../src/agent/floating/cluster/owner-hints.ts";
-import { PeerNames } from "../../../src/agent/floating/cluster/peer-names.ts";
+import { FloatingFlows } from "../../../src/agent/floating/flows.ts";
+import { Moves } from "../../../src/agent/floating/moves.ts";
+import { OwnerHints, possibleOwners } from "../../../src/agent/floating/owner-hints.ts";
+import { PeerNames } from "../../../src/agent/floating/peer-names.ts";
 import type { ListingVisitor } from "../../../src/agent/flows/listings.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { Flow, FlowKey, FlowState } from "../../../src/flow/flow.ts";
-import type { ConntrackRecord } from "../../../src/flow/observe.ts";
-import { SetFull } from "../../../src/kernel/nftables/set-changes.ts";
-import type { TcpSocket } from "../../../src/kernel/sockets/sock-diag-codec.ts";
-import type { WatchEvent } from "../../../src/rpc/client/tracker-queries.ts";
+import type { WatchEvent } from "../../../src/cluster/rpc/client/tracker-queries.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { Flow, FlowKey, FlowState } from "../../../src/core/flow/flow.ts";
+import type { ConntrackRecord } from "../../../src/core/flow/observe.ts";
+import { SetFull } from "../../../src/host/kernel/nftables/set-changes.ts";
+import type { TcpSocket } from "../../../src/host/kernel/sockets/sock-diag-codec.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
-import { ip } from "../dataplane/agent-states.ts";
+import { ip } from "../host/dataplane/agent-states.ts";
 
 const [address, client, lb1, lb2] = [ip("10.0.1.100"), ip("10.0.1.50"), ip("10.0.1.11"), ip("10.0.1.12")];
 

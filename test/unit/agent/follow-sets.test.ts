@@ -1,14 +1,14 @@
 import pino from "pino";
 import { afterEach, describe, expect, test } from "vitest";
 import { FollowSets } from "../../../src/agent/follow/follow-sets.ts";
-import type { SetChange } from "../../../src/dataplane/agent/flow-sets.ts";
-import type { FlowAnswer } from "../../../src/flow/answer.ts";
-import type { Flow, FlowKey, FlowState } from "../../../src/flow/flow.ts";
-import { SetFull } from "../../../src/kernel/nftables/set-changes.ts";
-import type { WatchEvent } from "../../../src/rpc/client/tracker-queries.ts";
+import type { WatchEvent } from "../../../src/cluster/rpc/client/tracker-queries.ts";
+import type { FlowAnswer } from "../../../src/core/flow/answer.ts";
+import type { Flow, FlowKey, FlowState } from "../../../src/core/flow/flow.ts";
+import type { SetChange } from "../../../src/host/dataplane/agent/flow-sets.ts";
+import { SetFull } from "../../../src/host/kernel/nftables/set-changes.ts";
 import { BoundedQueue } from "../../../src/runtime/queue.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
-import { follow, ip, plain } from "../dataplane/agent-states.ts";
+import { follow, ip, plain } from "../host/dataplane/agent-states.ts";
 
 function flow(peerPort: number, state: FlowState): Flow {
   const key = { address: ip("203.0.113.10"), protocol: "tcp", peer: ip("198.51.100.2"), peerPort, port: 80 } as const;

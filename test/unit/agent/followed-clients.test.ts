@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { type Affinity, FollowedClients } from "../../../src/agent/follow/followed-clients.ts";
-import type { FlowState } from "../../../src/flow/flow.ts";
-import type { Port } from "../../../src/flow/port.ts";
-import { ip } from "../dataplane/agent-states.ts";
+import type { FlowState } from "../../../src/core/flow/flow.ts";
+import type { Port } from "../../../src/core/flow/port.ts";
+import { ip } from "../host/dataplane/agent-states.ts";
 
 const client = ip("198.51.100.2");
 const flow = (peerPort: number, state: FlowState) => ({

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { HostHealth } from "../../../src/agent/host-health.ts";
-import { parseDefaultHops } from "../../../src/kernel/routing/default-route.ts";
-import { ip, prefix } from "../dataplane/gateway-states.ts";
+import { parseDefaultHops } from "../../../src/host/kernel/routing/default-route.ts";
+import { ip, prefix } from "../host/dataplane/gateway-states.ts";
 
 const devices = [
   { name: "eth0", linkAddress: "", mtu: 1500, addresses: [{ address: ip("10.77.0.11"), prefixLength: 24 }] },

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { HostWatch } from "../../../src/proof/host-watch.ts";
-import { ip } from "../rpc/remap-samples.ts";
+import { HostWatch } from "../../../src/host/proof/host-watch.ts";
+import { ip } from "../cluster/rpc/remap-samples.ts";
 
 const host = ip("10.77.0.11");
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { answerProof } from "../../../src/agent/channels/proof-echo.ts";
-import { buildTcpPacket, parseTcpPacket, tcpFlags } from "../../../src/dataplane/packets/packet.ts";
-import { decodeProof, encodeProof, type Proof, proofPort } from "../../../src/dataplane/packets/proof.ts";
-import { ip, states } from "../dataplane/agent-states.ts";
+import { buildTcpPacket, parseTcpPacket, tcpFlags } from "../../../src/host/dataplane/packets/packet.ts";
+import { decodeProof, encodeProof, type Proof, proofPort } from "../../../src/host/dataplane/packets/proof.ts";
+import { ip, states } from "../host/dataplane/agent-states.ts";
 
 const proof: Proof = {
   kind: "request",

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { supportedTunnels } from "../../../src/agent/kernel/routing-kernel.ts";
-import { deviceMessage } from "../../../src/kernel/devices/device.ts";
-import { type ErrnoName, KernelError } from "../../../src/kernel/kernel-error.ts";
-import type { NetlinkSocket } from "../../../src/kernel/netlink/netlink.ts";
+import { deviceMessage } from "../../../src/host/kernel/devices/device.ts";
+import { type ErrnoName, KernelError } from "../../../src/host/kernel/kernel-error.ts";
+import type { NetlinkSocket } from "../../../src/host/kernel/netlink/netlink.ts";
 
 /** A kernel without devices, which refuses to create one. */
 function refusing(errno: ErrnoName): NetlinkSocket {

@@ -2,12 +2,12 @@
 import { pino } from "pino";
 import { describe, expect, it } from "vitest";
 import { pauseMs, Tracking } from "../../../src/agent/flows/tracking.ts";
-import { planTracking, type TrackingKind, type TrackingPlan } from "../../../src/dataplane/agent/tracking-plan.ts";
-import { createVantage } from "../../../src/flow/observe.ts";
-import type { Port } from "../../../src/flow/port.ts";
-import { entryOfSocket } from "../../../src/flow/socket-entries.ts";
-import { type AgentState, isAtRest } from "../../../src/node/state.ts";
-import { agentState, ip, plain } from "../dataplane/agent-states.ts";
+import { createVantage } from "../../../src/core/flow/observe.ts";
+import type { Port } from "../../../src/core/flow/port.ts";
+import { entryOfSocket } from "../../../src/core/flow/socket-entries.ts";
+import { type AgentState, isAtRest } from "../../../src/core/node/state.ts";
+import { planTracking, type TrackingKind, type TrackingPlan } from "../../../src/host/dataplane/agent/tracking-plan.ts";
+import { agentState, ip, plain } from "../host/dataplane/agent-states.ts";
 
 const stateWith = (...drains: boolean[]) =>
   agentState(

@@ -20,10 +20,10 @@ import { checkVersion } from "../../../services/cli/backup/restored-store.ts";
 import { addressOf, checkHost, markerFile } from "../../../services/cli/backup/target.ts";
 import type { HostAddress } from "../../../services/cli/config/host-facts.ts";
 import { hostFiles, prepareFiles } from "../../../services/cli/setup/host-files.ts";
-import { Identity } from "../../../src/authority/identity.ts";
-import { namesIn } from "../../../src/authority/server-names.ts";
+import { Identity } from "../../../src/cluster/authority/identity.ts";
+import { namesIn } from "../../../src/cluster/authority/server-names.ts";
 import { Enrolment } from "../../../src/coordinator/authority/enrolment.ts";
-import { parsePrefix } from "../../../src/flow/address.ts";
+import { parsePrefix } from "../../../src/core/flow/address.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "baton-backup-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));

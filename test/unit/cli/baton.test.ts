@@ -1,10 +1,10 @@
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { remapToText } from "../../../src/api/remap-json.ts";
+import { remapToText } from "../../../src/core/api/remap-json.ts";
 import { freePort } from "../../support/free-port.ts";
-import { socketDirectory } from "../rpc/fake-remaps.ts";
-import { abortedRemap, cutRemap, drainingRemap, freshRemap, ip } from "../rpc/remap-samples.ts";
+import { socketDirectory } from "../cluster/rpc/fake-remaps.ts";
+import { abortedRemap, cutRemap, drainingRemap, freshRemap, ip } from "../cluster/rpc/remap-samples.ts";
 import { baton, launcher, start } from "./baton.ts";
 import {
   type CreateRemapRequest,

@@ -5,10 +5,10 @@ import { defaultDeviceOf, type HostFacts } from "../../../services/cli/config/ho
 import { trackerConfigSchema } from "../../../services/tracker/config.ts";
 import { agentConfigSchema } from "../../../src/agent/config.ts";
 import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
-import { type Prefix, parsePrefix } from "../../../src/flow/address.ts";
+import { type Prefix, parsePrefix } from "../../../src/core/flow/address.ts";
 import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
-import { ip } from "../rpc/remap-samples.ts";
+import { ip } from "../cluster/rpc/remap-samples.ts";
 
 const prefix = (text: string): Prefix => {
   const parsed = parsePrefix(text);

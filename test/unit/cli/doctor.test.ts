@@ -2,15 +2,15 @@ import { describe, expect, test } from "vitest";
 import { checkNodes } from "../../../services/cli/doctor/cluster.ts";
 import { judgeAgent, judgeCoordinator, judgeGateway, readNetwork } from "../../../services/cli/doctor/network.ts";
 import type { AgentConfig } from "../../../src/agent/config.ts";
-import type { Result } from "../../../src/api/result.ts";
+import { InventoryServiceService } from "../../../src/cluster/gen/baton/v1/inventory.ts";
+import { unaryHandler } from "../../../src/cluster/rpc/server/handler.ts";
+import { serveGrpc } from "../../../src/cluster/rpc/server/server.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
-import { parsePrefix } from "../../../src/flow/address.ts";
+import type { Result } from "../../../src/core/api/result.ts";
+import { parsePrefix } from "../../../src/core/flow/address.ts";
 import type { GatewayConfig } from "../../../src/gateway/config.ts";
-import { InventoryServiceService } from "../../../src/gen/baton/v1/inventory.ts";
-import { unaryHandler } from "../../../src/rpc/server/handler.ts";
-import { serveGrpc } from "../../../src/rpc/server/server.ts";
-import { socketDirectory } from "../rpc/fake-remaps.ts";
-import { ip } from "../rpc/remap-samples.ts";
+import { socketDirectory } from "../cluster/rpc/fake-remaps.ts";
+import { ip } from "../cluster/rpc/remap-samples.ts";
 
 /** As `ip -json` prints them. */
 const addresses = [

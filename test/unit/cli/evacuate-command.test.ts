@@ -1,8 +1,8 @@
 /** The commands about evacuations as processes. They call a real leader in simulated time. */
 import { expect, test } from "vitest";
-import type { RemapPolicy } from "../../../src/api/policy.ts";
-import { type CoordinatorApi, coordinatorServices } from "../../../src/rpc/server/coordinator-server.ts";
-import { serveGrpc } from "../../../src/rpc/server/server.ts";
+import { type CoordinatorApi, coordinatorServices } from "../../../src/cluster/rpc/server/coordinator-server.ts";
+import { serveGrpc } from "../../../src/cluster/rpc/server/server.ts";
+import type { RemapPolicy } from "../../../src/core/api/policy.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { ip, publicA, publicB } from "../../support/fake-cluster.ts";
 import type { SimulatedCluster } from "../../support/simulated-cluster.ts";
@@ -14,7 +14,7 @@ import {
   storedKeys,
   twoAddresses,
 } from "../../support/simulated-requests.ts";
-import { socketDirectory } from "../rpc/fake-remaps.ts";
+import { socketDirectory } from "../cluster/rpc/fake-remaps.ts";
 import { type Ran, start } from "./baton.ts";
 import { serveCluster } from "./fake-cluster.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { progressLines } from "../../../services/cli/render/evacuation.ts";
-import { freshRemap, ip } from "../rpc/remap-samples.ts";
+import { freshRemap, ip } from "../cluster/rpc/remap-samples.ts";
 
 test("the view of an evacuation counts all addresses, names failures, and fits a terminal", () => {
   const move = { address: ip("203.0.113.1"), target: "b" };

@@ -1,27 +1,27 @@
 /** A coordinator in the test's process that returns the values of a test and records all requests. */
 
-import type { DetailedError } from "../../../src/api/error.ts";
-import type { Remap, RemapPreview } from "../../../src/api/remap.ts";
-import type { Result } from "../../../src/api/result.ts";
-import type { FloatingAddressView, InstanceView } from "../../../src/api/views.ts";
-import { parseIpAddress } from "../../../src/flow/address.ts";
-import type { Flow } from "../../../src/flow/flow.ts";
-import { ClusterServiceService, type MoveShardRequest } from "../../../src/gen/baton/v1/cluster.ts";
-import { InventoryServiceService } from "../../../src/gen/baton/v1/inventory.ts";
-import { type CreateRemapRequest, RemapServiceService } from "../../../src/gen/baton/v1/remap.ts";
-import { type ListFlowsRequest, TrackerServiceService } from "../../../src/gen/baton/v1/tracker.ts";
-import { addressShardsToProto, memberToProto, shardToProto } from "../../../src/rpc/codec/cluster-codec.ts";
-import { flowToProto } from "../../../src/rpc/codec/flow-codec.ts";
+import { ClusterServiceService, type MoveShardRequest } from "../../../src/cluster/gen/baton/v1/cluster.ts";
+import { InventoryServiceService } from "../../../src/cluster/gen/baton/v1/inventory.ts";
+import { type CreateRemapRequest, RemapServiceService } from "../../../src/cluster/gen/baton/v1/remap.ts";
+import { type ListFlowsRequest, TrackerServiceService } from "../../../src/cluster/gen/baton/v1/tracker.ts";
+import { addressShardsToProto, memberToProto, shardToProto } from "../../../src/cluster/rpc/codec/cluster-codec.ts";
+import { flowToProto } from "../../../src/cluster/rpc/codec/flow-codec.ts";
 import {
   addressToProto,
   floatingToProto,
   gatewayToProto,
   instanceToProto,
-} from "../../../src/rpc/codec/inventory-codec.ts";
-import { previewToProto, remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
-import { type CallContext, Refusal, streamHandler, unaryHandler } from "../../../src/rpc/server/handler.ts";
-import { type GrpcServer, serveGrpc } from "../../../src/rpc/server/server.ts";
-import { freshRemap, ip, startMs } from "../rpc/remap-samples.ts";
+} from "../../../src/cluster/rpc/codec/inventory-codec.ts";
+import { previewToProto, remapToProto } from "../../../src/cluster/rpc/codec/remap-codec.ts";
+import { type CallContext, Refusal, streamHandler, unaryHandler } from "../../../src/cluster/rpc/server/handler.ts";
+import { type GrpcServer, serveGrpc } from "../../../src/cluster/rpc/server/server.ts";
+import type { DetailedError } from "../../../src/core/api/error.ts";
+import type { Remap, RemapPreview } from "../../../src/core/api/remap.ts";
+import type { Result } from "../../../src/core/api/result.ts";
+import type { FloatingAddressView, InstanceView } from "../../../src/core/api/views.ts";
+import { parseIpAddress } from "../../../src/core/flow/address.ts";
+import type { Flow } from "../../../src/core/flow/flow.ts";
+import { freshRemap, ip, startMs } from "../cluster/rpc/remap-samples.ts";
 
 export interface FakeCluster {
   readonly floating?: readonly FloatingAddressView[];

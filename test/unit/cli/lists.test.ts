@@ -11,8 +11,8 @@ import {
   instanceTable,
 } from "../../../services/cli/render/inventory.ts";
 import { type Line, renderLines } from "../../../services/cli/render/text.ts";
-import type { Flow } from "../../../src/flow/flow.ts";
-import { ip, startMs } from "../rpc/remap-samples.ts";
+import type { Flow } from "../../../src/core/flow/flow.ts";
+import { ip, startMs } from "../cluster/rpc/remap-samples.ts";
 
 const plainText = { colours: false, width: 0 };
 const text = (lines: readonly Line[]) => `\n${renderLines(lines, plainText).join("\n")}\n`;

@@ -7,8 +7,8 @@ import { judgeGreeting } from "../../../services/cli/doctor/cluster.ts";
 import { buildProgram } from "../../../services/cli/program.ts";
 import { createShell } from "../../../services/cli/shell.ts";
 import { processTerminal } from "../../../services/cli/terminal.ts";
-import { natsAddress } from "../../../src/rpc/endpoint.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
+import { natsAddress } from "../../../src/runtime/endpoint.ts";
 
 const shell = createShell(processTerminal({}), {}, systemClock, new AbortController().signal);
 const program = await buildProgram({ shell, finish: () => {}, handOver: () => {} });

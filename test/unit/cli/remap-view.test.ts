@@ -2,10 +2,18 @@ import { describe, expect, it } from "vitest";
 import { advanceView, type LiveView, liveFrame, phaseChangeLine } from "../../../services/cli/render/live.ts";
 import { previewDetails, previewJson, remapDetails, remapTable } from "../../../services/cli/render/remap.ts";
 import { type Line, renderLines } from "../../../services/cli/render/text.ts";
-import { hasReached } from "../../../src/api/goal.ts";
-import { defaultPolicy } from "../../../src/api/policy.ts";
-import type { Remap, RemapPreview } from "../../../src/api/remap.ts";
-import { abortedRemap, cutRemap, drainingRemap, freshRemap, gradualRemap, ip, startMs } from "../rpc/remap-samples.ts";
+import { hasReached } from "../../../src/core/api/goal.ts";
+import { defaultPolicy } from "../../../src/core/api/policy.ts";
+import type { Remap, RemapPreview } from "../../../src/core/api/remap.ts";
+import {
+  abortedRemap,
+  cutRemap,
+  drainingRemap,
+  freshRemap,
+  gradualRemap,
+  ip,
+  startMs,
+} from "../cluster/rpc/remap-samples.ts";
 
 const plainText = { colours: false, width: 0 };
 const text = (lines: readonly Line[]) => `\n${renderLines(lines, plainText).join("\n")}\n`;

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { socketDirectory } from "../rpc/fake-remaps.ts";
+import { socketDirectory } from "../cluster/rpc/fake-remaps.ts";
 import { baton } from "./baton.ts";
 import { serveCluster } from "./fake-cluster.ts";
 

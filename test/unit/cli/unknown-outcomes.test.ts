@@ -1,14 +1,14 @@
 /** What the command line says after a change that the store did not confirm. */
 import { expect, test } from "vitest";
-import type { ErrorCode } from "../../../src/api/error.ts";
-import type { Remap } from "../../../src/api/remap.ts";
-import type { Result } from "../../../src/api/result.ts";
-import { RemapServiceService } from "../../../src/gen/baton/v1/remap.ts";
-import { remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
-import { unaryHandler } from "../../../src/rpc/server/handler.ts";
-import { serveGrpc } from "../../../src/rpc/server/server.ts";
-import { fakeRemapService, socketDirectory } from "../rpc/fake-remaps.ts";
-import { freshRemap } from "../rpc/remap-samples.ts";
+import { RemapServiceService } from "../../../src/cluster/gen/baton/v1/remap.ts";
+import { remapToProto } from "../../../src/cluster/rpc/codec/remap-codec.ts";
+import { unaryHandler } from "../../../src/cluster/rpc/server/handler.ts";
+import { serveGrpc } from "../../../src/cluster/rpc/server/server.ts";
+import type { ErrorCode } from "../../../src/core/api/error.ts";
+import type { Remap } from "../../../src/core/api/remap.ts";
+import type { Result } from "../../../src/core/api/result.ts";
+import { fakeRemapService, socketDirectory } from "../cluster/rpc/fake-remaps.ts";
+import { freshRemap } from "../cluster/rpc/remap-samples.ts";
 import { baton, type Ran } from "./baton.ts";
 
 type Answer = ErrorCode | Remap | readonly Remap[];

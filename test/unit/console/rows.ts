@@ -7,7 +7,7 @@ import {
   type RemapRow,
   type Tables,
 } from "../../../services/cli/console/model/tables.ts";
-import { defaultPolicy } from "../../../src/api/policy.ts";
+import { defaultPolicy } from "../../../src/core/api/policy.ts";
 
 export function instance(name: string, more: Partial<InstanceRow> = {}): InstanceRow {
   return { name, connected: true, version: "1", privateAddresses: 2, ...more };

@@ -1,13 +1,13 @@
 /** Members hand back the access records that a restored backup lacks. */
 import pino from "pino";
 import { describe, expect, it } from "vitest";
-import { accept, refuse } from "../../../src/api/result.ts";
-import { AccessReceiptFile } from "../../../src/authority/access-receipt.ts";
-import type { Subject } from "../../../src/authority/role.ts";
+import { AccessReceiptFile } from "../../../src/cluster/authority/access-receipt.ts";
+import type { Subject } from "../../../src/cluster/authority/role.ts";
+import { Trust } from "../../../src/cluster/gen/baton/v1/authority.ts";
+import { type GetTrust, TrustCall } from "../../../src/cluster/rpc/client/trust-call.ts";
 import { AccessReceipts } from "../../../src/coordinator/authority/access-receipts.ts";
 import { AccessRecords } from "../../../src/coordinator/authority/records.ts";
-import { Trust } from "../../../src/gen/baton/v1/authority.ts";
-import { type GetTrust, TrustCall } from "../../../src/rpc/client/trust-call.ts";
+import { accept, refuse } from "../../../src/core/api/result.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 
 const log = pino({ level: "silent" });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Driver } from "../../../src/coordinator/edges/driver.ts";
 import { DriverCalls } from "../../../src/coordinator/edges/driver-calls.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";
 
 function setUp(answers: readonly object[] = []) {

@@ -1,9 +1,9 @@
 /** Evacuations at real coordinators in simulated time. */
 import { describe, expect, it } from "vitest";
-import { type Evacuation, type EvacuationOrder, isOpen } from "../../../src/api/evacuation.ts";
 import { decodeEvacuation, encodeEntry } from "../../../src/coordinator/store/stored.ts";
 import { endedEvacuationsMax } from "../../../src/coordinator/store/stored-steps.ts";
-import { idleMaxMs } from "../../../src/evacuation/progress.ts";
+import { type Evacuation, type EvacuationOrder, isOpen } from "../../../src/core/api/evacuation.ts";
+import { idleMaxMs } from "../../../src/core/evacuation/progress.ts";
 import { publicA, publicB } from "../../support/fake-cluster.ts";
 import type { SimulatedCluster } from "../../support/simulated-cluster.ts";
 import {

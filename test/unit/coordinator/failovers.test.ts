@@ -1,6 +1,6 @@
 /** Failovers at real coordinators in simulated time. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { AddressUpdate } from "../../../src/api/requests.ts";
+import type { AddressUpdate } from "../../../src/core/api/requests.ts";
 import { ip, publicA } from "../../support/fake-cluster.ts";
 import { SimulatedCluster } from "../../support/simulated-cluster.ts";
 import { allRemaps, answerTo, holders, storedAudits } from "../../support/simulated-requests.ts";

@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from "vitest";
+import type { DesiredState } from "../../../src/cluster/rpc/codec/node-codec.ts";
 import { nextTerm, TermHistory, termsAheadMax } from "../../../src/coordinator/election/term-history.ts";
 import { type Content, FencedNode } from "../../../src/coordinator/nodes/fenced-node.ts";
-import { type Fence, judgeFence } from "../../../src/node/fence.ts";
-import { emptyStatus } from "../../../src/node/status.ts";
-import type { DesiredState } from "../../../src/rpc/codec/node-codec.ts";
+import { type Fence, judgeFence } from "../../../src/core/node/fence.ts";
+import { emptyStatus } from "../../../src/core/node/status.ts";
 import { ip } from "../../support/fake-cluster.ts";
 import { FakeNode } from "../../support/fake-node.ts";
 

@@ -1,8 +1,8 @@
 /** What a leader makes of the floating addresses that agents report. */
 import { beforeEach, describe, expect, it } from "vitest";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { FloatingReport } from "../../../src/node/status.ts";
-import { statusFromProto, statusToProto } from "../../../src/rpc/codec/report-codec.ts";
+import { statusFromProto, statusToProto } from "../../../src/cluster/rpc/codec/report-codec.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { FloatingReport } from "../../../src/core/node/status.ts";
 import { type FakeCluster, ip, publicA, servingCluster } from "../../support/fake-cluster.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 

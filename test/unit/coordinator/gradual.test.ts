@@ -1,8 +1,8 @@
 /** Checks, shares, cuts, groups and cordons at real coordinators in simulated time. */
 import { describe, expect, it } from "vitest";
-import type { RemapPolicy } from "../../../src/api/policy.ts";
-import type { Remap } from "../../../src/api/remap.ts";
-import type { RemapOrder } from "../../../src/api/requests.ts";
+import type { RemapPolicy } from "../../../src/core/api/policy.ts";
+import type { Remap } from "../../../src/core/api/remap.ts";
+import type { RemapOrder } from "../../../src/core/api/requests.ts";
 import { publicA, publicB } from "../../support/fake-cluster.ts";
 import type { SimulatedCluster } from "../../support/simulated-cluster.ts";
 import {

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { HostClaims } from "../../../src/coordinator/state/host-claims.ts";
 import { HostIndex } from "../../../src/coordinator/state/host-index.ts";
-import { emptyStatus, type NodeHello, type NodeStatus } from "../../../src/node/status.ts";
-import type { World } from "../../../src/remap/world.ts";
-import { ip, prefix } from "../dataplane/gateway-states.ts";
+import { emptyStatus, type NodeHello, type NodeStatus } from "../../../src/core/node/status.ts";
+import type { World } from "../../../src/core/remap/world.ts";
+import { ip, prefix } from "../host/dataplane/gateway-states.ts";
 
 const fabric = [prefix("10.77.0.0/24")];
 

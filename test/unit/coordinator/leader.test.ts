@@ -2,11 +2,11 @@
 
 import pino from "pino";
 import { beforeEach, describe, expect, it } from "vitest";
-import { encodeEpoch, epochKey } from "../../../src/bus/epoch-record.ts";
+import { encodeEpoch, epochKey } from "../../../src/cluster/bus/epoch-record.ts";
 import { type LeaderOptions, takeOver } from "../../../src/coordinator/leader.ts";
 import { Mirror } from "../../../src/coordinator/store/mirror.ts";
 import { encodeEntry, leaseKey, remapKey } from "../../../src/coordinator/store/stored.ts";
-import type { LayoutMap } from "../../../src/flow/layout.ts";
+import type { LayoutMap } from "../../../src/core/flow/layout.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { ip, prefix } from "../../support/fake-cluster.ts";
 

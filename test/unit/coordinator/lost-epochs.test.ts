@@ -2,7 +2,7 @@
 import pino from "pino";
 import { expect, it } from "vitest";
 import { adoptLostEpochs } from "../../../src/coordinator/shards/lost-epochs.ts";
-import type { Assignment } from "../../../src/placement/assignment.ts";
+import type { Assignment } from "../../../src/core/placement/assignment.ts";
 import { publicA } from "../../support/fake-cluster.ts";
 import { MemoryEpochLog } from "../../support/memory-epoch-log.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";

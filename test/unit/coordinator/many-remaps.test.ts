@@ -2,11 +2,11 @@
 import { expect, test } from "vitest";
 import { placeMs, placesMax } from "../../../src/coordinator/remaps/start-queue.ts";
 import { GatewayProjection, repeatedProofsMax } from "../../../src/coordinator/state/gateway-projection.ts";
-import { proofsMax } from "../../../src/dataplane/gateway/gateway-check.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { AddressRemaps } from "../../../src/remap/address-remaps.ts";
-import type { ProjectionConfig } from "../../../src/remap/projection.ts";
-import type { RemapState } from "../../../src/remap/record.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { AddressRemaps } from "../../../src/core/remap/address-remaps.ts";
+import type { ProjectionConfig } from "../../../src/core/remap/projection.ts";
+import type { RemapState } from "../../../src/core/remap/record.ts";
+import { proofsMax } from "../../../src/host/dataplane/gateway/gateway-check.ts";
 import { FakeCluster, ip, publicA, servingCluster } from "../../support/fake-cluster.ts";
 
 /** Each instance has one address, and asks to move it to `target`, or to its neighbour. */

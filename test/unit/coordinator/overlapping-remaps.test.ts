@@ -1,6 +1,6 @@
 /** Remaps that overlap, at real coordinators in simulated time. The simulation of the control plane found these cases. */
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import type { RemapPolicy } from "../../../src/api/policy.ts";
+import type { RemapPolicy } from "../../../src/core/api/policy.ts";
 import { publicA } from "../../support/fake-cluster.ts";
 import { entryOf, wayThroughChannel } from "../../support/packet-invariants.ts";
 import { SimulatedCluster } from "../../support/simulated-cluster.ts";

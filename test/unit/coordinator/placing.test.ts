@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { placeShards } from "../../../src/coordinator/shards/placing.ts";
-import { assignShards } from "../../../src/placement/next-assignment.ts";
+import { assignShards } from "../../../src/core/placement/next-assignment.ts";
 import { SharedEpochs } from "../../support/epochs.ts";
 import { Believed, member } from "../../support/membership.ts";
 import { MemoryBus } from "../../support/memory-bus.ts";

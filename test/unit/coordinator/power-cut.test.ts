@@ -1,9 +1,9 @@
 /** Real coordinators in simulated time, whose store loses its last writes or is replaced by an old backup. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import { defaultPolicy, type RemapPolicy } from "../../../src/api/policy.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import { ReceiptBook } from "../../../src/node/receipts.ts";
-import { hasSwitched } from "../../../src/node/state.ts";
+import { defaultPolicy, type RemapPolicy } from "../../../src/core/api/policy.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { ReceiptBook } from "../../../src/core/node/receipts.ts";
+import { hasSwitched } from "../../../src/core/node/state.ts";
 import { ip, publicA } from "../../support/fake-cluster.ts";
 import type { FakeNode } from "../../support/fake-node.ts";
 import { brokenInvariants } from "../../support/packet-invariants.ts";

@@ -1,10 +1,10 @@
 import pino from "pino";
 import { describe, expect, it } from "vitest";
-import type { Remap } from "../../../src/api/remap.ts";
-import type { Bus } from "../../../src/bus/bus.ts";
-import { Outbox, type OutgoingMessage } from "../../../src/bus/outbox.ts";
+import type { Bus } from "../../../src/cluster/bus/bus.ts";
+import { Outbox, type OutgoingMessage } from "../../../src/cluster/bus/outbox.ts";
 import { auditStreamName, RemapFeed, remapStreamName } from "../../../src/coordinator/events/remap-feed.ts";
 import { unpublishedAudits, unpublishedEnds } from "../../../src/coordinator/events/unpublished.ts";
+import type { Remap } from "../../../src/core/api/remap.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { FakeCluster, publicA } from "../../support/fake-cluster.ts";

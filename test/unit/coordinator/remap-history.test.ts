@@ -1,15 +1,15 @@
 /** Remaps that the leader has forgotten, and that only the stream has. */
 
 import { beforeEach, expect, test } from "vitest";
-import type { Remap } from "../../../src/api/remap.ts";
-import { remapToText } from "../../../src/api/remap-json.ts";
+import type { CoordinatorApi } from "../../../src/cluster/rpc/server/coordinator-server.ts";
+import { Refusal } from "../../../src/cluster/rpc/server/handler.ts";
 import { remapStreamName, remapSubject } from "../../../src/coordinator/events/remap-feed.ts";
 import { ClusterCalls, type ClusterCallsOptions } from "../../../src/coordinator/requests/cluster-calls.ts";
-import type { CoordinatorApi } from "../../../src/rpc/server/coordinator-server.ts";
-import { Refusal } from "../../../src/rpc/server/handler.ts";
+import type { Remap } from "../../../src/core/api/remap.ts";
+import { remapToText } from "../../../src/core/api/remap-json.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { MemoryBus } from "../../support/memory-bus.ts";
-import { freshRemap } from "../rpc/remap-samples.ts";
+import { freshRemap } from "../cluster/rpc/remap-samples.ts";
 
 const signal = new AbortController().signal;
 const error = { code: "UNKNOWN_REMAP", message: "there is no such remap" } as const;

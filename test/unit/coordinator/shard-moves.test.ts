@@ -1,11 +1,11 @@
 /** Operators' moves of shards, and the list of members. */
 
 import { describe, expect, test } from "vitest";
-import type { ClusterMember } from "../../../src/cluster/membership.ts";
+import type { ClusterMember } from "../../../src/cluster/membership/membership.ts";
 import type { Leader } from "../../../src/coordinator/leader.ts";
 import { membersOf } from "../../../src/coordinator/requests/cluster-view.ts";
 import { ShardMoves } from "../../../src/coordinator/shards/shard-moves.ts";
-import type { PeerReport } from "../../../src/placement/peers.ts";
+import type { PeerReport } from "../../../src/core/placement/peers.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { SharedEpochs } from "../../support/epochs.ts";
 import { Believed, member } from "../../support/membership.ts";

@@ -1,9 +1,9 @@
 /** Several real coordinators in simulated time: election, lease, store and takeover together. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import { defaultPolicy } from "../../../src/api/policy.ts";
-import type { Remap, RemapPhase } from "../../../src/api/remap.ts";
 import { stopShare } from "../../../src/coordinator/election/election.ts";
 import { decodeRemap } from "../../../src/coordinator/store/stored.ts";
+import { defaultPolicy } from "../../../src/core/api/policy.ts";
+import type { Remap, RemapPhase } from "../../../src/core/api/remap.ts";
 import { ip, publicA } from "../../support/fake-cluster.ts";
 import { SimulatedCluster } from "../../support/simulated-cluster.ts";
 import { leaseMs } from "../../support/simulated-coordinator.ts";

@@ -1,7 +1,7 @@
 /** A watch of the store that stays open, and brings nothing more. */
 
 import { test } from "vitest";
-import type { KvBucket, KvChange } from "../../../src/bus/kv.ts";
+import type { KvBucket, KvChange } from "../../../src/cluster/bus/kv.ts";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
 import { encodeEntry, leaseKey } from "../../../src/coordinator/store/stored.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";

@@ -3,9 +3,9 @@
 import { expect, test, vi } from "vitest";
 import { judgeGreeting } from "../../../services/cli/doctor/cluster.ts";
 import { Store } from "../../../services/coordinator/store.ts";
-import type { KvBucket } from "../../../src/bus/kv.ts";
-import type { NatsBus } from "../../../src/bus/nats.ts";
-import { NatsKvBucket } from "../../../src/bus/nats-kv.ts";
+import type { KvBucket } from "../../../src/cluster/bus/kv.ts";
+import type { NatsBus } from "../../../src/cluster/bus/nats.ts";
+import { NatsKvBucket } from "../../../src/cluster/bus/nats-kv.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";

@@ -1,5 +1,4 @@
 import { describe, expect, it } from "vitest";
-import type { ReturnPath } from "../../../src/api/policy.ts";
 import {
   acceptedKey,
   encodeEntry,
@@ -11,7 +10,8 @@ import {
 } from "../../../src/coordinator/store/stored.ts";
 import { type Recovered, StoredCluster } from "../../../src/coordinator/store/stored-cluster.ts";
 import { endedRemapsMax } from "../../../src/coordinator/store/stored-steps.ts";
-import type { RemapRecord } from "../../../src/remap/record.ts";
+import type { ReturnPath } from "../../../src/core/api/policy.ts";
+import type { RemapRecord } from "../../../src/core/remap/record.ts";
 import { FakeCluster, ip, publicA, publicB } from "../../support/fake-cluster.ts";
 
 async function everyRecord(returnPath: ReturnPath) {
@@ -79,7 +79,7 @@ describe("the coordinators' store", () => {
     const releasedView = (data: Uint8Array) => JSON.parse(new TextDecoder().decode(data)).value;
     const records = await everyRecord("channel");
     expect(records.at(-1)?.phase.kind).toBe("completed");
-    // test/unit/remap/retirement.test.ts shows what earlier versions read while the source retires.
+    // test/unit/core/remap/retirement.test.ts shows what earlier versions read while the source retires.
     for (const plain of records.filter(({ sourceRetiring }) => !sourceRetiring)) {
       const record = { ...plain, policy: { ...plain.policy, udp, clientAffinityMs: 1_000 } };
       const owners = plain.owners.map((owner) => ({ ...owner, kind: "ssh" as const, ownerKey: "key" }));

@@ -1,9 +1,9 @@
 /** What a leader answers while it hands over, and while nodes are connecting. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { accept } from "../../../src/api/result.ts";
 import { Coordinator, type CoordinatorOptions } from "../../../src/coordinator/coordinator.ts";
 import type { Leader } from "../../../src/coordinator/leader.ts";
+import { accept } from "../../../src/core/api/result.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { type FakeCluster, publicA, servingCluster } from "../../support/fake-cluster.ts";
 

@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { WaitingNodes } from "../../../src/coordinator/nodes/waiting-nodes.ts";
-import { emptyStatus, type NodeHello } from "../../../src/node/status.ts";
+import { emptyStatus, type NodeHello } from "../../../src/core/node/status.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 
 function open(connectMs = 0) {

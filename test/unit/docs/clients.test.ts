@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { remapToProto } from "../../../src/rpc/codec/remap-codec.ts";
+import { remapToProto } from "../../../src/cluster/rpc/codec/remap-codec.ts";
 import { DocumentedProgram } from "../../support/documented-program.ts";
-import { serveFake, socketDirectory } from "../rpc/fake-remaps.ts";
-import { freshRemap } from "../rpc/remap-samples.ts";
+import { serveFake, socketDirectory } from "../cluster/rpc/fake-remaps.ts";
+import { freshRemap } from "../cluster/rpc/remap-samples.ts";
 
 describe("the gRPC client of docs/clients.md", () => {
   it("skips an unreachable coordinator, follows another one to the leader, and prints its answer", async () => {

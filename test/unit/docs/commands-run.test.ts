@@ -14,14 +14,14 @@ import { tutorial } from "../../walkthrough/tutorial.ts";
 import { commandsOf, type DocumentedCommand, documentedCommands, isTypedAs } from "./documented-commands.ts";
 import { pageAt } from "./pages.ts";
 
-const [twoMachines, drivers] = ["test/system/edge-two-machines.test.ts", "test/soak/edge-drivers.test.ts"];
+const [twoMachines, drivers] = ["test/system/basic/edge-two-machines.test.ts", "test/soak/edge-drivers.test.ts"];
 
 /** Commands outside the walkthroughs: the file that runs each, and the code that does so. */
 const elsewhere: readonly (readonly [command: string, file: string, code: string])[] = [
   ["npm test", ".ci/run", " npm test >"],
   ["npm run demo", ".ci/run", " npm run demo;"],
   ["baton demo", "package.json", '"demo": "sh bin/setup lab && bin/baton demo"'],
-  ["baton demo floating", "test/system/lab-pair.test.ts", '["demo", "floating"]'],
+  ["baton demo floating", "test/system/operations/lab-pair.test.ts", '["demo", "floating"]'],
   ["baton demo --console", "test/support/console-demo.ts", '["demo", "--console"]'],
   ["npm run demo -- --console", "test/soak/console-demo.test.ts", "startConsoleDemo()"],
   ["baton console", "test/soak/deb.script.sh", "exec baton console"],
@@ -31,10 +31,14 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
     "baton console --listen 0.0.0.0:7480 --read-only",
   ],
   ["systemctl stop keepalived", "test/soak/debian-floating.test.ts", 'run("systemctl stop keepalived")'],
-  ["baton addresses --floating --json", "test/system/floating-cluster.test.ts", 'json("addresses", "--floating")'],
-  ["baton users export keys", "test/system/standard-clients.test.ts", '"users", "export"'],
+  [
+    "baton addresses --floating --json",
+    "test/system/floating/floating-cluster.test.ts",
+    'json("addresses", "--floating")',
+  ],
+  ["baton users export keys", "test/system/basic/standard-clients.test.ts", '"users", "export"'],
   ["baton nodes rotate-authority", "test/soak/rotate-authority.test.ts", '"nodes", "rotate-authority"'],
-  ["ss -tn src 10.0.1.100", "test/system/floating-commands.test.ts", '"ss -tn src 10.0.1.100"'],
+  ["ss -tn src 10.0.1.100", "test/system/basic/floating-commands.test.ts", '"ss -tn src 10.0.1.100"'],
   ["baton init --agent --agents vm-b", twoMachines, '"init", "--agent", "--agents", "vm-b"'],
   ["baton addresses add 10.0.1.100 --instance vm-a --edge lan", twoMachines, '"--instance", "vm-a", "--edge", "lan"'],
   ["baton remap 10.0.1.100 --to vm-b --wait completed", twoMachines, '"remap", address, "--to", "vm-b"'],

@@ -1,6 +1,12 @@
 /** The settings of a configuration schema, as docs/configuration.md lists them. */
 import { z } from "zod";
-import { addressField, endpointField, listenField, nameField, prefixField } from "../../../src/rpc/config-fields.ts";
+import {
+  addressField,
+  endpointField,
+  listenField,
+  nameField,
+  prefixField,
+} from "../../../src/runtime/config-fields.ts";
 
 export interface Setting {
   /** As in `gossip.listen`. */

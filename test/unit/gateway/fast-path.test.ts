@@ -1,9 +1,9 @@
 import { pino } from "pino";
 import { expect, test } from "vitest";
-import { gatewayTable } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
 import { FastPath, type FastPathStep } from "../../../src/gateway/fast-path.ts";
-import { fastHost } from "../dataplane/gateway-fast-hosts.ts";
-import { after, before, devices } from "../dataplane/gateway-states.ts";
+import { gatewayTable } from "../../../src/host/dataplane/gateway/gateway-ruleset.ts";
+import { fastHost } from "../host/dataplane/gateway-fast-hosts.ts";
+import { after, before, devices } from "../host/dataplane/gateway-states.ts";
 
 test("a kernel that refuses the fast path is asked again only after a minute, and flips don't mention the table", () => {
   const logged: string[] = [];

@@ -1,12 +1,12 @@
 import { pino } from "pino";
 import { beforeEach, describe, expect, test } from "vitest";
-import type { GatewayTable } from "../../../src/dataplane/gateway/gateway-ruleset.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { Fence } from "../../../src/core/node/fence.ts";
+import type { GatewayState, ProofRequest } from "../../../src/core/node/state.ts";
 import { Gateway, type GatewayParts, type OrderedGatewayState } from "../../../src/gateway/gateway.ts";
 import type { WriteOutcome } from "../../../src/gateway/kernel-table.ts";
-import type { Fence } from "../../../src/node/fence.ts";
-import type { GatewayState, ProofRequest } from "../../../src/node/state.ts";
-import { after, before, devices, ip, prefix, retiring } from "../dataplane/gateway-states.ts";
+import type { GatewayTable } from "../../../src/host/dataplane/gateway/gateway-ruleset.ts";
+import { after, before, devices, ip, prefix, retiring } from "../host/dataplane/gateway-states.ts";
 
 /** A kernel that accepts every table, unless `outcome` says otherwise. */
 class FakeTable {

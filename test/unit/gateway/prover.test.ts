@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, test } from "vitest";
-import { buildTcpPacket, parseTcpPacket } from "../../../src/dataplane/packets/packet.ts";
-import { decodeProof, encodeProof, type Proof } from "../../../src/dataplane/packets/proof.ts";
-import type { IpAddress } from "../../../src/flow/address.ts";
-import type { RawSendOutcome } from "../../../src/kernel/sockets/raw-socket.ts";
-import type { ProofRequest } from "../../../src/node/state.ts";
-import { Prover } from "../../../src/proof/prover.ts";
-import { ip } from "../dataplane/gateway-states.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { ProofRequest } from "../../../src/core/node/state.ts";
+import { buildTcpPacket, parseTcpPacket } from "../../../src/host/dataplane/packets/packet.ts";
+import { decodeProof, encodeProof, type Proof } from "../../../src/host/dataplane/packets/proof.ts";
+import type { RawSendOutcome } from "../../../src/host/kernel/sockets/raw-socket.ts";
+import { Prover } from "../../../src/host/proof/prover.ts";
+import { ip } from "../host/dataplane/gateway-states.ts";
 
 const probeSource = ip("192.0.2.1");
 const request: ProofRequest = { id: "r1/5", link: 5, targetPrivate: ip("10.77.0.12"), mtu: 1500 };

@@ -2,10 +2,10 @@ import { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import type { DesiredStateOf } from "../../../src/cluster/rpc/codec/desired-state.ts";
+import type { GatewayState } from "../../../src/core/node/state.ts";
 import { GatewayStateDisk } from "../../../src/gateway/state-disk.ts";
-import type { GatewayState } from "../../../src/node/state.ts";
-import type { DesiredStateOf } from "../../../src/rpc/codec/desired-state.ts";
-import { after, before, retiring } from "../dataplane/gateway-states.ts";
+import { after, before, retiring } from "../host/dataplane/gateway-states.ts";
 
 let directory: string;
 let file: string;

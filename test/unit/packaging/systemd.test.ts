@@ -2,8 +2,8 @@ import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { gateTableName } from "../../../src/dataplane/nft/boot-gate.ts";
-import { fenceTableName } from "../../../src/dataplane/nft/fence-table.ts";
+import { gateTableName } from "../../../src/host/dataplane/nft/boot-gate.ts";
+import { fenceTableName } from "../../../src/host/dataplane/nft/fence-table.ts";
 import { repositoryRoot } from "../../check/files.ts";
 
 const folder = join(repositoryRoot, "packaging/systemd");

@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import { addressField, nameField } from "../../../src/rpc/config-fields.ts";
 import { loadConfig, parseConfig, printConfig } from "../../../src/runtime/config.ts";
+import { addressField, nameField } from "../../../src/runtime/config-fields.ts";
 
 const schema = z.strictObject({
   name: z.string(),

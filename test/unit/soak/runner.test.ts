@@ -20,7 +20,7 @@ describe("the parts of the soak", () => {
 
   it("run every file of the projects soak and containers* exactly once", () => {
     const onDisk = globSync("test/{soak,containers}/**/*.test.ts", { cwd: repositoryRoot });
-    expect(paths).toEqual(expect.arrayContaining([...onDisk, "test/system/away.test.ts"]));
+    expect(paths).toEqual(expect.arrayContaining([...onDisk, "test/soak/away.test.ts"]));
     expect(paths.filter((path) => ownersOf(path, all).length !== 1)).toEqual([]);
     // vitest runs every file whose path contains a filter.
     expect(paths.filter((path) => paths.some((other) => other !== path && other.includes(path)))).toEqual([]);

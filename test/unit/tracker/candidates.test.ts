@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { candidatesMax, candidatesOf, TrackerCandidates } from "../../../src/coordinator/shards/candidates.ts";
-import type { Assignment } from "../../../src/placement/assignment.ts";
-import type { PeerReplica, PeerReport } from "../../../src/placement/peers.ts";
+import type { Assignment } from "../../../src/core/placement/assignment.ts";
+import type { PeerReplica, PeerReport } from "../../../src/core/placement/peers.ts";
 import { SharedEpochs } from "../../support/epochs.ts";
 import { Believed, member } from "../../support/membership.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";

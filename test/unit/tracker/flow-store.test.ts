@@ -3,9 +3,9 @@
  * them.
  */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import type { FlowEvent } from "../../../src/flow/events.ts";
-import type { ShardRow } from "../../../src/placement/peers.ts";
-import { encodeFlowEventBatch } from "../../../src/rpc/codec/flow-event-codec.ts";
+import { encodeFlowEventBatch } from "../../../src/cluster/rpc/codec/flow-event-codec.ts";
+import type { FlowEvent } from "../../../src/core/flow/events.ts";
+import type { ShardRow } from "../../../src/core/placement/peers.ts";
 import type { FlowStore, StoredMessage } from "../../../src/tracker/flow-store.ts";
 import { applyMessage } from "../../../src/tracker/message.ts";
 import { RecordFault, readKey, rowKinds, seal } from "../../../src/tracker/record.ts";

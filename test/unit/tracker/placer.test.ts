@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Placer } from "../../../src/coordinator/shards/placer.ts";
-import { type Candidate, takesShards } from "../../../src/placement/candidate.ts";
-import type { Move } from "../../../src/placement/move.ts";
+import { type Candidate, takesShards } from "../../../src/core/placement/candidate.ts";
+import type { Move } from "../../../src/core/placement/move.ts";
 import { MemoryCandidates, SharedEpochs } from "../../support/epochs.ts";
 import { candidates, countOf } from "../../support/placement.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";

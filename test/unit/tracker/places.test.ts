@@ -1,8 +1,8 @@
 /** Tests how a shard's table handles flows that belong to another bucket of their address. */
 import { beforeEach, describe, expect, test } from "vitest";
-import type { FlowEvent } from "../../../src/flow/events.ts";
-import type { FlowKey } from "../../../src/flow/flow.ts";
-import { slotOf } from "../../../src/flow/key-digest.ts";
+import type { FlowEvent } from "../../../src/core/flow/events.ts";
+import type { FlowKey } from "../../../src/core/flow/flow.ts";
+import { slotOf } from "../../../src/core/flow/key-digest.ts";
 import { ShardTable } from "../../../src/tracker/table.ts";
 import { keyOf, publicAddress, rowOf } from "../../support/flows.ts";
 import { packed } from "../../support/packed.ts";

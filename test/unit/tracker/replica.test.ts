@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { decodeResyncRequest } from "../../../src/bus/resync-request.ts";
+import { decodeResyncRequest } from "../../../src/cluster/bus/resync-request.ts";
 import {
   type FlowEvent,
   flowStreamName,
   flowSubject,
   resyncAllSubject,
   resyncSubject,
-} from "../../../src/flow/events.ts";
-import type { Flow } from "../../../src/flow/flow.ts";
+} from "../../../src/core/flow/events.ts";
+import type { Flow } from "../../../src/core/flow/flow.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import type { FlowStore } from "../../../src/tracker/flow-store.ts";

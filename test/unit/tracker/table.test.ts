@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import type { FlowEvent, FlowEventBatch } from "../../../src/flow/events.ts";
-import { KeyDigest } from "../../../src/flow/key-digest.ts";
+import type { FlowEvent, FlowEventBatch } from "../../../src/core/flow/events.ts";
+import { KeyDigest } from "../../../src/core/flow/key-digest.ts";
 import { ShardTable } from "../../../src/tracker/table.ts";
 import { tombstoneMessages } from "../../../src/tracker/tombstones.ts";
 import { flowOf, ip, keyOf, publicAddress, rowOf } from "../../support/flows.ts";

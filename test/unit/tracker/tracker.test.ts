@@ -5,10 +5,10 @@
 
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { decodeResyncRequest } from "../../../src/bus/resync-request.ts";
-import { type FlowEvent, resyncAllSubject } from "../../../src/flow/events.ts";
-import type { TrackerMember } from "../../../src/placement/assignment.ts";
-import type { PeerReport, Peers, ShardRow } from "../../../src/placement/peers.ts";
+import { decodeResyncRequest } from "../../../src/cluster/bus/resync-request.ts";
+import { type FlowEvent, resyncAllSubject } from "../../../src/core/flow/events.ts";
+import type { TrackerMember } from "../../../src/core/placement/assignment.ts";
+import type { PeerReport, Peers, ShardRow } from "../../../src/core/placement/peers.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { FlowStore } from "../../../src/tracker/flow-store.ts";

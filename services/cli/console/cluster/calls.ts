@@ -1,12 +1,12 @@
 /** What a page may ask of the cluster or order from it: one entry of {@link calls} for each. */
 import { Command, CommanderError } from "commander";
 import { z } from "zod";
-import type { EvacuationPlan } from "../../../../src/api/evacuation.ts";
-import type { RemapPolicy } from "../../../../src/api/policy.ts";
-import type { Remap } from "../../../../src/api/remap.ts";
-import { parseIpAddress, parsePrefix, prefixContains } from "../../../../src/flow/address.ts";
-import type { Flow } from "../../../../src/flow/flow.ts";
-import type { CallOptions } from "../../../../src/rpc/client/leader-calls.ts";
+import type { CallOptions } from "../../../../src/cluster/rpc/client/leader-calls.ts";
+import type { EvacuationPlan } from "../../../../src/core/api/evacuation.ts";
+import type { RemapPolicy } from "../../../../src/core/api/policy.ts";
+import type { Remap } from "../../../../src/core/api/remap.ts";
+import { parseIpAddress, parsePrefix, prefixContains } from "../../../../src/core/flow/address.ts";
+import type { Flow } from "../../../../src/core/flow/flow.ts";
 import { durationForms, parseDuration } from "../../duration.ts";
 import { exitCodes } from "../../exit-code.ts";
 import { CommandFailed } from "../../failure.ts";

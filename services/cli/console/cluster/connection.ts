@@ -1,9 +1,10 @@
 /** The console's clients of one cluster. All of them use the identity of this process. */
-import type { BatonEvents } from "../../../../src/events/subscription.ts";
-import { AuthorityClient, type Credentials } from "../../../../src/rpc/client/authority-client.ts";
-import type { BatonClient } from "../../../../src/rpc/client/baton-client.ts";
-import { CallFailed } from "../../../../src/rpc/client/failover.ts";
+
+import { AuthorityClient, type Credentials } from "../../../../src/cluster/rpc/client/authority-client.ts";
+import type { BatonClient } from "../../../../src/cluster/rpc/client/baton-client.ts";
+import { CallFailed } from "../../../../src/cluster/rpc/client/failover.ts";
 import type { Clock } from "../../../../src/runtime/clock.ts";
+import type { BatonEvents } from "../../../../src/sdk/events/subscription.ts";
 import { explainFailure } from "../../failure.ts";
 import type { Fault, Owners } from "../model/tables.ts";
 

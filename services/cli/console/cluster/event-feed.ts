@@ -1,8 +1,8 @@
 /** Follows the cluster's messages on NATS: changes of remaps, the audit, and changes of members. */
-import { type RemapMessage, remapOfMessage } from "../../../../src/api/remap-json.ts";
-import type { BatonEvents } from "../../../../src/events/subscription.ts";
-import { parseIpAddress } from "../../../../src/flow/address.ts";
+import { type RemapMessage, remapOfMessage } from "../../../../src/core/api/remap-json.ts";
+import { parseIpAddress } from "../../../../src/core/flow/address.ts";
 import { abortable } from "../../../../src/runtime/abortable.ts";
+import type { BatonEvents } from "../../../../src/sdk/events/subscription.ts";
 import { type Sample, samplesOf } from "../model/curve.ts";
 import { plain, type RemapRow } from "../model/tables.ts";
 import type { Board } from "./board.ts";

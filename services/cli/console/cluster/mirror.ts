@@ -2,13 +2,14 @@
  * Keeps the board equal to the cluster. Lists come from the leader, each at its own pace. Messages on NATS, which cost the
  * leader nothing, bring the changes of remaps at once and say when a list is worth reading again.
  */
-import type { ControlStatus } from "../../../../src/api/status.ts";
-import type { GatewayView, InstanceView } from "../../../../src/api/views.ts";
-import { natsUpgradeAdvice } from "../../../../src/bus/nats-program.ts";
-import { CallFailed } from "../../../../src/rpc/client/failover.ts";
-import { askStatus } from "../../../../src/rpc/client/status-client.ts";
-import type { AccessFacts } from "../../../../src/status/facts.ts";
-import { judge } from "../../../../src/status/judge.ts";
+
+import { natsUpgradeAdvice } from "../../../../src/cluster/bus/nats-program.ts";
+import { CallFailed } from "../../../../src/cluster/rpc/client/failover.ts";
+import { askStatus } from "../../../../src/cluster/rpc/client/status-client.ts";
+import type { ControlStatus } from "../../../../src/core/api/status.ts";
+import type { GatewayView, InstanceView } from "../../../../src/core/api/views.ts";
+import type { AccessFacts } from "../../../../src/core/status/facts.ts";
+import { judge } from "../../../../src/core/status/judge.ts";
 import { type Link, plain } from "../model/tables.ts";
 import type { Board } from "./board.ts";
 import { type Connection, countOwners, faultOf, readCredentials, readTimeoutMs } from "./connection.ts";

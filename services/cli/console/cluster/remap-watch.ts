@@ -1,5 +1,5 @@
 /** Follows one remap for a page that shows it: its state, its curve, and who owns the connections of its address. */
-import { CallFailed } from "../../../../src/rpc/client/failover.ts";
+import { CallFailed } from "../../../../src/cluster/rpc/client/failover.ts";
 import { isEnded, merged, type RemapEvent, type Sample } from "../model/curve.ts";
 import { type Owners, plain, type RemapRow } from "../model/tables.ts";
 import { type Connection, countOwners, faultOf } from "./connection.ts";

@@ -2,7 +2,7 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { isIP } from "node:net";
-import { bareHost } from "../../../../src/rpc/endpoint.ts";
+import { bareHost } from "../../../../src/runtime/endpoint.ts";
 
 /**
  * Why a request is refused whatever it asks for; undefined if it is not. Another site can point a name of its own at this

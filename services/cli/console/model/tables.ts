@@ -1,9 +1,10 @@
 /** What the console's server tells its page: tables of rows, and the patches that keep the page's copy current. */
-import type { Evacuation } from "../../../../src/api/evacuation.ts";
-import type { Remap } from "../../../../src/api/remap.ts";
-import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../../src/api/views.ts";
-import type { AuditMessage } from "../../../../src/events/messages.ts";
-import type { Judgement } from "../../../../src/status/judge.ts";
+
+import type { AuditMessage } from "../../../../src/cluster/bus/messages.ts";
+import type { Evacuation } from "../../../../src/core/api/evacuation.ts";
+import type { Remap } from "../../../../src/core/api/remap.ts";
+import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../../src/core/api/views.ts";
+import type { Judgement } from "../../../../src/core/status/judge.ts";
 
 /** A value after its way through {@link plainText}. */
 export type Plain<T> = T extends bigint

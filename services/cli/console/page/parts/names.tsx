@@ -1,6 +1,6 @@
 /** Links and badges for instances, addresses and remaps. */
 import type { JSX } from "preact";
-import type { RemapPhase } from "../../../../../src/api/remap.ts";
+import type { RemapPhase } from "../../../../../src/core/api/remap.ts";
 import { isEnded } from "../../model/curve.ts";
 import type { FleetInstance, InstanceState } from "../../model/fleet.ts";
 import type { RemapRow } from "../../model/tables.ts";

@@ -1,7 +1,7 @@
 /** What `baton status` says. */
 import type { JSX } from "preact";
-import type { Severity } from "../../../../../src/status/findings.ts";
-import type { Health } from "../../../../../src/status/judge.ts";
+import type { Severity } from "../../../../../src/core/status/findings.ts";
+import type { Health } from "../../../../../src/core/status/judge.ts";
 import { useCluster } from "../cluster.ts";
 import { Badge, Notice, sentence, type Tone } from "./layout.tsx";
 

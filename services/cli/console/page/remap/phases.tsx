@@ -1,6 +1,6 @@
 /** The phases of a remap as steps, with the time that each took. */
 import type { JSX } from "preact";
-import { remapPhases } from "../../../../../src/api/remap.ts";
+import { remapPhases } from "../../../../../src/core/api/remap.ts";
 import { formatDuration } from "../../../duration.ts";
 import { isEnded } from "../../model/curve.ts";
 import type { RemapRow } from "../../model/tables.ts";

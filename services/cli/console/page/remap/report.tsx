@@ -1,6 +1,6 @@
 /** A remap in words and figures: what it waits for, and how it has ended. */
 import type { JSX } from "preact";
-import type { RemapOutcome } from "../../../../../src/api/remap.ts";
+import type { RemapOutcome } from "../../../../../src/core/api/remap.ts";
 import { formatDuration } from "../../../duration.ts";
 import { counted, formatBytes, formatCount } from "../../../render/units.ts";
 import { endMsOf, isEnded } from "../../model/curve.ts";

@@ -1,6 +1,6 @@
 /** The cluster itself: its services, members, shards and certificates. */
 import type { JSX } from "preact";
-import { listed } from "../../../../../src/status/words.ts";
+import { listed } from "../../../../../src/core/status/words.ts";
 import { formatCount } from "../../../render/units.ts";
 import type { Rows } from "../../model/tables.ts";
 import { useCall, useCluster } from "../cluster.ts";

@@ -1,0 +1,83 @@
+/** Repeats the checks that remaps and failovers ask for. One odd result changes no report. */
+import type { CheckRequest } from "../../core/node/state.ts";
+import type { CheckReport } from "../../core/node/status.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { isAbort } from "../../runtime/retry.ts";
+import type { Finding } from "./probes.ts";
+
+export interface CheckRunnerParts {
+  probe(request: CheckRequest, signal: AbortSignal): Promise<Finding>;
+  readonly onChange: () => void;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+const intervalMs = 1_000;
+/** Pause after a result that differs from the report. */
+const doubtMs = 500;
+/** Results in a row after which a check fails, and after which it passes again. The first pass counts at once. */
+const inARow = { failing: 3, passing: 2 } as const;
+
+interface Running {
+  readonly stop: AbortController;
+  report?: CheckReport;
+}
+
+export class CheckRunner implements Disposable {
+  readonly #parts: CheckRunnerParts;
+  readonly #running = new Map<string, Running>();
+
+  constructor(parts: CheckRunnerParts) {
+    this.#parts = parts;
+  }
+
+  /** Of several requests for one check and address, the first counts. */
+  sync(requests: readonly CheckRequest[]): void {
+    const first = new Map(requests.toReversed().map((one) => [`${one.check} ${one.address}`, one]));
+    const wanted = new Map([...first].map(([key, request]) => [`${key} ${request.private}`, request]));
+    for (const [key, { stop }] of this.#running) {
+      if (wanted.has(key)) continue;
+      stop.abort();
+      this.#running.delete(key);
+    }
+    for (const [key, request] of wanted) {
+      if (this.#running.has(key)) continue;
+      const running = { stop: new AbortController() };
+      this.#running.set(key, running);
+      void this.#repeat(request, running).catch((error: unknown) => {
+        if (!isAbort(error, running.stop.signal)) this.#parts.log.error({ error }, "a check has stopped");
+      });
+    }
+  }
+
+  reports(): CheckReport[] {
+    return [...this.#running.values()].flatMap(({ report }) => report ?? []);
+  }
+
+  [Symbol.dispose](): void {
+    this.sync([]);
+  }
+
+  async #repeat(request: CheckRequest, running: Running): Promise<never> {
+    const { clock, log, onChange } = this.#parts;
+    const { signal } = running.stop;
+    const { check, address } = request;
+    for (let others = 0; ; ) {
+      const found = await this.#parts
+        .probe(request, signal)
+        .catch((error: unknown) => ({ passing: false, message: String(error) }));
+      signal.throwIfAborted();
+      const known = running.report;
+      others = found.passing === known?.passing ? 0 : others + 1;
+      const needed = found.passing ? (known === undefined ? 1 : inARow.passing) : inARow.failing;
+      if (others >= needed) {
+        others = 0;
+        running.report = { check, address, ...found };
+        log.info(running.report, found.passing ? "a check passes" : "a check fails");
+        onChange();
+      }
+      await clock.sleep(others > 0 ? doubtMs : intervalMs, signal);
+    }
+  }
+}

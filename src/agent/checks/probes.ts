@@ -1,0 +1,91 @@
+/** Runs one check of this host once. */
+
+import { connect } from "node:net";
+import { type CheckParts, type CheckResult, partsOfCheck } from "../../core/api/check.ts";
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import type { CheckRequest } from "../../core/node/state.ts";
+import { systemClock } from "../../runtime/clock.ts";
+import { get } from "../../runtime/http.ts";
+import { failureText, runProgram } from "../../runtime/program.ts";
+
+export type Finding = Omit<CheckResult, "check">;
+
+export interface CheckCommand {
+  readonly name: string;
+  readonly command: readonly string[];
+  readonly timeoutMs: number;
+}
+
+export interface ProbeHost {
+  /** From the agent's configuration. No other program is ever run. */
+  readonly commands: readonly CheckCommand[];
+  /** Whether a device of this host has the address. */
+  has(address: IpAddress): boolean;
+  /** Whether a TCP listener is bound to exactly this address. */
+  isBound(address: IpAddress, port: number): boolean;
+}
+
+interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+  readonly localAddress?: string;
+  readonly signal: AbortSignal;
+}
+
+const timeoutMs = 2_000;
+
+export async function probe(request: CheckRequest, host: ProbeHost, signal: AbortSignal): Promise<Finding> {
+  const parts = partsOfCheck(request.check);
+  if (parts === undefined) return { passing: false, message: "this agent does not know such a check" };
+  if (parts.kind === "command") return await runCommand(parts.name, request, host, signal);
+  const { address, private: own } = request;
+  const isOnAddress = host.isBound(address, parts.port);
+  if (isOnAddress && !host.has(address))
+    return {
+      passing: true,
+      message: `a server waits for ${address}, and gets no request before this host has that address`,
+    };
+  if (!host.has(own)) return { passing: false, message: `no device of this host has ${own}` };
+  // baton's rules leave packets from the loopback address alone, so another instance can't answer in this one's place.
+  const ends = isOnAddress ? { host: address, localAddress: familyOf(own) === 4 ? "127.0.0.1" : "::1" } : { host: own };
+  const limit = systemClock.timeout(timeoutMs);
+  try {
+    return await ask(parts, { ...ends, port: parts.port, signal: AbortSignal.any([signal, limit]) }, address);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (limit.aborted) return { passing: false, message: `no answer within ${timeoutMs / 1_000} s` };
+    return { passing: false, message: code === "ECONNREFUSED" ? "the connection was refused" : message };
+  }
+}
+
+function ask(
+  parts: Exclude<CheckParts, { kind: "command" }>,
+  endpoint: Endpoint,
+  address: IpAddress,
+): Promise<Finding> {
+  return new Promise((resolve, reject) => {
+    if (parts.kind === "tcp") {
+      const socket = connect(endpoint, () => {
+        resolve({ passing: true, message: "the connection was accepted" });
+        socket.destroy();
+      }).on("error", reject);
+      return;
+    }
+    const name = `${familyOf(address) === 4 ? address : `[${address}]`}:${parts.port}`;
+    const headers = { host: name, "user-agent": "baton-check" };
+    get({ ...endpoint, path: parts.path, headers, agent: false }, (response) => {
+      const { statusCode = 0 } = response;
+      resolve({ passing: statusCode >= 200 && statusCode < 400, message: `HTTP status ${statusCode}` });
+      // The time limit ends a body that does not end.
+      response.on("error", reject).resume();
+    }).on("error", reject);
+  });
+}
+
+async function runCommand(name: string, request: CheckRequest, host: ProbeHost, signal: AbortSignal): Promise<Finding> {
+  const known = host.commands.find((one) => one.name === name);
+  if (known === undefined) return { passing: false, message: "the agent's configuration has no such check" };
+  const variables = { BATON_ADDRESS: request.address, BATON_PRIVATE_ADDRESS: request.private };
+  const run = await runProgram(known.command, { variables, timeoutMs: known.timeoutMs, signal });
+  return { passing: run.end === 0, message: `the command ${failureText(run)}` };
+}

@@ -1,0 +1,90 @@
+/** What the agent finds out about the services of its host and their clients, and about the hosts that it watches. */
+
+import { type AgentState, type CheckRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
+import type { NodeStatus, SideReport } from "../../core/node/status.ts";
+import { answerCounter } from "../../host/dataplane/agent/share-rules.ts";
+import type { HostWatch } from "../../host/proof/host-watch.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { CensusWatch } from "../drain/census-watch.ts";
+import type { KernelState } from "../kernel/kernel-state.ts";
+import type { CheckRunner } from "./check-runner.ts";
+import type { Listeners } from "./listeners.ts";
+
+export interface ServiceWatchParts {
+  readonly checks: CheckRunner;
+  readonly listeners: Listeners;
+  readonly census: CensusWatch;
+  readonly hosts: HostWatch;
+  readonly kernel: Pick<KernelState, "counters">;
+  readonly clock: Pick<Clock, "monotonicMs">;
+}
+
+const listenersMs = 2_000;
+
+export class ServiceWatch {
+  readonly #parts: ServiceWatchParts;
+  #ofRemaps: readonly CheckRequest[] = [];
+  #order: WatchOrder = noWatch;
+  #sides: readonly SideReport[] = [];
+  #listenersDueMs = 0;
+
+  constructor(parts: ServiceWatchParts) {
+    this.#parts = parts;
+  }
+
+  sync(state: AgentState): void {
+    this.#ofRemaps = state.checks ?? [];
+    this.#syncChecks();
+    this.#parts.census.count(state);
+    if (state.links.length > 0) this.#listenersDueMs = 0;
+  }
+
+  watch(order: WatchOrder): void {
+    this.#order = order;
+    this.#syncChecks();
+    this.#parts.hosts.watch(order);
+  }
+
+  /** Whether a failover needs reports several times a second. */
+  get isWatching(): boolean {
+    return this.#order.heartbeat || this.#order.hosts.length > 0;
+  }
+
+  /** Returns whether the agent must report. */
+  tick(state: AgentState | undefined): boolean {
+    const { listeners, census, hosts, clock } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    const lists = nowMs >= this.#listenersDueMs;
+    if (lists) this.#listenersDueMs = nowMs + listenersMs;
+    if (state !== undefined) census.count(state);
+    return [hosts.tick(nowMs), lists && listeners.check()].includes(true);
+  }
+
+  /** Reads the counters of answers. Returns whether they have changed. */
+  count({ addresses }: AgentState): boolean {
+    const compared = addresses.filter((address) => address.compared);
+    if (compared.length + this.#sides.length === 0) return false;
+    const [before, counters] = [this.#sides, this.#parts.kernel.counters()];
+    this.#sides = compared.map((entry) => {
+      const read = (kind: Parameters<typeof answerCounter>[0]) =>
+        Number(counters.get(answerCounter(kind, entry))?.packets ?? 0);
+      return { address: entry.address, accepted: read("accepted"), refused: read("refused"), resets: read("resets") };
+    });
+    return JSON.stringify(before) !== JSON.stringify(this.#sides);
+  }
+
+  reports(): Pick<NodeStatus, "checks" | "listeners" | "censuses" | "sides" | "hosts"> {
+    const { checks, listeners, census, hosts } = this.#parts;
+    return {
+      checks: checks.reports(),
+      ...(listeners.report && { listeners: listeners.report }),
+      censuses: census.reports(),
+      sides: this.#sides,
+      hosts: hosts.reports(),
+    };
+  }
+
+  #syncChecks(): void {
+    this.#parts.checks.sync([...this.#ofRemaps, ...this.#order.checks]);
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * Lists the flows of the floating addresses from what the rules decide by: sockets, translated connections, and the set of UDP
+ * flows. Connection tracking would miss the clients within the fabric, and ends UDP flows at other times than the rules do.
+ */
+
+import type { IpAddress } from "../../core/flow/address.ts";
+import {
+  createVantage,
+  isTranslated,
+  ListingObserver,
+  type ObservedChange,
+  type Vantage,
+} from "../../core/flow/observe.ts";
+import type { Census, UdpFlow } from "../../floating/census.ts";
+import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
+import { eachInSlices } from "../../runtime/slices.ts";
+import type { HostListings } from "../flows/host-listings.ts";
+import type { ListedFlows } from "../flows/listings.ts";
+
+/** A floating address has no generations. */
+const generation = 0n;
+const slices = { sliceMs: 4, itemsPerLook: 32 } as const;
+
+export class FloatingFlows implements ListedFlows {
+  readonly addresses: readonly IpAddress[];
+  readonly #floating: readonly FloatingAddress[];
+  readonly #listings: Pick<HostListings, "walk">;
+  readonly #census: Pick<Census, "udpFlows">;
+  readonly #vantage: Vantage;
+
+  /** Nobody else may use `census`, because other tasks run while it lists. */
+  constructor(
+    floating: readonly FloatingAddress[],
+    listings: Pick<HostListings, "walk">,
+    census: Pick<Census, "udpFlows">,
+  ) {
+    this.addresses = floating.map(({ address }) => address);
+    this.#floating = floating;
+    this.#listings = listings;
+    this.#census = census;
+    this.#vantage = createVantage(new Map(this.addresses.map((address) => [address, { address, generation }])), []);
+  }
+
+  async list(note: (flow: ObservedChange) => void): Promise<void> {
+    const observer = new ListingObserver(this.#vantage);
+    const take = (flow: ObservedChange | undefined): void => flow && note(flow);
+    await this.#listings.walk(this.addresses.length === 1 ? this.addresses[0] : undefined, {
+      connection(record) {
+        if (record.protocol === "tcp" && isTranslated(record)) take(observer.connection(record));
+      },
+      socket: (socket) => take(observer.socket(socket)),
+    });
+    for (const family of familiesOf(this.#floating))
+      await eachInSlices(this.#census.udpFlows(family), (flow) => note(changeOf(flow)), slices);
+  }
+}
+
+function changeOf({ address, client, clientPort, port }: UdpFlow): ObservedChange {
+  const key = { address, protocol: "udp", peer: client, peerPort: clientPort, port } as const;
+  return { key, state: "open", generation, forgotten: false };
+}

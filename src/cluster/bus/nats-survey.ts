@@ -1,0 +1,75 @@
+/** Asks NATS which servers answer, and where the copies of baton's streams are. What does not answer in time is left out. */
+import { lookup } from "node:dns/promises";
+import type { StreamInfo } from "nats";
+import type { NatsServerStatus, StreamCopies } from "../../core/api/status.ts";
+import { abortable } from "../../runtime/abortable.ts";
+import { parseEndpoint } from "../../runtime/endpoint.ts";
+import type { NatsBus } from "./nats.ts";
+import { greetingOf } from "./nats-greeting.ts";
+import { keepsCopiesEqual } from "./nats-version.ts";
+
+const requestTimeoutMs = 2_000;
+/** Other programs may use the same servers. */
+const ownStream = /^(?:BATON_|KV_baton)/;
+/** A follower is a moment behind a busy stream, and NATS then calls it not current. */
+const lagMax = 1_000;
+const silenceMaxNs = 5e9;
+
+/** `known`: endpoints of the servers that should run. Those that the connected server names are added. */
+export async function surveyServers(
+  bus: NatsBus,
+  known: readonly string[],
+  signal: AbortSignal,
+): Promise<NatsServerStatus[]> {
+  const named = bus.connected ? ((await bus.connection(signal)).info?.connect_urls ?? []) : [];
+  const surveyed = await Promise.all(
+    [...new Set([...known, ...named])].map((endpoint) => surveyServer(endpoint, signal)),
+  );
+  // A server names all of its addresses, and some may not lead to it from here.
+  const servers = surveyed.filter(({ endpoint, name }) => name !== "" || known.includes(endpoint));
+  return servers.filter(({ name }, index) => name === "" || servers.findIndex((one) => one.name === name) === index);
+}
+
+async function surveyServer(endpoint: string, signal: AbortSignal): Promise<NatsServerStatus> {
+  const parsed = parseEndpoint(endpoint);
+  const [greeting, found] = await Promise.all([
+    greetingOf(endpoint, signal).catch(() => undefined),
+    parsed?.kind === "tcp" ? abortable(lookup(parsed.host), signal).catch(() => undefined) : undefined,
+  ]);
+  return {
+    endpoint,
+    address: found?.address ?? "",
+    name: greeting?.server_name ?? greeting?.server_id ?? "",
+    version: greeting?.version ?? "",
+    tooOldForCopies: greeting !== undefined && !keepsCopiesEqual(greeting.version),
+  };
+}
+
+/** Empty if JetStream does not list its streams. */
+export async function surveyStreams(bus: NatsBus, signal: AbortSignal): Promise<StreamCopies[]> {
+  if (!bus.connected) return [];
+  try {
+    const connection = await bus.connection(signal);
+    const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
+    const names = (await abortable(streams.names().next(), signal)).filter((name) => ownStream.test(name));
+    const infos = await abortable(Promise.all(names.toSorted().map((name) => streams.info(name))), signal);
+    return infos.map((info) => copiesOf(info, connection.info?.server_name ?? ""));
+  } catch {
+    return [];
+  }
+}
+
+function copiesOf({ config, cluster }: StreamInfo, connected: string): StreamCopies {
+  const followers = cluster?.replicas ?? [];
+  const keepUp = followers.filter(
+    ({ current, offline, lag = 0, active }) =>
+      !offline && active < silenceMaxNs && (current || (active > 0 && lag < lagMax)),
+  );
+  const leader = cluster?.leader ?? (config.num_replicas === 1 ? connected : "");
+  return {
+    name: config.name,
+    wanted: config.num_replicas,
+    current: [...(leader === "" ? [] : [leader]), ...keepUp.map(({ name }) => name)],
+    behind: followers.filter((one) => !keepUp.includes(one)).map(({ name }) => name),
+  };
+}

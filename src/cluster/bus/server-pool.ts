@@ -1,0 +1,137 @@
+/**
+ * Connects the NATS client to the best server that is known now: configured, learnt from the coordinators, or named by
+ * another server. Version 2.29 of the client can't be given other servers once it runs, so this module replaces its choice.
+ */
+import { networkInterfaces } from "node:os";
+import { type ConnectionOptions, connect, type NatsConnection } from "nats";
+import { isLoopback, natsEndpoint, parseEndpoint } from "../../runtime/endpoint.ts";
+import type { Identity } from "../authority/identity.ts";
+import { type KnownEndpoints, knownEndpoints } from "../rpc/known-endpoints.ts";
+import { ServerChoice } from "./server-choice.ts";
+
+/** With other servers to go to, a silent one is left after three times this. */
+const pingAmongSeveralMs = 1_500;
+/** The client's own defaults. */
+const clientDefaults = { timeout: 20_000, pingInterval: 120_000 };
+
+interface PooledServer {
+  readonly src: string;
+  /** Another server has named it. */
+  readonly gossiped: boolean;
+  tlsName: string;
+}
+
+/** The parts of the client that are not public. test/system/basic/nats-servers.test.ts fails if they change. */
+interface ClientInternals {
+  readonly options: ConnectionOptions;
+  readonly protocol: {
+    disconnected(error: unknown): Promise<void>;
+    readonly heartbeats: { interval: number; start(): void };
+    readonly servers: {
+      servers: PooledServer[];
+      currentServer: PooledServer;
+      addServer(server: string): void;
+      selectServer(): PooledServer | undefined;
+    };
+  };
+}
+
+export class ServerPool {
+  readonly #written: readonly string[];
+  readonly #configured: readonly string[];
+  readonly #known: KnownEndpoints | undefined;
+  /** A random number for each server spreads the clients over the servers. */
+  readonly #lots = new Map<string, number>();
+  #choice: ServerChoice | undefined;
+
+  /** `identity`: whose learnt servers are used too. */
+  constructor(configured: readonly string[], identity: Identity | undefined) {
+    this.#written = configured;
+    this.#configured = configured.map(natsEndpoint);
+    this.#known = identity && knownEndpoints(identity);
+  }
+
+  /** For messages: the configured servers as the operator has written them, and then the learnt ones. */
+  get names(): readonly string[] {
+    return [...this.#written, ...this.servers.filter((server) => !this.#configured.includes(server))];
+  }
+
+  get servers(): readonly string[] {
+    return [...new Set([...this.#configured, ...(this.#known?.all("nats") ?? [])])];
+  }
+
+  /** Tries each server once, and throws the last error. The connection then follows the pool until it is closed. */
+  async connect(options: ConnectionOptions): Promise<NatsConnection> {
+    this.#choice ??= new ServerChoice(options.timeout ?? clientDefaults.timeout);
+    for (let left = this.servers.length; ; left--) {
+      const { server, timeoutMs } = this.#choice.next(this.#ranked([]), performance.now());
+      try {
+        const connection = await connect({ ...options, servers: server, timeout: timeoutMs });
+        this.#steer(connection, this.#choice, options.pingInterval ?? clientDefaults.pingInterval);
+        return connection;
+      } catch (error) {
+        if (left <= 1) throw error;
+      }
+    }
+  }
+
+  #steer(connection: NatsConnection, choice: ServerChoice, pingMs: number): void {
+    const { options, protocol } = connection as unknown as ClientInternals;
+    const { servers: pool, heartbeats } = protocol;
+    const named = (): string[] => pool.servers.filter(({ gossiped }) => gossiped).map(({ src }) => src);
+    const pace = (): void => {
+      heartbeats.interval = this.#ranked(named()).length > 1 ? Math.min(pingMs, pingAmongSeveralMs) : pingMs;
+    };
+    pool.selectServer = () => {
+      // The client empties the pool when it is closed.
+      if (pool.servers.length === 0) return undefined;
+      const ranked = this.#ranked(named());
+      const { server, timeoutMs } = choice.next(ranked, performance.now());
+      options.timeout = timeoutMs;
+      const isNew = !pool.servers.some(({ src }) => src === server);
+      if (isNew) pool.addServer(server);
+      pool.servers = pool.servers.filter(({ src }) => ranked.includes(src));
+      pool.currentServer = pool.servers.find(({ src }) => src === server) ?? pool.currentServer;
+      // The client would expect the name of another server in the certificate.
+      if (isNew) pool.currentServer.tlsName = "";
+      return pool.currentServer;
+    };
+    // The client calls this when a connection has ended, before it selects a server.
+    const disconnected = protocol.disconnected.bind(protocol);
+    protocol.disconnected = (error) => {
+      choice.lost(pool.currentServer.src, performance.now());
+      return disconnected(error);
+    };
+    const change = this.#known?.onChange(pace);
+    void connection.closed().then(() => change?.[Symbol.dispose]());
+    pace();
+    heartbeats.start();
+  }
+
+  /** First the servers that the cluster has now, and among those the one on this host, which fails together with it. */
+  #ranked(named: readonly string[]): readonly string[] {
+    const servers = [...new Set([...this.servers, ...named])];
+    if (servers.length === 1) return servers;
+    const told = this.#known?.present("nats") ?? [];
+    const present = told.length > 0 ? told : this.#configured;
+    const own = ownAddresses();
+    for (const server of this.#lots.keys()) if (!servers.includes(server)) this.#lots.delete(server);
+    const rank = (server: string): number => {
+      const lot = this.#lots.get(server) ?? Math.random();
+      this.#lots.set(server, lot);
+      const endpoint = parseEndpoint(server);
+      const isHere = endpoint?.kind === "tcp" && (isLoopback(endpoint.host) || own.includes(endpoint.host));
+      return (present.includes(server) ? 0 : 2) + (isHere ? 0 : 1) + lot;
+    };
+    return servers.toSorted((a, b) => rank(a) - rank(b));
+  }
+}
+
+/** None if the service's unit forbids netlink sockets. */
+function ownAddresses(): readonly string[] {
+  try {
+    return Object.values(networkInterfaces()).flatMap((device = []) => device.map(({ address }) => address));
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,134 @@
+/** The kinds of calls that a client makes to the leader, and what their errors say about the outcome of a change. */
+import { type Client, status } from "@grpc/grpc-js";
+import type { ErrorCode } from "../../../core/api/error.ts";
+import { optionsToConfirm, type RemapPolicy } from "../../../core/api/policy.ts";
+import type { Result } from "../../../core/api/result.ts";
+import { systemClock } from "../../../runtime/clock.ts";
+import type { ClientConstructor, StreamMethodName, StreamTypes, UnaryMethodName, UnaryTypes } from "./client.ts";
+import { CallFailed, type Failover, withUnknownOutcome } from "./failover.ts";
+
+export interface CallOptions {
+  /** Aborts this call or watch. The method then throws the signal's reason. */
+  readonly signal?: AbortSignal;
+  /**
+   * Time limit for the whole call, redirects and retries included. The method then throws a `TimeoutError`. Default: none,
+   * but a client gives up when no coordinator can be reached, and after 45 s without a leader.
+   */
+  readonly timeoutMs?: number;
+}
+
+export class LeaderCalls implements Disposable {
+  readonly #failover: Failover;
+  readonly #signal: AbortSignal;
+
+  /** Owns `failover`. `signal` aborts all calls. */
+  constructor(failover: Failover, signal: AbortSignal) {
+    this.#failover = failover;
+    this.#signal = signal;
+  }
+
+  [Symbol.dispose](): void {
+    this.#failover[Symbol.dispose]();
+  }
+
+  /** `resumable`: the stream begins with the current state, so it continues at another coordinator. */
+  stream<C extends Client, Name extends StreamMethodName<C>>(
+    Constructor: ClientConstructor<C>,
+    method: Name,
+    request: StreamTypes<C[Name]>[0],
+    { resumable, ...options }: CallOptions & { readonly resumable: boolean },
+  ): AsyncGenerator<StreamTypes<C[Name]>[1], void, undefined> {
+    return this.#failover.stream(Constructor, method, request, { signal: this.#bounded(options), resumable });
+  }
+
+  #bounded({ signal, timeoutMs }: CallOptions = {}): AbortSignal {
+    if (signal === undefined && timeoutMs === undefined) return this.#signal;
+    const timeout = timeoutMs === undefined ? [] : [systemClock.timeout(timeoutMs)];
+    return AbortSignal.any([this.#signal, ...(signal === undefined ? [] : [signal]), ...timeout]);
+  }
+
+  /** For calls that can safely be repeated. */
+  ask<C extends Client, Name extends UnaryMethodName<C>>(
+    Constructor: ClientConstructor<C>,
+    method: Name,
+    request: UnaryTypes<C[Name]>[0],
+    options: CallOptions | undefined,
+  ): Promise<UnaryTypes<C[Name]>[1]> {
+    return this.#failover.call(Constructor, method, request, { signal: this.#bounded(options), repeatable: true });
+  }
+
+  /** For changes that are repeated until a leader confirms or refuses them. If none does, the error says that the outcome is unknown. */
+  async change<C extends Client, Name extends UnaryMethodName<C>>(
+    Constructor: ClientConstructor<C>,
+    method: Name,
+    request: UnaryTypes<C[Name]>[0],
+    options: CallOptions | undefined,
+  ): Promise<UnaryTypes<C[Name]>[1]> {
+    const terms = { signal: this.#bounded(options), repeatable: true, persistent: true };
+    return await this.#failover.call(Constructor, method, request, terms).catch(throwFailedChange);
+  }
+
+  /**
+   * For calls that are not repeated after a lost connection: if the first call succeeded, the second would be refused.
+   */
+  once<C extends Client, Name extends UnaryMethodName<C>>(
+    Constructor: ClientConstructor<C>,
+    method: Name,
+    request: UnaryTypes<C[Name]>[0],
+    options: CallOptions | undefined,
+  ): Promise<UnaryTypes<C[Name]>[1]> {
+    return this.#failover.call(Constructor, method, request, { signal: this.#bounded(options), repeatable: false });
+  }
+}
+
+/** Throws the error of a change. It says that the outcome is unknown if the change was neither confirmed nor refused. */
+export function throwFailedChange(error: unknown): never {
+  if (error instanceof CallFailed && error.inDoubt && (error.unreachable || error.code === "STORE_UNAVAILABLE"))
+    throwInDoubt(error);
+  throw error;
+}
+
+/** Throws the error of a call that leaves the outcome of a change unknown. */
+export function throwInDoubt(error: unknown): never {
+  throw error instanceof CallFailed
+    ? new CallFailed(withUnknownOutcome(error.received), error.unreachable, true)
+    : error;
+}
+
+/** Whether the call was refused with this code after an attempt that may have been executed. */
+export function isRefusedRepeat(error: unknown, code: ErrorCode): boolean {
+  return error instanceof CallFailed && error.inDoubt && error.code === code;
+}
+
+/** `gone`: the code with which the repetition of a successful removal is refused. */
+export async function removed(removal: Promise<unknown>, gone: ErrorCode): Promise<void> {
+  try {
+    await removal;
+  } catch (error) {
+    if (!isRefusedRepeat(error, gone)) throw error;
+  }
+}
+
+/** Whether the coordinator's version lacks the call. */
+export function isUnknownCall(error: unknown): boolean {
+  return error instanceof CallFailed && error.code === "UNSUPPORTED" && !error.received.stated;
+}
+
+/** An invalid answer is a bug of the coordinator, or comes from another version. */
+export function valid<T>(decoded: Result<T, string>): T {
+  if (decoded.ok) return decoded.value;
+  throw new Error(
+    `the coordinator's answer is not valid: ${decoded.error}; check that both sides run the same version`,
+  );
+}
+
+/** `understood`: the policy in the coordinator's answer. */
+export function expectKnownOptions(requested: Partial<RemapPolicy> | undefined, understood: RemapPolicy): void {
+  const lacking = optionsToConfirm(requested ?? {}).filter((name) => understood[name] === undefined);
+  if (lacking.length > 0) throw lackOfOption(lacking.join(" or "));
+}
+
+export function lackOfOption(name: string): CallFailed {
+  const message = `the leading coordinator's version does not support the option ${name}: upgrade it`;
+  return new CallFailed({ code: "UNSUPPORTED", message, grpcCode: status.UNIMPLEMENTED, details: {}, stated: false });
+}

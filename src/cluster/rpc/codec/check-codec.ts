@@ -1,0 +1,54 @@
+/** Converts checks, and what nodes watch for failovers, to and from protobuf messages. The readers throw a FieldFault. */
+import { type Check, type CheckResult, checkForms, checksMax, parseCheck } from "../../../core/api/check.ts";
+import type { Result } from "../../../core/api/result.ts";
+import type { BarrierRequest, CheckRequest, WatchOrder } from "../../../core/node/state.ts";
+import type * as proto from "../../gen/baton/v1/node.ts";
+import { nodesMax, requestsMax } from "../limits.ts";
+import { decode, FieldFault, readAddress, readId, readList, readText } from "./fields.ts";
+
+function readCheck(text: string, field: string): Check {
+  const check = parseCheck(text);
+  if (check === undefined) throw new FieldFault(field, checkForms, JSON.stringify(text));
+  return check;
+}
+
+export function readChecks(field: string, texts: readonly string[]): readonly Check[] {
+  return [...new Set(readList(field, texts, checksMax, readCheck))];
+}
+
+export function readCheckResult({ check, passing, message }: CheckResult, field: string): CheckResult {
+  return { check: readText(`${field}.check`, check), passing, message: readText(`${field}.message`, message) };
+}
+
+export function checkRequestToProto({ check, address, private: privateAddress }: CheckRequest): proto.CheckRequest {
+  return { check, address, privateAddress };
+}
+
+export function readCheckRequests(messages: readonly proto.CheckRequest[]): readonly CheckRequest[] {
+  return readList("checks", messages, requestsMax, ({ check, address, privateAddress }, field) => ({
+    check: readCheck(check, `${field}.check`),
+    address: readAddress(`${field}.address`, address),
+    private: readAddress(`${field}.private_address`, privateAddress),
+  }));
+}
+
+export function readBarrierRequests(field: string, messages: readonly proto.MarkRequest[]): readonly BarrierRequest[] {
+  return readList(field, messages, requestsMax, ({ id, address, snapshot }, at) => ({
+    id: readId(`${at}.id`, id),
+    address: readAddress(`${at}.address`, address),
+    snapshot,
+  }));
+}
+
+export function watchToProto({ hosts, checks, heartbeat, snapshots = [] }: WatchOrder): proto.WatchOrder {
+  return { hosts: [...hosts], checks: checks.map(checkRequestToProto), heartbeat, snapshots: [...snapshots] };
+}
+
+export function watchFromProto({ hosts, checks, heartbeat, snapshots }: proto.WatchOrder): Result<WatchOrder, string> {
+  return decode(() => ({
+    hosts: readList("hosts", hosts, nodesMax, (text, field) => readAddress(field, text)),
+    checks: readCheckRequests(checks),
+    heartbeat,
+    ...(snapshots.length > 0 && { snapshots: readBarrierRequests("snapshots", snapshots) }),
+  }));
+}

@@ -1,0 +1,126 @@
+/** Converts evacuations, their plans and their requests to and from protobuf messages. */
+import {
+  type Evacuation,
+  type EvacuationMove,
+  type EvacuationOrder,
+  type EvacuationPhase,
+  type EvacuationPlan,
+  type EvacuationQuery,
+  type EvacuationRequest,
+  type Move,
+  type MoveState,
+  movesMax,
+  parallelDefault,
+  parallelMax,
+} from "../../../core/api/evacuation.ts";
+import type { Result } from "../../../core/api/result.ts";
+import * as proto from "../../gen/baton/v1/evacuation.ts";
+import { nodesMax } from "../limits.ts";
+import { readEnum } from "./enums.ts";
+import { decode, readAddress, readCount, readId, readInteger, readList, readName, readText } from "./fields.ts";
+import { policyRequestToProto, policyToProto, readPolicy } from "./policy-codec.ts";
+import { errorToProto, readError, readIdempotencyKey, readRemap, remapToProto } from "./remap-codec.ts";
+
+const phases: Record<EvacuationPhase, proto.EvacuationPhase> = {
+  moving: proto.EvacuationPhase.MOVING,
+  draining: proto.EvacuationPhase.DRAINING,
+  completed: proto.EvacuationPhase.COMPLETED,
+  failed: proto.EvacuationPhase.FAILED,
+  stopped: proto.EvacuationPhase.STOPPED,
+};
+
+const states: Record<MoveState, proto.MoveState> = {
+  waiting: proto.MoveState.WAITING,
+  switching: proto.MoveState.SWITCHING,
+  draining: proto.MoveState.DRAINING,
+  completed: proto.MoveState.COMPLETED,
+  failed: proto.MoveState.FAILED,
+};
+
+export function queryToProto(request: EvacuationRequest): proto.PlanEvacuationRequest {
+  const { source, to = [], policy = {}, undo = false } = request;
+  return { source, undo, to: [...to], policy: policyRequestToProto(policy) };
+}
+
+/** Throws a FieldFault. Names are read as text: the planner refuses every name that it does not know. */
+export function readEvacuationQuery({ source, to, policy, undo }: proto.PlanEvacuationRequest): EvacuationQuery {
+  return {
+    source: readText("source", source),
+    to: readList("to", to, nodesMax, (name, field) => readText(field, name)),
+    policy: readPolicy(policy),
+    ...(undo && { undo }),
+  };
+}
+
+/** Throws a FieldFault. */
+export function readEvacuationOrder(request: proto.EvacuateRequest): EvacuationOrder {
+  return {
+    ...readEvacuationQuery(request),
+    parallel: readInteger("parallel", request.parallel, 0, parallelMax) || parallelDefault,
+    confirmed: readList("confirmed", request.confirmed, movesMax, readMove),
+    idempotencyKey: readIdempotencyKey(request.idempotencyKey),
+    requestedBy: readText("requested_by", request.requestedBy),
+  };
+}
+
+export function planToProto(plan: EvacuationPlan): proto.EvacuationPlan {
+  const { source, policy, moves, underWay, emptied, undo = false } = plan;
+  const lists = { moves: [...moves], underWay: underWay.map(remapToProto), emptied: [...emptied] };
+  return { source, undo, policy: policyToProto(policy), ...lists };
+}
+
+export function planFromProto(message: proto.EvacuationPlan): Result<EvacuationPlan, string> {
+  return decode(() => ({
+    source: readName("source", message.source),
+    policy: readPolicy(message.policy),
+    moves: readList("moves", message.moves, movesMax, readMove),
+    underWay: readList("under_way", message.underWay, movesMax, readRemap),
+    emptied: readList("emptied", message.emptied, nodesMax, (name, field) => readName(field, name)),
+    ...(message.undo && { undo: true }),
+  }));
+}
+
+export function evacuationToProto(evacuation: Evacuation): proto.Evacuation {
+  return {
+    ...evacuation,
+    phase: phases[evacuation.phase],
+    startedAtMs: BigInt(evacuation.startedAtMs),
+    policy: policyToProto(evacuation.policy),
+    moves: evacuation.moves.map(({ state, remap = "", error, ...move }) => ({
+      ...move,
+      state: states[state],
+      remap,
+      error: error && errorToProto(error),
+    })),
+    stopReason: evacuation.stopReason ?? "",
+    undo: evacuation.undo ?? false,
+  };
+}
+
+export function evacuationFromProto(message: proto.Evacuation): Result<Evacuation, string> {
+  return decode(() => ({
+    id: readId("id", message.id),
+    source: readName("source", message.source),
+    phase: readEnum("phase", phases, message.phase),
+    requestedBy: readText("requested_by", message.requestedBy),
+    startedAtMs: readCount("started_at_ms", message.startedAtMs),
+    parallel: readInteger("parallel", message.parallel, 1, parallelMax),
+    policy: readPolicy(message.policy),
+    moves: readList("moves", message.moves, movesMax, readEvacuationMove),
+    ...(message.stopReason !== "" && { stopReason: readText("stop_reason", message.stopReason) }),
+    ...(message.undo && { undo: true }),
+  }));
+}
+
+function readMove({ address, target }: proto.PlannedMove, field: string): Move {
+  return { address: readAddress(`${field}.address`, address), target: readName(`${field}.target`, target) };
+}
+
+function readEvacuationMove(message: proto.EvacuationMove, field: string): EvacuationMove {
+  return {
+    ...readMove(message, field),
+    state: readEnum(`${field}.state`, states, message.state),
+    ...(message.remap !== "" && { remap: readId(`${field}.remap`, message.remap) }),
+    ...(message.error && { error: readError(`${field}.error`, message.error) }),
+  };
+}

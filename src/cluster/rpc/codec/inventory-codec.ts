@@ -1,0 +1,172 @@
+/** Converts the addresses, instances and gateways of InventoryService to and from protobuf messages. */
+
+import type { AddressEdge } from "../../../core/api/edge.ts";
+import { type AddressUpdate, standbysMax } from "../../../core/api/requests.ts";
+import type { Result } from "../../../core/api/result.ts";
+import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../core/api/views.ts";
+import { portsPerAddressMax } from "../../../core/flow/port.ts";
+import type {
+  AddressEdge as AddressEdgeMessage,
+  Address as AddressMessage,
+  FloatingAddress as FloatingAddressMessage,
+  Gateway as GatewayMessage,
+  Instance as InstanceMessage,
+  UpdateAddressRequest,
+} from "../../gen/baton/v1/inventory.ts";
+import { addressesMax, addressesPerDeviceMax, nodesMax } from "../limits.ts";
+import { readChecks } from "./check-codec.ts";
+import { decode, readAddress, readCount, readId, readList, readName, readText, readTroubles } from "./fields.ts";
+import { readServicePort } from "./port-codec.ts";
+
+export function addressToProto(view: AddressView): AddressMessage {
+  const { private: privateAddress, remap = "", relay = "", ports = [], edge, ...rest } = view;
+  const { group = "", standbys = [], checks = [], ...same } = rest;
+  const mappings = ports.map(({ private: own, ...mapping }) => ({ relay: "", ...mapping, privateAddress: own }));
+  return {
+    ...same,
+    privateAddress,
+    remap,
+    relay,
+    ports: mappings,
+    group,
+    standbys: [...standbys],
+    checks: [...checks],
+    edge: edge && { tunnel: false, packetSize: 0, ...edge },
+  };
+}
+
+export function addressFromProto(message: AddressMessage): Result<AddressView, string> {
+  return decode(() => ({
+    address: readAddress("address", message.address),
+    instance: readName("instance", message.instance),
+    private: readAddress("private_address", message.privateAddress),
+    generation: message.generation,
+    ...(message.remap !== "" && { remap: readId("remap", message.remap) }),
+    ...(message.relay !== "" && { relay: readName("relay", message.relay) }),
+    ...(message.edge !== undefined && { edge: readEdge(message.edge) }),
+    ...(message.group !== "" && { group: readName("group", message.group) }),
+    ...(message.standbys.length > 0 && { standbys: readStandbys(message.standbys) }),
+    ...(message.checks.length > 0 && { checks: readChecks("checks", message.checks) }),
+    ...(message.ports.length > 0 && {
+      ports: readList("ports", message.ports, portsPerAddressMax, (mapping, field) => ({
+        port: readServicePort(mapping.port, `${field}.port`),
+        instance: readName(`${field}.instance`, mapping.instance),
+        private: readAddress(`${field}.private_address`, mapping.privateAddress),
+        ...(mapping.relay !== "" && { relay: readName(`${field}.relay`, mapping.relay) }),
+      })),
+    }),
+  }));
+}
+
+function readStandbys(names: readonly string[]): readonly string[] {
+  return [...new Set(readList("standbys", names, standbysMax, (name, field) => readName(field, name)))];
+}
+
+type UpdateMessage = Pick<UpdateAddressRequest, keyof AddressUpdate>;
+
+export function updateToProto({ group, standbys, checks }: AddressUpdate): UpdateMessage {
+  return { group, standbys: standbys && { values: [...standbys] }, checks: checks && { values: [...checks] } };
+}
+
+/** Throws a FieldFault. */
+export function readUpdate({ group, standbys, checks }: UpdateMessage): AddressUpdate {
+  return {
+    ...(group !== undefined && { group: group === "" ? "" : readName("group", group).toLowerCase() }),
+    ...(standbys && { standbys: readStandbys(standbys.values) }),
+    ...(checks && { checks: readChecks("checks", checks.values) }),
+  };
+}
+
+function readEdge({ name, onHost, tunnel, packetSize }: AddressEdgeMessage): AddressEdge {
+  return {
+    name: readName("edge.name", name),
+    onHost,
+    ...(tunnel && { tunnel }),
+    ...(packetSize > 0 && { packetSize }),
+  };
+}
+
+export function floatingToProto({ address, hosts }: FloatingAddressView): FloatingAddressMessage {
+  return {
+    address,
+    hosts: hosts.map((host) => ({
+      ...host,
+      connectionsLeft: BigInt(host.connectionsLeft),
+      ownAddresses: [...host.ownAddresses],
+    })),
+  };
+}
+
+export function floatingFromProto(message: FloatingAddressMessage): Result<FloatingAddressView, string> {
+  return decode(() => ({
+    address: readAddress("address", message.address),
+    hosts: readList("hosts", message.hosts, nodesMax, (host, field) => ({
+      instance: readName(`${field}.instance`, host.instance),
+      connected: host.connected,
+      holds: host.holds,
+      connectionsLeft: readCount(`${field}.connections_left`, host.connectionsLeft),
+      ownAddresses: readList(`${field}.own_addresses`, host.ownAddresses, addressesMax, (text, at) =>
+        readAddress(at, text),
+      ),
+    })),
+  }));
+}
+
+export function instanceToProto(view: InstanceView): InstanceMessage {
+  return {
+    name: view.name,
+    privateAddresses: [...view.privateAddresses],
+    addresses: [...view.addresses],
+    connected: view.connected,
+    lastSeenMs: BigInt(view.lastSeenMs ?? 0),
+    version: view.version,
+    heldBack: view.heldBack ?? "",
+    troubles: [...(view.troubles ?? [])],
+    flowsUnknown: view.flowsUnknown ?? false,
+    flowsOnDemand: view.flowsOnDemand ?? false,
+    cordoned: view.cordoned ?? false,
+  };
+}
+
+export function instanceFromProto(message: InstanceMessage): Result<InstanceView, string> {
+  return decode(() => ({
+    name: readName("name", message.name),
+    privateAddresses: readList("private_addresses", message.privateAddresses, addressesPerDeviceMax, (text, field) =>
+      readAddress(field, text),
+    ),
+    addresses: readList("addresses", message.addresses, addressesMax, (text, field) => readAddress(field, text)),
+    connected: message.connected,
+    ...readLastSeen(message.lastSeenMs),
+    version: readText("version", message.version),
+    ...readHeldBack(message.heldBack),
+    ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),
+    ...(message.flowsUnknown && { flowsUnknown: true }),
+    ...(message.flowsOnDemand && { flowsOnDemand: true }),
+    ...(message.cordoned && { cordoned: true }),
+  }));
+}
+
+export function gatewayToProto(view: GatewayView): GatewayMessage {
+  const { lastSeenMs = 0, heldBack = "", troubles = [], ...same } = view;
+  return { ...same, lastSeenMs: BigInt(lastSeenMs), heldBack, troubles: [...troubles] };
+}
+
+export function gatewayFromProto(message: GatewayMessage): Result<GatewayView, string> {
+  return decode(() => ({
+    name: readName("name", message.name),
+    connected: message.connected,
+    ...readLastSeen(message.lastSeenMs),
+    version: readText("version", message.version),
+    current: message.current,
+    ...readHeldBack(message.heldBack),
+    ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),
+  }));
+}
+
+function readHeldBack(text: string): { readonly heldBack?: string } {
+  return text === "" ? {} : { heldBack: readText("held_back", text) };
+}
+
+function readLastSeen(ms: bigint): { readonly lastSeenMs?: number } {
+  return ms === 0n ? {} : { lastSeenMs: readCount("last_seen_ms", ms) };
+}

@@ -1,0 +1,31 @@
+/** Converts receipts to and from protobuf messages. Only their number and sizes are checked here. */
+import type { Result } from "../../../core/api/result.ts";
+import { partReceiptsMax, type Receipts } from "../../../core/node/receipts.ts";
+import { Receipts as ReceiptsMessage } from "../../gen/baton/v1/node.ts";
+import { decode, readAddress, readList } from "./fields.ts";
+
+const view = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.from(buffer, byteOffset, length);
+
+export function receiptsToProto({ receipts, cover, reset, more }: Receipts): ReceiptsMessage {
+  const all = receipts.map(({ address, data }) => ({ address, data: view(data) }));
+  return { receipts: all, cover: view(cover), reset, more };
+}
+
+export function receiptsFromProto({ receipts, cover, reset, more }: ReceiptsMessage): Result<Receipts, string> {
+  return decode(() => ({
+    receipts: readList("receipts", receipts, partReceiptsMax, ({ address, data }, field) => ({
+      address: readAddress(`${field}.address`, address),
+      data,
+    })),
+    ...{ cover, reset, more },
+  }));
+}
+
+export function encodeReceipts(receipts: Receipts): Uint8Array {
+  return ReceiptsMessage.encode(receiptsToProto(receipts)).finish();
+}
+
+/** For bytes that {@link encodeReceipts} has made. */
+export function decodeReceipts(bytes: Uint8Array): Receipts {
+  return ReceiptsMessage.decode(bytes);
+}

@@ -1,0 +1,55 @@
+/** Converts the parts of a node's status that describe its services and their clients. The reader throws a FieldFault. */
+
+import { listenersMax, type NodeStatus } from "../../../core/node/status.ts";
+import type * as proto from "../../gen/baton/v1/node.ts";
+import { addressesMax, nodesMax, requestsMax } from "../limits.ts";
+import { readCheckResult } from "./check-codec.ts";
+import { groupsToProto, readGroups, readSide, sideToProto } from "./drain-codec.ts";
+import { readAddress, readList, readPresent } from "./fields.ts";
+import { readServicePort } from "./port-codec.ts";
+
+type Field = "checks" | "listeners" | "censuses" | "sides" | "hosts";
+
+export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus, Field> {
+  const { checks = [], listeners, censuses = [], sides = [], hosts = [] } = status;
+  return {
+    checks: checks.map(({ address, ...result }) => ({ address, result })),
+    listeners: listeners && { listeners: [...listeners] },
+    censuses: censuses.map((census) => ({ address: census.address, groups: groupsToProto(census) })),
+    sides: sides.map((side) => ({ address: side.address, counts: sideToProto(side) })),
+    hosts: [...hosts],
+  };
+}
+
+export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, Field> {
+  const addressOf = ({ address }: { address: string }, field: string) => ({
+    address: readAddress(`${field}.address`, address),
+  });
+  const checks = readList("checks", message.checks, requestsMax, (report, field) => ({
+    ...addressOf(report, field),
+    ...readCheckResult(readPresent(`${field}.result`, report.result), field),
+  }));
+  const listeners = readList("listeners", message.listeners?.listeners ?? [], listenersMax, (report, field) => ({
+    ...addressOf(report, field),
+    port: readServicePort(report.port, `${field}.port`),
+  }));
+  const censuses = readList("censuses", message.censuses, addressesMax, (report, field) => ({
+    ...addressOf(report, field),
+    ...readGroups(field, report.groups),
+  }));
+  const sides = readList("sides", message.sides, addressesMax, (report, field) => ({
+    ...addressOf(report, field),
+    ...readSide(field, report.counts),
+  }));
+  const hosts = readList("hosts", message.hosts, nodesMax, ({ host, answers }, field) => ({
+    host: readAddress(`${field}.host`, host),
+    answers,
+  }));
+  return {
+    ...(checks.length > 0 && { checks }),
+    ...(message.listeners && { listeners }),
+    ...(censuses.length > 0 && { censuses }),
+    ...(sides.length > 0 && { sides }),
+    ...(hosts.length > 0 && { hosts }),
+  };
+}

@@ -1,0 +1,26 @@
+/** Converts the answer of StatusService. */
+import { type ControlStatus, serviceRoles, serviceStates } from "../../../core/api/status.ts";
+import type { GetStatusResponse } from "../../gen/baton/v1/status.ts";
+
+export function controlStatusToProto(status: ControlStatus): GetStatusResponse {
+  return {
+    ...status,
+    services: [...status.services],
+    natsServers: [...status.natsServers],
+    shards: status.shards.map((one) => ({ ...one, assigned: [...one.assigned], serving: [...one.serving] })),
+    streams: status.streams.map((one) => ({ ...one, current: [...one.current], behind: [...one.behind] })),
+    authorityExpiresAtMs: BigInt(status.authorityExpiresAtMs),
+    lastAdoption: status.lastAdoption && { ...status.lastAdoption, atMs: BigInt(Math.round(status.lastAdoption.atMs)) },
+  };
+}
+
+/** Leaves out services of a role that a later version has added. A state of a later version counts as not ready. */
+export function controlStatusFromProto(message: GetStatusResponse): ControlStatus {
+  const services = message.services.flatMap((one) => {
+    const role = serviceRoles.find((known) => known === one.role);
+    const state = serviceStates.find((known) => known === one.state) ?? "not-ready";
+    return role === undefined ? [] : [{ ...one, role, state }];
+  });
+  const lastAdoption = message.lastAdoption && { ...message.lastAdoption, atMs: Number(message.lastAdoption.atMs) };
+  return { ...message, services, lastAdoption, authorityExpiresAtMs: Number(message.authorityExpiresAtMs) };
+}

@@ -1,0 +1,134 @@
+/**
+ * The coordinator's end of NodeService.Connect. The node sends a hello and then statuses, and the coordinator sends
+ * states. An invalid message ends the stream, and the node reconnects.
+ */
+
+import { Metadata, type ServerDuplexStream } from "@grpc/grpc-js";
+import type { DetailedError } from "../../../core/api/error.ts";
+import type { DueReceipts, Receipts } from "../../../core/node/receipts.ts";
+import type { WatchOrder } from "../../../core/node/state.ts";
+import type { NodeHello, NodeStatus } from "../../../core/node/status.ts";
+import { type NodeReport, NodeServiceService } from "../../gen/baton/v1/node.ts";
+import { watchToProto } from "../codec/check-codec.ts";
+import { toServiceError } from "../codec/errors.ts";
+import type { DesiredState } from "../codec/node-codec.ts";
+import { receiptsFromProto } from "../codec/receipt-codec.ts";
+import { helloFromProto, statusFromProto } from "../codec/report-codec.ts";
+import type { Service } from "./server.ts";
+import { directiveBytes, StateSender } from "./state-sender.ts";
+
+/** How a node should watch its connection; see Pace in node.proto. */
+export interface NodePace {
+  readonly heardWithinMs: number;
+  readonly reconnectWithinMs: number;
+}
+
+/** Sends to the node. */
+export interface NodeStream {
+  /** Tells the node that it is connected. */
+  welcome(): void;
+  send(desired: DesiredState): void;
+  pace(pace: NodePace): void;
+  watch(order: WatchOrder): void;
+  /** The receipts arrive before every state that is sent later. */
+  sendReceipts(due: DueReceipts): void;
+  /** Asks the node for all its receipts. */
+  askReceipts(onPart: (part: Receipts) => void): void;
+  /** Ends the stream with an error. NOT_LEADER with the detail `leader` redirects the node to the leader. */
+  end(error: DetailedError): void;
+}
+
+/** Receives from the node. */
+export interface NodeListener {
+  status(status: NodeStatus): void;
+  /** Called once when the stream has ended, whichever side ended it. */
+  closed(): void;
+}
+
+export type Greeting =
+  /** The node hears nothing until it is welcomed or the stream ends. */
+  | { readonly kind: "waits"; readonly listener: NodeListener }
+  | { readonly kind: "refused"; readonly error: DetailedError };
+
+export type Greet = (hello: NodeHello, stream: NodeStream) => Greeting;
+
+export function nodeService(greet: Greet): Service {
+  const responseSerialize = ({ buffer, byteOffset, length }: Uint8Array): Buffer =>
+    Buffer.from(buffer, byteOffset, length);
+  return [
+    { connect: { ...NodeServiceService.connect, responseSerialize } },
+    { connect: (call: Call) => serve(call, greet) },
+  ];
+}
+
+/** Its responses are encoded NodeDirectives. */
+type Call = ServerDuplexStream<NodeReport, Uint8Array>;
+
+function serve(call: Call, greet: Greet): void {
+  let listener: NodeListener | undefined;
+  let ended = false;
+  let states: StateSender | undefined;
+  let onReceipts: ((part: Receipts) => void) | undefined;
+  const close = (): void => {
+    ended = true;
+    states?.[Symbol.dispose]();
+    listener?.closed();
+    listener = undefined;
+  };
+  const stream: NodeStream = {
+    // The node learns now that it is welcome, though there may be no order for it for a long time.
+    welcome() {
+      if (!ended) call.sendMetadata(new Metadata());
+    },
+    send(desired) {
+      if (!ended) states?.send(desired);
+    },
+    pace(value) {
+      if (!ended && !call.writableNeedDrain) call.write(directiveBytes({ $case: "pace", value }));
+    },
+    watch(order) {
+      if (!ended) call.write(directiveBytes({ $case: "watch", value: watchToProto(order) }));
+    },
+    sendReceipts(due) {
+      if (!ended) states?.sendReceipts(due);
+    },
+    askReceipts(onPart) {
+      onReceipts = onPart;
+      if (!ended) call.write(directiveBytes({ $case: "showReceipts", value: {} }));
+    },
+    end(error) {
+      if (ended) return;
+      states?.finish();
+      close();
+      call.emit("error", toServiceError(error));
+    },
+  };
+  const refuse = (message: string): void => stream.end({ code: "INVALID_ARGUMENT", message });
+  call.on("data", ({ report }) => {
+    if (ended || report === undefined) return;
+    if (report.$case === "status") {
+      const status = statusFromProto(report.value);
+      if (!status.ok) return refuse(status.error);
+      if (listener === undefined) return refuse("a node must send its hello before its first status");
+      return listener.status(status.value);
+    }
+    if (report.$case === "receipts") {
+      const part = receiptsFromProto(report.value);
+      if (!part.ok) return refuse(part.error);
+      return onReceipts === undefined ? refuse("a node must send receipts only on request") : onReceipts(part.value);
+    }
+    const hello = helloFromProto(report.value);
+    if (!hello.ok) return refuse(hello.error);
+    if (listener !== undefined) return refuse("a node must send only one hello");
+    states = new StateSender(call, hello.value.takesChanges === true);
+    const greeting = greet(hello.value, stream);
+    if (greeting.kind === "refused") return stream.end(greeting.error);
+    listener = greeting.listener;
+  });
+  call.once("cancelled", close);
+  call.once("error", close);
+  call.once("end", () => {
+    close();
+    call.end();
+  });
+}

@@ -1,0 +1,152 @@
+/** The nats-server of this host: writes its configuration, and makes it reload or restart. */
+import { execFile, spawn } from "node:child_process";
+import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { promisify } from "node:util";
+import { greetingOf } from "../../cluster/bus/nats-greeting.ts";
+import { natsProgram } from "../../cluster/bus/nats-program.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { readPid } from "../../runtime/pid-file.ts";
+import type { HostKeys } from "./host-keys.ts";
+import { clusterNameOf, configured, hasSection, routeFiles, storeDirectoryIn, withoutPeers } from "./nats-conf.ts";
+import type { ControlHost, ServerSetting } from "./plan.ts";
+
+export interface LocalServerOptions {
+  /** nats.conf. */
+  readonly file: string;
+  readonly pidFile: string;
+  /** Whether systemd runs the services, and so starts nats-server again. */
+  readonly isSupervised: boolean;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+export interface ServerTask {
+  readonly host: ControlHost;
+  readonly keys: HostKeys;
+  readonly setting: ServerSetting;
+}
+
+/** Time that another supervisor gets to start the server again. */
+const supervisorWaitMs = 2_000;
+/** A server that has been started may take this long to listen. */
+const startMs = 30_000;
+
+/** Returns false if the files were as they should be. */
+export function writeServerFiles(file: string, { host, keys, setting }: ServerTask): boolean {
+  const routes = routeFiles(dirname(file));
+  const peers = setting.peers?.map(({ routeCertificate }) => `${routeCertificate.trim()}\n`).join("");
+  const texts: readonly (readonly [string, string])[] = [
+    ...(peers === undefined
+      ? []
+      : ([
+          [routes.certificate, keys.route.certificate],
+          [routes.key, keys.route.key],
+          [routes.peers, peers],
+        ] as const)),
+    [file, configured(readFileSync(file, "utf8"), host, setting, routes)],
+  ];
+  const changed = texts.filter(([path, text]) => readDurableFile(path) !== text);
+  for (const [path, text] of changed) writeDurableFile(path, text);
+  return changed.length > 0;
+}
+
+export class LocalServer {
+  readonly #options: LocalServerOptions;
+  /** An earlier process may have written the files and ended before the signal. */
+  #needsReload = true;
+  /** Id of the server that was told to end. */
+  #stopped: string | undefined;
+  #startDueMs: number | undefined;
+
+  constructor(options: LocalServerOptions) {
+    this.#options = options;
+  }
+
+  get file(): string {
+    return this.#options.file;
+  }
+
+  /** Whether the server has the store that the cluster began with. */
+  get isFirstGeneration(): boolean {
+    return !hasSection(readFileSync(this.file, "utf8"));
+  }
+
+  /** Whether the running server has read this configuration, and not another one. */
+  usesFile(): boolean {
+    try {
+      const pid = readPid(this.#options.pidFile);
+      const words = readFileSync(`/proc/${pid}/cmdline`, "utf8").split(/[\0=]/);
+      return words.some((word) => word.endsWith(".conf") && resolve(dirname(this.file), word) === this.file);
+    } catch {
+      return false;
+    }
+  }
+
+  /**
+   * Takes the next step, and returns true if the server runs with the setting. `isAwaited`: an earlier process may have stopped
+   * the server, and nobody else may start it.
+   */
+  async ensure(task: ServerTask, isAwaited: boolean, signal: AbortSignal): Promise<boolean> {
+    if (writeServerFiles(this.file, task)) this.#needsReload = true;
+    const greeting = await greetingOf(task.host.endpoints.nats, signal);
+    if (greeting === undefined) {
+      if (isAwaited || this.#stopped !== undefined) this.#startUnlessSupervised();
+      return false;
+    }
+    if (greeting.server_id === this.#stopped) return false;
+    this.#stopped = undefined;
+    this.#startDueMs = undefined;
+    if (greeting.cluster !== clusterNameOf(task.setting)) {
+      this.#stop(greeting.server_id);
+      return false;
+    }
+    if (this.#needsReload && task.setting.peers !== undefined) process.kill(readPid(this.#options.pidFile), "SIGHUP");
+    this.#needsReload = false;
+    return true;
+  }
+
+  /** After the host has left. */
+  leave(): void {
+    const text = readFileSync(this.file, "utf8");
+    if (withoutPeers(text) === text) return;
+    writeDurableFile(this.file, withoutPeers(text));
+    if (this.usesFile()) process.kill(readPid(this.#options.pidFile), "SIGHUP");
+  }
+
+  /** JetStream would take minutes to flush a new store. */
+  async flush(signal: AbortSignal): Promise<void> {
+    const directory = storeDirectoryIn(readFileSync(this.file, "utf8"));
+    await promisify(execFile)("sync", ["--file-system", directory], { signal }).catch((error: unknown) => {
+      signal.throwIfAborted();
+      this.#options.log.warn({ error, directory }, "could not flush the new store to the disk");
+    });
+  }
+
+  #stop(id: string): void {
+    if (!this.usesFile()) throw new Error(`the nats-server of this host was not started with ${this.file}`);
+    const pid = readPid(this.#options.pidFile);
+    this.#options.log.info({ pid }, "restarting nats-server for the next generation of the store");
+    process.kill(pid, "SIGTERM");
+    this.#stopped = id;
+  }
+
+  #startUnlessSupervised(): void {
+    const { isSupervised, pidFile, clock, log } = this.#options;
+    if (isSupervised || this.usesFile()) return;
+    this.#startDueMs ??= clock.monotonicMs() + supervisorWaitMs;
+    if (clock.monotonicMs() < this.#startDueMs) return;
+    this.#startDueMs = clock.monotonicMs() + startMs;
+    const logFile = join(dirname(pidFile), "nats-server.log");
+    mkdirSync(dirname(logFile), { recursive: true });
+    const output = openSync(logFile, "a");
+    const program = natsProgram()?.path ?? "nats-server";
+    const child = spawn(program, ["--config", this.file], { detached: true, stdio: ["ignore", output, output] });
+    child.once("error", (error) => log.error({ error }, "could not start nats-server"));
+    child.unref();
+    closeSync(output);
+    log.warn({ pid: child.pid, logFile }, "started nats-server, because nothing else has started it again");
+  }
+}

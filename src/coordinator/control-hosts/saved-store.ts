@@ -1,0 +1,89 @@
+/** All streams of the store, in a directory of the host that moves it. */
+import { mkdirSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { NatsConnection } from "nats";
+import { z } from "zod";
+import { BusError } from "../../cluster/bus/bus.ts";
+import { translated } from "../../cluster/bus/nats-fault.ts";
+import { restoreStream, savedStreamSchema, saveStream, streamNames } from "../../cluster/bus/stream-snapshot.ts";
+import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
+
+const requestTimeoutMs = 10_000;
+const restoredAtOnce = 8;
+
+const contentsSchema = z.object({
+  /** Of the store that gets the streams. */
+  generation: z.int(),
+  streams: z.array(savedStreamSchema),
+});
+
+export function savedStoreBeside(authorityFile: string): string {
+  return join(dirname(authorityFile), "saved-store");
+}
+
+export class SavedStore {
+  readonly #directory: string;
+  #contents: z.infer<typeof contentsSchema> | undefined;
+
+  constructor(directory: string) {
+    this.#directory = directory;
+    const text = readDurableFile(this.#contentsFile);
+    this.#contents = text ? contentsSchema.parse(JSON.parse(text)) : undefined;
+  }
+
+  /** The generation that waits for the streams. Undefined: nothing is saved. */
+  get generation(): number | undefined {
+    return this.#contents?.generation;
+  }
+
+  /** Throws BusError, also if somebody has written to a stream meanwhile. */
+  async save(connection: NatsConnection, generation: number, signal: AbortSignal): Promise<void> {
+    this.discard();
+    mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
+    const streams = [];
+    for (const name of await streamNames(connection, signal))
+      streams.push(await saveStream(connection, name, this.#fileOf(name), signal));
+    const manager = await managerOf(connection);
+    for (const { config, state } of streams) {
+      const now = await translated(`read the state of the stream ${config.name}`, manager.info(config.name));
+      if (now.state.last_seq !== state.last_seq)
+        throw new BusError(`the stream ${config.name} changed while it was saved`);
+    }
+    writeDurableFile(this.#contentsFile, JSON.stringify({ generation, streams }));
+    this.#contents = { generation, streams };
+  }
+
+  /** Replaces what an earlier attempt has left. Throws BusError. */
+  async restore(connection: NatsConnection, replicas: number, signal: AbortSignal): Promise<void> {
+    const manager = await managerOf(connection);
+    for (const name of await streamNames(connection, signal))
+      await translated(`remove the incomplete stream ${name}`, manager.delete(name));
+    // Each stream mostly waits for the election of its leader.
+    const streams = this.#contents?.streams ?? [];
+    for (let first = 0; first < streams.length; first += restoredAtOnce) {
+      const restores = streams
+        .slice(first, first + restoredAtOnce)
+        .map((saved) => restoreStream(connection, { saved, file: this.#fileOf(saved.config.name), replicas }, signal));
+      for (const outcome of await Promise.allSettled(restores)) if (outcome.status === "rejected") throw outcome.reason;
+    }
+  }
+
+  /** After a crash, the streams must not be restored over a store that has been open since. */
+  discard(): void {
+    if (this.#contents !== undefined) writeDurableFile(this.#contentsFile, "");
+    this.#contents = undefined;
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+
+  get #contentsFile(): string {
+    return join(this.#directory, "contents.json");
+  }
+
+  #fileOf(stream: string): string {
+    return join(this.#directory, `${encodeURIComponent(stream)}.snapshot`);
+  }
+}
+
+async function managerOf(connection: NatsConnection) {
+  return (await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false })).streams;
+}

@@ -1,0 +1,266 @@
+/**
+ * What the coordinator stores about a remap, and what it keeps only in memory.
+ *
+ * A {@link RemapRecord} is stored before the coordinator sends anything that depends on it. The only exceptions are the
+ * stages `return` and `barrier` (see switching.ts). {@link RemapLive} may be lost at any time: the coordinator rebuilds it
+ * from the nodes' statuses.
+ */
+
+import type { CheckResult } from "../api/check.ts";
+import type { DrainEstimate, DrainSample, FlowGroups, RemapSides } from "../api/drain.ts";
+import type { AddressEdge } from "../api/edge.ts";
+import type { BatonError } from "../api/error.ts";
+import type { ChannelKind, RemapPolicy } from "../api/policy.ts";
+import type { OfflineReport, RemapFlows, RemapOutcome, RemapPhase, RemapStall } from "../api/remap.ts";
+import type { IpAddress } from "../flow/address.ts";
+import type { Holder } from "../inventory/inventory.ts";
+import type { CutOrder, LinkId, ShardPosition } from "../node/state.ts";
+import type { StallState } from "./stall.ts";
+
+/**
+ * An instance whose flows the entry forwards (see entry.ts), and the channel between the two. Fields named after the target
+ * describe the entry's end. A target behind a relay is an owner, too.
+ */
+export interface OwnerLink {
+  /** Id of the remap that drains this owner. For the source, it is the id of this remap. */
+  readonly remap: string;
+  readonly owner: string;
+  readonly ownerPrivate: IpAddress;
+  readonly ownerLinkAddress: string;
+  readonly targetLinkAddress: string;
+  readonly link: LinkId;
+  readonly kind: ChannelKind;
+  /** Size of the largest packet that the channel must carry. Bytes, IP header included. */
+  readonly packetSize: number;
+  /**
+   * Size of the largest packet that fits through the channel according to the devices' MTUs. Bytes, IP header included.
+   */
+  readonly mtu: number;
+  /** Why this kind of channel was chosen; absent if the request has named it. */
+  readonly reason?: string;
+  /** Public WireGuard keys, base64. */
+  readonly ownerKey?: string;
+  readonly targetKey?: string;
+  /** Where the tunnel reaches the two ends, if not at their private addresses. */
+  readonly ownerEndpoint?: IpAddress;
+  readonly targetEndpoint?: IpAddress;
+  /** Positions of the owner's snapshot in the event stream; empty before arming. */
+  readonly loadAtLeast: readonly ShardPosition[];
+}
+
+/**
+ * - `flip`: the gateways map the address to the target
+ * - `return`: all gateways have done so; the source replies by its return path, and the target may open connections
+ * - `barrier`: the source publishes a barrier after the switch, and the trackers apply everything up to it
+ * - `settle`: the target applies the policy for packets of unknown connections
+ * - `retire`: the gateways stop translating the source's private address. The drain may begin meanwhile
+ */
+export const switchStages = ["flip", "return", "barrier", "settle", "retire"] as const;
+export type SwitchStage = (typeof switchStages)[number];
+
+export type PhaseState =
+  | { readonly kind: "preparing" }
+  | { readonly kind: "arming" }
+  | { readonly kind: "switching"; readonly stage: SwitchStage }
+  /**
+   * - `cut`: the source resets its connections
+   * - `retiring`: the drain is complete, and the gateways stop translating a source with direct return
+   * - `released`: an operator released the drain, and the connections that the source resets already count as lost
+   */
+  | { readonly kind: "draining"; readonly cut: boolean; readonly retiring?: true; readonly released?: true }
+  /**
+   * - `released`: an operator released the drain, and the source may still have connections
+   * - `offline`: everything else of the remap is removed, and the source is being taken offline
+   */
+  | { readonly kind: "finalizing"; readonly outcome: EndOutcome; readonly released?: true; readonly offline?: true }
+  | { readonly kind: "completed"; readonly outcome: EndOutcome }
+  | { readonly kind: "aborting"; readonly why: BatonError }
+  | { readonly kind: "aborted"; readonly why: BatonError };
+
+/** Outcome of a remap that has flipped. */
+export type EndOutcome = Exclude<RemapOutcome, "aborted">;
+
+export interface RemapRecord {
+  readonly id: string;
+  /** Version of this record, from 1. It is part of the key in the store, and a key is never reused. */
+  readonly step: number;
+  readonly idempotencyKey: string;
+  readonly address: IpAddress;
+  readonly source: string;
+  readonly sourcePrivate: IpAddress;
+  /** Generation under which the source held the address. */
+  readonly sourceGeneration: bigint;
+  /** Identity of the source's kernel at the flip (see src/host/kernel/network-identity.ts); absent if it was not known. */
+  readonly sourceKernel?: string;
+  readonly target: string;
+  readonly targetPrivate: IpAddress;
+  readonly generation: bigint;
+  /** The entry before the flip, if it is a relay or becomes one. */
+  readonly relay?: Holder;
+  /** Absent: the gateways. */
+  readonly edge?: AddressEdge;
+  /** Somebody else has moved the address, so the driver is only asked where it is. */
+  readonly adopts?: true;
+  /** Every call to the driver was answered and has had its effect, so none can move the address later. */
+  readonly callsAnswered?: true;
+  readonly requestedBy: string;
+  readonly policy: RemapPolicy;
+  readonly owners: readonly OwnerLink[];
+  readonly phase: PhaseState;
+  /** The drain has begun, and the edge has not confirmed stage `retire` yet; see retirement.ts. */
+  readonly sourceRetiring?: true;
+  readonly phaseAtMs: Partial<Readonly<Record<RemapPhase, number>>>;
+  /** Packet size that every gateway has proven through the remap's channels; 0: not proven yet. */
+  readonly provenMtu: number;
+  readonly flows: RemapFlows;
+  readonly traffic: readonly LinkTraffic[];
+  readonly counts: readonly RunCounts[];
+  readonly switchMs?: number;
+  readonly longestSilenceMs?: number;
+  readonly offline?: OfflineReport;
+  readonly remarks?: readonly string[];
+  /** The share of the policy changes by one point every `stepMs`, until it is `toPercent`. */
+  readonly ramp?: { readonly toPercent: number; readonly stepMs: number };
+  readonly cuts?: readonly CutOrder[];
+  /** Ids of the remaps that move the other addresses of the group. */
+  readonly companions?: readonly string[];
+  readonly failover?: Failover;
+  /** The warnings that still held at the end. */
+  readonly warnings?: readonly string[];
+}
+
+export interface Failover {
+  readonly reason: string;
+  /** The source may be dead. The remap follows its connections, but waits for no owner before it drains. */
+  readonly unattended?: true;
+}
+
+/** Traffic of the source's flows on one link. A remap has several entries if the address moves on during the drain. */
+export interface LinkTraffic {
+  readonly link: LinkId;
+  readonly packets: bigint;
+  readonly bytes: bigint;
+  readonly superseded: number;
+}
+
+/** Counters of one run of an agent. */
+export interface RunCounts {
+  readonly node: string;
+  readonly boot: string;
+  readonly cut: number;
+  readonly superseded: number;
+  readonly opened: number;
+}
+
+/**
+ * Something that a phase waits for. `what` is shown to operators as "waiting for <node>: <what>", and starts with "to".
+ */
+export interface Wait {
+  readonly node: string;
+  readonly what: string;
+  /**
+   * What is missing: an action of the node, any proof, one of full size, the progress of trackers or the edge, packets,
+   * the result of a check, the full share, or the other remaps of a group.
+   */
+  readonly kind: "node" | "proof" | "size" | "tracker" | "edge" | "packets" | "check" | "share" | "group";
+  /** The wait ends by itself after this time. It must be the only one of its step. */
+  readonly forMs?: number;
+  /** When that time has passed, by the monotonic clock. The wall clock may jump. */
+  readonly endMs?: number;
+}
+
+/** `isCertain`: see {@link RemapRecord.callsAnswered}. */
+export type DriverReport =
+  | { readonly kind: "waiting"; readonly why: string; readonly isCertain?: undefined }
+  | { readonly kind: "moved"; readonly isCertain: boolean }
+  | { readonly kind: "refused"; readonly why: string; readonly isCertain: boolean };
+
+/** A port at which the source has had clients, and the target has no listener. */
+export interface UnservedPort {
+  readonly port: string;
+  /** The source had one. If not, NAT rules may serve the port at both instances. */
+  readonly hadListener: boolean;
+}
+
+export interface RemapLive {
+  /** When this coordinator started to wait in the current phase, monotonic milliseconds; absent before that. */
+  readonly enteredMs?: number;
+  /** The record was read from the store, so the previous leader may have been one stage further. */
+  readonly resumed: boolean;
+  /** The store has an earlier stage of the switch. */
+  readonly unstored?: true;
+  /** Both ends of every channel are up, so the gateways can send proofs. */
+  readonly linksUp: boolean;
+  readonly barriersPassed: readonly string[];
+  /** Error of the trackers about a barrier that has not passed yet. */
+  readonly barrierTrouble?: string;
+  /** When the flip was sent to the gateways, monotonic milliseconds. */
+  readonly flipSentMs?: number;
+  readonly driver?: DriverReport;
+  readonly flows: RemapFlows;
+  readonly traffic: readonly LinkTraffic[];
+  readonly counts: readonly RunCounts[];
+  /** Why the holder does not forward the source's packets by the fast path; "" if it does. Absent: not known. */
+  readonly fastPathObstacle?: string;
+  /** Number of the source's flows in the trackers; absent until they are counted. */
+  readonly tracked?: number;
+  /** Since when the source has had no open connection and the channel's counters have not changed, and their values. */
+  readonly quiet?: { readonly sinceMs: number; readonly counters: string };
+  readonly ownershipPublished: boolean;
+  /** Since when nothing has arrived from the source, and the holder's counters at that time; see source-loss.ts. */
+  readonly silence?: { readonly sinceMs: number; readonly counters: string; readonly probesSent: bigint };
+  /** Whether the old connections work; see stall-watch.ts. `sequences` identify the agents' reports that were read last. */
+  readonly stallWatch?: {
+    readonly link: LinkId;
+    readonly sequences: readonly number[];
+    readonly judged: StallState;
+    readonly verdict?: RemapStall & { readonly node: string };
+  };
+  /** The message of the last stall, which stays after its end. */
+  readonly lastStall?: string;
+  /** The present run of the source's agent, and the connections that were lost before it. */
+  readonly lostBefore?: { readonly boot: string; readonly count: number };
+  /** Since when the source's agent has been disconnected, monotonic milliseconds; absent while it is connected. */
+  readonly disconnectedSinceMs?: number;
+  /** `sinceMs`: wall clock, milliseconds since the Unix epoch. */
+  readonly waits: readonly (Wait & { readonly sinceMs: number })[];
+  /** Fault that a node reports after the flip. */
+  readonly trouble?: BatonError;
+  readonly checks?: readonly CheckResult[] | undefined;
+  readonly unserved?: readonly UnservedPort[];
+  readonly warnings?: readonly string[] | undefined;
+  /** When the ramp made its last step, monotonic milliseconds; absent while it stands still. */
+  readonly rampedMs?: number | undefined;
+  readonly sides?: RemapSides;
+  readonly busy?: FlowGroups | undefined;
+  readonly samples?: readonly DrainSample[];
+  readonly estimate?: DrainEstimate | undefined;
+}
+
+export interface RemapState {
+  readonly record: RemapRecord;
+  readonly live: RemapLive;
+}
+
+export const noFlows: RemapFlows = {
+  atSwitch: 0,
+  remaining: 0,
+  closed: 0,
+  superseded: 0,
+  cut: 0,
+  lost: 0,
+  newAtTarget: 0,
+};
+
+/** Initial state of a remap for a new leader (`resumed`: read from the store) or for a new request. */
+export function takeUp(record: RemapRecord, resumed: boolean): RemapState {
+  const { flows, traffic, counts } = record;
+  const live = { resumed, linksUp: false, barriersPassed: [], ownershipPublished: false, waits: [] };
+  return { record, live: { ...live, flows, traffic, counts } };
+}
+
+export const snapshotBarrierId = (id: string): string => `${id}.snapshot`;
+export const switchBarrierId = (id: string): string => `${id}.barrier`;
+export const proofId = (id: string, { link, kind }: OwnerLink): string => `${id}.proof.${link}.${kind}`;
+export const loadId = (id: string, owner: string): string => `${id}.load.${owner}`;
+export const orphansId = (id: string): string => `${id}.orphans`;

@@ -1,0 +1,106 @@
+/** Reads from the kernel what this host has of its floating addresses, and what it knows of its peers. */
+
+import type { AddressFamily, IpAddress } from "../core/flow/address.ts";
+import { type ConntrackRecord, isTranslated } from "../core/flow/observe.ts";
+import { type FloatingAddress, familiesOf, floatingTable, udpSet } from "../host/dataplane/floating/layout.ts";
+import { conntrackUsage, dumpConntrack, openConntrack } from "../host/kernel/conntrack/conntrack.ts";
+import { KernelError } from "../host/kernel/kernel-error.ts";
+import { streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
+import { isLocal } from "../host/kernel/routing/route.ts";
+import { addressFromRaw, openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
+import { listTcpSockets, openSockDiag } from "../host/kernel/sockets/sock-diag.ts";
+import type { TcpSocket } from "../host/kernel/sockets/sock-diag-codec.ts";
+
+export interface UdpFlow {
+  readonly address: IpAddress;
+  readonly client: IpAddress;
+  readonly clientPort: number;
+  readonly port: number;
+}
+
+/** What this host has of one floating address. */
+export interface Connections {
+  readonly sockets: readonly TcpSocket[];
+  /** TCP connections that the host's NAT passes on, for example to a container. */
+  readonly translated: readonly ConntrackRecord[];
+  readonly udp: readonly UdpFlow[];
+}
+
+export const countOf = ({ sockets, translated, udp }: Connections): number =>
+  sockets.length + translated.length + udp.length;
+
+const endedStates: readonly (string | undefined)[] = ["TIME_WAIT", "CLOSE", "NONE"];
+
+const isMissing = (error: unknown): boolean => error instanceof KernelError && error.errno === "ENOENT";
+
+export class Census implements Disposable {
+  readonly #resources = new DisposableStack();
+  readonly routes = this.#resources.use(openRouteSocket());
+  readonly netfilter = this.#resources.use(openConntrack());
+  readonly diag = this.#resources.use(openSockDiag());
+
+  holds(address: IpAddress): boolean {
+    return isLocal(this.routes, address);
+  }
+
+  /** Reads each of the kernel's tables once, however many addresses there are. */
+  connections(addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, Connections> {
+    if (addresses.length === 0) return new Map();
+    const only = addresses.length === 1 ? { localAddress: addresses[0]?.address as IpAddress } : {};
+    const open = listTcpSockets(this.diag, only).filter(({ state }) => state !== "TIME_WAIT");
+    const tracked =
+      (conntrackUsage()?.count ?? 0) > 0 ? [...dumpConntrack(this.netfilter, { protocol: "tcp", ...only })] : [];
+    const translated = tracked.filter((record) => isTranslated(record) && !endedStates.includes(record.tcpState));
+    const sockets = Map.groupBy(open, ({ local }) => local);
+    const accepted = Map.groupBy(translated, ({ original }) => original.destination);
+    const opened = Map.groupBy(translated, ({ reply }) => reply.destination);
+    const udp = Map.groupBy(
+      familiesOf(addresses).flatMap((family) => [...this.udpFlows(family)]),
+      ({ address }) => address,
+    );
+    return new Map(
+      addresses.map(({ address }) => [
+        address,
+        {
+          sockets: sockets.get(address) ?? [],
+          translated: [...new Set([...(accepted.get(address) ?? []), ...(opened.get(address) ?? [])])],
+          udp: udp.get(address) ?? [],
+        },
+      ]),
+    );
+  }
+
+  /** None if the kernel lacks the set. Use nothing else of this census until the generator ends. */
+  *udpFlows(family: AddressFamily): Generator<UdpFlow> {
+    // Each field of a key takes a multiple of four bytes.
+    const size = family === 4 ? 4 : 16;
+    try {
+      for (const key of streamSetKeys(this.netfilter, floatingTable(family), udpSet)) {
+        const [address, client] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
+        const portAt = (at: number): number => ((key[at] ?? 0) << 8) | (key[at + 1] ?? 0);
+        if (address && client) yield { address, client, clientPort: portAt(2 * size), port: portAt(2 * size + 4) };
+      }
+    } catch (error) {
+      if (!isMissing(error)) throw error;
+    }
+  }
+
+  /** The elements of a set of addresses; undefined if the kernel lacks the set. */
+  addressesIn(family: AddressFamily, set: string): ReadonlySet<IpAddress> | undefined {
+    const keys = this.#keys(family, set);
+    return keys && new Set(keys.flatMap((key) => addressFromRaw(key) ?? []));
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+
+  #keys(family: AddressFamily, set: string): Uint8Array[] | undefined {
+    try {
+      return Array.from(streamSetKeys(this.netfilter, floatingTable(family), set), (key) => key.slice());
+    } catch (error) {
+      if (isMissing(error)) return undefined;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,75 @@
+/** Configuration of an agent for floating addresses. It needs no cluster. */
+import { z } from "zod";
+import { familyOf, isLinkScoped } from "../core/flow/address.ts";
+import {
+  allPeersMax,
+  type FloatingAddress,
+  floatingAddressesMax,
+  peersMax,
+  peersOf,
+} from "../host/dataplane/floating/layout.ts";
+import { tunnelKinds } from "../host/dataplane/floating/tunnel.ts";
+import { markMaskField } from "../host/dataplane/nft/mark-mask.ts";
+import { addressField, listenField, nameField } from "../runtime/config-fields.ts";
+import { logLevels } from "../runtime/log.ts";
+import { channelSettingKeys, settingsOf } from "./peer-paths.ts";
+
+const entry = z.strictObject({
+  address: addressField,
+  peers: z.array(addressField).min(1).max(peersMax),
+  channel: z.enum(["auto", "direct", ...tunnelKinds]).optional(),
+  return: z.enum(["channel", "direct"]).optional(),
+  local: addressField.optional(),
+  keyFile: z.string().min(1).optional(),
+});
+
+export const floatingFields = {
+  /** Addresses that other software moves, each with the other hosts that may hold it. */
+  floating: z
+    .array(entry)
+    .min(1)
+    .max(floatingAddressesMax)
+    .superRefine((entries, context) => {
+      for (const [index, each] of entries.entries()) {
+        const message = faultOf(each, entries) ?? channelFaultOf(each, entries);
+        if (message !== undefined) context.addIssue({ code: "custom", message, path: [index], input: each });
+      }
+    })
+    .refine((entries) => peersOf(entries).length <= allPeersMax, { error: `at most ${allPeersMax} different peers` }),
+  /** A UDP flow ends when this host has sent nothing in it for this long. */
+  udpIdleMs: z.int().min(1_000).max(3_600_000).default(120_000),
+};
+
+export const floatingConfigSchema = z.strictObject({
+  name: nameField,
+  /** Holds the original values of the sysctls that baton has changed. */
+  stateDirectory: z.string().min(1),
+  ...floatingFields,
+  admin: z.strictObject({ listen: listenField }).optional(),
+  markMask: markMaskField,
+  log: z.strictObject({ level: z.enum(logLevels).default("info") }).prefault({}),
+});
+
+export type FloatingConfig = z.infer<typeof floatingConfigSchema>;
+
+/** What was expected instead of this entry; undefined if it is valid. */
+function faultOf({ address, peers }: FloatingAddress, all: readonly FloatingAddress[]): string | undefined {
+  if (all.filter((other) => other.address === address).length > 1) return "each address only once";
+  if (peers.some((peer) => familyOf(peer) !== familyOf(address))) return `peers with IPv${familyOf(address)} addresses`;
+  if ([address, ...peers].some(isLinkScoped)) return "addresses that are neither link-local nor multicast";
+  if (peersOf(all).includes(address)) return "a peer's own address as peer, not a floating one";
+  return undefined;
+}
+
+function channelFaultOf(own: FloatingAddress, all: readonly FloatingAddress[]): string | undefined {
+  if (own.local !== undefined && familyOf(own.local) !== familyOf(own.address))
+    return `an IPv${familyOf(own.address)} address as local`;
+  if (all.some(({ address }) => address === own.local)) return "this host's own address as local, not a floating one";
+  for (const peer of own.peers) {
+    const common = settingsOf(peer, all);
+    const differing = channelSettingKeys.find((key) => (own[key] ?? common[key]) !== common[key]);
+    if (differing !== undefined) return `the same ${differing} for all addresses of the peer ${peer}`;
+    if (common.channel === "wireguard" && common.keyFile === undefined) return "a keyFile for the channel wireguard";
+  }
+  return undefined;
+}

@@ -1,0 +1,56 @@
+/** This host's role for each floating address. Connections are counted only while they decide the role. */
+
+import type { IpAddress } from "../core/flow/address.ts";
+import { type FloatingAddress, familiesOf, straySet } from "../host/dataplane/floating/layout.ts";
+import type { Role } from "../host/dataplane/floating/reports.ts";
+import { type Census, type Connections, countOf, type UdpFlow } from "./census.ts";
+
+export class Roles {
+  readonly #census: Pick<Census, "holds" | "connections" | "addressesIn">;
+  readonly #addresses: readonly FloatingAddress[];
+  /** Until the first count, the host may have connections of every address. */
+  readonly #roles = new Map<IpAddress, Role>();
+  #left: ReadonlyMap<IpAddress, Connections> = new Map();
+
+  constructor(census: Pick<Census, "holds" | "connections" | "addressesIn">, addresses: readonly FloatingAddress[]) {
+    this.#census = census;
+    this.#addresses = addresses;
+  }
+
+  of(address: IpAddress): Role {
+    return this.#roles.get(address) ?? "draining";
+  }
+
+  /** Connections and flows of an address that this host does not hold. */
+  left(address: IpAddress): number {
+    const left = this.#left.get(address);
+    return left === undefined ? 0 : countOf(left);
+  }
+
+  /** As of the last count. */
+  get udpFlows(): UdpFlow[] {
+    return [...this.#left.values()].flatMap(({ udp }) => udp);
+  }
+
+  /**
+   * Returns the addresses whose role has changed.
+   * @param mayHaveHeld the host's addresses have changed, so it may have held an address for a moment
+   */
+  update(mayHaveHeld: boolean): IpAddress[] {
+    const held = new Set(this.#addresses.filter(({ address }) => this.#census.holds(address)));
+    const doubtful = this.#addresses.filter(
+      (each) => !held.has(each) && (mayHaveHeld || this.of(each.address) !== "idle"),
+    );
+    const left = this.#census.connections(doubtful);
+    // Another program has just removed the rules, so this count may lack the UDP flows. The last one restores them.
+    if (familiesOf(doubtful).some((family) => this.#census.addressesIn(family, straySet) === undefined)) return [];
+    this.#left = left;
+    return this.#addresses.flatMap((each) => {
+      const { address } = each;
+      const role = held.has(each) ? "holder" : this.left(address) > 0 ? "draining" : "idle";
+      const isSame = this.#roles.get(address) === role;
+      this.#roles.set(address, role);
+      return isSame ? [] : [address];
+    });
+  }
+}

@@ -1,0 +1,100 @@
+/** The state of the floating addresses as this host's kernel knows it. The agent and the command line both read it. */
+
+import { familyOf, type IpAddress } from "../core/flow/address.ts";
+import {
+  type FloatingAddress,
+  type PeerPath,
+  type PeerSet,
+  peerSet,
+  peerSets,
+  peersOf,
+} from "../host/dataplane/floating/layout.ts";
+import { tunnelTraffic } from "../host/dataplane/floating/tunnel.ts";
+import { findNeighbour } from "../host/kernel/routing/neighbour.ts";
+import type { Census } from "./census.ts";
+import { pathToPeer, type Trouble } from "./peer-paths.ts";
+import { readHostNetwork } from "./peers.ts";
+
+export interface PeerView {
+  readonly address: IpAddress;
+  /** `busy`: it has connections of the address, or has not reported lately. */
+  readonly role: "holder" | "idle" | "busy";
+  /** The kind of channel; absent if no way leads to the peer. */
+  readonly channel?: string;
+  /** Absent if packets reach the peer and come back. */
+  readonly trouble?: Trouble;
+}
+
+type PeerSets = Readonly<Record<PeerSet, ReadonlySet<IpAddress> | undefined>>;
+
+/** The peers of each floating address. */
+export function surveyPeers(census: Census, addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, PeerView[]> {
+  const host = readHostNetwork(census.routes);
+  const views = new Map<IpAddress, PeerView[]>(addresses.map(({ address }) => [address, []]));
+  for (const peer of peersOf(addresses)) {
+    const entries = peerSets.map((kind) => [kind, census.addressesIn(familyOf(peer), peerSet(kind, peer))]);
+    const sets = Object.fromEntries(entries) as PeerSets;
+    const path = pathToPeer(peer, addresses, host);
+    const isPrepared =
+      path.ok &&
+      (path.value.tunnel === undefined
+        ? Boolean(findNeighbour(census.routes, path.value)?.linkAddress)
+        : host.devices.some(({ name }) => name === path.value.device));
+    const channel = path.ok ? { channel: path.value.tunnel?.kind ?? "direct" } : {};
+    for (const { address, peers } of addresses) {
+      if (!peers.includes(peer)) continue;
+      const trouble = path.ok ? troubleOf(address, path.value, sets, isPrepared) : path.error;
+      const role = sets.holding?.has(address) ? "holder" : sets.idle?.has(address) ? "idle" : "busy";
+      views.get(address)?.push({ address: peer, role, ...channel, ...(trouble && { trouble }) });
+    }
+  }
+  return views;
+}
+
+function troubleOf(
+  address: IpAddress,
+  { address: peer, local, tunnel, mtu }: PeerPath,
+  { asking, answering, full_size: fullSize }: PeerSets,
+  isPrepared: boolean,
+): Trouble | undefined {
+  if (asking === undefined)
+    return { found: `baton has no rules for the peer ${peer}`, next: "start or restart baton's agent" };
+  if (!isPrepared && tunnel !== undefined)
+    return {
+      found: `this host has no ${tunnel.kind} tunnel to ${peer}`,
+      next: "start baton's agent; if it runs, its log has the cause",
+    };
+  if (!isPrepared)
+    return {
+      found: `no host answers at ${peer}`,
+      next: "start the peer, or correct its address with baton floating add",
+    };
+  if (!asking.has(address))
+    return {
+      found: `baton's agent does not run here, or its test packets for ${address} don't leave this host`,
+      next: "start or restart the agent; if it runs, let this host's firewall send TCP packets to port 9 of the address",
+    };
+  if (!answering?.has(address)) {
+    const options = tunnel === undefined ? "" : ` --channel ${tunnel.kind} --local ${peer}`;
+    const steps = [
+      `run  baton floating add ${address} --peer ${local}${options}  there`,
+      `both hosts need the same --channel${tunnel?.kind === "wireguard" ? " and key file" : ""}`,
+      ...(tunnel === undefined ? [] : [`let both firewalls accept ${tunnelTraffic(tunnel, familyOf(peer))}`]),
+      "a firewall that drops outgoing packets needs  ct state untracked accept",
+    ];
+    return { found: `${peer} does not return test packets for ${address}`, next: steps.join("; ") };
+  }
+  if ((fullSize?.size ?? 0) === 0)
+    return {
+      found: `${peer} does not return test packets of full size`,
+      next: `give both hosts and the network between them the same MTU${
+        mtu > (tunnel?.roomBytes ?? mtu) ? ", and let the network pass fragments" : ""
+      }`,
+    };
+  return undefined;
+}
+
+export function troublesOf(views: ReadonlyMap<IpAddress, readonly PeerView[]>): Trouble[] {
+  const troubles = [...views.values()].flat().flatMap(({ trouble }) => trouble ?? []);
+  return [...new Map(troubles.map((trouble) => [trouble.found, trouble])).values()];
+}

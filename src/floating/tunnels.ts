@@ -1,0 +1,93 @@
+/** Keeps the tunnels to the peers of floating addresses in the kernel. */
+import { createHmac } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { familyOf, type IpAddress, ipAddressFromBytes } from "../core/flow/address.ts";
+import { type PeerPath, tunnelTable } from "../host/dataplane/floating/layout.ts";
+import { isTunnelDevice, type Tunnel, type TunnelKind, tunnelLinkAddress } from "../host/dataplane/floating/tunnel.ts";
+import { deleteDevice, type NetworkDevice } from "../host/kernel/devices/device.ts";
+import { ensureHostAddress } from "../host/kernel/devices/device-address.ts";
+import { greType, ipipType } from "../host/kernel/devices/ip-tunnel.ts";
+import { ensureTunnel, hasTunnel, type TunnelType } from "../host/kernel/devices/tunnel.ts";
+import { vxlanType } from "../host/kernel/devices/vxlan.ts";
+import { Wireguard, type WireguardKeys, wireguardKeysOf, wireguardType } from "../host/kernel/devices/wireguard.ts";
+import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
+import { hasNeighbour, replaceNeighbour } from "../host/kernel/routing/neighbour.ts";
+import { missingRoutes, type Route, replaceRoute } from "../host/kernel/routing/route.ts";
+import { bindingUdpPort } from "../host/kernel/sockets/taken-port.ts";
+
+type TunnelPath = PeerPath & { readonly tunnel: Tunnel };
+
+const mainTable = 254;
+export const secretCharactersMin = 32;
+/** Each source port takes an entry in a host's connection tracking. */
+const sourcePorts = { from: 61_000, to: 61_064 } as const;
+
+const types: Readonly<Record<TunnelKind, (path: TunnelPath) => TunnelType>> = {
+  vxlan: ({ device, local, address, tunnel }) =>
+    vxlanType({ name: device, local, remote: address, vni: tunnel.id, port: tunnel.port, sourcePorts }),
+  gre: ({ local, address, tunnel }) => greType({ local, remote: address, key: tunnel.id }),
+  ipip: ({ local, address }) => ipipType({ local, remote: address }),
+  wireguard: () => wireguardType,
+};
+
+/**
+ * Changes nothing if the tunnel is complete.
+ * @param devices all devices of this host
+ * @throws KernelError, or Error if the file with the secret is unusable
+ */
+export function keepTunnel(
+  socket: NetlinkSocket,
+  path: TunnelPath,
+  devices: readonly NetworkDevice[],
+  keyFile = "",
+): void {
+  const { device, tunnel, mtu, index } = path;
+  const family = familyOf(path.address);
+  const type = types[tunnel.kind](path);
+  const isEthernet = tunnel.kind === "vxlan";
+  const wanted = { name: device, mtu, ...(isEthernet && { linkAddress: tunnelLinkAddress(path) }) };
+  const linkAddress = tunnelLinkAddress({ local: path.address, address: path.local });
+  const neighbour = { device, address: tunnel.nextHop, linkAddress };
+  // The lock keeps the kernel from lowering the size for a tunnel that sends fragments.
+  const common = { family, kind: "unicast", device, mtu, mtuLocked: true } as const;
+  const via = isEthernet ? { via: tunnel.nextHop } : {};
+  const route: Route = { ...common, ...via, table: tunnelTable(index), destination: "default" };
+  // Without an address, the reverse-path filter drops every packet that arrives.
+  const address = ipAddressFromBytes(Uint8Array.of(169, 254, 69, index + 1));
+  const found = devices.find(({ name }) => name === device);
+  const isComplete =
+    found?.addresses.some((each) => each.address === address) === true &&
+    hasTunnel(socket, wanted, type) &&
+    (!isEthernet || hasNeighbour(socket, neighbour)) &&
+    missingRoutes(socket, route.table, [route], family).length === 0;
+  if (!isComplete) {
+    if (found !== undefined && found.kind !== type.kind) deleteDevice(socket, device);
+    bindingUdpPort(tunnel.port, () => ensureTunnel(socket, wanted, type));
+    ensureHostAddress(socket, device, address);
+    if (isEthernet) replaceNeighbour(socket, neighbour);
+    replaceRoute(socket, { ...common, table: mainTable, destination: `${tunnel.nextHop}/${family === 4 ? 32 : 128}` });
+    replaceRoute(socket, route);
+  }
+  if (tunnel.kind === "wireguard") bindingUdpPort(tunnel.port, () => keepKeys(path, keyFile));
+}
+
+/** Their routes and neighbours go with them. */
+export function removeTunnels(
+  socket: NetlinkSocket,
+  devices: readonly NetworkDevice[],
+  kept: readonly PeerPath[],
+): void {
+  for (const { name } of devices)
+    if (isTunnelDevice(name) && !kept.some(({ device }) => device === name)) deleteDevice(socket, name);
+}
+
+/** Each host can compute every host's keys from the common secret. */
+function keepKeys({ device, local, address, tunnel }: TunnelPath, keyFile: string): void {
+  const secret = readFileSync(keyFile, "utf8").trim();
+  if (secret.length < secretCharactersMin)
+    throw new Error(`${keyFile} has fewer than ${secretCharactersMin} characters`);
+  const keysOf = (host: IpAddress): WireguardKeys =>
+    wireguardKeysOf(createHmac("sha256", secret).update(host).digest());
+  using wireguard = new Wireguard(keysOf(local));
+  wireguard.configure({ device, port: tunnel.port, publicKey: keysOf(address).public, endpoint: address });
+}

@@ -1,0 +1,122 @@
+/**
+ * Makes connection tracking agree with the connection table of IPVS, because baton follows, counts and cuts connections
+ * by their tracking entries.
+ *
+ * Once its sysctl `conntrack` is set, IPVS keeps the entries of new connections itself. This class adds entries for
+ * older connections, and deletes them when IPVS has dropped the connection. Their packets keep them up to date.
+ */
+
+import type { IpAddress } from "../../core/flow/address.ts";
+import { type ConntrackRecord, isTranslated, isUnanswered, openerEnds } from "../../core/flow/observe.ts";
+import type { AgentState } from "../../core/node/state.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { eachInSlices } from "../../runtime/slices.ts";
+import { adoptedMark, type MarkLayout } from "../dataplane/nft/mark.ts";
+import { createConntrack, deleteConntrack, openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
+import { type IpvsConnection, listIpvsConnections } from "../kernel/ipvs.ts";
+
+export interface IpvsKernel {
+  readonly marks: MarkLayout;
+  /** The private addresses whose connections IPVS may translate. */
+  balancedAddresses(): readonly IpAddress[];
+  /** Whether IPVS would bypass connection tracking without baton. */
+  ipvsWasUntracked(): boolean;
+}
+
+const sliceMs = 4;
+/** Time between two comparisons while the host has a channel, and otherwise while added entries exist. */
+const intervalMs = { moving: 1_000, steady: 60_000 } as const;
+/** Largest share of the time that comparisons may take. */
+const comparingShare = 0.05;
+
+export class IpvsEntries implements Disposable {
+  readonly #kernel: IpvsKernel;
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  readonly #resources = new DisposableStack();
+  readonly #conntrack = this.#resources.use(openConntrack());
+  readonly #closed = new AbortController();
+  #running = false;
+  #last = { subject: "", startMs: 0, tookMs: 0, added: 0 };
+
+  constructor(kernel: IpvsKernel, clock: Clock, log: Logger) {
+    this.#kernel = kernel;
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  /** Starts a comparison if one is due. */
+  tick(state: AgentState): void {
+    const addresses = this.#kernel.balancedAddresses();
+    if (addresses.length === 0) return;
+    const startMs = this.#clock.monotonicMs();
+    // Each step of a remap gets a comparison, however long the last one has taken.
+    const subject = `${addresses} ${state.links.length} ${state.addresses.map(({ egress }) => egress.kind)}`;
+    if (this.#running || (subject === this.#last.subject && !this.#isDue(state, startMs))) return;
+    this.#running = true;
+    void this.#compareAll(addresses)
+      .catch((error: unknown) => {
+        if (!this.#closed.signal.aborted) this.#log.error({ error }, "could not track the connections of IPVS");
+        return 1;
+      })
+      .then((added) => {
+        this.#last = { subject, startMs, tookMs: this.#clock.monotonicMs() - startMs, added };
+        this.#running = false;
+      });
+  }
+
+  [Symbol.dispose](): void {
+    this.#closed.abort(new Error("the agent is stopping"));
+    this.#resources.dispose();
+  }
+
+  #isDue(state: AgentState, nowMs: number): boolean {
+    const { startMs, tookMs, added } = this.#last;
+    const moving = state.links.length > 0;
+    if (!moving && added === 0) return false;
+    return nowMs - startMs >= Math.max(intervalMs[moving ? "moving" : "steady"], tookMs / comparingShare);
+  }
+
+  /** Returns the number of entries that baton has added and that still exist. */
+  async #compareAll(addresses: readonly IpAddress[]): Promise<number> {
+    let added = 0;
+    for (const own of addresses) added += await this.#compare(own);
+    return added;
+  }
+
+  /** Lists the entries first, so that each of them is older than the listing of IPVS. */
+  async #compare(own: IpAddress): Promise<number> {
+    const { marks } = this.#kernel;
+    const slices = { sliceMs, itemsPerLook: 32, signal: this.#closed.signal };
+    const entries = new Map<string, ConntrackRecord>();
+    const note = (records: Iterable<ConntrackRecord>): void => {
+      for (const record of records) if (record.original.destination === own) entries.set(keyOf(record), record);
+    };
+    await eachInSlices(streamConntrack(this.#conntrack, { localAddress: own }), note, { ...slices, itemsPerLook: 1 });
+    const isAdded = ({ mark }: ConntrackRecord): boolean => (mark & marks.mask) >>> 0 === adoptedMark(marks);
+    // On other hosts the entry may have had a source translation, which IPVS does not know.
+    const adopts = this.#kernel.ipvsWasUntracked();
+    let added = 0;
+    const match = (connection: IpvsConnection): void => {
+      if (connection.original.destination !== own || !isTranslated(connection)) return;
+      const entry = entries.get(keyOf(connection));
+      entries.delete(keyOf(connection));
+      // The flow's first packet went into a channel. IPVS can't add its translation to an entry that exists.
+      const blocks = entry !== undefined && !isTranslated(entry) && isUnanswered(entry);
+      if (blocks) deleteConntrack(this.#conntrack, entry);
+      else if (entry !== undefined) added += Number(isAdded(entry));
+      else if (adopts && connection.established) {
+        const timeoutSeconds = connection.expiresSeconds;
+        added += Number(createConntrack(this.#conntrack, { ...connection, mark: adoptedMark(marks), timeoutSeconds }));
+      }
+    };
+    await eachInSlices(await listIpvsConnections(slices.signal), match, slices);
+    await eachInSlices(entries.values(), (entry) => isAdded(entry) && deleteConntrack(this.#conntrack, entry), slices);
+    return added;
+  }
+}
+
+function keyOf(connection: Pick<ConntrackRecord, "protocol" | "original">): string {
+  return `${connection.protocol} ${openerEnds(connection)}`;
+}

@@ -1,0 +1,75 @@
+/** Reads from the kernel how the connections of an address fare. A sample reads a limited number of them. */
+import type { IpAddress } from "../../core/flow/address.ts";
+import {
+  type ConntrackRecord,
+  isTranslated,
+  observeConntrack,
+  observeSocket,
+  type Vantage,
+} from "../../core/flow/observe.ts";
+import type { SocketProgress, TranslatedEntry } from "../../core/flow/progress.ts";
+import { eachInSlices } from "../../runtime/slices.ts";
+import { openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
+import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
+import { streamTcpProgress } from "../kernel/sockets/tcp-progress.ts";
+
+/** Connections of each kind in a sample. */
+const sampledMax = 1_000;
+/** Sockets of the address that are searched for those with an external peer. */
+const socketsReadMax = 5_000;
+/** Steps in which the connection table is searched for translated connections: 10,240 entries. */
+const entryStepsMax = 80;
+const sliceMs = 4;
+const socketsPerLook = 32;
+
+export async function sampleSockets(own: IpAddress, vantage: Vantage, signal: AbortSignal): Promise<SocketProgress[]> {
+  using netlink = openSockDiag();
+  const found: SocketProgress[] = [];
+  const sockets = abandonable(
+    streamTcpProgress(netlink, own),
+    (read) => found.length >= sampledMax || read >= socketsReadMax,
+  );
+  await eachInSlices(sockets, (socket) => observeSocket(socket, vantage) && found.push(socket), {
+    sliceMs,
+    itemsPerLook: socketsPerLook,
+    signal,
+  });
+  return found;
+}
+
+export async function sampleEntries(own: IpAddress, vantage: Vantage, signal: AbortSignal): Promise<TranslatedEntry[]> {
+  using netlink = openConntrack();
+  const found: TranslatedEntry[] = [];
+  const take = (records: Iterable<ConntrackRecord>) => {
+    for (const record of records) {
+      const flow = record.tcpState === "ESTABLISHED" && isTranslated(record) && observeConntrack(record, vantage);
+      if (flow) found.push({ record, peer: flow.direction === "in" ? "original" : "reply" });
+    }
+  };
+  const table = streamConntrack(netlink, { protocol: "tcp", localAddress: own });
+  const steps = abandonable(table, (read) => found.length >= sampledMax || read >= entryStepsMax);
+  await eachInSlices(steps, take, { sliceMs, signal });
+  return found;
+}
+
+/** Reads all entries of the private address, in slices. */
+export async function eachEntry(
+  own: IpAddress,
+  visit: (record: ConntrackRecord) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  using netlink = openConntrack();
+  const take = (records: Iterable<ConntrackRecord>) => {
+    for (const record of records) visit(record);
+  };
+  await eachInSlices(streamConntrack(netlink, { protocol: "tcp", localAddress: own }), take, { sliceMs, signal });
+}
+
+/** Does not end the listing, because that would read the rest of it. The kernel ends it when the socket is closed. */
+function* abandonable<T>(listing: Iterator<T>, isEnough: (read: number) => boolean): Generator<T> {
+  for (let read = 0; !isEnough(read); read++) {
+    const next = listing.next();
+    if (next.done === true) return;
+    yield next.value;
+  }
+}

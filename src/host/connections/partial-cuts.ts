@@ -1,0 +1,81 @@
+/** Presents the connections of one drain to cut-choice.ts, and remembers those that it has chosen. */
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
+import type { ConntrackRecord } from "../../core/flow/observe.ts";
+import type { EntryTimeouts } from "../../core/flow/progress.ts";
+import type { AgentAddress } from "../../core/node/state.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { TcpActivity, TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
+import { CutChoice } from "./cut-choice.ts";
+
+export interface PartialCutsParts {
+  silences(own: IpAddress): readonly TcpActivity[];
+  readonly timeouts: { entryTimeouts(): EntryTimeouts };
+  readonly clock: Pick<Clock, "monotonicMs">;
+}
+
+export class PartialCuts {
+  readonly #parts: PartialCutsParts;
+  readonly #choice = new CutChoice();
+  /** Chosen before, and still in the last listing: sockets by cookie, translated connections by the id of their entry. */
+  #sockets: ReadonlySet<bigint> = new Set();
+  #entries: ReadonlySet<number> = new Set();
+
+  constructor(parts: PartialCutsParts) {
+    this.#parts = parts;
+  }
+
+  get done(): readonly number[] {
+    return this.#choice.done;
+  }
+
+  /** Whether an order or a reset is under way, so that every listing must cover all kinds of connections. */
+  isBusy(address: AgentAddress): boolean {
+    return this.#choice.open(address).length > 0 || this.#entries.size > 0;
+  }
+
+  /** The sockets to reset now. Each is returned once. */
+  sockets(sockets: readonly TcpSocket[], address: AgentAddress): readonly TcpSocket[] {
+    if (address.closeIdleMs === undefined && !this.isBusy(address)) return [];
+    const silent = new Map(this.#parts.silences(address.private).map(({ cookie, silentMs }) => [cookie, silentMs]));
+    const open = sockets
+      .filter(({ cookie }) => !this.#sockets.has(cookie))
+      .map((socket) => ({
+        socket,
+        peer: socket.remote,
+        port: socket.localPort,
+        silentMs: silent.get(socket.cookie) ?? 0,
+      }));
+    const chosen = this.#choice.choose("sockets", open, address, this.#now()).map(({ socket }) => socket);
+    const earlier = sockets.filter(({ cookie }) => this.#sockets.has(cookie));
+    this.#sockets = new Set([...earlier, ...chosen].map(({ cookie }) => cookie));
+    return chosen;
+  }
+
+  /** The translated connections to reset. That takes several steps, so each is returned until it has ended. */
+  translated(records: readonly ConntrackRecord[], address: AgentAddress): readonly ConntrackRecord[] {
+    const established = records.length === 0 ? 0 : this.#parts.timeouts.entryTimeouts().established;
+    const open = records
+      .filter(({ id }) => !this.#entries.has(id))
+      .map((record) => {
+        const { original, reply, tcpState, unacknowledged, timeoutSeconds = established } = record;
+        const { source: peer, destinationPort: port } = original.destination === address.private ? original : reply;
+        // Every packet renews the timeout. In other states the kernel uses shorter ones.
+        const isQuiet = tcpState === "ESTABLISHED" && unacknowledged === undefined;
+        return { record, peer, port, silentMs: isQuiet ? (established - timeoutSeconds - 1) * 1_000 : 0 };
+      });
+    const chosen = this.#choice.choose("translated", open, address, this.#now()).map(({ record }) => record);
+    const all = [...records.filter(({ id }) => this.#entries.has(id)), ...chosen];
+    this.#entries = new Set(all.map(({ id }) => id));
+    return all;
+  }
+
+  datagrams(keys: readonly FlowKey[], address: AgentAddress): readonly FlowKey[] {
+    const open = keys.map((key) => ({ key, peer: key.peer, port: key.port, silentMs: 0 }));
+    return this.#choice.choose("datagrams", open, address, this.#now()).map(({ key }) => key);
+  }
+
+  #now(): number {
+    return this.#parts.clock.monotonicMs();
+  }
+}

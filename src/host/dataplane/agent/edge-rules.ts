@@ -1,0 +1,81 @@
+/** Rules for edges that baton does not control: the guard around a flip, quiet spare addresses, and the segment size. */
+import type { AgentAddress, LinkId } from "../../../core/node/state.ts";
+import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
+import { setName } from "../nft/names.ts";
+import { tcpPacketHeaderBytes } from "../packets/packet.ts";
+import type { Chain, RuleScope } from "./rule-scope.ts";
+
+const isReset = "tcp flags & rst == rst";
+
+export function edgeChains(scope: RuleScope): Chain[] {
+  const { saddr, daddr } = scope.words;
+  const { addresses } = scope.state;
+  const arriving = ({ private: own }: AgentAddress): string => `${daddr} ${own} ${saddr} != ${scope.fabric}`;
+  const leaving = ({ private: own }: AgentAddress): string => `${saddr} ${own} ${daddr} != ${scope.fabric}`;
+  const guarded = addresses.filter((address) => address.guarded);
+  return [
+    {
+      name: "prerouting_edge",
+      hook: "type filter hook prerouting priority raw - 10",
+      rules: [
+        ...addresses.flatMap((address) => lowerSegments(scope, address, arriving(address))),
+        // A reply that leaves with a wrong public address is answered with a reset that has the exact sequence number.
+        // That reset comes through the channel if the reply has left from the target.
+        ...guarded.map((address) => `${arriving(address)} ${isReset} drop`),
+      ],
+    },
+    {
+      name: "prerouting_flipped",
+      hook: "type filter hook prerouting priority mangle - 10",
+      rules: guarded.flatMap((address) => noteFlip(scope, address)),
+    },
+    {
+      name: "postrouting_edge",
+      hook: "type filter hook postrouting priority srcnat + 12",
+      rules: [
+        ...addresses.flatMap((address) => lowerSegments(scope, address, leaving(address))),
+        // A part of the edge may still bring packets of the target's connections.
+        ...guarded.map((address) => `${leaving(address)} ${isReset} drop`),
+        ...quietSpares(scope),
+      ],
+    },
+  ];
+}
+
+/** The link that replies begin or cease to use when the kernel notices the flip. Undefined if it awaits no flip. */
+export function awaitedFlip({ guarded, returning, egress }: AgentAddress): LinkId | undefined {
+  return (guarded && egress.kind === "armed") || (returning && egress.kind === "channel") ? egress.link : undefined;
+}
+
+/** The first packet of an open connection that comes the new way shows that the edge has flipped. */
+function noteFlip(scope: RuleScope, address: AgentAddress): string[] {
+  const { saddr, daddr } = scope.words;
+  const link = awaitedFlip(address);
+  if (link === undefined) return [];
+  const { marks } = scope.host;
+  const newWay = address.returning
+    ? `meta mark & ${formatMark(marks.mask)} != ${formatMark(arrivedMark(marks))} iifname != "lo" ${saddr} != ${scope.fabric}`
+    : scope.hasMark(arrivedMark(marks));
+  const note = `add @${setName.ofLink("flipped", link)} { meta nfproto }`;
+  return [`${newWay} ${daddr} ${address.private} ct state established ${note}`];
+}
+
+/** Owner, egress: replies the new way from then on, long before the provider confirms the flip. */
+export function afterFlip(scope: RuleScope, address: AgentAddress): string[] {
+  const link = awaitedFlip(address);
+  if (link === undefined) return [];
+  const newWay = address.returning ? "accept" : scope.setMark(packetMark(scope.host.marks, "egress", link));
+  return [`meta nfproto @${setName.ofLink("flipped", link)} ${newWay}`];
+}
+
+/** Only the answer to a packet of an unknown connection is a reset without ACK. */
+function quietSpares({ words: { saddr, daddr }, state: { spares = [] }, fabric }: RuleScope): string[] {
+  if (spares.length === 0) return [];
+  return [`tcp flags & (rst | ack) == rst ${saddr} { ${spares.join(", ")} } ${daddr} != ${fabric} drop`];
+}
+
+/** The kernel never raises the size. */
+function lowerSegments({ family }: RuleScope, { packetSize }: AgentAddress, match: string): string[] {
+  if (packetSize === undefined) return [];
+  return [`tcp flags & syn == syn ${match} tcp option maxseg size set ${packetSize - tcpPacketHeaderBytes(family)}`];
+}

@@ -1,0 +1,218 @@
+/**
+ * Renders the list of new-flows.ts, with one row of a table for each kind of entry.
+ *
+ * Most entries are rules in the chain `new_*` for TCP, or at the end of the chain `udp_unknown_*`. Two kinds need another
+ * place, where the order of the list still holds. Ports that stay come before everything, because the owners' sets have
+ * flows of all ports. A port counts as unserved only after the host's own NAT, which may lead to a backend.
+ */
+
+import type { IpAddress } from "../../../core/flow/address.ts";
+import { type Protocol, protocols } from "../../../core/flow/flow.ts";
+import type { AgentAddress, Follow, LinkId } from "../../../core/node/state.ts";
+import { connectionMark, packetMark, relayedMark } from "../nft/mark.ts";
+import { chainFor, counterName, setName } from "../nft/names.ts";
+import { forStayingPorts } from "../nft/port-rules.ts";
+import { askedPort, followedPorts } from "./followed-ports.ts";
+import {
+  type Candidate,
+  candidatesOf,
+  holderBehind,
+  isDrainingRelay,
+  type NewFlowEntry,
+  newFlowList,
+} from "./new-flows.ts";
+import { offerChain, offerChainName, refusalChains, translatedOfferChains } from "./offer-rules.ts";
+import { forVirtualServices } from "./passing-host.ts";
+import { type Chain, openingTtl, pureSyn, type RuleScope } from "./rule-scope.ts";
+import { shareRules } from "./share-rules.ts";
+
+/**
+ * - `first`: every packet, before the sets of followed flows
+ * - `tcp`: a SYN that belongs to no known connection
+ * - `udp`: a datagram that belongs to no known flow
+ * - `other`: a packet of another protocol
+ * - `translated`: the first packet of a connection that the host's NAT has not translated
+ * - `tcpAfterNat`, `udpAfterNat`: every packet, when the host's NAT has translated its destination or has not
+ */
+export type NewFlowPlace = "first" | Protocol | "other" | "translated" | `${Protocol}AfterNat`;
+
+type Renderer<Entry> = (scope: RuleScope, address: AgentAddress, entry: Entry) => string[];
+type Renderers = {
+  readonly [Kind in NewFlowEntry["kind"]]: Partial<
+    Record<NewFlowPlace, Renderer<Extract<NewFlowEntry, { kind: Kind }>>>
+  >;
+};
+
+/** New connections to ports without a listener, most of them of scans. Those above this rate are refused here. */
+const unservedLimit = "limit rate over 1000/second burst 1000 packets";
+/** Datagrams for ports without a socket. Those of scans would otherwise all be forwarded. */
+const unheardLimit = "limit rate 20000/second burst 5000 packets";
+/** Unlike `wildcard`, this also matches sockets in TIME_WAIT. */
+const hasSocket = "socket transparent { 0, 1 }";
+
+const renderers: Renderers = {
+  "staying-ports": {
+    first: (scope, address) => forStayingPorts(address, external(scope, address), scope.keep),
+    translated: ({ words }, address) => forStayingPorts(address, `${words.daddr} ${address.private}`, "accept"),
+  },
+  "own-clients": {
+    ...offering((scope, address, _entry, protocol) =>
+      ownClients(scope, address).map((client) => `${client} jump ${offerChainName(address, "relay", protocol)}`),
+    ),
+    other: (scope, address) => ownClients(scope, address).map((client) => `${client} ${scope.keep}`),
+  },
+  clients: {
+    ...offering((scope, address, { to }, protocol) => [
+      `${clientsOf(scope, to)} jump ${offerChainName(address, to, protocol)}`,
+    ]),
+    other: (scope, _address, { to }) => [`${clientsOf(scope, to)} goto ${chainFor.follow(to.link)}`],
+  },
+  share: {
+    ...offering((scope, address, entry, protocol) =>
+      shareRules(scope, address, entry, protocol, `jump ${offerChainName(address, entry.to, protocol)}`),
+    ),
+    other: (scope, address, { to, ...entry }) =>
+      shareRules(scope, address, entry, "other", to === "relay" ? scope.keep : `goto ${chainFor.follow(to.link)}`),
+  },
+  "refused-ports": {
+    ...offering((scope, address, { to }, protocol) =>
+      listeners(scope, address.private, protocol).flatMap((listens) => [
+        `${listens} jump ${offerChainName(address, to, protocol)}`,
+        `${listens} ${scope.keep}`,
+      ]),
+    ),
+    tcpAfterNat: (scope, _address, { to }) => offerTranslated(scope, to, "tcp", `${pureSyn} `),
+    udpAfterNat: (scope, _address, { to }) => {
+      const ports = followedPorts(scope, to.link, askedPort);
+      return ports === undefined ? [] : offerTranslated(scope, to, "udp", `meta l4proto udp ${ports}`);
+    },
+  },
+  "unserved-ports": {
+    udpAfterNat: (scope, address, { to: { link } }) => {
+      const unknown = `meta l4proto udp ${external(scope, address)} ${scope.hasMark(0)}`;
+      return [
+        `${unknown} ct status seen-reply,dnat accept`,
+        ...listeners(scope, address.private, "udp").map((listens) => `${unknown} ${listens} accept`),
+        `${unknown} ${unheardLimit} counter name ${counterName("unknown", link)} goto ${chainFor.handOver(link)}`,
+      ];
+    },
+    translated: (scope, address, { to: { link, ownerPrivate } }) => {
+      const { daddr, ttl, inbound } = scope.words;
+      const { marks } = scope.host;
+      const opening = `${external(scope, address)} ${pureSyn}`;
+      const forget = `delete @${setName.ofLink("own_syn", link)} { ${inbound} }`;
+      // Connection tracking has an entry for the SYN and sees no other packet. The mark keeps it out of the address's flows.
+      const elsewhere = scope.setConnectionMark(connectionMark(marks, "new", address.generation));
+      const mark = `${elsewhere} ${scope.setMark(packetMark(marks, "followed", link))}`;
+      return [
+        ...listeners(scope, address.private, "tcp").map((listens) => `${opening} ${listens} accept`),
+        `${opening} ${unservedLimit} accept`,
+        `${opening} ${forget} ${mark} ${ttl} set ${openingTtl} ${daddr} set ${ownerPrivate} accept`,
+      ];
+    },
+  },
+  all: {
+    tcp: (scope, address, { to }) => toHolder(scope, address, to, "tcp"),
+    udp: (scope, address, { to }) => toHolder(scope, address, to, "udp"),
+  },
+};
+
+/** The list that applies at each place. Ports that stay are the same for TCP and UDP. */
+const listAt: Record<NewFlowPlace, Protocol | "other"> = {
+  first: "tcp",
+  tcp: "tcp",
+  udp: "udp",
+  other: "other",
+  translated: "tcp",
+  tcpAfterNat: "tcp",
+  udpAfterNat: "udp",
+};
+
+export function newFlowRules(scope: RuleScope, address: AgentAddress, place: NewFlowPlace): string[] {
+  const list = newFlowList(address, listAt[place]);
+  // The rules of `staying-ports` only protect those of later entries there.
+  if (place === "translated" && !list.some(({ kind }) => kind === "unserved-ports")) return [];
+  return list.flatMap((entry) => {
+    const render = renderers[entry.kind][place] as Renderer<NewFlowEntry> | undefined;
+    return render?.(scope, address, entry) ?? [];
+  });
+}
+
+/** The chains to which the rules of the list jump, and those that handle refusals. */
+export function offerChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  const offers = candidatesOf(address).flatMap((to) =>
+    protocols.map((protocol) => offerChain(scope, address, { to, protocol }, deliver(scope, address, to, protocol))),
+  );
+  const holder = isDrainingRelay(address) ? holderBehind(address) : undefined;
+  return [
+    ...offers,
+    ...(holder ? translatedOfferChains(scope, address, holder) : []),
+    ...refusalChains(scope, address),
+  ];
+}
+
+/** Matches for a packet that the host's NAT leaves alone, and that a socket or IPVS would take. */
+function listeners(scope: RuleScope, own: IpAddress, protocol: Protocol): string[] {
+  return [hasSocket, ...forVirtualServices(scope, own, protocol)];
+}
+
+/** A relay takes back a packet that is on its way to the holder, if its own NAT has a backend and the holder refuses. */
+function offerTranslated(scope: RuleScope, { link }: Follow, protocol: Protocol, opening: string): string[] {
+  const passed = `${scope.hasMark(packetMark(scope.host.marks, "followed", link))} ${opening}ct status dnat`;
+  return [`${passed} jump ${chainFor.translatedOffer(protocol, link)}`, `${passed} ${scope.keep}`];
+}
+
+/** Renders an entry for both protocols. It does not apply to UDP ports that the policy moves at once. */
+function offering<Entry extends NewFlowEntry>(
+  render: (scope: RuleScope, address: AgentAddress, entry: Entry, protocol: Protocol) => string[],
+): Record<Protocol, Renderer<Entry>> {
+  return {
+    tcp: (scope, address, entry) => render(scope, address, entry, "tcp"),
+    udp: (scope, address, entry) => {
+      const owner = "to" in entry && entry.to !== "relay" ? entry.to : holderBehind(address);
+      const ports = owner && followedPorts(scope, owner.link);
+      return ports === undefined ? [] : render(scope, address, entry, "udp").map((rule) => `${ports}${rule}`);
+    },
+  };
+}
+
+function deliver(scope: RuleScope, address: AgentAddress, to: Candidate, protocol: Protocol): string[] {
+  if (to === "relay") return [scope.keep];
+  if (to === holderBehind(address)) return toHolder(scope, address, to, protocol);
+  return [
+    ...(protocol === "tcp" ? [`${scope.words.ttl} set ${openingTtl}`] : []),
+    ...(address.egress.kind === "relay" ? passOn(scope, to.link) : [`goto ${chainFor.follow(to.link)}`]),
+  ];
+}
+
+function toHolder(scope: RuleScope, address: AgentAddress, { link, settled }: Follow, protocol: Protocol): string[] {
+  if (protocol === "udp") return passOn(scope, link);
+  const { ttl, inbound } = scope.words;
+  // A SYN that gets here reuses the ports of a connection that has ended.
+  const reused = `${inbound} @${setName.ofLink("own", link)} update @${setName.ofLink("learnt", link)} { ${inbound} }`;
+  // A holder that was draining until the flip accepts only a SYN with this time to live.
+  return [
+    ...(address.watchDrain ? [reused] : []),
+    ...(settled ? [] : [`${ttl} set ${openingTtl}`]),
+    ...passOn(scope, link),
+  ];
+}
+
+/** The agent adds the relay's own address when the set is complete. Until then every client stays. */
+function ownClients({ words: { saddr, daddr } }: RuleScope, address: AgentAddress): string[] {
+  const clients = `@${setName.ofAddress("own_clients", address.private)}`;
+  return [`${daddr} != ${clients}`, `${saddr} ${clients}`];
+}
+
+function clientsOf({ words }: RuleScope, { link }: Follow): string {
+  return `${words.saddr} @${setName.ofLink("clients", link)}`;
+}
+
+/** Connection tracking has an entry for the first packet. The mark keeps it out of the relay's flows. */
+export function passOn(scope: RuleScope, link: LinkId): string[] {
+  return [`ct state new ${scope.setConnectionMark(relayedMark(scope.host.marks))}`, `goto ${chainFor.follow(link)}`];
+}
+
+function external({ words: { saddr, daddr }, fabric }: RuleScope, address: AgentAddress): string {
+  return `${daddr} ${address.private} ${saddr} != ${fabric}`;
+}

@@ -1,0 +1,135 @@
+/**
+ * Offers a new connection or UDP flow to an instance that may have stopped listening, and handles its refusal.
+ *
+ * Only the instance's answer shows whether it listens, because its server may be in a container or on another host. So the
+ * rules remember each offer, and drop the reset or the ICMP error that refuses it. The client repeats its packet, which then
+ * goes to the next entry of the list in new-flows.ts. For a short time, other new flows to that port do so at once.
+ */
+import { type Protocol, protocols } from "../../../core/flow/flow.ts";
+import type { AgentAddress, Follow } from "../../../core/node/state.ts";
+import { portUnreachable } from "../nft/icmp-errors.ts";
+import { packetMark } from "../nft/mark.ts";
+import { chainFor, logGroups, type OfferSet, ownSynSeconds, setName } from "../nft/names.ts";
+import { askedPort } from "./followed-ports.ts";
+import { type Candidate, candidatesOf, holderBehind } from "./new-flows.ts";
+import type { Chain, RuleScope } from "./rule-scope.ts";
+
+/** A reset that answers a SYN. No other one has the sequence number 0. */
+export const synRefusal = "tcp flags & (rst | ack) == (rst | ack) tcp sequence 0";
+const reportLimit = "limit rate 500/second burst 500 packets";
+
+interface Offer {
+  readonly to: Candidate;
+  readonly protocol: Protocol;
+}
+
+/** A chain that applies `delivery` to a packet, or returns if the candidate has refused its flow or its port. */
+export function offerChain(scope: RuleScope, address: AgentAddress, offer: Offer, delivery: readonly string[]): Chain {
+  const rules = [...noteOffer(scope, address, offer, `${offer.protocol} dport`), ...delivery];
+  return { name: offerChainName(address, offer.to, offer.protocol), rules };
+}
+
+/** The same for packets to a relay's holder that the relay's NAT has translated. */
+export function translatedOfferChains(scope: RuleScope, address: AgentAddress, to: Follow): Chain[] {
+  return protocols.map((protocol) => ({
+    name: chainFor.translatedOffer(protocol, to.link),
+    rules: [
+      // nft 1.0 omits `meta l4proto` from its listing, and then can't load that listing.
+      ...noteOffer(scope, address, { to, protocol }, askedPort).map((rule) => `${protocol} sport != 0 ${rule}`),
+      `goto ${chainFor.handOver(to.link)}`,
+    ],
+  }));
+}
+
+function noteOffer({ words }: RuleScope, address: AgentAddress, { to, protocol }: Offer, port: string): string[] {
+  const set = setsOf(address, to);
+  const flow = `${words.saddr} . ${protocol} sport . ${port}`;
+  const sender = `${words.saddr} . ${port}`;
+  const decline = `update ${set(`declined_${protocol}`)} { ${flow} }`;
+  return [
+    ...(protocol === "udp" ? [`${sender} ${set("retrying")} delete ${set("retrying")} { ${sender} } ${decline}`] : []),
+    `${port} ${set(`refused_${protocol}`)} ${decline} return`,
+    `${flow} ${set(`declined_${protocol}`)} ${decline} return`,
+    `update ${set(`offered_${protocol}`)} { ${flow} }`,
+  ];
+}
+
+export function offerChainName(address: AgentAddress, to: Candidate, protocol: Protocol): string {
+  return chainFor.offer(protocol, to === "relay" ? address.private : to.link);
+}
+
+/** Postrouting, after all translations: there every refusal has the address and the port that the client has asked. */
+export function catchRefusals(scope: RuleScope): string[] {
+  const { saddr } = scope.words;
+  return scope.state.addresses
+    .filter((address) => candidatesOf(address).length > 0)
+    .flatMap(({ private: own }) => [
+      `${synRefusal} ${saddr} ${own} jump ${chainFor.resets(own)}`,
+      `${portUnreachable(own).matches} jump ${chainFor.unreachable(own)}`,
+    ]);
+}
+
+export function refusalChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  const candidates = candidatesOf(address);
+  if (candidates.length === 0) return [];
+  const { private: own } = address;
+  const { quotes, exposePorts, restoreHeader } = portUnreachable(own);
+  const resets = candidates.map(
+    (from) => `${noteRefusal(scope, address, from, "tcp", { client: "tcp dport", server: "tcp sport" })} drop`,
+  );
+  const errors = candidates.flatMap((from) =>
+    protocols.map((protocol) => {
+      const note = noteRefusal(scope, address, from, protocol, { client: "th sport", server: "th dport" });
+      return `${quotes(protocol)} ${note} goto ${chainFor.refused(own)}`;
+    }),
+  );
+  // The agent deletes the flow's tracking entry. With it, this host's NAT would treat the next datagram like the refused one.
+  const report = `${reportLimit} log group ${logGroups.refused} snaplen 128`;
+  return [
+    { name: chainFor.resets(own), rules: resets },
+    { name: chainFor.unreachable(own), rules: [exposePorts, ...errors, restoreHeader] },
+    { name: chainFor.refused(own), rules: [restoreHeader, report, "drop"] },
+  ];
+}
+
+/**
+ * Matches the refusal of an offer, and records it. A SYN is refused once, so a second refusal reaches the client: then no
+ * instance listens. Several datagrams of a flow may be on their way, so its offer stays until it expires.
+ */
+function noteRefusal(
+  scope: RuleScope,
+  address: AgentAddress,
+  from: Candidate,
+  protocol: Protocol,
+  ports: { readonly client: string; readonly server: string },
+): string {
+  const { daddr } = scope.words;
+  const set = setsOf(address, from);
+  const flow = `${daddr} . ${ports.client} . ${ports.server}`;
+  return [
+    ...(from === "relay" ? [] : [scope.hasMark(packetMark(scope.host.marks, "returned", from.link))]),
+    `${flow} ${set(`offered_${protocol}`)}`,
+    `update ${set(`refused_${protocol}`)} { ${ports.server} }`,
+    `update ${set(`declined_${protocol}`)} { ${flow} }`,
+    ...(protocol === "udp"
+      ? [`update ${set("retrying")} { ${daddr} . ${ports.server} }`]
+      : [`delete ${set("offered_tcp")} { ${flow} }`, ...takeOver(address, from, flow)]),
+  ].join(" ");
+}
+
+/** Keeps a refused connection at this host, although the trackers report it as the candidate's for a while. */
+function takeOver(address: AgentAddress, from: Candidate, flow: string): string[] {
+  if (from === "relay") return [];
+  const holder = holderBehind(address);
+  if (holder === undefined)
+    return [`update @${setName.ofLink("own_syn", from.link)} { ${flow} timeout ${ownSynSeconds}s }`];
+  return from === holder ? [`update @${setName.ofAddress("taken", address.private)} { ${flow} }`] : [];
+}
+
+function setsOf(address: AgentAddress, candidate: Candidate): (kind: OfferSet) => string {
+  return (kind) => `@${offerSetName(kind, address, candidate)}`;
+}
+
+export function offerSetName(kind: OfferSet, address: AgentAddress, candidate: Candidate): string {
+  return candidate === "relay" ? setName.ofAddress(kind, address.private) : setName.ofLink(kind, candidate.link);
+}

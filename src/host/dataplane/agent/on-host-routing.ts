@@ -1,0 +1,76 @@
+/**
+ * What a host needs for addresses that it has itself. Only the host that announces an address has it on a device. The others
+ * don't answer ARP for it, and take its packets by a route that only marked packets find.
+ */
+import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from "../../../core/flow/address.ts";
+import { type AgentState, linkIdMax, localEndOf } from "../../../core/node/state.ts";
+import { arrivedMark, keptMark } from "../nft/mark.ts";
+import { probeSourceOf } from "../packets/probe-source.ts";
+import type { Route, Rule } from "./routes.ts";
+import type { AgentHost } from "./rule-scope.ts";
+
+/** A routing daemon announces the addresses of this device. */
+export const routedDevice = "baton-routed";
+/** Has the copies that let the host send from IPv4 addresses that it does not announce. */
+export const copiesDevice = "baton-copies";
+
+/** Directly after the tables of the links. It also lists the addresses that baton must take from their devices. */
+export const localTable = 7_000 + linkIdMax + 1;
+export const lastResortTable = localTable + 1;
+/** After the host's main and default tables. */
+const lastPreference = 40_000;
+
+export interface HostedAddress {
+  readonly address: IpAddress;
+  /** Absent: no device has it. */
+  readonly device?: string;
+}
+
+interface Part {
+  readonly hosted: readonly HostedAddress[];
+  readonly routes: readonly Route[];
+  readonly rules: readonly Rule[];
+}
+
+type Host = Pick<AgentHost, "marks" | "deviceOf">;
+
+export function onHostRouting(state: AgentState, host: Host, preference: number): Part {
+  const hosted = state.addresses.flatMap(({ address, onHost }): HostedAddress[] => {
+    if (onHost === undefined) return [];
+    const devices = { lan: host.deviceOf.get(onHost.hostAddress), routed: routedDevice };
+    const device = onHost.announce && devices[onHost.announce];
+    return [{ address, ...(device !== undefined && { device }) }];
+  });
+  const local = hosted.map(({ address }): Route => ({ ...towards(address, localTable), kind: "local", device: "lo" }));
+  const marked = addressFamilies
+    .filter((family) => local.some((route) => route.family === family))
+    .flatMap((family) =>
+      [arrivedMark, keptMark].map(
+        (mark): Rule => ({ family, preference, mark: mark(host.marks), mask: host.marks.mask, table: localTable }),
+      ),
+    );
+  const lastResorts = addressFamilies.flatMap((family) => lastResort(state, host, family));
+  return {
+    hosted,
+    routes: [...local, ...lastResorts],
+    rules: [
+      ...marked,
+      ...lastResorts.map(({ family, table }): Rule => ({ family, preference: lastPreference, table })),
+    ],
+  };
+}
+
+/** A host on a LAN may have no default route. It would then neither accept nor answer test packets. */
+function lastResort({ links, probeSource }: AgentState, host: Host, family: AddressFamily): Route[] {
+  const link = links.find(({ hostAddress }) => hostAddress !== undefined && familyOf(hostAddress) === family);
+  const source = probeSourceOf(family, probeSource);
+  const device = link && host.deviceOf.get(localEndOf(link));
+  return device === undefined || source === undefined
+    ? []
+    : [{ ...towards(source, lastResortTable), kind: "unicast", device }];
+}
+
+function towards(address: IpAddress, table: number): Pick<Route, "family" | "table" | "destination"> {
+  const family = familyOf(address);
+  return { family, table, destination: `${address}/${family === 4 ? 32 : 128}` };
+}

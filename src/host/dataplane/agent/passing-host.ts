@@ -1,0 +1,67 @@
+/** Matches for a host that passes traffic on: the networks of its backends, and its IPVS services. */
+import { formatPrefix, type IpAddress, type Prefix, prefixesOf } from "../../../core/flow/address.ts";
+import type { Protocol } from "../../../core/flow/flow.ts";
+import type { PassingHost, RuleScope } from "./rule-scope.ts";
+
+const passesNothing: PassingHost = { attached: [], routed: [], virtualServices: [] };
+
+/**
+ * Whether NAT or IPVS may change the addresses of packets. If not, the rules for translated connections are left out. A network
+ * of containers counts too, because their NAT may start before the agent notices it.
+ */
+export function mayTranslate(scope: RuleScope): boolean {
+  const { attached, virtualServices } = passingOf(scope);
+  return !scope.host.trackExternalOnly || attached.length > 0 || virtualServices.length > 0;
+}
+
+/** A condition that excludes packets to attached networks; may be empty. */
+export function notAttached(scope: RuleScope): string {
+  const attached = prefixSet(scope, passingOf(scope).attached);
+  return attached === undefined ? "" : ` ${scope.words.daddr} != ${attached}`;
+}
+
+/** A rule that accepts matching packets if they go to an attached network; none if the host has no such network. */
+export function acceptAttached(scope: RuleScope, match = ""): string[] {
+  const attached = prefixSet(scope, passingOf(scope).attached);
+  return attached === undefined ? [] : [`${match}${scope.words.daddr} ${attached} accept`];
+}
+
+/** A rule that accepts what arrived for an address of this host and goes to a nearby backend. The host has not opened it. */
+export function acceptPassedOn(scope: RuleScope): string[] {
+  const { daddr } = scope.words;
+  const { attached, routed = [] } = passingOf(scope);
+  const nearby = prefixSet(scope, [...attached, ...routed]);
+  return nearby === undefined ? [] : [`ct original ${daddr} ${scope.fabric} ${daddr} ${nearby} accept`];
+}
+
+/** Matches packets whose way leads through a gateway; undefined if the host has too many routes to tell. */
+export function throughGateway(scope: RuleScope): string | undefined {
+  const { daddr } = scope.words;
+  const { attached, routed } = passingOf(scope);
+  if (routed === undefined) return undefined;
+  const nearby = prefixSet(scope, [...attached, ...routed]);
+  return `${daddr} != ${scope.fabric}${nearby === undefined ? "" : ` ${daddr} != ${nearby}`}`;
+}
+
+/** Matches for the packets to a private address that IPVS takes. It does so in the input hook, and has no socket. */
+export function forVirtualServices(scope: RuleScope, own: IpAddress, protocol: Protocol): string[] {
+  const services = passingOf(scope).virtualServices;
+  const marks = services.flatMap((service) => ("mark" in service ? [service.mark] : []));
+  const ports = services.flatMap((service) =>
+    "port" in service && service.address === own && service.protocol === protocol ? [service.port] : [],
+  );
+  if (ports.includes(0)) return [`meta l4proto ${protocol}`];
+  return [
+    ...(ports.length === 0 ? [] : [`${protocol} dport { ${ports.join(", ")} }`]),
+    ...(marks.length === 0 ? [] : [`meta l4proto ${protocol} meta mark { ${[...new Set(marks)].join(", ")} }`]),
+  ];
+}
+
+function passingOf({ host }: RuleScope): PassingHost {
+  return host.passing ?? passesNothing;
+}
+
+function prefixSet({ family }: RuleScope, prefixes: readonly Prefix[]): string | undefined {
+  const texts = new Set(prefixesOf(family, prefixes).map(formatPrefix));
+  return texts.size === 0 ? undefined : `{ ${[...texts].join(", ")} }`;
+}

@@ -1,0 +1,33 @@
+/**
+ * Rules for the proofs that a holder sends itself. The answer is forwarded like a packet of a client, so that it passes the
+ * host's firewall, and is caught just before it would leave.
+ */
+import { type Link, servedAtPeer } from "../../../core/node/state.ts";
+import { packetMark } from "../nft/mark.ts";
+import { chainFor, logGroups } from "../nft/names.ts";
+import { asPeer } from "./on-host-rules.ts";
+import type { Chain, RuleScope } from "./rule-scope.ts";
+
+/** Prerouting. */
+export function forwardAnswers(scope: RuleScope): string[] {
+  const { saddr, daddr } = scope.words;
+  return provenLinks(scope).map((link) =>
+    [
+      `${daddr} ${scope.state.probeSource} ${scope.fromPeer(link)} ${saddr} ${servedAtPeer(link)} tcp sport ${link.id}`,
+      ...asPeer(scope, link),
+      `goto ${chainFor.follow(link.id)}`,
+    ].join(" "),
+  );
+}
+
+export function catchAnswers(scope: RuleScope): Chain {
+  const rules = provenLinks(scope).map(({ id, peerPrivate }) => {
+    const followed = scope.hasMark(packetMark(scope.host.marks, "followed", id));
+    return `${followed} ${scope.words.saddr} ${peerPrivate} tcp sport ${id} log group ${logGroups.proofAtHolder} drop`;
+  });
+  return { name: "postrouting_proofs", hook: "type filter hook postrouting priority srcnat + 5", rules };
+}
+
+function provenLinks({ state: { links, proofs = [] } }: RuleScope): readonly Link[] {
+  return links.filter(({ id }) => proofs.some(({ link }) => link === id));
+}

@@ -1,0 +1,69 @@
+/**
+ * The relay's rules: it keeps its own connections, and passes everything else to the holder.
+ *
+ * The relay's connection tracking and sockets say what is its own, so the decision needs no tracker. Flows of earlier
+ * holders are followed as in holder-rules.ts, before these rules.
+ */
+import { type AgentAddress, type Follow, hasSwitched } from "../../../core/node/state.ts";
+import { formatMark } from "../nft/mark.ts";
+import { chainFor, counterName, setName } from "../nft/names.ts";
+import { newFlowRules, passOn } from "./new-flow-rules.ts";
+import { isDrainingRelay } from "./new-flows.ts";
+import { pureSyn, type RuleScope } from "./rule-scope.ts";
+
+/** How long the relay remembers a connection of the holder that the trackers have not reported yet. */
+const unreportedSeconds = 3;
+
+/** Decides about TCP packets that are in no owner's sets, after connection tracking. */
+export function relaySegments(scope: RuleScope, address: AgentAddress, { link }: Follow): string[] {
+  return [
+    isDecided(scope),
+    "ct status seen-reply accept",
+    `tcp dport != @${setName.ofAddress("bound", address.private)} socket wildcard 0 ${scope.keep}`,
+    `${pureSyn} goto ${chainFor.newConnection(address.private)}`,
+    ...(address.watchDrain ? [`${scope.words.inbound} @${setName.ofLink("own", link)} ${scope.keep}`] : []),
+    ...passOn(scope, link),
+  ];
+}
+
+/** The same for UDP. `followed` matches the ports whose flows stay during the drain; undefined: none stay. */
+export function relayDatagrams(scope: RuleScope, address: AgentAddress, followed: string | undefined): string[] {
+  const { egress } = address;
+  const old =
+    isDrainingRelay(address) && hasSwitched(egress) && followed !== undefined
+      ? [
+          `${followed}ct status seen-reply accept`,
+          `${followed}${scope.words.inboundDatagram} @${setName.ofLink("udp_sent", egress.link)} ${scope.keep}`,
+        ]
+      : [];
+  return [isDecided(scope), "ct direction reply accept", ...old, ...newFlowRules(scope, address, "udp")];
+}
+
+/** Passes on other protocols, except answers and errors for this host. They belong to the rest of the address. */
+export function relayOthers(scope: RuleScope, { private: own, egress, moving }: AgentAddress): string[] {
+  const { saddr, daddr, icmp } = scope.words;
+  if (egress.kind !== "relay" || moving?.kind === "only") return [];
+  const undecided = `meta mark & ${formatMark(scope.host.marks.mask)} == 0`;
+  const other = `${daddr} ${own} ${saddr} != ${scope.fabric} ${undecided}`;
+  const pass = `goto ${chainFor.follow(egress.link)}`;
+  return [`${other} ct state new ${pass}`, `${other} ct state invalid ${icmp} type echo-reply ${pass}`];
+}
+
+/**
+ * Handles the holder's TCP packets of flows that the trackers have not reported. They are remembered for ICMP errors and for
+ * the next flip, and only briefly, because the trackers never report the end of a short connection.
+ *
+ * Until the switch has settled, the holder may get packets of other owners. Its resets for them are dropped.
+ */
+export function fromHolder(scope: RuleScope, { link, settled }: Follow): string[] {
+  const { outbound } = scope.words;
+  return [
+    ...(settled ? [] : [`tcp flags & (rst | ack) == rst counter name ${counterName("refused", link)} drop`]),
+    "tcp flags & rst == rst accept",
+    `update @${setName.ofLink("half", link)} { ${outbound} timeout ${unreportedSeconds}s }`,
+  ];
+}
+
+function isDecided(scope: RuleScope): string {
+  return `meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`;
+}

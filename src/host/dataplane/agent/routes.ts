@@ -1,0 +1,21 @@
+/** The routes and routing rules that an agent wants. */
+import type { AddressFamily, IpAddress } from "../../../core/flow/address.ts";
+
+export interface Route {
+  readonly family: AddressFamily;
+  readonly table: number;
+  /** Prefix text, or "default". */
+  readonly destination: string;
+  readonly kind: "unicast" | "local";
+  readonly device: string;
+  readonly via?: IpAddress;
+  readonly mtu?: number;
+}
+
+export interface Rule {
+  readonly family: AddressFamily;
+  readonly preference: number;
+  readonly mark?: number;
+  readonly mask?: number;
+  readonly table: number;
+}

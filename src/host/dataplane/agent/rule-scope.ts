@@ -1,0 +1,247 @@
+/** Shared parts of the agent's rules: the desired state, indexed, and common match expressions. */
+import {
+  type AddressFamily,
+  familyOf,
+  formatPrefix,
+  type IpAddress,
+  isIpv4Prefix,
+  isLinkScoped,
+  linkScopes,
+  type Prefix,
+  prefixesOf,
+} from "../../../core/flow/address.ts";
+import type { Protocol } from "../../../core/flow/flow.ts";
+import type { Port } from "../../../core/flow/port.ts";
+import type { AgentAddress, AgentState, Link, LinkId } from "../../../core/node/state.ts";
+import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
+import { formatMark, keptMark, type MarkLayout } from "../nft/mark.ts";
+import { channelDeviceName } from "../nft/names.ts";
+import { oneOf } from "../nft/one-of.ts";
+import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
+import { probeSourceOf } from "../packets/probe-source.ts";
+
+export type { Chain } from "../nft/table-update.ts";
+
+/** Networks outside the fabric that the host reaches without a gateway. */
+export interface NearbyNetworks {
+  /** On devices of their own, such as the bridge of containers. No client can be there. */
+  readonly attached: readonly Prefix[];
+  /** Behind other next hops than the default route's, such as the pods of other machines. Undefined: too many to list. */
+  readonly routed: readonly Prefix[] | undefined;
+}
+
+/** A service of IPVS that has real servers. It takes the packets for an address and port (0: all ports), or with a mark. */
+export type VirtualService =
+  | { readonly protocol: Protocol; readonly address: IpAddress; readonly port: number }
+  | { readonly mark: number };
+
+export interface PassingHost extends NearbyNetworks {
+  readonly virtualServices: readonly VirtualService[];
+}
+
+/** A port that the agent or its tracker listens on. */
+export interface HostedPort {
+  readonly protocol: "tcp" | "udp";
+  /** Undefined: every address of the host. */
+  readonly address: IpAddress | undefined;
+  readonly port: number;
+}
+
+/** A bridge that passes frames to the hooks of IP: see bridge-rules.ts. */
+export interface FilteringBridge {
+  readonly name: string;
+  readonly linkAddress: string;
+  /** Of the frames that it passes there. */
+  readonly families: readonly AddressFamily[];
+}
+
+/** Stands for the device of a private address that the host has lost. Its rules and sets stay until the address is back. */
+export const absentDevice = "baton/absent";
+
+/** Properties of the host that the rules depend on. */
+export interface AgentHost {
+  readonly marks: MarkLayout;
+  /** Device of each private address. */
+  readonly deviceOf: ReadonlyMap<IpAddress, string>;
+  /** Link-layer addresses that the kernel has found for the other ends of direct channels. */
+  readonly neighbours?: ReadonlyMap<IpAddress, string>;
+  readonly filteringBridges?: readonly FilteringBridge[];
+  /** Source address of the IPv4 default route, if it is known. */
+  readonly defaultSource?: IpAddress | undefined;
+  /** Devices on which baton has enabled forwarding. Only baton's own packets may be forwarded there. */
+  readonly guardedDevices: readonly string[];
+  /** The same for IPv6; none by default. */
+  readonly guardedIpv6?: GuardedDevices;
+  /**
+   * Track only connections with external peers; false if other rules of the host need all connections to be tracked.
+   */
+  readonly trackExternalOnly: boolean;
+  /** Set while the kernel is to track only the UDP flows of these ports, which may be none. Never set during a remap. */
+  readonly trackedAtRest?: readonly Port[] | undefined;
+  /** Whether rules of other programs may exempt packets from connection tracking. */
+  readonly othersUntrack?: boolean;
+  /** Addresses of coordinators, trackers and NATS servers. Connections to them are never held. */
+  readonly controlPeers?: readonly IpAddress[];
+  /** Ports of the agent and its tracker that only the fabric may reach. */
+  readonly hostedPorts: readonly HostedPort[];
+  /** By default the host has only its default route, and no IPVS. */
+  readonly passing?: PassingHost | undefined;
+}
+
+/** A host that sends first from a UDP port from here on counts as a client, unless it has served a flow there. */
+export const clientPortMin = 32_768;
+export const questionPorts = `${clientPortMin}-65535`;
+
+/**
+ * How long the holder remembers a connection that an instance has opened, after the instance's last packet. `lasting` is
+ * longer than the interval of TCP's keep-alive packets (two hours). `brief` applies to its handshake and its end.
+ */
+export const openSeconds = { lasting: 10_800, brief: 10 } as const;
+/** Matches an established TCP connection. In all other states its tracking entry expires within two minutes. */
+export const isLasting = "ct state established ct expiration > 120s";
+
+/**
+ * Time to live of a SYN that may open a connection at the owner. The holder decreases it by one when it forwards the
+ * packet. All other packets come through a gateway and the holder, so that theirs is lower (as in RFC 5082).
+ */
+export const openingTtl = 255;
+
+/** Matches the first packet of a connection, whatever other flags it has. */
+export const pureSyn = "tcp flags & (fin | syn | rst | ack) == syn";
+/** Matches packets that have an entry in connection tracking. The host's NAT applies only to them. */
+export const isTracked = "ct state new,established,related";
+/** Matches the answer to a SYN. */
+export const synAck = "tcp flags & (syn | ack) == (syn | ack)";
+
+/** The part of the state whose private addresses, links and prefixes are of one family. Undefined for IPv6 if the fabric has none. */
+export function stateOfFamily(state: AgentState, family: AddressFamily): AgentState | undefined {
+  const addresses = state.addresses.filter((address) => familyOf(address.private) === family);
+  const links = state.links.filter((link) => familyOf(link.localPrivate) === family);
+  const fabric = prefixesOf(family, state.fabric);
+  if (family === 6 && fabric.length === 0) return undefined;
+  return {
+    ...state,
+    addresses,
+    links,
+    ...(state.spares && { spares: state.spares.filter((own) => familyOf(own) === family) }),
+    fabric,
+    probeSource: probeSourceOf(family, state.probeSource) ?? state.probeSource,
+  };
+}
+
+/** The part of a desired state with addresses of one family, indexed for rendering. */
+export class RuleScope {
+  readonly state: AgentState;
+  readonly host: AgentHost;
+  /**
+   * The fabric's prefixes, as the right side of a match. For IPv6 it includes the addresses of neighbour discovery, which
+   * must never enter a channel.
+   */
+  readonly fabric: string;
+  readonly family: AddressFamily;
+  readonly words: FamilyWords;
+  readonly #followed: ReadonlySet<LinkId>;
+  /** For each address that the host has itself, a private address on the device at which its packets arrive. */
+  readonly #hostAddresses: ReadonlyMap<IpAddress, IpAddress | undefined>;
+
+  constructor(state: AgentState, host: AgentHost) {
+    this.#hostAddresses = new Map([
+      ...state.addresses.map((address) => [address.private, address.onHost?.hostAddress] as const),
+      ...state.links.map((link) => [link.localPrivate, link.hostAddress] as const),
+    ]);
+    this.state = state;
+    this.host = host;
+    this.family = state.fabric.some((prefix) => !isIpv4Prefix(prefix)) ? 6 : 4;
+    this.words = familyWords[this.family];
+    const prefixes = [...state.fabric, ...(this.family === 6 ? linkScopes : [])].map(formatPrefix);
+    this.fabric = oneOf(prefixes);
+    this.#followed = new Set(state.addresses.flatMap((address) => address.follows.map((follow) => follow.link)));
+  }
+
+  /** Which connections the kernel tracks because of these rules. */
+  get tracks(): "all" | "ports" | "nothing" {
+    const ports = this.host.trackedAtRest;
+    return ports === undefined ? "all" : ports.length > 0 ? "ports" : "nothing";
+  }
+
+  follows(link: Link): boolean {
+    return this.#followed.has(link.id);
+  }
+
+  linkOf(id: LinkId): Link | undefined {
+    return this.state.links.find((link) => link.id === id);
+  }
+
+  /**
+   * Whether the kernel may answer from another address of the device if a socket names none. For IPv4 it takes the source of
+   * the route, or else the device's first address. For IPv6 its choice depends on the peer (RFC 6724). An address that the host
+   * has lost may return beside others.
+   */
+  mayPreferOther(own: IpAddress): boolean {
+    const device = this.deviceOf(own);
+    if (this.#hostAddresses.get(own) !== undefined || device === absentDevice) return true;
+    const [first, second] = [...this.host.deviceOf]
+      .filter(([address, name]) => name === device && familyOf(address) === familyOf(own) && !isLinkScoped(address))
+      .map(([address]) => address);
+    return second !== undefined && (first !== own || this.host.defaultSource !== own);
+  }
+
+  /** Sets the bits of baton's mask and keeps the others. */
+  setMark(mark: number): string {
+    return `meta mark set meta mark & ${formatMark(~this.host.marks.mask)} | ${formatMark(mark)}`;
+  }
+
+  /** Accepts a packet for this host, and marks it for the guard, which drops packets that no rule has accepted. */
+  get keep(): string {
+    return `${this.setMark(keptMark(this.host.marks))} accept`;
+  }
+
+  setConnectionMark(mark: number): string {
+    return `ct mark set ct mark & ${formatMark(~this.host.marks.mask)} | ${formatMark(mark)}`;
+  }
+
+  hasMark(mark: number): string {
+    return `meta mark & ${formatMark(this.host.marks.mask)} == ${formatMark(mark)}`;
+  }
+
+  connectionHas(operator: "==" | "!=", mark: number): string {
+    return `ct mark & ${formatMark(this.host.marks.mask)} ${operator} ${formatMark(mark)}`;
+  }
+
+  /** A condition that excludes the agent's own connections to other services of the cluster; may be empty. */
+  get exceptControl(): string {
+    const peers = (this.host.controlPeers ?? []).filter((address) => familyOf(address) === this.family);
+    return peers.length === 0 ? "" : ` ${this.words.daddr} != { ${peers.join(", ")} }`;
+  }
+
+  /** Matches packets from the link's peer, identified by the tunnel device or the link-layer source address. */
+  fromPeer(link: Link): string {
+    if (link.kind !== "direct") return `iifname "${channelDeviceName(link)}"`;
+    return `iifname "${this.deviceOf(link.localPrivate)}" ${this.hasPeerSource(link)}`;
+  }
+
+  /**
+   * Matches the link-layer address that the state names for the peer, and the one that the kernel has found. The latter
+   * counts only once the link is in use. Until its proof has passed, a router may have answered in the peer's place.
+   */
+  hasPeerSource(link: Link): string {
+    const { id, peerPrivate, peerLinkAddress: named } = link;
+    const found = this.host.neighbours?.get(peerPrivate) ?? named;
+    const sendsThrough = ({ egress }: AgentAddress) =>
+      egress.kind !== "normal" && egress.kind !== "armed" && egress.link === id;
+    const hasChanged = found !== named && (this.follows(link) || this.state.addresses.some(sendsThrough));
+    return `ether saddr ${hasChanged ? `{ ${named}, ${found} }` : named}`;
+  }
+
+  isOnFilteringBridge(own: IpAddress): boolean {
+    const device = this.deviceOf(own);
+    const bridge = this.host.filteringBridges?.find(({ name }) => name === device);
+    return bridge?.families.includes(familyOf(own)) === true;
+  }
+
+  deviceOf(address: IpAddress): string {
+    const device = this.host.deviceOf.get(this.#hostAddresses.get(address) ?? address);
+    if (device === undefined) throw new RangeError(`no device of this host has the address ${address}`);
+    return device;
+  }
+}

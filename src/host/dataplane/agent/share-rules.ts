@@ -1,0 +1,91 @@
+/**
+ * Divides new flows between the two sides of a remap, and counts how each side answers.
+ *
+ * A hash decides, so a repeated first packet takes the same way. Only the first packet gets here: a flow that either side has
+ * answered is known, whatever the share is by then.
+ */
+import type { Protocol } from "../../../core/flow/flow.ts";
+import type { AgentAddress, AgentState, LinkId } from "../../../core/node/state.ts";
+import { isPortUnreachable } from "../nft/icmp-errors.ts";
+import { packetMark } from "../nft/mark.ts";
+import { addressKey, setName } from "../nft/names.ts";
+import { holderBehind, type ShareEntry, shareOf } from "./new-flows.ts";
+import { synRefusal } from "./offer-rules.ts";
+import { type Chain, openingTtl, type RuleScope, synAck } from "./rule-scope.ts";
+
+/** Fixed, so that a flow keeps its side when the rules are written again. */
+const seed = "0x6261746f";
+const endedSeconds = 2;
+
+export function shareRules(
+  scope: RuleScope,
+  address: AgentAddress,
+  { percent, graceMs }: Pick<ShareEntry, "percent" | "graceMs">,
+  protocol: Protocol | "other",
+  toSource: string,
+): string[] {
+  const { saddr } = scope.words;
+  const ofSource = (key: string, unless = ""): string[] =>
+    percent === 100 ? [] : [`${unless}jhash ${key} mod 100 seed ${seed} >= ${percent} ${toSource}`];
+  if (graceMs === undefined) return ofSource(`${saddr} . ${protocol} sport . ${protocol} dport`);
+  const holder = holderBehind(address);
+  const served = holder ? setName.ofLink("clients", holder.link) : setName.ofAddress("own_clients", address.private);
+  const recent = setName.ofAddress("shared_clients", address.private);
+  return [
+    ...ofSource(saddr, `${saddr} != @${served} ${saddr} != @${recent} `),
+    `update @${recent} { ${saddr} timeout ${Math.max(1_000, graceMs)}ms }`,
+  ];
+}
+
+/**
+ * Lets a SYN with the ports of one of the source's flows open a connection there. The source of a share has many short
+ * connections, and the holder never learns the end of those that close while an agent is down.
+ */
+export function mayReopen(scope: RuleScope, address: AgentAddress, link: LinkId): string {
+  const to = shareOf(address)?.to;
+  return to !== "relay" && to?.link === link ? `${scope.words.ttl} set ${openingTtl} ` : "";
+}
+
+/**
+ * Forgets the holder's handshake soon after the client has ended the connection. Otherwise a client that reuses its ports
+ * would stay with the holder for minutes after the share has fallen.
+ */
+export function freeEndedPorts({ words: { inbound } }: RuleScope, address: AgentAddress): string[] {
+  const to = shareOf(address)?.to;
+  if (to === undefined || to === "relay") return [];
+  const taken = `@${setName.ofLink("own_syn", to.link)}`;
+  return [`tcp flags & (fin | rst) != 0 ${inbound} ${taken} update ${taken} { ${inbound} timeout ${endedSeconds}s }`];
+}
+
+const answerKinds = ["accepted", "refused", "resets"] as const;
+
+export function answerCounter(kind: (typeof answerKinds)[number], address: AgentAddress): string {
+  return `${kind}_packets_${addressKey(address.private)}_${address.compared}`;
+}
+
+export function answerCounters({ addresses }: AgentState): string[] {
+  return addresses.flatMap((address) =>
+    address.compared ? answerKinds.map((kind) => answerCounter(kind, address)) : [],
+  );
+}
+
+/** Runs after the host's NAT, and before refusals of offers are dropped. Return traffic is counted by its own host. */
+export function countAnswers(scope: RuleScope): Chain {
+  const { saddr, daddr } = scope.words;
+  const compared = scope.state.addresses.filter((address) => address.compared);
+  const returned = compared
+    .flatMap(({ follows }) => follows)
+    .map(({ link }) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link))} accept`);
+  const counts = compared.flatMap((address) => {
+    const count = (packet: string, kind: (typeof answerKinds)[number]): string =>
+      `${packet} ${saddr} ${address.private} ${daddr} != ${scope.fabric} counter name ${answerCounter(kind, address)} accept`;
+    return [
+      count(synAck, "accepted"),
+      count(synRefusal, "refused"),
+      count("tcp flags & rst == rst", "resets"),
+      count(isPortUnreachable(scope.family), "refused"),
+    ];
+  });
+  const rules = counts.length === 0 ? [] : ["tcp flags & (syn | rst) == 0 accept", ...returned, ...counts];
+  return { name: "postrouting_answers", hook: "type filter hook postrouting priority srcnat + 14", rules };
+}

@@ -1,0 +1,121 @@
+/**
+ * Rules for connections whose addresses the host itself translates, with NAT or IPVS. Their backend is a container, a pod
+ * on another machine or another host, so only connection tracking shows that they belong to a private address.
+ */
+import { protocols } from "../../../core/flow/flow.ts";
+import { type AgentAddress, cutsSome, type Link } from "../../../core/node/state.ts";
+import { cutMark, packetMark, segmentMark } from "../nft/mark.ts";
+import { chainFor, counterName, logGroups } from "../nft/names.ts";
+import { oneOf } from "../nft/one-of.ts";
+import { newFlowRules } from "./new-flow-rules.ts";
+import { translatedOpens } from "./own-opens.ts";
+import { mayTranslate, throughGateway } from "./passing-host.ts";
+import { type Chain, isTracked, type RuleScope } from "./rule-scope.ts";
+import { noteAdoptedDatagrams } from "./udp-rules.ts";
+
+/** Base chains that run after the host's NAT has changed the destination or the source. */
+export function afterTranslation(scope: RuleScope): Chain[] {
+  const { addresses, links } = scope.state;
+  const held = links.filter((link) => scope.follows(link));
+  const followed = (link: Link): string => scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
+  const prerouting = [
+    ...addresses.flatMap((address) => noteAdoptedDatagrams(scope, address)),
+    ...addresses.flatMap((address) => translatedEgress(scope, address)),
+    ...addresses.flatMap((address) => protocols.flatMap((name) => newFlowRules(scope, address, `${name}AfterNat`))),
+    ...held.map((link) => `${followed(link)} ${isTracked} goto ${chainFor.handOver(link.id)}`),
+    ...translatedOpens(scope),
+  ];
+  const { saddr, daddr } = scope.words;
+  // Only a holder's rules concern a packet that the host delivers to itself.
+  const delivered =
+    held.length > 0 || prerouting.length === 0 ? [] : [`${daddr} ${oneOf(addresses.map((own) => own.private))} accept`];
+  const postrouting = held.flatMap((link) => {
+    const translated = `${followed(link)} ct status snat`;
+    return [`${translated} ${saddr} set ct original ${saddr}`, ...restorePort(translated, "sport")];
+  });
+  return [
+    {
+      name: "prerouting_translated",
+      hook: "type filter hook prerouting priority dstnat + 10",
+      rules: [...delivered, ...prerouting],
+    },
+    { name: "output_opens", hook: "type route hook output priority -80", rules: translatedOpens(scope) },
+    { name: "postrouting_restored", hook: "type filter hook postrouting priority srcnat + 5", rules: postrouting },
+  ];
+}
+
+/**
+ * Sends a tracked packet into the channel, as the client has sent it. The host's NAT has seen the packet before, because
+ * it decides only at the first packet of an entry, and later packets of the flow may stay at this host.
+ */
+export function handOver(scope: RuleScope, link: Link): string[] {
+  return [
+    scope.setMark(packetMark(scope.host.marks, "followed", link.id)),
+    ...restorePort("ct status dnat", "dport"),
+    `counter name ${counterName("entered", link.id)}`,
+    `${scope.words.daddr} set ${link.peerPrivate} accept`,
+  ];
+}
+
+function restorePort(match: string, port: "sport" | "dport"): string[] {
+  const original = `ct original ${port === "sport" ? "proto-src" : "proto-dst"}`;
+  return protocols.flatMap((protocol) => {
+    const [packet, restore] = [`${match} meta l4proto ${protocol}`, `${protocol} ${port} set ${original}`];
+    if (protocol === "tcp") return [`${packet} ${restore}`];
+    // nft would adjust the checksum 0, which means that the datagram has none.
+    return [`${packet} udp checksum != 0 ${restore}`, `${packet} udp checksum 0 ${restore} udp checksum set 0`];
+  });
+}
+
+/**
+ * Finds the packets that will leave with the private address once the host has translated their source: replies to
+ * clients, and packets of connections that the host masquerades. Packets to a backend stay out of the channel, unless
+ * the backend is behind a gateway too.
+ */
+export function translatedEgress(scope: RuleScope, { private: own, egress }: AgentAddress): string[] {
+  const { saddr, daddr } = scope.words;
+  if (egress.kind === "normal" || !mayTranslate(scope)) return [];
+  const masqueraded = `ct direction original ct reply ${daddr} ${own}`;
+  const outward = throughGateway(scope);
+  return [
+    `ct direction reply ct original ${daddr} ${own} ct original ${saddr} != ${scope.fabric}`,
+    `${masqueraded} ct status ! dnat ct original ${daddr} != ${scope.fabric}`,
+    ...(outward === undefined ? [] : [`${masqueraded} ${outward}`]),
+  ].map((packet) => `${packet} goto ${chainFor.egress(own)}`);
+}
+
+/** Gives the agent the packets of the connections that it is resetting. It needs their sequence numbers. */
+export function catchCut(scope: RuleScope): string[] {
+  if (!isCutting(scope)) return [];
+  const cut = scope.connectionHas("==", cutMark(scope.host.marks));
+  return [`meta l4proto tcp ${cut} log group ${logGroups.cut} drop`];
+}
+
+/** The agent's segments for those connections have their final addresses, so the host must not translate them. */
+export function untrackSegments(scope: RuleScope): string[] {
+  if (!isCutting(scope)) return [];
+  return (["peer", "backend"] as const).map((end) => `${isSegment(scope, end)} notrack`);
+}
+
+/**
+ * Lets the agent's segments take the way of their connection's packets. The change of the mark makes the kernel route
+ * them again, by their source address.
+ */
+export function routeSegments(scope: RuleScope): string[] {
+  if (!isCutting(scope)) return [];
+  const outward = throughGateway(scope);
+  const [toPeer, toBackend] = [isSegment(scope, "peer"), isSegment(scope, "backend")];
+  return [
+    `${toPeer} ct state untracked ${scope.setMark(0)}`,
+    ...(outward === undefined ? [] : [`${toBackend} ct state untracked ${outward} ${scope.setMark(0)}`]),
+    `${toBackend} ct state untracked accept`,
+  ];
+}
+
+function isSegment(scope: RuleScope, end: "peer" | "backend"): string {
+  return `meta l4proto tcp ${scope.hasMark(segmentMark(scope.host.marks, end))}`;
+}
+
+function isCutting({ state }: RuleScope): boolean {
+  return state.addresses.some((address) => address.cut || cutsSome(address)) || (state.discards ?? []).length > 0;
+}

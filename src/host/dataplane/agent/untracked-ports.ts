@@ -1,0 +1,44 @@
+/** Finds ports whose traffic another program exempts from connection tracking. The agent sees none of their flows. */
+import { type Port, parsePort } from "../../../core/flow/port.ts";
+import type { AgentAddress } from "../../../core/node/state.ts";
+import { chainFor, setName } from "../nft/names.ts";
+import type { Chain, RuleScope } from "./rule-scope.ts";
+
+/** Of look-ups of sockets. */
+const lookupLimit = "limit rate 100/second burst 100 packets";
+
+/** Without a channel, only rules of other programs can exempt a client's packet. */
+function mayMeetUntracked({ state, host, tracks }: RuleScope): boolean {
+  return state.addresses.length > 0 && tracks === "all" && (state.links.length > 0 || host.othersUntrack === true);
+}
+
+/** After connection tracking. */
+export function toUntracked(scope: RuleScope): string[] {
+  const { saddr, daddr } = scope.words;
+  const { fabric, state } = scope;
+  if (!mayMeetUntracked(scope)) return [];
+  const chains = state.addresses.map(({ private: own }) => `${own} : jump ${chainFor.untracked(own)}`);
+  return [`ct state untracked ${saddr} != ${fabric} ${daddr} vmap { ${chains.join(", ")} }`];
+}
+
+/** Only ports with a socket count, and no SYN, because a SYN proxy exempts only handshakes. */
+export function untrackedChains(scope: RuleScope, { private: own }: AgentAddress, first: readonly string[]): Chain[] {
+  if (!mayMeetUntracked(scope)) return [];
+  const [port, set] = ["meta l4proto . th dport", `@${setName.ofAddress("untracked", own)}`];
+  const note = `${lookupLimit} socket transparent { 0, 1 } add ${set} { ${port} }`;
+  const rules = [
+    `${scope.words.saddr} ${scope.state.probeSource} return`,
+    ...first,
+    `${port} ${set} update ${set} { ${port} } return`,
+    `meta l4proto udp ${note}`,
+    `tcp flags & syn == 0 ${note}`,
+  ];
+  return [{ name: chainFor.untracked(own), rules }];
+}
+
+const protocolsByNumber: Readonly<Record<number, string>> = { 6: "tcp", 17: "udp" };
+
+/** Decodes the key of an element: the protocol and the port, each padded to four bytes. */
+export function portOfElement([protocol = 0, , , , high = 0, low = 0]: Uint8Array): Port | undefined {
+  return parsePort(`${protocolsByNumber[protocol]}/${(high << 8) | low}`);
+}

@@ -1,0 +1,116 @@
+/**
+ * The nftables table of a gateway's fast path: the chains of fast-path.ts, and copies of the translation maps.
+ *
+ * The table belongs to the gateway's process (`flags owner`). Only that process keeps it in step with routes, firewalls and
+ * mappings, so the table must go when the process ends. No other program can change or remove it.
+ */
+import type { IpAddress } from "../../../core/flow/address.ts";
+import { gatewayChange } from "../../../core/node/gateway-change.ts";
+import type { Mapping } from "../../../core/node/state.ts";
+import { familyWords } from "../nft/rule-family.ts";
+import { formatRanges } from "./address-ranges.ts";
+import { type FastPathPlan, fastCounters, reaches } from "./fast-path.ts";
+import { elementCommands, type GatewayTable, mappingsMax } from "./gateway-ruleset.ts";
+import { translationChange } from "./gateway-translations.ts";
+
+export const gatewayFastTableName = "netdev baton_gateway";
+
+const addTable = `add table ${gatewayFastTableName} { flags owner; }\n`;
+/** These commands also succeed if there is no such table. */
+export const removeFastTable = `${addTable}delete table ${gatewayFastTableName}\n`;
+
+export interface FastTable {
+  readonly plan: FastPathPlan;
+  readonly main: GatewayTable;
+}
+
+type Entry = Pick<Mapping, "address" | "private">;
+
+/** Renders commands that replace the table, whatever the kernel holds. */
+export function renderFastTable(table: FastTable): string {
+  const { state, accepts } = table.main;
+  const isCopied = copies(table);
+  const mappings = state.mappings.filter((mapping) => isCopied(mapping.private));
+  const others = accepts.filter((accept) => isCopied(accept.private));
+  const elements = additions(mappings, [...others, ...mappings]);
+  return `${removeFastTable}${addTable}${linesOf([...definitions(table.plan), ...rulesOf(table.plan), ...elements])}`;
+}
+
+/** Whether {@link renderFastChange} can change a table with the first plan into one with the second. */
+export function canChange(previous: FastPathPlan, next: FastPathPlan): boolean {
+  const frameOf = ({ deviceIndexes, reach }: FastPathPlan): string =>
+    [...deviceIndexes, ...[...reach.values()].map(formatRanges)].join();
+  return previous === next || frameOf(previous) === frameOf(next);
+}
+
+/** Renders only the differences; empty if there are none. */
+export function renderFastChange(previous: FastTable, next: FastTable): string {
+  const [was, is] = [copies(previous), copies(next)];
+  const [before, after] = [leftOut(previous), leftOut(next)];
+  const turned = new Set([...before, ...after].filter((own) => before.has(own) !== after.has(own)));
+  const turnedOf = (entries: readonly Entry[]): readonly Entry[] =>
+    turned.size === 0 ? [] : entries.filter((entry) => turned.has(entry.private));
+  const { mappings } = gatewayChange({ ...previous.main.state, proofs: [] }, { ...next.main.state, proofs: [] });
+  const { toPublic } = translationChange(previous.main, next.main);
+
+  const [oldMappings, newMappings] = [turnedOf(previous.main.state.mappings), turnedOf(next.main.state.mappings)];
+  const goneAddresses = [...mappings.gone, ...oldMappings].flatMap((entry) =>
+    was(entry.private) ? entry.address : [],
+  );
+  const goneOwn = [...oldMappings, ...turnedOf(previous.main.accepts)].map((entry) => entry.private);
+  const newOwn = toPublic.added.map(([own, address]): Entry => ({ address, private: own }));
+  const elements = [
+    ...commands("delete", "to_private", [...new Set(goneAddresses)]),
+    ...commands("delete", "to_public", [...new Set([...toPublic.deleted, ...goneOwn])].filter(was)),
+    ...additions(
+      [...mappings.set, ...newMappings].filter((entry) => is(entry.private)),
+      [...newOwn, ...newMappings, ...turnedOf(next.main.accepts)].filter((entry) => is(entry.private)),
+    ),
+  ];
+  const hasSameRules = previous.plan === next.plan || rulesOf(previous.plan).join() === rulesOf(next.plan).join();
+  return linesOf([...(hasSameRules ? [] : rulesOf(next.plan)), ...elements]);
+}
+
+/** The main table counts the packets of retiring addresses, and reports that silent ones are unreachable. */
+function leftOut({ plan, main }: FastTable): ReadonlySet<IpAddress> {
+  return new Set([...main.retiring, ...plan.silent]);
+}
+
+/** Whether the maps have the translations of a private address. */
+function copies(table: FastTable): (own: IpAddress) => boolean {
+  const excluded = leftOut(table);
+  return (own) => !excluded.has(own) && reaches(table.plan, own);
+}
+
+function additions(toPrivate: readonly Entry[], toPublic: readonly Entry[]): readonly string[] {
+  return [
+    ...commands("add", "to_private", [...new Map(toPrivate.map((entry) => [entry.address, entry.private]))]),
+    ...commands("add", "to_public", [...new Map(toPublic.map((entry) => [entry.private, entry.address]))]),
+  ];
+}
+
+const commands = elementCommands.bind(undefined, gatewayFastTableName);
+
+function definitions({ chains, reach }: FastPathPlan): readonly string[] {
+  const maps = [...reach.keys()].flatMap((family) => {
+    const { named, addressType } = familyWords[family];
+    const definition = `{ type ${addressType} : ${addressType}; size ${mappingsMax}; }`;
+    return ["to_private", "to_public"].map((name) => `add map ${gatewayFastTableName} ${named(name)} ${definition}`);
+  });
+  return [
+    ...maps,
+    ...Object.values(fastCounters).map((name) => `add counter ${gatewayFastTableName} ${name}`),
+    ...chains.map(({ name, hook }) => `add chain ${gatewayFastTableName} ${name}${hook ? ` { ${hook}; }` : ""}`),
+  ];
+}
+
+function rulesOf({ chains }: FastPathPlan): readonly string[] {
+  return chains.flatMap(({ name, rules }) => [
+    `flush chain ${gatewayFastTableName} ${name}`,
+    ...rules.map((rule) => `add rule ${gatewayFastTableName} ${name} ${rule}`),
+  ]);
+}
+
+function linesOf(lines: readonly string[]): string {
+  return lines.map((line) => `${line}\n`).join("");
+}

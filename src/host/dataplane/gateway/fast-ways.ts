@@ -1,0 +1,118 @@
+/**
+ * Decides which addresses a gateway's fast path serves, and by which next hops. The fast path skips routing, so it serves
+ * only addresses for which the result of routing is known in advance.
+ */
+import {
+  type AddressFamily,
+  familyOf,
+  type IpAddress,
+  type Prefix,
+  parsePrefix,
+  prefixesOf,
+} from "../../../core/flow/address.ts";
+import { probeSourceOf } from "../packets/probe-source.ts";
+import { type AddressRange, addressCount, divide, overlap, rangeOf } from "./address-ranges.ts";
+import type { GatewayNetwork } from "./gateway-ruleset.ts";
+
+/** Routes of one family in the tables main and local. A host with more takes the normal way. */
+export const routesMax = 512;
+/** Ways on each side. A packet may pass a rule for each, so the ways with the fewest addresses are left out. */
+const waysMax = 8;
+
+export interface HostRoute {
+  readonly destination: Prefix;
+  /** Undefined if the route does anything but send packets out of one device. */
+  readonly exit: RouteExit | undefined;
+}
+
+export interface RouteExit {
+  readonly deviceIndex: number;
+  /** Next hops of equal weight; none if the destinations are on the link. */
+  readonly routers: readonly IpAddress[];
+  readonly mtu: number | undefined;
+}
+
+/** One of the gateway's two devices, in one family. */
+export interface Side {
+  readonly name: string;
+  readonly index: number;
+  /** Largest packet that the device receives. */
+  readonly linkMtu: number;
+  /** Largest packet that the host sends there. IPv6 has a setting of its own. */
+  readonly mtu: number;
+  /** Neighbours whose link-layer address the kernel has asked for in vain. Only the normal way tells senders so. */
+  readonly silent: readonly IpAddress[];
+}
+
+export interface HostRouting {
+  readonly public: Side;
+  readonly fabric: Side;
+  /** The first route that contains an address applies to it. */
+  readonly routes: readonly HostRoute[];
+}
+
+export interface Way {
+  readonly destinations: readonly AddressRange[];
+  readonly routers: readonly IpAddress[];
+  readonly mtu: number;
+}
+
+/** The way with the most addresses comes first. */
+export interface Ways {
+  readonly toClients: readonly Way[];
+  readonly toInstances: readonly Way[];
+}
+
+/** Routing refuses these as sources, as destinations, or as both. */
+const unroutable = ["0.0.0.0/8", "127.0.0.0/8", "224.0.0.0/3", "::/8", "fe80::/10", "ff00::/8"].flatMap(
+  (text) => parsePrefix(text) ?? [],
+);
+
+/**
+ * Packets also take the fast path only if they come from these addresses on their side. So they would pass every kind of
+ * reverse-path filter.
+ */
+export function waysOf(family: AddressFamily, routing: HostRouting, network: GatewayNetwork): Ways {
+  const ranges = (prefixes: readonly Prefix[]): AddressRange[] => prefixesOf(family, prefixes).map(rangeOf);
+  const probe = probeSourceOf(family, network.probeSource);
+  const special = [...unroutable, ...network.publicPrefixes, ...(probe === undefined ? [] : [hostPrefix(probe)])];
+  const noClients = ranges([...special, ...network.fabric, ...routing.public.silent.map(hostPrefix)]);
+  const fabric = ranges(network.fabric);
+  return {
+    toClients: waysThrough(routing.public, routing.routes, noClients, (range) => [range]),
+    toInstances: waysThrough(routing.fabric, routing.routes, ranges(special), (range) =>
+      fabric.flatMap((part) => overlap(range, part)),
+    ),
+  };
+}
+
+function waysThrough(
+  side: Side,
+  routes: readonly HostRoute[],
+  excluded: readonly AddressRange[],
+  clip: (range: AddressRange) => readonly AddressRange[],
+): readonly Way[] {
+  const known = new Map<string, Omit<Way, "destinations">>();
+  const wayOf = (exit: RouteExit | undefined): Omit<Way, "destinations"> | undefined => {
+    if (exit?.deviceIndex !== side.index || exit.routers.some((router) => side.silent.includes(router)))
+      return undefined;
+    const way = { routers: exit.routers, mtu: Math.min(exit.mtu ?? side.mtu, side.mtu) };
+    const key = JSON.stringify(way);
+    if (!known.has(key)) known.set(key, way);
+    return known.get(key);
+  };
+  const divided = divide([
+    ...excluded.map((range) => [range, undefined] as const),
+    ...routes.flatMap(({ destination, exit }) =>
+      clip(rangeOf(destination)).map((part) => [part, wayOf(exit)] as const),
+    ),
+  ]);
+  return [...divided]
+    .map(([way, destinations]) => ({ ...way, destinations }))
+    .sort((left, right) => Number(addressCount(right.destinations) - addressCount(left.destinations)))
+    .slice(0, waysMax);
+}
+
+function hostPrefix(address: IpAddress): Prefix {
+  return { address, length: familyOf(address) === 4 ? 32 : 128 };
+}

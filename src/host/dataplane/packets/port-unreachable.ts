@@ -1,0 +1,47 @@
+/**
+ * Parses the ICMP errors with which a kernel refuses UDP datagrams (RFC 792, RFC 4443): no socket has their port, or another
+ * instance uses it.
+ *
+ * The parser accepts untrusted bytes: it never reads out of bounds.
+ */
+import { ipAddressFromBytes } from "../../../core/flow/address.ts";
+import type { Tuple } from "../../../core/flow/observe.ts";
+
+const udpProtocol = 17;
+const icmpHeaderBytes = 8;
+const portsBytes = 4;
+/** Protocol, type, the codes "port unreachable" and "administratively prohibited", and the places in the IP header of each version. */
+const versions = {
+  4: { icmp: 1, type: 3, codes: [3, 13], protocolAt: 9, addressesAt: 12, addressBytes: 4, headerBytesMin: 20 },
+  6: { icmp: 58, type: 1, codes: [4, 1], protocolAt: 6, addressesAt: 8, addressBytes: 16, headerBytesMin: 40 },
+} as const;
+
+/** Returns the ends of the refused datagram; undefined for any other packet. */
+export function parseRefusal(bytes: Uint8Array): Tuple | undefined {
+  const outer = headerOf(bytes);
+  if (outer === undefined || bytes[outer.protocolAt] !== outer.icmp) return undefined;
+  if (bytes[outer.headerBytes] !== outer.type || !outer.codes.some((code) => code === bytes[outer.headerBytes + 1]))
+    return undefined;
+  const quoted = bytes.subarray(outer.headerBytes + icmpHeaderBytes);
+  const inner = headerOf(quoted);
+  if (inner === undefined || quoted[inner.protocolAt] !== udpProtocol) return undefined;
+  if (quoted.length < inner.headerBytes + portsBytes) return undefined;
+  const view = new DataView(quoted.buffer, quoted.byteOffset, quoted.byteLength);
+  const { addressesAt: source, addressBytes } = inner;
+  const destination = source + addressBytes;
+  return {
+    source: ipAddressFromBytes(quoted.subarray(source, destination)),
+    destination: ipAddressFromBytes(quoted.subarray(destination, destination + addressBytes)),
+    sourcePort: view.getUint16(inner.headerBytes),
+    destinationPort: view.getUint16(inner.headerBytes + 2),
+  };
+}
+
+function headerOf(bytes: Uint8Array) {
+  const first = bytes[0] ?? 0;
+  const version = first >> 4;
+  if (version !== 4 && version !== 6) return undefined;
+  const headerBytes = version === 4 ? (first & 0x0f) * 4 : versions[6].headerBytesMin;
+  if (headerBytes < versions[version].headerBytesMin || bytes.length < headerBytes) return undefined;
+  return { ...versions[version], headerBytes };
+}

@@ -1,0 +1,152 @@
+/** Encodes requests to ctnetlink, and filters the rows of a listing. */
+import { familyOf, type IpAddress, ipAddressToBytes } from "../../../core/flow/address.ts";
+import type { Protocol } from "../../../core/flow/flow.ts";
+import type { ConntrackRecord, ConntrackTcpState, Tuple } from "../../../core/flow/observe.ts";
+import {
+  attribute,
+  be16Attribute,
+  be32Attribute,
+  concatBytes,
+  nestedAttribute,
+  u8Attribute,
+  u32Attribute,
+} from "../netlink/attributes.ts";
+import { conntrackAttribute, ipAttribute, portAttribute, type RowFilter, tupleAttribute } from "./conntrack-codec.ts";
+import { protocolNumber, rowField, tcpStates, tupleField } from "./conntrack-row.ts";
+
+/** Identifies an entry of the kernel's table by the tuple of its first packet. */
+export type ConntrackKey = Pick<ConntrackRecord, "protocol" | "original">;
+
+export interface ConntrackFilter {
+  readonly protocol?: Protocol;
+  /** Matches either address of the original tuple, and the destination of the reply tuple. */
+  readonly localAddress?: IpAddress;
+  /** The caller has no use for connections whose handshake is complete. */
+  readonly mayOmitAssured?: true;
+}
+
+/** AF_INET and AF_INET6. */
+const familyNumber = { 4: 2, 6: 10 } as const;
+
+/** CTA_FILTER_ORIG_FLAGS, and its flag for the protocol's number. */
+const compared = { original: 1, protocol: 1 << 3 } as const;
+/** IPS_SEEN_REPLY, IPS_ASSURED and IPS_CONFIRMED */
+const [seenReply, assured, confirmed] = [2, 4, 8];
+/** CTA_PROTOINFO_TCP and its attributes, and IP_CT_TCP_FLAG_BE_LIBERAL. */
+const tcpInfo = { type: 1, state: 1, originalFlags: 4, replyFlags: 5, liberal: 8 } as const;
+/** The kernel's default for a connection that was reset (nf_conntrack_tcp_timeout_close). */
+const closedSeconds = 10;
+
+/** Lets the kernel leave out what it can. A kernel ignores the conditions that it does not know. */
+export function listRequest({ localAddress, protocol, mayOmitAssured }: ConntrackFilter): Uint8Array {
+  if (localAddress === undefined) return netfilterHeader(0);
+  const parts = [netfilterHeader(familyNumber[familyOf(localAddress)])];
+  if (protocol !== undefined)
+    parts.push(
+      nestedAttribute(conntrackAttribute.filter, u32Attribute(compared.original, compared.protocol)),
+      nestedAttribute(
+        conntrackAttribute.original,
+        nestedAttribute(tupleAttribute.protocol, u8Attribute(portAttribute.protocol, protocolNumber[protocol])),
+      ),
+    );
+  if (mayOmitAssured)
+    parts.push(be32Attribute(conntrackAttribute.status, 0), be32Attribute(conntrackAttribute.statusMask, assured));
+  return concatBytes(parts);
+}
+
+export function setMarkRequest(key: ConntrackKey, mark: number, mask: number): Uint8Array {
+  // For each bit that is set outside the mask, the kernel would invert that bit of the entry's mark.
+  const bits = (mark & mask) >>> 0;
+  return concatBytes([
+    keyBytes(key),
+    be32Attribute(conntrackAttribute.mark, bits),
+    be32Attribute(conntrackAttribute.markMask, mask),
+  ]);
+}
+
+/** An entry for a connection in progress. */
+export interface NewEntry extends Pick<ConntrackRecord, "protocol" | "original" | "reply" | "mark"> {
+  readonly timeoutSeconds: number;
+}
+
+/** A TCP entry is established, and accepts any sequence numbers. A UDP entry still waits for a reply. */
+export function createRequest(entry: NewEntry): Uint8Array {
+  const { protocol, reply, mark, timeoutSeconds } = entry;
+  const liberal = Uint8Array.of(tcpInfo.liberal, tcpInfo.liberal);
+  const established = [
+    be32Attribute(conntrackAttribute.status, seenReply | assured | confirmed),
+    tcpBytes("ESTABLISHED", attribute(tcpInfo.originalFlags, liberal), attribute(tcpInfo.replyFlags, liberal)),
+  ];
+  return concatBytes([
+    keyBytes(entry),
+    tupleBytes(conntrackAttribute.reply, protocol, reply),
+    be32Attribute(conntrackAttribute.mark, mark),
+    be32Attribute(conntrackAttribute.timeout, Math.max(1, timeoutSeconds)),
+    ...(protocol === "tcp" ? established : []),
+  ]);
+}
+
+export function closeRequest(key: ConntrackKey): Uint8Array {
+  return concatBytes([keyBytes(key), be32Attribute(conntrackAttribute.timeout, closedSeconds), tcpBytes("CLOSE")]);
+}
+
+function tcpBytes(state: ConntrackTcpState, ...more: readonly Uint8Array[]): Uint8Array {
+  const info = nestedAttribute(tcpInfo.type, u8Attribute(tcpInfo.state, tcpStates.indexOf(state)), ...more);
+  return nestedAttribute(conntrackAttribute.protocolInfo, info);
+}
+
+export function deleteRequest(key: ConntrackKey): Uint8Array {
+  return keyBytes(key);
+}
+
+export function rowFilter(filter: ConntrackFilter): RowFilter {
+  const protocol = filter.protocol === undefined ? undefined : protocolNumber[filter.protocol];
+  const address = filter.localAddress === undefined ? undefined : ipAddressToBytes(filter.localAddress);
+  return (rows, start) => {
+    if (protocol !== undefined && rows[start + rowField.protocol] !== protocol) return false;
+    if (address === undefined) return true;
+    const { original, reply } = rowField;
+    return (
+      holds(rows, start + original + tupleField.destination, address) ||
+      holds(rows, start + original + tupleField.source, address) ||
+      holds(rows, start + reply + tupleField.destination, address)
+    );
+  };
+}
+
+function holds(rows: Uint8Array, start: number, address: Uint8Array): boolean {
+  // Compares from the end, because addresses of one network differ there.
+  for (let i = address.length - 1; i >= 0; i--) if (rows[start + i] !== address[i]) return false;
+  return true;
+}
+
+function keyBytes({ protocol, original }: ConntrackKey): Uint8Array {
+  const header = netfilterHeader(familyNumber[familyOf(original.source)]);
+  return concatBytes([header, tupleBytes(conntrackAttribute.original, protocol, original)]);
+}
+
+function tupleBytes(direction: number, protocol: Protocol, tuple: Tuple): Uint8Array {
+  const isIpv4 = familyOf(tuple.source) === 4;
+  const source = isIpv4 ? ipAttribute.ipv4Source : ipAttribute.ipv6Source;
+  const destination = isIpv4 ? ipAttribute.ipv4Destination : ipAttribute.ipv6Destination;
+  const address = (value: IpAddress) => ipAddressToBytes(value).subarray(isIpv4 ? 12 : 0);
+  return nestedAttribute(
+    direction,
+    nestedAttribute(
+      tupleAttribute.ip,
+      attribute(source, address(tuple.source)),
+      attribute(destination, address(tuple.destination)),
+    ),
+    nestedAttribute(
+      tupleAttribute.protocol,
+      u8Attribute(portAttribute.protocol, protocolNumber[protocol]),
+      be16Attribute(portAttribute.source, tuple.sourcePort),
+      be16Attribute(portAttribute.destination, tuple.destinationPort),
+    ),
+  );
+}
+
+/** struct nfgenmsg: family, version 0, resource 0. */
+function netfilterHeader(family: number): Uint8Array {
+  return Uint8Array.of(family, 0, 0, 0);
+}

@@ -1,0 +1,37 @@
+/** Entry point of the thread of a large listing. */
+import "../../../runtime/standard-library.ts";
+import { parentPort, workerData } from "node:worker_threads";
+import { KernelError } from "../kernel-error.ts";
+import { openSockDiag } from "../sockets/sock-diag.ts";
+import { openConntrack } from "./conntrack.ts";
+import { listingChunks } from "./listing-chunks.ts";
+import { abandoned, type ListingMessage, type ListingStart } from "./listing-thread.ts";
+
+/** Maximum number of messages that the main thread has not taken yet: some hundred kilobytes. */
+const aheadMax = 32;
+const { local, taken } = workerData as ListingStart;
+let posted = 0;
+
+/** Returns false if the main thread takes no more messages. */
+function post(message: ListingMessage, transfer: readonly ArrayBuffer[] = []): boolean {
+  for (let seen = Atomics.load(taken, 0); seen !== abandoned; seen = Atomics.load(taken, 0)) {
+    if (posted - seen < aheadMax) {
+      parentPort?.postMessage(message, transfer);
+      posted++;
+      return true;
+    }
+    Atomics.wait(taken, 0, seen);
+  }
+  return false;
+}
+
+try {
+  using conntrack = openConntrack();
+  using diag = openSockDiag();
+  for (const chunk of listingChunks({ conntrack, diag }, local))
+    if (!post(chunk, [(chunk.kind === "sockets" ? chunk.heads : chunk.rows.bytes).buffer])) break;
+  post({ kind: "end" });
+} catch (error) {
+  if (!(error instanceof KernelError)) throw error;
+  post({ kind: "failed", operation: error.operation, errno: error.errno, detail: error.detail });
+}

@@ -1,0 +1,67 @@
+/**
+ * Lists the kernel's connections of a local address, without holding up the event loop.
+ *
+ * One call of the kernel may scan a whole table before it returns anything. So a large table is listed by a thread.
+ */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import type { IpAddress } from "../../../core/flow/address.ts";
+import { openSockDiag, socketsOfHeads } from "../sockets/sock-diag.ts";
+import type { TcpSocket } from "../sockets/sock-diag-codec.ts";
+import { countTcpSockets } from "../sockets/tcp-activity.ts";
+import { conntrackUsage, openConntrack } from "./conntrack.ts";
+import { ConntrackRows } from "./conntrack-row.ts";
+import { listingChunks } from "./listing-chunks.ts";
+import { chunksOfThread } from "./listing-thread.ts";
+
+export interface ListingVisitor {
+  readonly connections: (rows: ConntrackRows) => void;
+  readonly sockets: (sockets: readonly TcpSocket[]) => void;
+}
+
+/** Maximum time per turn of the event loop for handling results. */
+const sliceMs = 4;
+/** With fewer entries and sockets, the listing takes less time than the start of a thread. */
+const threadFromDefault = 10_000;
+
+export class KernelListing implements Disposable {
+  readonly #threadFrom: number;
+  readonly #closed = new AbortController();
+  #last: Promise<void> = Promise.resolve();
+
+  constructor(threadFrom = threadFromDefault) {
+    this.#threadFrom = threadFrom;
+  }
+
+  /**
+   * Lists the connections as they are after this call. Listings run one after another. Rejects with a KernelError if
+   * the kernel refuses the listing. Without `local` it lists those of all addresses.
+   */
+  walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
+    const turn = this.#last.then(() => this.#walk(local, visitor));
+    this.#last = turn.catch(() => undefined);
+    return turn;
+  }
+
+  [Symbol.dispose](): void {
+    this.#closed.abort(new Error("the connection listing was closed"));
+  }
+
+  async #walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
+    const { signal } = this.#closed;
+    signal.throwIfAborted();
+    using sockets = new DisposableStack();
+    const isLarge = (conntrackUsage()?.count ?? 0) + (countTcpSockets() ?? 0) >= this.#threadFrom;
+    const chunks = isLarge
+      ? chunksOfThread(local, signal)
+      : listingChunks({ conntrack: sockets.use(openConntrack()), diag: sockets.use(openSockDiag()) }, local);
+    let endMs = performance.now() + sliceMs;
+    for await (const chunk of chunks) {
+      if (chunk.kind === "connections") visitor.connections(new ConntrackRows(chunk.rows));
+      else visitor.sockets(socketsOfHeads(chunk.heads));
+      if (performance.now() < endMs) continue;
+      await nextTurn();
+      signal.throwIfAborted();
+      endMs = performance.now() + sliceMs;
+    }
+  }
+}

@@ -1,0 +1,149 @@
+/** Network devices and their addresses: lists them, sets state and MTU, and deletes devices (rtnetlink). */
+import type { IpAddress } from "../../../core/flow/address.ts";
+import { KernelError } from "../kernel-error.ts";
+import { type Attributes, concatBytes, decodeAttributes, textAttribute, viewOf } from "../netlink/attributes.ts";
+import type { NetlinkSocket } from "../netlink/netlink.ts";
+import { addressFromRaw, formatLinkAddress } from "../routing/rtnetlink.ts";
+
+export interface Device {
+  readonly index: number;
+  readonly name: string;
+  /** "aa:bb:cc:dd:ee:ff", or "" if the device has none. Tunnels such as ipip have an IP address instead. */
+  readonly linkAddress: string;
+  readonly mtu: number;
+  /** "vxlan", "veth" …; "" for hardware. */
+  readonly kind: string;
+  /** Administratively up. The device may still have no carrier. */
+  readonly up: boolean;
+}
+
+export interface DeviceAddress {
+  readonly device: number;
+  readonly address: IpAddress;
+  readonly prefixLength: number;
+}
+
+export interface NetworkDevice extends Device {
+  readonly addresses: readonly { readonly address: IpAddress; readonly prefixLength: number }[];
+}
+
+export const deviceMessage = { create: 16, remove: 17, get: 18, set: 19 } as const;
+export const deviceField = { address: 1, name: 3, mtu: 4, info: 18, infoKind: 1, infoData: 2 } as const;
+const addressesGet = 22;
+const addressField = { address: 1, local: 2 } as const;
+const deviceHeaderBytes = 16;
+const addressHeaderBytes = 8;
+const upFlag = 1;
+const linkAddressBytes = 6;
+const maxNameBytes = 15;
+
+export function listBareDevices(socket: Pick<NetlinkSocket, "dump">): readonly Device[] {
+  const messages = socket.dump(deviceMessage.get, deviceHeader(0), "list links");
+  return messages.flatMap(({ payload }) => decodeLink(payload)?.link ?? []);
+}
+
+export function findDevice(socket: NetlinkSocket, name: string): Device | undefined {
+  return inspectDevice(socket, name)?.link;
+}
+
+/** @throws KernelError ENODEV */
+export function requireDevice(socket: NetlinkSocket, name: string): Device {
+  const link = findDevice(socket, name);
+  if (link === undefined) throw new KernelError(`find device ${name}`, "ENODEV");
+  return link;
+}
+
+export function listAddresses(socket: NetlinkSocket): readonly DeviceAddress[] {
+  const messages = socket.dump(addressesGet, new Uint8Array(addressHeaderBytes), "list addresses");
+  return messages.flatMap(({ payload }) => decodeAddress(payload) ?? []);
+}
+
+/** All devices with their addresses. */
+export function listDevices(socket: NetlinkSocket): readonly NetworkDevice[] {
+  const addresses = listAddresses(socket);
+  return listBareDevices(socket).map((link) => ({
+    ...link,
+    addresses: addresses
+      .filter(({ device }) => device === link.index)
+      .map(({ address, prefixLength }) => ({ address, prefixLength })),
+  }));
+}
+
+export function setDeviceUp(socket: NetlinkSocket, name: string, up: boolean): void {
+  const { index } = requireDevice(socket, name);
+  socket.request(deviceMessage.set, 0, deviceHeader(index, up), `set device ${name} ${up ? "up" : "down"}`);
+}
+
+/** Returns false if there is no such device. */
+export function deleteDevice(socket: NetlinkSocket, name: string): boolean {
+  const link = findDevice(socket, name);
+  if (link === undefined) return false;
+  const outcome = socket.tryRequest(deviceMessage.remove, 0, deviceHeader(link.index), `delete device ${name}`);
+  if (outcome.ok) return true;
+  if (outcome.error.errno === "ENODEV") return false;
+  throw outcome.error;
+}
+
+export interface InspectedDevice {
+  readonly link: Device;
+  /** Attributes that are specific to the kind of device. */
+  readonly data: Attributes | undefined;
+}
+
+export function inspectDevice(socket: NetlinkSocket, name: string): InspectedDevice | undefined {
+  assertDeviceName(name);
+  const payload = concatBytes([deviceHeader(0), textAttribute(deviceField.name, name)]);
+  const outcome = socket.tryRequest(deviceMessage.get, 0, payload, `find device ${name}`);
+  if (outcome.ok) return outcome.messages.map(({ payload }) => decodeLink(payload))[0];
+  if (outcome.error.errno === "ENODEV") return undefined;
+  throw outcome.error;
+}
+
+export function assertDeviceName(name: string): void {
+  if (name === "" || name.length > maxNameBytes || !/^[!-.0-~]+$/.test(name) || name === "." || name === "..")
+    throw new RangeError(
+      `a device name has 1 to ${maxNameBytes} printable characters without "/": ${JSON.stringify(name)}`,
+    );
+}
+
+/** struct ifinfomsg */
+export function deviceHeader(index: number, up?: boolean): Uint8Array {
+  const bytes = new Uint8Array(deviceHeaderBytes);
+  const view = viewOf(bytes);
+  view.setInt32(4, index, true);
+  view.setUint32(8, up === true ? upFlag : 0, true);
+  view.setUint32(12, up === undefined ? 0 : upFlag, true);
+  return bytes;
+}
+
+function decodeLink(payload: Uint8Array): InspectedDevice | undefined {
+  if (payload.length < deviceHeaderBytes) return undefined;
+  const attributes = decodeAttributes(payload.subarray(deviceHeaderBytes));
+  const name = attributes?.text(deviceField.name);
+  if (attributes === undefined || name === undefined) return undefined;
+  const info = attributes.nested(deviceField.info);
+  const view = viewOf(payload);
+  const address = attributes.bytes(deviceField.address);
+  const link = {
+    index: view.getInt32(4, true),
+    name,
+    linkAddress: address?.length === linkAddressBytes ? formatLinkAddress(address) : "",
+    mtu: attributes.u32(deviceField.mtu) ?? 0,
+    kind: info?.text(deviceField.infoKind) ?? "",
+    up: (view.getUint32(8, true) & upFlag) !== 0,
+  };
+  return { link, data: info?.nested(deviceField.infoData) };
+}
+
+/**
+ * Decodes struct ifaddrmsg. If the address has a peer, "local" is this end's address. Otherwise IPv6 has only
+ * "address".
+ */
+function decodeAddress(payload: Uint8Array): DeviceAddress | undefined {
+  if (payload.length < addressHeaderBytes) return undefined;
+  const attributes = decodeAttributes(payload.subarray(addressHeaderBytes));
+  const address = addressFromRaw(attributes?.bytes(addressField.local) ?? attributes?.bytes(addressField.address));
+  if (address === undefined) return undefined;
+  const view = viewOf(payload);
+  return { device: view.getUint32(4, true), address, prefixLength: view.getUint8(1) };
+}

@@ -1,0 +1,94 @@
+/**
+ * Reads the events of a netlink socket, and hands them over in batches.
+ *
+ * The kernel's receive buffer holds the events while this process is busy. If it overflows, the handler is told.
+ */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { isAbort, sleep } from "../../../runtime/retry.ts";
+import { messageFlag } from "../libc.ts";
+import { datagramBytes, type NetlinkSocket } from "./netlink.ts";
+
+export interface EventSource<Records> extends Disposable {
+  /** Already subscribed. */
+  readonly socket: NetlinkSocket;
+  /** Adds one datagram, a view that is valid only during the call. Must accept malformed bytes. */
+  add(datagram: Uint8Array): void;
+  /** Returns the records since the last call. */
+  take(): Records;
+}
+
+export interface EventHandlers<Records> {
+  readonly handle: (records: Records) => void;
+  /** Called when events were lost before this call, and none since. Read the state again. */
+  readonly overflow: () => void;
+  /** Called when the subscription has ended unexpectedly. No other call follows. */
+  readonly fail: (error: Error) => void;
+  /** Time between two readings while events keep coming, because waking up for each costs more than reading it. */
+  readonly gatherMs?: () => number;
+}
+
+/** Maximum number of datagrams per batch, so that a batch does not occupy the thread for long. */
+const batchDatagramsMax = 512;
+/** All readers use it, because each reads a datagram synchronously. */
+const buffer = new Uint8Array(datagramBytes);
+
+interface Batch {
+  readonly datagrams: number;
+  readonly end: "full" | "empty" | "overflow";
+}
+
+export class EventReader<Records> implements Disposable {
+  readonly #source: EventSource<Records>;
+  readonly #handlers: EventHandlers<Records>;
+  readonly #closed = new AbortController();
+
+  /** Owns the source. */
+  constructor(source: EventSource<Records>, handlers: EventHandlers<Records>) {
+    this.#source = source;
+    this.#handlers = handlers;
+    const { signal } = this.#closed;
+    this.#run(signal).catch((error: Error) => isAbort(error, signal) || handlers.fail(error));
+  }
+
+  /** Closes the socket. No handler is called any more. */
+  [Symbol.dispose](): void {
+    this.#closed.abort();
+    this.#source[Symbol.dispose]();
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const { gatherMs } = this.#handlers;
+    for (;;) {
+      await this.#source.socket.readable(signal);
+      while ((await this.#readAll(signal)) > 0 && gatherMs !== undefined) await sleep(gatherMs(), signal);
+    }
+  }
+
+  /**
+   * After an overflow, the kernel drops all events without notice until the queue is empty. The overflow is therefore
+   * reported when the queue has been read to its end, or overflows again. A caller that reads the state after that misses
+   * nothing.
+   */
+  async #readAll(signal: AbortSignal): Promise<number> {
+    for (let total = 0, overflowed = false; ; await nextTurn()) {
+      signal.throwIfAborted();
+      const { datagrams, end } = this.#receive();
+      total += datagrams;
+      if (datagrams > 0) this.#handlers.handle(this.#source.take());
+      signal.throwIfAborted();
+      if (overflowed && end !== "full") this.#handlers.overflow();
+      if (end === "empty") return total;
+      overflowed ||= end === "overflow";
+    }
+  }
+
+  #receive(): Batch {
+    for (let datagrams = 0; datagrams < batchDatagramsMax; datagrams++) {
+      const received = this.#source.socket.receive(buffer, messageFlag.dontWait);
+      if (typeof received !== "number") return { datagrams, end: received };
+      if (received > buffer.length) return { datagrams, end: "overflow" };
+      this.#source.add(buffer.subarray(0, received));
+    }
+    return { datagrams: batchDatagramsMax, end: "full" };
+  }
+}

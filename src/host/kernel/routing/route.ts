@@ -1,0 +1,262 @@
+/**
+ * Routes in baton's own routing tables.
+ *
+ * Every call names a table. Only routes with {@link batonProtocol} are changed, except by {@link deleteLocalRoute}.
+ */
+import { type AddressFamily, familyOf, type IpAddress, type Prefix, parsePrefix } from "../../../core/flow/address.ts";
+import { listBareDevices, requireDevice } from "../devices/device.ts";
+import {
+  attribute,
+  concatBytes,
+  decodeAttributes,
+  nestedAttribute,
+  u32Attribute,
+  viewOf,
+} from "../netlink/attributes.ts";
+import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
+import { addressFromRaw, batonProtocol, familyNumber, familyOfNumber, rawAddress } from "./rtnetlink.ts";
+
+/** "throw" ends the look-up in this table and continues with the next rule. */
+export type RouteKind = "unicast" | "local" | "blackhole" | "unreachable" | "throw";
+
+export interface Route {
+  readonly table: number;
+  /** A prefix or "default", which has the family of `via`, else `family`, else IPv4. */
+  readonly destination: string;
+  readonly family?: AddressFamily;
+  readonly kind: RouteKind;
+  readonly device?: string;
+  /** Next hop. It is treated as a neighbour on `device`, even if no address of the device says so. */
+  readonly via?: IpAddress;
+  /** Bytes. */
+  readonly mtu?: number;
+  /** Path MTU discovery can't change the MTU. */
+  readonly mtuLocked?: boolean;
+}
+
+export interface ListedRoute extends Route {
+  readonly protocol: number;
+}
+
+const message = { create: 24, remove: 25, get: 26 } as const;
+const field = { destination: 1, output: 4, via: 5, preferredSource: 7, metrics: 8, table: 15 } as const;
+const metric = { lock: 1, mtu: 2 } as const;
+const kindNumber: Readonly<Record<RouteKind, number>> = {
+  unicast: 1,
+  local: 2,
+  blackhole: 6,
+  unreachable: 7,
+  throw: 9,
+};
+const scope = { universe: 0, link: 253, host: 254, nowhere: 255 } as const;
+const localTable = 255;
+const onLinkFlag = 4;
+const routeHeaderBytes = 12;
+
+/** Adds a route, or replaces the one to the same destination in the same table. */
+export function replaceRoute(socket: NetlinkSocket, route: Route): void {
+  const flags = messageFlags.create | messageFlags.replace;
+  socket.request(message.create, flags, encodeRoute(socket, route), `set ${describe(route)}`);
+}
+
+/** Returns false if baton has no such route. Kind and next hop are ignored. */
+export function deleteRoute(
+  socket: NetlinkSocket,
+  route: Pick<Route, "table" | "destination" | "family" | "via">,
+): boolean {
+  const target = targetOf(route);
+  const payload = concatBytes([
+    routeHeader({ target, kind: 0, scope: scope.nowhere, flags: 0 }),
+    u32Attribute(field.table, route.table),
+    ...destinationAttribute(target.prefix),
+  ]);
+  const outcome = socket.tryRequest(message.remove, 0, payload, `delete ${describe(route)}`);
+  if (outcome.ok) return true;
+  if (outcome.error.errno === "ESRCH" || outcome.error.errno === "ENOENT") return false;
+  throw outcome.error;
+}
+
+/** Lists all routes of a table in the kernel's order, including those of other programs. A missing table has none. */
+export function listRoutes(socket: NetlinkSocket, table: number, family: AddressFamily = 4): readonly ListedRoute[] {
+  const header = new Uint8Array(routeHeaderBytes);
+  header[0] = familyNumber[family];
+  const names = new Map(listBareDevices(socket).map((link) => [link.index, link.name]));
+  const payload = concatBytes([header, u32Attribute(field.table, table)]);
+  const outcome = socket.tryDump(message.get, payload, `list routes of table ${table}`);
+  if (outcome.ok) return outcome.messages.flatMap(({ payload }) => decodeRoute(payload, table, names) ?? []);
+  if (outcome.error.errno === "ENOENT") return [];
+  throw outcome.error;
+}
+
+/** Returns those of baton's wanted routes that the table does not have. */
+export function missingRoutes(
+  socket: NetlinkSocket,
+  table: number,
+  wanted: readonly Route[],
+  family: AddressFamily = 4,
+): readonly Route[] {
+  const found = new Set(ownRoutes(socket, table, family).map(routeKey));
+  return wanted.filter((route) => !found.has(routeKey(route)));
+}
+
+/**
+ * Makes baton's routes in a table equal to `wanted`. New routes are added before old ones are deleted, and unchanged
+ * ones are not touched.
+ */
+export function reconcileRoutes(
+  socket: NetlinkSocket,
+  table: number,
+  wanted: readonly Route[],
+  family: AddressFamily = 4,
+): void {
+  const found = ownRoutes(socket, table, family);
+  const foundKeys = new Set(found.map(routeKey));
+  for (const route of wanted) if (!foundKeys.has(routeKey(route))) replaceRoute(socket, route);
+  const destinations = new Set(wanted.map(destinationKey));
+  for (const route of found) if (!destinations.has(destinationKey(route))) deleteRoute(socket, route);
+}
+
+/** How a socket that names no source reaches a destination. */
+export interface Path {
+  readonly source: IpAddress | undefined;
+  /** Index of the device. */
+  readonly device: number | undefined;
+  /** Set if the route has an MTU, or if the kernel has learnt one. */
+  readonly mtu: number | undefined;
+}
+
+/** Undefined if there is no route. */
+export function pathTowards(socket: NetlinkSocket, destination: IpAddress): Path | undefined {
+  const route = routeTowards(socket, destination)?.subarray(routeHeaderBytes);
+  const attributes = route && decodeAttributes(route);
+  return (
+    attributes && {
+      source: addressFromRaw(attributes.bytes(field.preferredSource)),
+      device: attributes.u32(field.output),
+      mtu: attributes.nested(field.metrics)?.u32(metric.mtu),
+    }
+  );
+}
+
+export function sourceTowards(socket: NetlinkSocket, destination: IpAddress): IpAddress | undefined {
+  return pathTowards(socket, destination)?.source;
+}
+
+/** Whether this host delivers packets for the address to itself. */
+export function isLocal(socket: NetlinkSocket, address: IpAddress): boolean {
+  return routeTowards(socket, address)?.[7] === kindNumber.local;
+}
+
+/** Removes the route that the kernel has added for an IPv4 address of a device. Returns false if there is none. */
+export function deleteLocalRoute(socket: NetlinkSocket, address: IpAddress, device: string): boolean {
+  const header = Uint8Array.of(familyNumber[4], 32, 0, 0, localTable, 0, scope.nowhere, kindNumber.local, 0, 0, 0, 0);
+  const { index } = requireDevice(socket, device);
+  const payload = concatBytes([
+    header,
+    attribute(field.destination, rawAddress(address)),
+    u32Attribute(field.output, index),
+  ]);
+  const outcome = socket.tryRequest(message.remove, 0, payload, `delete the local route to ${address}`);
+  if (outcome.ok || outcome.error.errno === "ESRCH") return outcome.ok;
+  throw outcome.error;
+}
+
+function routeTowards(socket: NetlinkSocket, destination: IpAddress): Uint8Array | undefined {
+  const raw = rawAddress(destination);
+  const header = new Uint8Array(routeHeaderBytes);
+  header.set([familyNumber[familyOf(destination)], 8 * raw.length]);
+  const request = concatBytes([header, attribute(field.destination, raw)]);
+  const outcome = socket.tryRequest(message.get, 0, request, `find the route to ${destination}`);
+  return outcome.ok ? outcome.messages[0]?.payload : undefined;
+}
+
+function ownRoutes(socket: NetlinkSocket, table: number, family: AddressFamily): readonly ListedRoute[] {
+  return listRoutes(socket, table, family).filter((route) => route.protocol === batonProtocol);
+}
+
+interface Target {
+  readonly family: AddressFamily;
+  readonly prefix: Prefix | undefined;
+}
+
+function targetOf(route: Pick<Route, "destination" | "family" | "via">): Target {
+  if (route.destination === "default")
+    return { family: route.via !== undefined ? familyOf(route.via) : (route.family ?? 4), prefix: undefined };
+  const prefix = parsePrefix(route.destination);
+  if (prefix === undefined) throw new RangeError(`a route's destination must be a prefix, not "${route.destination}"`);
+  const isDefault = prefix.length === 0;
+  return { family: familyOf(prefix.address), prefix: isDefault ? undefined : prefix };
+}
+
+function encodeRoute(socket: NetlinkSocket, route: Route): Uint8Array {
+  const target = targetOf(route);
+  const linkScope = route.kind === "unicast" && route.via === undefined;
+  const attributes = [u32Attribute(field.table, route.table), ...destinationAttribute(target.prefix)];
+  if (route.via !== undefined) attributes.push(attribute(field.via, rawAddress(route.via)));
+  if (route.device !== undefined)
+    attributes.push(u32Attribute(field.output, requireDevice(socket, route.device).index));
+  if (route.mtu !== undefined) {
+    const lock = route.mtuLocked === true ? [u32Attribute(metric.lock, 1 << metric.mtu)] : [];
+    attributes.push(nestedAttribute(field.metrics, ...lock, u32Attribute(metric.mtu, route.mtu)));
+  }
+  const header = routeHeader({
+    target,
+    kind: kindNumber[route.kind],
+    scope: route.kind === "local" ? scope.host : linkScope ? scope.link : scope.universe,
+    flags: route.via !== undefined && route.device !== undefined ? onLinkFlag : 0,
+  });
+  return concatBytes([header, ...attributes]);
+}
+
+function destinationAttribute(prefix: Prefix | undefined): readonly Uint8Array[] {
+  return prefix === undefined ? [] : [attribute(field.destination, rawAddress(prefix.address))];
+}
+
+/** Encodes struct rtmsg. Its table field has only 8 bits, so an attribute contains the table. */
+function routeHeader(header: { target: Target; kind: number; scope: number; flags: number }): Uint8Array {
+  const { target, kind, flags } = header;
+  const bytes = new Uint8Array(routeHeaderBytes);
+  bytes.set([familyNumber[target.family], target.prefix?.length ?? 0, 0, 0, 0, batonProtocol, header.scope, kind]);
+  viewOf(bytes).setUint32(8, flags, true);
+  return bytes;
+}
+
+function decodeRoute(payload: Uint8Array, table: number, names: ReadonlyMap<number, string>): ListedRoute | undefined {
+  if (payload.length < routeHeaderBytes) return undefined;
+  const attributes = decodeAttributes(payload.subarray(routeHeaderBytes));
+  const family = familyOfNumber(payload[0]);
+  const kind = (Object.keys(kindNumber) as RouteKind[]).find((name) => kindNumber[name] === payload[7]);
+  if (attributes === undefined || family === undefined || kind === undefined) return undefined;
+  if (attributes.u32(field.table) !== table) return undefined;
+  const address = addressFromRaw(attributes.bytes(field.destination));
+  const device = names.get(attributes.u32(field.output) ?? 0);
+  const via = addressFromRaw(attributes.bytes(field.via));
+  const metrics = attributes.nested(field.metrics);
+  const mtu = metrics?.u32(metric.mtu);
+  const locked = ((metrics?.u32(metric.lock) ?? 0) & (1 << metric.mtu)) !== 0;
+  return {
+    table,
+    destination: address === undefined ? "default" : `${address}/${payload[1]}`,
+    family,
+    kind,
+    ...(device !== undefined && (kind === "unicast" || kind === "local") && { device }),
+    ...(via !== undefined && { via }),
+    ...(mtu !== undefined && { mtu }),
+    ...(locked && { mtuLocked: true }),
+    protocol: payload[5] ?? 0,
+  };
+}
+
+function destinationKey(route: Route): string {
+  const { family, prefix } = targetOf(route);
+  return `${family} ${prefix === undefined ? "default" : `${prefix.address}/${prefix.length}`}`;
+}
+
+function routeKey(route: Route): string {
+  const next = [route.kind, route.device ?? "", route.via ?? "", route.mtu ?? "", route.mtuLocked === true];
+  return `${destinationKey(route)} ${next.join(" ")}`;
+}
+
+function describe(route: Pick<Route, "table" | "destination">): string {
+  return `route to ${route.destination} in table ${route.table}`;
+}

@@ -1,0 +1,241 @@
+/**
+ * Encodes and decodes the messages of sock_diag about TCP sockets (linux/inet_diag.h).
+ *
+ * An AF_INET6 socket may have an IPv4 connection with mapped addresses, as in a dual-stack server. Its addresses are
+ * decoded as IPv4 addresses. {@link TcpSocket.socketFamily} is the family that requests about the socket must use.
+ */
+import {
+  type AddressFamily,
+  familyOf,
+  type IpAddress,
+  ipAddressFromBytes,
+  ipAddressToBytes,
+} from "../../../core/flow/address.ts";
+import type { SocketSighting, TcpSocketState } from "../../../core/flow/observe.ts";
+import type { SocketProgress } from "../../../core/flow/progress.ts";
+import { attribute, decodeAttributes, viewOf } from "../netlink/attributes.ts";
+
+export const sockDiagMessage = { byFamily: 20, destroy: 21 } as const;
+
+export interface TcpSocket extends SocketSighting {
+  readonly socketFamily: AddressFamily;
+  /** 0 if no process has the socket open: SYN_RECV, TIME_WAIT, orphans. */
+  readonly inode: number;
+  readonly uid: number;
+  /** Present only with CAP_NET_ADMIN. */
+  readonly mark?: number;
+  /** Index of the device that the socket is bound to; 0 for any. */
+  readonly device: number;
+  /** The kernel's id of this socket. A later socket with the same endpoints has another one. */
+  readonly cookie: bigint;
+  /** Whether an AF_INET6 listener does not accept IPv4. */
+  readonly ipv6Only: boolean;
+  /** Retransmissions or probes in a row that the peer has not answered; absent: none. */
+  readonly unanswered?: number;
+}
+
+/** By the kernel's number. Request sockets (12) are reported as SYN_RECV. */
+const stateNames: readonly (TcpSocketState | undefined)[] = [
+  undefined,
+  "ESTABLISHED",
+  "SYN_SENT",
+  "SYN_RECV",
+  "FIN_WAIT1",
+  "FIN_WAIT2",
+  "TIME_WAIT",
+  "CLOSE",
+  "CLOSE_WAIT",
+  "LAST_ACK",
+  "LISTEN",
+  "CLOSING",
+  "SYN_RECV",
+];
+
+const familyNumber = { 4: 2, 6: 10 } as const;
+const tcpProtocol = 6;
+const udpProtocol = 17;
+const requestBytes = 56;
+/** struct inet_diag_msg */
+export const answerBytes = 72;
+const attributeNumber = { tcpInfo: 2, ipv6Only: 11, mark: 15 } as const;
+/** Offsets in struct tcp_info (linux/tcp.h): milliseconds since data and since an acknowledgement last arrived. */
+const tcpInfoField = { lastDataSent: 44, lastDataReceived: 52, lastAckReceived: 56, end: 60 } as const;
+const progressField = { bytesAcked: 120, bytesReceived: 128, segments: 140, dataSegments: 152, end: 156 } as const;
+/** Offsets in struct inet_diag_sockid, which starts at byte 8 of a request and at byte 4 of an answer. */
+const endsField = {
+  sourcePort: 0,
+  destinationPort: 2,
+  source: 4,
+  destination: 20,
+  device: 36,
+  cookie: 40,
+} as const;
+const requestField = { family: 0, protocol: 1, extensions: 2, states: 4, ends: 8 } as const;
+const answerField = { family: 0, state: 1, unanswered: 3, ends: 4, unread: 56, uid: 64, inode: 68 } as const;
+
+/** Requests all sockets of one socket family in these states. */
+export function listRequest(socketFamily: AddressFamily, states: Iterable<TcpSocketState>): Uint8Array {
+  const wanted = new Set<TcpSocketState | undefined>(states);
+  const mask = stateNames.reduce((bits, name, number) => (wanted.has(name) ? bits | (1 << number) : bits), 0);
+  const bytes = emptyRequest(socketFamily);
+  viewOf(bytes).setUint32(requestField.states, mask, true);
+  return bytes;
+}
+
+/** Requests the UDP sockets that have no peer. */
+export function udpListenerRequest(socketFamily: AddressFamily): Uint8Array {
+  const bytes = listRequest(socketFamily, ["CLOSE"]);
+  bytes[requestField.protocol] = udpProtocol;
+  return bytes;
+}
+
+/** Like {@link listRequest}, but the answers include tcp_info. */
+export function activityRequest(socketFamily: AddressFamily, states: Iterable<TcpSocketState>): Uint8Array {
+  const bytes = listRequest(socketFamily, states);
+  bytes[requestField.extensions] = 1 << (attributeNumber.tcpInfo - 1);
+  return bytes;
+}
+
+/** How long a TCP connection has been idle. */
+export interface TcpActivity {
+  readonly cookie: bigint;
+  readonly remote: IpAddress;
+  /** Milliseconds since data or an acknowledgement last arrived, in steps of the kernel's clock tick. */
+  readonly idleMs: number;
+  /** Milliseconds since data was last sent or received. Keep-alive packets have none. */
+  readonly silentMs: number;
+}
+
+/** Undefined if the answer is malformed or has no tcp_info. */
+export function decodeActivity(payload: Uint8Array): TcpActivity | undefined {
+  if (payload.length < answerBytes) return undefined;
+  const info = decodeAttributes(payload.subarray(answerBytes))?.bytes(attributeNumber.tcpInfo);
+  if (info === undefined || info.length < tcpInfoField.end) return undefined;
+  const ends = answerField.ends;
+  const times = viewOf(info);
+  const data = times.getUint32(tcpInfoField.lastDataReceived, true);
+  const acknowledgement = times.getUint32(tcpInfoField.lastAckReceived, true);
+  return {
+    cookie: viewOf(payload).getBigUint64(ends + endsField.cookie, true),
+    remote: addressAt(payload, ends + endsField.destination, payload[answerField.family] === familyNumber[4] ? 4 : 6),
+    idleMs: Math.min(data, acknowledgement),
+    silentMs: Math.min(data, times.getUint32(tcpInfoField.lastDataSent, true)),
+  };
+}
+
+/**
+ * Identifies one socket. The cookie is required: without it, the kernel would look for a listener on the local port if
+ * the connection has ended.
+ */
+export type TcpSocketName = Pick<
+  TcpSocket,
+  "socketFamily" | "local" | "localPort" | "remote" | "remotePort" | "device" | "cookie"
+>;
+
+/** Encodes the payload of {@link sockDiagMessage.destroy}. */
+export function destroyRequest(socket: TcpSocketName): Uint8Array {
+  const bytes = emptyRequest(socket.socketFamily);
+  const view = viewOf(bytes);
+  const ends = requestField.ends;
+  view.setUint32(requestField.states, 0xffff_ffff, true);
+  view.setUint16(ends + endsField.sourcePort, socket.localPort);
+  view.setUint16(ends + endsField.destinationPort, socket.remotePort);
+  bytes.set(addressBytes(socket.local, socket.socketFamily), ends + endsField.source);
+  bytes.set(addressBytes(socket.remote, socket.socketFamily), ends + endsField.destination);
+  view.setUint32(ends + endsField.device, socket.device, true);
+  view.setBigUint64(ends + endsField.cookie, socket.cookie, true);
+  return bytes;
+}
+
+/** Undefined if the answer is malformed, or its family or state is unknown. */
+export function decodeSocket(payload: Uint8Array): TcpSocket | undefined {
+  if (payload.length < answerBytes) return undefined;
+  const view = viewOf(payload);
+  const family = payload[answerField.family];
+  const state = stateNames[payload[answerField.state] ?? 0];
+  if (state === undefined || (family !== familyNumber[4] && family !== familyNumber[6])) return undefined;
+  const attributes = decodeAttributes(payload.subarray(answerBytes));
+  if (attributes === undefined) return undefined;
+  const socketFamily = family === familyNumber[6] ? 6 : 4;
+  const mark = attributes.u32(attributeNumber.mark);
+  const unanswered = view.getUint8(answerField.unanswered);
+  const ends = answerField.ends;
+  return {
+    socketFamily,
+    state,
+    local: addressAt(payload, ends + endsField.source, socketFamily),
+    localPort: view.getUint16(ends + endsField.sourcePort),
+    remote: addressAt(payload, ends + endsField.destination, socketFamily),
+    remotePort: view.getUint16(ends + endsField.destinationPort),
+    device: view.getUint32(ends + endsField.device, true),
+    cookie: view.getBigUint64(ends + endsField.cookie, true),
+    uid: view.getUint32(answerField.uid, true),
+    inode: view.getUint32(answerField.inode, true),
+    ...(mark !== undefined && { mark }),
+    ipv6Only: attributes.u8(attributeNumber.ipv6Only) === 1,
+    ...(unanswered > 0 && { unanswered }),
+  };
+}
+
+/** Decodes an answer to {@link activityRequest}. Undefined if it is malformed or has no tcp_info. */
+export function decodeProgress(payload: Uint8Array): (TcpSocket & SocketProgress) | undefined {
+  const socket = decodeSocket(payload);
+  const info = socket && decodeAttributes(payload.subarray(answerBytes))?.bytes(attributeNumber.tcpInfo);
+  if (socket === undefined || info === undefined || info.length < progressField.end) return undefined;
+  const view = viewOf(info);
+  return Object.assign(socket, {
+    unanswered: socket.unanswered ?? 0,
+    bytes: view.getBigUint64(progressField.bytesAcked, true) + view.getBigUint64(progressField.bytesReceived, true),
+    segments: view.getUint32(progressField.segments, true),
+    dataSegments: view.getUint32(progressField.dataSegments, true),
+    unreadBytes: viewOf(payload).getUint32(answerField.unread, true),
+  });
+}
+
+/** INET_DIAG_REQ_BYTECODE, and offsets in its one instruction INET_DIAG_BC_S_COND. */
+const filter = { attribute: 1, localAddress: 7 } as const;
+const filterField = { code: 0, yes: 1, no: 2, family: 4, prefixLength: 5, port: 8, address: 12 } as const;
+
+/** An attribute for a request, with which the kernel lists only the sockets of this local address. */
+export function localAddressFilter(local: IpAddress): Uint8Array {
+  const address = addressBytes(local, familyOf(local));
+  const bytes = new Uint8Array(filterField.address + address.length);
+  const view = viewOf(bytes);
+  bytes[filterField.code] = filter.localAddress;
+  // A jump to the end accepts the socket, and a jump beyond it leaves the socket out.
+  bytes[filterField.yes] = bytes.length;
+  view.setUint16(filterField.no, bytes.length + 4, true);
+  bytes[filterField.family] = familyNumber[familyOf(local)];
+  bytes[filterField.prefixLength] = 8 * address.length;
+  view.setInt32(filterField.port, -1, true);
+  bytes.set(address, filterField.address);
+  return attribute(filter.attribute, bytes);
+}
+
+/** Returns a function that compares an answer's local address without decoding the rest of the answer. */
+export function localAddressMatcher(address: IpAddress): (payload: Uint8Array) => boolean {
+  const mapped = ipAddressToBytes(address);
+  const start = answerField.ends + endsField.source;
+  return (payload) => {
+    if (payload.length < answerBytes) return false;
+    const isIpv4 = payload[answerField.family] === familyNumber[4];
+    if (isIpv4 && familyOf(address) !== 4) return false;
+    const wanted = isIpv4 ? mapped.subarray(12) : mapped;
+    return wanted.every((byte, index) => payload[start + index] === byte);
+  };
+}
+
+function emptyRequest(socketFamily: AddressFamily): Uint8Array {
+  const bytes = new Uint8Array(requestBytes);
+  bytes[requestField.family] = familyNumber[socketFamily];
+  bytes[requestField.protocol] = tcpProtocol;
+  return bytes;
+}
+
+function addressAt(payload: Uint8Array, start: number, socketFamily: AddressFamily): IpAddress {
+  return ipAddressFromBytes(payload.subarray(start, start + (socketFamily === 4 ? 4 : 16)));
+}
+
+function addressBytes(address: IpAddress, socketFamily: AddressFamily): Uint8Array {
+  return ipAddressToBytes(address).subarray(socketFamily === 4 ? 12 : 0);
+}

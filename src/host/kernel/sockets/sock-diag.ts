@@ -1,0 +1,187 @@
+/**
+ * Lists and destroys the TCP sockets of this network namespace through sock_diag.
+ *
+ * Calls are synchronous; 10,000 sockets take about 50 ms. A listing is not a consistent snapshot: sockets that are
+ * opened or closed meanwhile may be missing.
+ */
+import { type AddressFamily, familyOf, type IpAddress, parseIpAddress } from "../../../core/flow/address.ts";
+import type { TcpSocketState } from "../../../core/flow/observe.ts";
+import type { NetlinkMessage } from "../netlink/attributes.ts";
+import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
+import {
+  answerBytes,
+  decodeSocket,
+  destroyRequest,
+  listRequest,
+  localAddressMatcher,
+  sockDiagMessage,
+  type TcpSocket,
+  type TcpSocketName,
+  udpListenerRequest,
+} from "./sock-diag-codec.ts";
+
+export type ConnectionState = Exclude<TcpSocketState, "LISTEN">;
+
+/** All states except CLOSE and LISTEN. */
+const connectionStates: readonly ConnectionState[] = [
+  "ESTABLISHED",
+  "SYN_SENT",
+  "SYN_RECV",
+  "FIN_WAIT1",
+  "FIN_WAIT2",
+  "TIME_WAIT",
+  "CLOSE_WAIT",
+  "LAST_ACK",
+  "CLOSING",
+];
+
+export interface TcpSocketQuery {
+  /** Family of the endpoints' addresses. 4 includes AF_INET6 sockets with IPv4 connections. Both by default. */
+  readonly family?: AddressFamily;
+  /** {@link connectionStates} by default. */
+  readonly states?: readonly ConnectionState[];
+  readonly localAddress?: IpAddress;
+}
+
+export interface TcpListener {
+  /** "0.0.0.0" and "::" are wildcards. */
+  readonly local: IpAddress;
+  readonly localPort: number;
+  readonly isWildcard: boolean;
+  /** Families that the listener accepts. A listener on "::" usually accepts both. */
+  readonly families: readonly AddressFamily[];
+  readonly inode: number;
+  readonly uid: number;
+}
+
+export type DestroyOutcome =
+  | "destroyed"
+  /** The connection had already ended. */
+  | "absent"
+  /** This kernel was built without CONFIG_INET_DIAG_DESTROY. */
+  | "unsupported";
+
+/** Opens the socket for the functions below. It belongs to the network namespace of the calling thread. */
+export function openSockDiag(): NetlinkSocket {
+  return new NetlinkSocket(netlinkFamily.sockDiag);
+}
+
+export function listTcpSockets(netlink: NetlinkSocket, query: TcpSocketQuery = {}): TcpSocket[] {
+  return [...streamTcpSockets(netlink, query)].filter((socket) => socket !== undefined);
+}
+
+/**
+ * Like {@link listTcpSockets}, but yields one socket at a time, so that the caller may do other work in between. Yields
+ * undefined for a socket that does not match the query. `netlink` must not be used otherwise until the generator ends.
+ */
+export function* streamTcpSockets(
+  netlink: NetlinkSocket,
+  query: TcpSocketQuery = {},
+): Generator<TcpSocket | undefined> {
+  const family = query.localAddress === undefined ? query.family : familyOf(query.localAddress);
+  const isLocal = query.localAddress === undefined ? undefined : localAddressMatcher(query.localAddress);
+  for (const message of answers(netlink, family, query.states ?? connectionStates)) {
+    const socket = isLocal?.(message.payload) === false ? undefined : decodeSocket(message.payload);
+    yield socket !== undefined && (family === undefined || familyOf(socket.local) === family) ? socket : undefined;
+  }
+}
+
+/**
+ * Yields the connections of a local address, or of all, in chunks of undecoded answers, for another thread to decode with
+ * {@link socketsOfHeads}. `netlink` must not be used otherwise until the generator ends.
+ */
+export function* streamTcpSocketHeads(
+  netlink: NetlinkSocket,
+  local: IpAddress | undefined,
+  perChunk: number,
+): Generator<Uint8Array<ArrayBuffer>> {
+  const isLocal = local && localAddressMatcher(local);
+  let heads = new Uint8Array(perChunk * answerBytes);
+  let count = 0;
+  for (const { payload } of answers(netlink, local && familyOf(local), connectionStates)) {
+    if (isLocal?.(payload) === false) continue;
+    heads.set(payload.subarray(0, answerBytes), count * answerBytes);
+    count++;
+    if (count < perChunk) continue;
+    yield heads;
+    heads = new Uint8Array(perChunk * answerBytes);
+    count = 0;
+  }
+  if (count > 0) yield heads.slice(0, count * answerBytes);
+}
+
+/** Decodes the chunks of {@link streamTcpSocketHeads}, which don't include the attributes of the answers. */
+export function socketsOfHeads(heads: Uint8Array): TcpSocket[] {
+  const sockets: TcpSocket[] = [];
+  for (let start = 0; start < heads.length; start += answerBytes) {
+    const socket = decodeSocket(heads.subarray(start, start + answerBytes));
+    if (socket !== undefined) sockets.push(socket);
+  }
+  return sockets;
+}
+
+export function listTcpListeners(netlink: NetlinkSocket): TcpListener[] {
+  return listenersOf(answers(netlink, undefined, ["LISTEN"]));
+}
+
+/** UDP sockets without a peer. @throws KernelError if the kernel lacks the module udp_diag */
+export function listUdpListeners(netlink: NetlinkSocket): TcpListener[] {
+  return ([4, 6] as const).flatMap((family) =>
+    listenersOf(netlink.stream(sockDiagMessage.byFamily, udpListenerRequest(family), "list UDP sockets")),
+  );
+}
+
+function listenersOf(messages: Iterable<NetlinkMessage>): TcpListener[] {
+  const listeners: TcpListener[] = [];
+  for (const message of messages) {
+    const socket = decodeSocket(message.payload);
+    if (socket === undefined) continue;
+    const { local, localPort, inode, uid } = socket;
+    const isWildcard = local === "0.0.0.0" || local === "::";
+    listeners.push({ local, localPort, isWildcard, families: familiesOf(socket), inode, uid });
+  }
+  return listeners;
+}
+
+/**
+ * Resets the connection: the peer gets an RST, the process ECONNABORTED. Also ends sockets in SYN_RECV and TIME_WAIT.
+ */
+export function destroyTcpSocket(netlink: NetlinkSocket, socket: TcpSocketName): DestroyOutcome {
+  const outcome = netlink.tryRequest(sockDiagMessage.destroy, 0, destroyRequest(socket), "destroy a TCP socket");
+  if (outcome.ok) return "destroyed";
+  if (outcome.error.errno === "ENOENT" || outcome.error.errno === "ESTALE") return "absent";
+  if (outcome.error.errno === "EOPNOTSUPP") return "unsupported";
+  throw outcome.error;
+}
+
+/** Finds out whether the kernel can destroy sockets, by trying it on one that can't exist. */
+export function canDestroyTcpSockets(netlink: NetlinkSocket): boolean {
+  const end = parseIpAddress("0.0.0.0") as IpAddress;
+  const impossible = {
+    socketFamily: 4,
+    local: end,
+    localPort: 0,
+    remote: end,
+    remotePort: 0,
+    device: 0,
+    cookie: 0n,
+  } as const;
+  return destroyTcpSocket(netlink, impossible) !== "unsupported";
+}
+
+/** Requests both socket families for IPv4, because an AF_INET6 socket may have an IPv4 connection. */
+function* answers(
+  netlink: NetlinkSocket,
+  family: AddressFamily | undefined,
+  states: readonly TcpSocketState[],
+): Generator<NetlinkMessage> {
+  const socketFamilies = family === 6 ? ([6] as const) : ([4, 6] as const);
+  for (const socketFamily of socketFamilies) {
+    yield* netlink.stream(sockDiagMessage.byFamily, listRequest(socketFamily, states), "list TCP sockets");
+  }
+}
+
+function familiesOf(listener: TcpSocket): readonly AddressFamily[] {
+  if (familyOf(listener.local) === 4) return [4];
+  return listener.local === "::" && !listener.ipv6Only ? [4, 6] : [6];
+}

@@ -1,0 +1,70 @@
+/**
+ * A node's part in failovers: it sends echo requests to the hosts of its {@link WatchOrder}, and says when a report is due.
+ * It counts unanswered requests and not time, so a pause of this process makes no host look dead.
+ */
+import type { IpAddress } from "../../core/flow/address.ts";
+import { heartbeatMs, type WatchOrder } from "../../core/node/state.ts";
+import type { HostReport } from "../../core/node/status.ts";
+
+export interface Echoes {
+  send(to: IpAddress, tag: number): boolean;
+  receive(): readonly number[];
+}
+
+const intervalMs = 190;
+/** A host counts as silent after about a second. */
+const unansweredMax = 5;
+const tags = 2 ** 16;
+
+interface Watched {
+  readonly tag: number;
+  unanswered: number;
+  /** Absent until the host has answered once. */
+  answers?: boolean;
+}
+
+export class HostWatch {
+  readonly #echoes: Echoes;
+  #hosts: ReadonlyMap<IpAddress, Watched> = new Map();
+  #lastTag = 0;
+  #beats = false;
+  #sentMs = Number.NEGATIVE_INFINITY;
+  #reportedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(echoes: Echoes) {
+    this.#echoes = echoes;
+  }
+
+  watch({ hosts, heartbeat }: WatchOrder): void {
+    const used = new Set(hosts.map((host) => this.#hosts.get(host)?.tag));
+    const fresh = (): Watched => {
+      do this.#lastTag = (this.#lastTag + 1) % tags;
+      while (used.has(this.#lastTag));
+      return { tag: this.#lastTag, unanswered: 0 };
+    };
+    this.#hosts = new Map(hosts.slice(0, tags / 2).map((host) => [host, this.#hosts.get(host) ?? fresh()]));
+    this.#beats = heartbeat;
+  }
+
+  /** Call it several times a second. Returns whether the node must report. */
+  tick(nowMs: number): boolean {
+    if (!this.#beats && this.#hosts.size === 0) return false;
+    const answered = new Set(this.#echoes.receive());
+    const sends = nowMs - this.#sentMs >= intervalMs;
+    if (sends) this.#sentMs = nowMs;
+    let isDue = nowMs - this.#reportedMs >= heartbeatMs - intervalMs / 2;
+    for (const [host, watched] of this.#hosts) {
+      const before = watched.answers;
+      if (answered.has(watched.tag)) Object.assign(watched, { unanswered: 0, answers: true });
+      else if (before !== undefined && watched.unanswered >= unansweredMax) watched.answers = false;
+      if (sends && this.#echoes.send(host, watched.tag)) watched.unanswered++;
+      isDue ||= watched.answers !== before;
+    }
+    if (isDue) this.#reportedMs = nowMs;
+    return isDue;
+  }
+
+  reports(): HostReport[] {
+    return [...this.#hosts].flatMap(([host, { answers }]) => (answers === undefined ? [] : [{ host, answers }]));
+  }
+}

@@ -1,0 +1,153 @@
+/** The client's end of a rehearsal: connections and UDP flows that check every answer. */
+import { createSocket } from "node:dgram";
+import { connect, isIPv6 } from "node:net";
+import { nameFault } from "../../core/api/name.ts";
+import { systemClock } from "../../runtime/clock.ts";
+import { datagramBytes, intervalMs, numberedLine, pushRequest } from "./protocol.ts";
+
+export interface Place {
+  readonly host: string;
+  readonly port: number;
+}
+
+export interface KindResult {
+  readonly kind: string;
+  readonly count: number;
+  /** One for each connection that broke. */
+  readonly faults: readonly string[];
+  /** Absent for idle connections. */
+  readonly longestPauseMs?: number;
+}
+
+const eachKind = 5;
+/** Longer than TCP's retransmissions after a gap of some seconds. */
+const answerMs = 20_000;
+const greetingMs = 3_000;
+
+/** What one connection or flow has seen. */
+class Sightings {
+  answers = 0;
+  fault: string | undefined;
+  longestPauseMs = 0;
+  #answeredMs: number | undefined;
+
+  answered(): void {
+    const nowMs = systemClock.monotonicMs();
+    this.longestPauseMs = Math.max(this.longestPauseMs, nowMs - (this.#answeredMs ?? nowMs));
+    this.#answeredMs = nowMs;
+    this.answers++;
+  }
+
+  fail(fault: string): void {
+    this.fault ??= fault;
+  }
+}
+
+interface Holding extends Disposable {
+  /** Asks for an answer. */
+  ask(): void;
+}
+
+const kinds = {
+  "TCP that asks": { open: holdConnection, isIdle: false },
+  "TCP that receives": { open: (place, source, record) => holdConnection(place, source, record, true), isIdle: false },
+  "idle TCP": { open: holdConnection, isIdle: true },
+  UDP: { open: holdFlow, isIdle: false },
+} satisfies { [kind: string]: { open(place: Place, source: string, record: Sightings): Holding; isIdle: boolean } };
+
+export class Rehearsal implements Disposable {
+  readonly #place: Place;
+  readonly #source: string;
+  readonly #resources = new DisposableStack();
+  readonly #held: { kind: string; isIdle: boolean; record: Sightings; holding: Holding }[] = [];
+
+  /** @param source name of the instance that must give all answers */
+  constructor(place: Place, source: string) {
+    this.#place = place;
+    this.#source = source;
+  }
+
+  /** Opens everything, and checks it. */
+  begin(signal: AbortSignal): Promise<readonly KindResult[]> {
+    for (const [kind, { open, isIdle }] of Object.entries(kinds))
+      for (let made = 0; made < eachKind; made++) {
+        const record = new Sightings();
+        const holding = this.#resources.use(open(this.#place, this.#source, record));
+        if (!isIdle) this.#resources.use(systemClock.every(intervalMs, holding.ask));
+        this.#held.push({ kind, isIdle, record, holding });
+      }
+    return this.check(signal);
+  }
+
+  /** Waits for one more answer on each. */
+  async check(signal: AbortSignal): Promise<readonly KindResult[]> {
+    const before = this.#held.map(({ record }) => record.answers);
+    const silent = () => this.#held.filter(({ record }, at) => !record.fault && record.answers === before[at]);
+    for (const { holding } of this.#held) holding.ask();
+    const endMs = systemClock.monotonicMs() + answerMs;
+    while (silent().length > 0 && systemClock.monotonicMs() < endMs) await systemClock.sleep(intervalMs, signal);
+    for (const { record } of silent()) record.fail(`no answer for ${answerMs / 1_000} s`);
+    return [...Map.groupBy(this.#held, ({ kind }) => kind)].map(([kind, held]) => ({
+      kind,
+      count: held.length,
+      faults: held.flatMap(({ record }) => record.fault ?? []),
+      ...(!held[0]?.isIdle && {
+        longestPauseMs: Math.round(Math.max(...held.map(({ record }) => record.longestPauseMs))),
+      }),
+    }));
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+}
+
+/** The name of the instance that accepts a new connection; undefined if none does. */
+export async function whoAnswers(place: Place, signal: AbortSignal): Promise<string | undefined> {
+  const socket = connect({ ...place, signal: systemClock.timeout(greetingMs, signal) });
+  const greeting = await new Promise<string>((resolve) => {
+    socket
+      .once("data", (piece) => resolve(piece.toString()))
+      .on("error", () => resolve(""))
+      .on("close", () => resolve(""));
+  });
+  socket.destroy();
+  signal.throwIfAborted();
+  const name = greeting.slice(0, -1);
+  return greeting.endsWith("\n") && nameFault(name, "existing") === undefined ? name : undefined;
+}
+
+function holdConnection(place: Place, source: string, record: Sightings, receives = false): Holding {
+  const socket = connect(place).setEncoding("latin1");
+  let [sent, lines, expected] = [0, 0, `${source}\n`];
+  let rest = "";
+  socket.on("error", (error: NodeJS.ErrnoException) =>
+    record.fail(error.code === "ECONNRESET" ? "reset" : error.message),
+  );
+  socket.on("end", () => record.fail("closed by the other end"));
+  socket.on("data", (piece: string) => {
+    for (rest += piece; rest.length >= expected.length; expected = numberedLine(lines++)) {
+      if (!rest.startsWith(expected)) record.fail("wrong bytes");
+      else if (lines > 0) record.answered();
+      rest = rest.slice(expected.length);
+    }
+  });
+  if (receives) socket.write(pushRequest);
+  return {
+    ask: () => void (receives || sent > record.answers || socket.write(numberedLine(sent++))),
+    [Symbol.dispose]: () => void socket.destroy(),
+  };
+}
+
+function holdFlow({ host, port }: Place, source: string, record: Sightings): Holding {
+  const socket = createSocket(isIPv6(host) ? "udp6" : "udp4").on("error", () => undefined);
+  socket.on("message", (message, from) => {
+    if (from.address !== host) return;
+    if (message.toString() === source) record.answered();
+    else record.fail("answered by another instance");
+  });
+  return {
+    ask: () => socket.send(Buffer.alloc(datagramBytes), port, host),
+    [Symbol.dispose]: () => void socket.close(),
+  };
+}

@@ -1,0 +1,53 @@
+/** The agent's end of a rehearsal. It listens on all addresses, and anybody may connect. */
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
+import { createServer, type Socket } from "node:net";
+import { listenFault } from "../../runtime/listen-fault.ts";
+import { ServiceError } from "../../runtime/service-error.ts";
+import { intervalMs, numberedLine, pushRequest } from "./protocol.ts";
+
+const connectionsMax = 64;
+const connectionMaxMs = 3_600_000;
+
+/** Rejects with a ServiceError. */
+export async function answerRehearsals(instance: string, port: number): Promise<Disposable> {
+  using resources = new DisposableStack();
+  const sockets = new Set<Socket>();
+  const server = createServer((socket) => {
+    sockets.add(socket.on("close", () => sockets.delete(socket)));
+    serve(socket, instance);
+  });
+  server.maxConnections = connectionsMax;
+  resources.defer(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  try {
+    await once(server.listen(port), "listening");
+    const isDual = (server.address() as { family: string }).family === "IPv6";
+    const datagrams = resources.adopt(createSocket(isDual ? "udp6" : "udp4"), (socket) => socket.close());
+    datagrams.on("message", (message, from) => {
+      if (message.length > instance.length && from.port !== 0) datagrams.send(instance, from.port, from.address);
+    });
+    await once(datagrams.bind(port), "listening");
+    for (const listener of [server, datagrams]) listener.on("error", () => undefined);
+  } catch (error) {
+    throw new ServiceError(listenFault("rehearsalPort", `:${port}`, error as Error));
+  }
+  return resources.move();
+}
+
+function serve(socket: Socket, instance: string): void {
+  const timers = [setTimeout(() => socket.destroy(), connectionMaxMs)];
+  socket.on("error", () => undefined).on("close", () => timers.forEach(clearTimeout));
+  socket.write(`${instance}\n`);
+  socket.once("data", (first: Buffer) => {
+    if (first.toString("latin1", 0, 1) !== pushRequest) {
+      socket.write(first);
+      socket.pipe(socket);
+      return;
+    }
+    let number = 0;
+    timers.push(setInterval(() => socket.writableNeedDrain || socket.write(numberedLine(number++)), intervalMs));
+  });
+}

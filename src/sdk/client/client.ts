@@ -1,0 +1,60 @@
+/** What the npm package exports as `baton/client`. */
+import "../../runtime/standard-library.ts";
+
+export type { ClientOptions } from "../../cluster/rpc/client/baton-client.ts";
+// biome-ignore lint/performance/noBarrelFile: an entry point of the package
+export { BatonClient } from "../../cluster/rpc/client/baton-client.ts";
+export type { TlsOptions } from "../../cluster/rpc/client/client.ts";
+export { CallFailed } from "../../cluster/rpc/client/failover.ts";
+export type { CallOptions } from "../../cluster/rpc/client/leader-calls.ts";
+export type { Check, CheckResult } from "../../core/api/check.ts";
+export type {
+  DrainEstimate,
+  DrainSample,
+  FlowGroup,
+  FlowGroups,
+  RemapSides,
+  SideCounts,
+} from "../../core/api/drain.ts";
+export type { BatonError, ErrorCode } from "../../core/api/error.ts";
+export type {
+  EvacuateRequest,
+  Evacuation,
+  EvacuationFilter,
+  EvacuationMove,
+  EvacuationPhase,
+  EvacuationPlan,
+  EvacuationRequest,
+  Move,
+  MoveState,
+} from "../../core/api/evacuation.ts";
+export type { RemapGoal } from "../../core/api/goal.ts";
+export type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../../core/api/policy.ts";
+export type {
+  Remap,
+  RemapChannel,
+  RemapFlows,
+  RemapOutcome,
+  RemapPhase,
+  RemapPreview,
+  WaitingFor,
+} from "../../core/api/remap.ts";
+export type {
+  AddressUpdate,
+  CreateRemapRequest,
+  CreateRemapsRequest,
+  FlowFilter,
+  RemapRequest,
+} from "../../core/api/requests.ts";
+export type {
+  AddressView,
+  FloatingAddressView,
+  FloatingHostView,
+  GatewayView,
+  InstanceView,
+  MemberView,
+  ShardsView,
+  ShardView,
+} from "../../core/api/views.ts";
+export type { Flow, FlowKey, FlowState, Protocol } from "../../core/flow/flow.ts";
+export type { Port } from "../../core/flow/port.ts";

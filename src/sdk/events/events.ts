@@ -1,0 +1,10 @@
+/** What the npm package exports as `baton/events`. */
+import "../../runtime/standard-library.ts";
+
+export type { AuditMessage, ClusterMessage, MemberMessage } from "../../cluster/bus/messages.ts";
+// biome-ignore lint/performance/noBarrelFile: an entry point of the package
+export { auditMessage, clusterMessage } from "../../cluster/bus/messages.ts";
+export type { RemapMessage } from "../../core/api/remap-json.ts";
+export { remapMessage } from "../../core/api/remap-json.ts";
+export type { EventsOptions, FlowMessage, Received, SubscribeOptions } from "./subscription.ts";
+export { BatonEvents } from "./subscription.ts";

@@ -1,0 +1,127 @@
+/** A started cluster. types.ts documents its methods. */
+
+import { BatonClient } from "../../cluster/rpc/client/baton-client.ts";
+import type { CallOptions } from "../../cluster/rpc/client/leader-calls.ts";
+import type { Remap } from "../../core/api/remap.ts";
+import { BatonEvents } from "../events/subscription.ts";
+import type { HostContainer, MachineContainers } from "./machine.ts";
+import { cutBetween } from "./partition.ts";
+import type { ServiceKind } from "./plan.ts";
+import { leaderSeesAll, serviceIsReady, untilPassed } from "./readiness.ts";
+import type { Host, Machine, Partition, RemapOptions, StartedBatonCluster } from "./types.ts";
+
+export interface ClusterParts {
+  readonly machines: readonly MachineContainers[];
+  readonly outsideHost: HostContainer;
+  readonly fabricName: string;
+  readonly identityFile: string;
+  readonly startupTimeoutMs: number;
+}
+
+export class RunningCluster implements StartedBatonCluster {
+  readonly #parts: ClusterParts;
+  readonly #resources: AsyncDisposableStack;
+  readonly #client: BatonClient;
+
+  /** Takes over `resources`. */
+  constructor(parts: ClusterParts, resources: AsyncDisposableStack) {
+    this.#parts = parts;
+    this.#resources = resources;
+    this.#client = resources.use(new BatonClient(this.getEndpoint(), { identity: parts.identityFile }));
+  }
+
+  getEndpoint(): string {
+    return this.#published("coordinator").join(",");
+  }
+
+  getNatsUrl(): string {
+    return this.#published("nats")
+      .map((endpoint) => `nats://${endpoint}`)
+      .join(",");
+  }
+
+  getIdentityFile(): string {
+    return this.#parts.identityFile;
+  }
+
+  getClient(): BatonClient {
+    return this.#client;
+  }
+
+  async getEvents(): Promise<BatonEvents> {
+    return this.#resources.use(await BatonEvents.connect(this.getNatsUrl(), { identity: this.getIdentityFile() }));
+  }
+
+  getInstance(name: string): Machine {
+    return named(name, "instance", this.#running("agent"));
+  }
+
+  getMachine(name: string): Machine {
+    return named(name, "machine", this.#parts.machines);
+  }
+
+  getMachines(): readonly Machine[] {
+    return this.#parts.machines;
+  }
+
+  getOutsideHost(): Host {
+    return this.#parts.outsideHost;
+  }
+
+  getFabricName(): string {
+    return this.#parts.fabricName;
+  }
+
+  async remap(address: string, target: string, options: RemapOptions = {}): Promise<Remap> {
+    const { policy = {}, wait = "draining", ...call } = options;
+    const { id } = await this.#client.createRemap({ address, target, policy }, call);
+    const remap = await this.#client.waitForRemap(id, wait, call);
+    if (remap.phase !== "aborted") return remap;
+    throw new Error(`the remap of ${address} to ${target} aborted: ${remap.error?.message ?? remap.outcome}`, {
+      cause: remap,
+    });
+  }
+
+  async partition(names: readonly string[], others?: readonly string[]): Promise<Partition> {
+    const { machines } = this.#parts;
+    const one = [...new Set(names)].map((name) => named(name, "machine", machines));
+    const rest = machines.filter((machine) => !one.includes(machine));
+    const other = others === undefined ? rest : [...new Set(others)].map((name) => named(name, "machine", machines));
+    if (one.length === 0 || other.length === 0 || other.some((machine) => one.includes(machine)))
+      throw new RangeError("a partition needs two groups that are not empty and have no machine in common");
+    const cut = await cutBetween(one, other);
+    const heal = async (): Promise<void> => {
+      if (!this.#resources.disposed) await cut.heal();
+    };
+    return { heal, [Symbol.asyncDispose]: heal };
+  }
+
+  async waitUntilReady(options: CallOptions = {}): Promise<void> {
+    const { machines, startupTimeoutMs } = this.#parts;
+    const { timeoutMs = startupTimeoutMs, signal = new AbortController().signal } = options;
+    const checks = [...machines.map(serviceIsReady), leaderSeesAll(this.#client, machines, [])];
+    await untilPassed(checks, { timeoutMs, signal });
+  }
+
+  async stop(): Promise<void> {
+    await this.#resources.disposeAsync();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+  }
+
+  #running(kind: ServiceKind): readonly MachineContainers[] {
+    return this.#parts.machines.filter(({ service }) => service === kind);
+  }
+
+  #published(kind: "nats" | "coordinator"): readonly string[] {
+    return this.#running(kind).map((machine) => machine.publishedEndpoint());
+  }
+}
+
+function named(name: string, what: string, machines: readonly MachineContainers[]): MachineContainers {
+  const found = machines.find((machine) => machine.name === name);
+  if (found !== undefined) return found;
+  throw new RangeError(`the cluster has no ${what} ${name}, but ${machines.map((one) => one.name).join(", ")}`);
+}

@@ -1,0 +1,33 @@
+/** Two machines on a LAN, with only the commands of docs/lan.md. */
+import { expect, it } from "vitest";
+import { runCommand } from "../../../services/lab/command.ts";
+import { type Initialized, TypedCluster, waitMs } from "../secure/typed-cluster.ts";
+
+const address = "10.77.0.100";
+
+it("two machines on a LAN go from nothing to a remap under live connections (X1, X2)", {
+  timeout: 600_000,
+}, async () => {
+  await using cluster = await TypedCluster.create({ name: "baton-t-two", controlHosts: 0, edge: "lan" });
+  const addressesAt = (host: string) =>
+    runCommand("ip", ["-n", `baton-t-two-${host}`, "-o", "address", "show", "eth0"]);
+  const init = ["init", "--agent", "--agents", "vm-b", "--directory", cluster.at("vm-a")];
+  const first = await cluster.done<Initialized>("vm-a", init);
+  cluster.start("vm-a", first);
+  await cluster.join("vm-b", first.joins[0]?.command ?? "");
+  await cluster.eventually("vm-a", ["addresses", "add", address, "--instance", "vm-a", "--edge", "lan"]);
+  await cluster.connect("old", address);
+
+  const remap = ["remap", address, "--to", "vm-b"];
+  await cluster.eventually("vm-a", [...remap, "--yes", "--linger", "200ms", "--wait", "draining"]);
+  await cluster.connect("new", address);
+  await cluster.expectAlive("old", "vm-a");
+  await cluster.expectAlive("new", "vm-b");
+  expect(await addressesAt("vm-a")).not.toContain(address);
+  expect(await addressesAt("vm-b")).toContain(`${address}/32`);
+
+  await cluster.client.close("old");
+  await expect.poll(() => cluster.eventually("vm-a", ["remaps", "--open"]), { timeout: waitMs }).toEqual([]);
+  await cluster.expectAlive("new", "vm-b");
+  expect(await cluster.eventually("vm-a", ["status"])).toMatchObject({ health: "healthy" });
+});

@@ -1,0 +1,17 @@
+/** The first commands that a reader types. The soak test of the same name runs all others. */
+import { it } from "vitest";
+import { firstSteps, pairSteps } from "../../walkthrough/operating.ts";
+import { performInSandbox } from "../../walkthrough/sandbox.ts";
+import { tutorial } from "../../walkthrough/tutorial.ts";
+
+it("the tutorial upgrades a server while a download continues", { timeout: 240_000 }, () =>
+  performInSandbox("checkout", tutorial),
+);
+
+it("the commands of docs/lab.md start a lab, move an address and remove the lab", { timeout: 240_000 }, () =>
+  performInSandbox("checkout", firstSteps),
+);
+
+it("the commands of docs/lab.md stop keepalived while a download continues", { timeout: 240_000 }, () =>
+  performInSandbox("checkout", pairSteps),
+);

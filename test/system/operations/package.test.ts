@@ -1,0 +1,110 @@
+/** The npm package runs a cluster, and programs that use its types control and follow that cluster. */
+import { spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { repositoryRoot } from "../../check/files.ts";
+import { launchBrowser } from "../../support/browser.ts";
+import { killed } from "../../support/killed.ts";
+import { PackedPackage } from "../../support/packed-package.ts";
+
+const name = "baton-t-package";
+const patientMs = 180_000;
+const address = "203.0.113.10";
+
+describe("the npm package", () => {
+  let installed: PackedPackage;
+  const baton = async (...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await installed.run(installed.baton, args);
+    if (code !== 0) throw new Error(`baton ${args.join(" ")}: exit code ${code}: ${stderr}`);
+    return stdout;
+  };
+  const lab = (verb: string, ...args: string[]): Promise<string> => baton("lab", verb, "--name", name, ...args);
+
+  beforeAll(async () => {
+    installed = await PackedPackage.create();
+    await lab("up", "--instances", "2", "--trackers", "1");
+  }, patientMs);
+
+  afterAll(async () => {
+    try {
+      await lab("down");
+    } finally {
+      installed[Symbol.dispose]();
+    }
+  }, patientMs);
+
+  it("contains compiled code, types, proto files and schemas, but neither sources nor tests", () => {
+    const sources = installed.files.filter((file) => /\.ts$/.test(file) && !file.endsWith(".d.ts"));
+    expect([...sources, ...installed.files.filter((file) => /(?:^|\/)test\/|\.test\./.test(file))]).toEqual([]);
+    expect(installed.files).toEqual(
+      expect.arrayContaining([
+        "dist/src/sdk/client/client.d.ts",
+        "dist/src/sdk/testing/testing.d.ts",
+        "dist/services/lab/traffic/client.js",
+        "proto/baton/v1/remap.proto",
+        "schemas/remap.schema.json",
+        "packaging/systemd/agent-gate.nft",
+        "packaging/monitoring/alerts.yaml",
+        "dist/console/LICENSE.preact",
+        "dist/services/cli/remap.cjs",
+        "dist/services/cli/remap-bundle.LICENSES",
+        "bin/get-nats-server",
+        "bin/start-nats-server",
+      ]),
+    );
+  });
+
+  it("contains every file that its README links to", () => {
+    const readme = readFileSync(join(repositoryRoot, "README.md"), "utf8");
+    const linked = [...readme.matchAll(/\]\((?!https?:)([^)#]+)/g)].map(([, path]) => path);
+    expect(linked).toContain("SPEC.md");
+    expect(installed.files).toEqual(expect.arrayContaining(linked));
+  });
+
+  it("moves an address for a program that uses baton/client, and reports that to one with baton/events", {
+    timeout: patientMs,
+  }, async () => {
+    const [mover, follower] = [await installed.compile("move-address.ts"), await installed.compile("follow-remaps.ts")];
+    const env = { BATON_ENDPOINT: /BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] };
+    const moved = await installed.run(process.execPath, [mover, address, "vm-b"], env);
+    expect(moved).toMatchObject({ code: 0, stderr: "" });
+    expect(moved.stdout).toMatch(/^(?:.+\n)+completed 0\n$/);
+    const refused = await installed.run(process.execPath, [mover, address, "vm-b"], env);
+    expect(refused).toMatchObject({ code: 1, stderr: expect.stringMatching(/^SOURCE_IS_TARGET: /) });
+
+    const script = `BATON_NATS_SERVERS=10.77.0.21:4222 timeout 30 "${process.execPath}" "${follower}" | head -n 1`;
+    const followed = await lab("exec", "nats1", "--", "sh", "-c", script);
+    expect(followed).toMatch(/^\d+ \S+ 203\.0\.113\.10 completed\n$/);
+  });
+
+  it("serves the console, which shows the cluster through a Unix socket and without NATS", async () => {
+    const endpoint = /BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] ?? "";
+    const served = spawn(installed.baton, ["console", "--no-open", "--listen", "127.0.0.1:0", "--endpoint", endpoint]);
+    await using _served = { [Symbol.asyncDispose]: () => killed(served) };
+    const { value: line = "" } = await createInterface(served.stdout)[Symbol.asyncIterator]().next();
+    await using browser = await launchBrowser();
+    const page = await browser.newPage();
+    await page.goto(/http:\S+/.exec(line)?.[0] ?? line);
+    await page.getByRole("row", { name: "vm-a free" }).waitFor();
+    await baton(
+      "remap",
+      address,
+      "--to",
+      "vm-a",
+      "--linger",
+      "0s",
+      "--yes",
+      "--wait",
+      "completed",
+      "--endpoint",
+      endpoint,
+    );
+    await page.getByRole("row", { name: `vm-a serving ${address}` }).waitFor();
+    await page.getByRole("link", { name: "Audit" }).click();
+    await page.getByText("no NATS server is known").waitFor();
+    await page.getByRole("link", { name: "Cluster" }).click();
+    await page.getByText("The cluster has no certificates.").waitFor();
+  });
+});

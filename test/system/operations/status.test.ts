@@ -1,0 +1,82 @@
+/** `baton status` and the listings, in a cluster that loses its NATS server and then its store. */
+import { rmSync, writeFileSync } from "node:fs";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { version } from "../../../src/runtime/version.ts";
+import { natsServerInstalled } from "../../support/nats-server.ts";
+import { TypedCluster, waitMs } from "../secure/typed-cluster.ts";
+
+const patiently = { timeout: waitMs, interval: 500 };
+
+describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status", () => {
+  let cluster: TypedCluster;
+  const status = () => cluster.run("c1", ["status"]);
+  const printed = (code: number, text: RegExp) => ({ code, stdout: expect.stringMatching(text) });
+
+  beforeAll(async () => {
+    cluster = await TypedCluster.create({ name: "baton-t-status", instances: 1 });
+    await cluster.init("c1");
+  }, waitMs);
+
+  afterAll(() => cluster?.[Symbol.asyncDispose]());
+
+  it("calls a new cluster healthy and its store empty", async () => {
+    await expect.poll(status, patiently).toMatchObject(printed(0, /is healthy.*The store is empty/s));
+    expect(await cluster.run("c1", ["addresses"])).toMatchObject(printed(0, /^The store is empty/));
+  });
+
+  it("names the hosts that the cluster depends on and the versions, also for the role view", async () => {
+    await Promise.all([cluster.add("c1", "vm-a", "agent"), cluster.add("c1", "gw1", "gateway")]);
+    await expect.poll(status, patiently).toMatchObject(printed(0, /gateways +1 of 1.*agents +1 of 1/s));
+    expect(await cluster.run("c1", ["addresses"])).toMatchObject(printed(0, /^No public addresses/));
+    await cluster.eventually("c1", ["addresses", "add", "203.0.113.10", "--instance", "vm-a"]);
+    const identity = cluster.at("ann.json");
+    const ann = await cluster.done("c1", ["users", "add", "ann", "--role", "view"]);
+    writeFileSync(identity, JSON.stringify(ann), { mode: 0o600 });
+    expect(await cluster.eventually("vm-a", ["status"], { env: { BATON_IDENTITY: identity } })).toMatchObject({
+      health: "healthy",
+      addresses: 1,
+      singleFailures: [
+        { host: "gw1", stops: "packets" },
+        { host: "c1", stops: "remaps", has: expect.arrayContaining(["the only copy of the store"]) },
+      ],
+      parts: [
+        { part: "coordinators", versions: { [version]: ["c1-coordinator"] } },
+        { part: "trackers", versions: { [version]: ["c1-tracker"] } },
+        { part: "nats", running: 1 },
+        { part: "gateways", versions: { [version]: ["gw1"] } },
+        { part: "agents", versions: { [version]: ["vm-a"] } },
+      ],
+    });
+    expect(await cluster.run("c1", ["status", "--redundant"])).toMatchObject({ code: 1 });
+  });
+
+  it("says that NATS is down", async () => {
+    await cluster.kill("c1", "nats");
+    await expect
+      .poll(status, patiently)
+      .toMatchObject(printed(4, /is failing.*NATS servers +0 of 1.*no connection to NATS/s));
+  });
+
+  it("does not show a lost store as one without addresses", async () => {
+    await Promise.all([
+      cluster.stop("c1", "coordinator"),
+      cluster.stop("vm-a", "agent"),
+      cluster.stop("gw1", "gateway"),
+    ]);
+    rmSync(cluster.at("c1", "state/nats"), { recursive: true });
+    await Promise.all([cluster.restart("c1", "nats"), cluster.restart("c1", "coordinator")]);
+    await expect
+      .poll(status, patiently)
+      .toMatchObject(printed(1, /The store is empty, although \S+ and \S+ have joined/));
+    for (const listing of ["addresses", "remaps", "instances"])
+      expect(await cluster.run("c1", [listing])).toMatchObject(printed(0, /^The store is empty/));
+    expect(await cluster.run("c1", ["addresses", "--json"])).toMatchObject({ code: 0, stdout: "[]\n" });
+  });
+
+  it("checks the floating addresses of a host without a cluster", async () => {
+    const typing = { env: { BATON_DIRECTORY: cluster.at("client1") } };
+    await cluster.done("client1", ["floating", "add", "198.51.100.100", "--peer", "198.51.100.77"], typing);
+    const result = await cluster.run("client1", ["status"], typing);
+    expect(result).toMatchObject(printed(1, /is degraded. It has 1 floating address.*next: /s));
+  });
+});

@@ -1,0 +1,117 @@
+/** Each cell of the table of roles and gRPC calls, against a server with TLS (SPEC A2, A3). */
+
+import { type Client, Metadata, type ServiceDefinition, type UntypedServiceImplementation } from "@grpc/grpc-js";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { type CallerRole, callAccess, callerRoles } from "../../../../src/cluster/authority/call-access.ts";
+import type { Authority } from "../../../../src/cluster/authority/certificate.ts";
+import type { Identity } from "../../../../src/cluster/authority/identity.ts";
+import { AuthorityServiceService } from "../../../../src/cluster/gen/baton/v1/authority.ts";
+import { ClusterServiceService } from "../../../../src/cluster/gen/baton/v1/cluster.ts";
+import { ControlServiceService } from "../../../../src/cluster/gen/baton/v1/control.ts";
+import { EvacuationServiceService } from "../../../../src/cluster/gen/baton/v1/evacuation.ts";
+import { InventoryServiceService } from "../../../../src/cluster/gen/baton/v1/inventory.ts";
+import { NodeServiceService } from "../../../../src/cluster/gen/baton/v1/node.ts";
+import { RemapServiceService } from "../../../../src/cluster/gen/baton/v1/remap.ts";
+import { StatusServiceService } from "../../../../src/cluster/gen/baton/v1/status.ts";
+import { TrackerServiceService } from "../../../../src/cluster/gen/baton/v1/tracker.ts";
+import { HealthClient, HealthService } from "../../../../src/cluster/gen/grpc/health/v1/health.ts";
+import { dial } from "../../../../src/cluster/rpc/client/client.ts";
+import { fromServiceError } from "../../../../src/cluster/rpc/codec/errors.ts";
+import type { RefusedCall } from "../../../../src/cluster/rpc/server/access.ts";
+import { type GrpcServer, type Service, serveGrpc } from "../../../../src/cluster/rpc/server/server.ts";
+import { testAuthority, testIdentity } from "../../../support/identities.ts";
+
+const definitions: readonly ServiceDefinition[] = [
+  AuthorityServiceService,
+  ControlServiceService,
+  ClusterServiceService,
+  EvacuationServiceService,
+  StatusServiceService,
+  InventoryServiceService,
+  NodeServiceService,
+  RemapServiceService,
+  TrackerServiceService,
+];
+
+/** A service that only shows that the call has reached it. */
+function reached(definition: ServiceDefinition): Service {
+  const handlers = Object.entries(definition).map(([name, { requestStream, responseStream }]) => {
+    const stream = (call: { emit: (event: string, error: object) => void }) => call.emit("error", answer);
+    const unary = (_: unknown, callback: (error: object) => void) => callback(answer);
+    return [name, requestStream || responseStream ? stream : unary];
+  });
+  return [definition, Object.fromEntries(handlers) as UntypedServiceImplementation];
+}
+const answer = Object.assign(new Error("reached"), { code: 12, details: "reached" });
+
+const methods = [...definitions, HealthService as ServiceDefinition].flatMap((definition) => Object.values(definition));
+const reflection = Object.keys(callAccess).filter((call) => call.startsWith("grpc.reflection."));
+
+describe("the table of gRPC calls", () => {
+  let authority: Authority;
+  let server: GrpcServer;
+  const refused: RefusedCall[] = [];
+  const clients = new Map<CallerRole, Client>();
+
+  beforeAll(async () => {
+    authority = await testAuthority();
+    const identity = await testIdentity(authority, { role: "coordinator", name: "c1" });
+    const { signal } = new AbortController();
+    const services = definitions.map(reached);
+    const onRefused = (call: RefusedCall): void => void refused.push(call);
+    server = await serveGrpc({ endpoints: ["127.0.0.1:0"], services, signal, identity, onRefused });
+    for (const role of callerRoles) clients.set(role, clientOf(await identityOf(role)));
+  });
+
+  afterAll(async () => {
+    for (const client of clients.values()) client.close();
+    await server?.[Symbol.asyncDispose]();
+  });
+
+  async function identityOf(role: CallerRole): Promise<Identity> {
+    if (role !== "guest") return await testIdentity(authority, { role, name: `the-${role}` });
+    const { guestIdentity } = await import("../../../../src/cluster/rpc/client/join-client.ts");
+    return guestIdentity("test", authority.certificate);
+  }
+
+  function clientOf(identity: Identity): Client {
+    return dial(HealthClient, server.endpoints[0] ?? "", {}, identity);
+  }
+
+  async function call(role: CallerRole, path: string): Promise<string> {
+    const client = clients.get(role);
+    if (client === undefined) throw new Error(`no client for ${role}`);
+    return await new Promise((resolve) => {
+      const empty = (): Buffer => Buffer.alloc(0);
+      const stream = client.makeBidiStreamRequest(path, empty, (bytes) => bytes, new Metadata());
+      stream.once("error", (error) => resolve(fromServiceError(error).code));
+      stream.once("data", () => {
+        resolve("answered");
+        // A watch of the health does not end by itself.
+        stream.cancel();
+      });
+      stream.once("end", () => resolve("answered"));
+      stream.on("error", () => undefined);
+      stream.write({});
+      stream.end();
+    });
+  }
+
+  it("has every call that a server of baton offers, and no other", () => {
+    const offered = methods.map(({ path }) => path.slice(1));
+    expect(Object.keys(callAccess).toSorted()).toEqual([...offered, ...reflection].toSorted());
+  });
+
+  const cells = Object.entries(callAccess).flatMap(([name, roles]) =>
+    callerRoles.map((role) => [role, name, roles.includes(role) ? "may" : "may not"] as const),
+  );
+
+  it.each(cells)("%s: %s: %s", async (role, name, allowed) => {
+    const outcome = await call(role, `/${name}`);
+    if (allowed === "may") expect(outcome).not.toBe("ACCESS_DENIED");
+    else {
+      expect(outcome).toBe("ACCESS_DENIED");
+      expect(refused.at(-1)).toMatchObject({ call: name });
+    }
+  });
+});

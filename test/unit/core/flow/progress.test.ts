@@ -1,0 +1,34 @@
+import { describe, expect, it } from "vitest";
+import { ProgressMeter, type SocketProgress, type TranslatedEntry } from "../../../../src/core/flow/progress.ts";
+
+const timeouts = { established: 1_000, unacknowledged: 300 };
+const idle: SocketProgress = { cookie: 1n, unanswered: 0, bytes: 10n, segments: 5, dataSegments: 2, unreadBytes: 0 };
+const nothing = { sampled: 1, working: 0, stalled: 0, unheard: 0, unserved: 0 };
+const repeating = [1, 2].map((more) => ({ segments: 5 + more, dataSegments: 2 + more }));
+
+describe("the progress of a connection (R20)", () => {
+  it.each<[string, readonly Partial<SocketProgress>[], object]>([
+    ["without packets is idle", [{}, {}], {}],
+    ["with new bytes is working", [{ bytes: 20n }], { working: 1 }],
+    ["with one retransmission is not stalled", [{ unanswered: 1 }], {}],
+    ["that retransmits and hears nothing is unheard", [{ unanswered: 3 }], { stalled: 1, unheard: 1 }],
+    ["that retransmits and gets packets is stalled", [{ unanswered: 3, segments: 6 }], { stalled: 1 }],
+    ["whose peer repeats its data is stalled", repeating, { stalled: 1 }],
+    ["whose peer has stopped repeating is idle", [...repeating, ...Array(6).fill(repeating[1])], {}],
+    ["whose peer probes a closed window is idle", repeating.map((one) => ({ ...one, unreadBytes: 9 })), {}],
+  ])("%s", (_name, seconds, expected) => {
+    const meter = new ProgressMeter();
+    const all = [{}, ...seconds].map((change, i) => meter.note([{ ...idle, ...change }], [], timeouts, i * 1_000));
+    expect(all.at(-1)).toEqual({ ...nothing, ...expected });
+  });
+
+  it.each<[string, Omit<TranslatedEntry["record"], "id">, object]>([
+    ["is idle without packets", { timeoutSeconds: 900 }, {}],
+    ["works while data is under way", { timeoutSeconds: 299, unacknowledged: "reply" }, { working: 1 }],
+    ["stalls if the client is silent", { timeoutSeconds: 297, unacknowledged: "reply" }, { stalled: 1 }],
+    ["is unserved if the backend is", { timeoutSeconds: 297, unacknowledged: "original" }, { stalled: 1, unserved: 1 }],
+  ])("that is translated %s", (_name, record, expected) => {
+    const counts = new ProgressMeter().note([], [{ record: { id: 1, ...record }, peer: "original" }], timeouts, 0);
+    expect(counts).toEqual({ ...nothing, ...expected });
+  });
+});

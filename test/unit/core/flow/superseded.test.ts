@@ -1,0 +1,28 @@
+import { describe, expect, it } from "vitest";
+import type { ConntrackRecord } from "../../../../src/core/flow/observe.ts";
+import { withoutSuperseded } from "../../../../src/core/flow/superseded.ts";
+
+const event = (tcpState: string | undefined, more = {}) =>
+  ({ event: "update", id: 1, mark: 0, original: { sourcePort: 1 }, tcpState, ...more }) as ConntrackRecord;
+const states = (...records: ConntrackRecord[]) => withoutSuperseded(records).map(({ tcpState }) => tcpState);
+
+describe("a batch of connection events", () => {
+  it("keeps the first and the last event of a short connection", () => {
+    const events = [event("SYN_SENT", { event: "new" }), event("ESTABLISHED"), event("FIN_WAIT"), event("TIME_WAIT")];
+    expect(states(...events)).toEqual(["SYN_SENT", "TIME_WAIT"]);
+  });
+
+  it("keeps an end before the same entry opens again", () => {
+    expect(states(event("CLOSE"), event("ESTABLISHED"))).toEqual(["CLOSE", "ESTABLISHED"]);
+  });
+
+  it.each([
+    ["of another entry", event("CLOSE", { id: 2 })],
+    ["of another entry with the same id", event("CLOSE", { original: { sourcePort: 2 } })],
+    ["with another mark", event("CLOSE", { mark: 1 })],
+    ["without a state", event(undefined)],
+    ["that removes the entry", event("ESTABLISHED", { event: "destroy" })],
+  ])("keeps a state before an event %s", (_what, later) => {
+    expect(states(event("ESTABLISHED"), later)).toEqual(["ESTABLISHED", later.tcpState]);
+  });
+});

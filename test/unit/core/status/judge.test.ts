@@ -1,0 +1,226 @@
+import { describe, expect, it } from "vitest";
+import { statusLines } from "../../../../services/cli/render/status.ts";
+import { renderLines } from "../../../../services/cli/render/text.ts";
+import type { ControlStatus, ServiceStatus } from "../../../../src/core/api/status.ts";
+import type { GatewayView, InstanceView } from "../../../../src/core/api/views.ts";
+import type { CertificateFact, Facts, NodeFacts } from "../../../../src/core/status/facts.ts";
+import { judge } from "../../../../src/core/status/judge.ts";
+import { ip } from "../../cluster/rpc/remap-samples.ts";
+
+const dayMs = 86_400_000;
+const version = "0.3.0";
+const gateway = (name: string, more: Partial<GatewayView> = {}): GatewayView => ({
+  name,
+  version,
+  connected: true,
+  current: true,
+  ...more,
+});
+const instance = (name: string, more: Partial<InstanceView> = {}): InstanceView => ({
+  name,
+  version,
+  connected: true,
+  privateAddresses: [],
+  addresses: [],
+  ...more,
+});
+const certificate = (role: string, name: string, days = 25): CertificateFact => ({
+  role,
+  name,
+  expiresAtMs: days * dayMs,
+  revoked: false,
+});
+
+interface Shape {
+  readonly hosts?: number;
+  readonly dead?: string;
+  readonly control?: Partial<ControlStatus>;
+  readonly nodes?: Partial<NodeFacts>;
+  readonly certificates?: readonly CertificateFact[];
+}
+
+/** A secure cluster with control hosts c1, c2, …, as `baton init` and `baton join` make it. */
+function cluster({ hosts: size = 3, dead, control, nodes, certificates = [] }: Shape = {}): Facts {
+  const hosts = Array.from({ length: size }, (_, index) => `c${index + 1}`);
+  const addressOf = (host: string): string => `10.0.0.${host.slice(1)}`;
+  const services = hosts.flatMap((host) =>
+    (["coordinator", "tracker"] as const).map((role): ServiceStatus => {
+      return {
+        name: `${host}-${role}`,
+        role,
+        address: addressOf(host),
+        state: host === dead ? "dead" : "ready",
+        version,
+      };
+    }),
+  );
+  const store = size >= 3 ? hosts : ["c1"];
+  const alive = (names: readonly string[]): string[] => names.filter((name) => name !== dead);
+  const natsServers = store.map((host) => {
+    const answer = host === dead ? { name: "", version: "" } : { name: host, version: "2.15.1" };
+    return { endpoint: `${addressOf(host)}:4222`, address: addressOf(host), tooOldForCopies: false, ...answer };
+  });
+  const copies = { wanted: store.length, current: alive(store), behind: store.filter((host) => host === dead) };
+  const trackers = alive(hosts)
+    .slice(0, 2)
+    .map((host) => `${host}-tracker`);
+  return {
+    ...{ nowMs: 0, isPartial: false, natsUpgradeAdvice: "get a newer one" },
+    control: {
+      ...{ coordinator: "c1-coordinator", leader: "c1-coordinator", storeTrouble: "", services, natsServers },
+      shards: [{ shards: 16, assigned: trackers, serving: trackers }],
+      streams: ["BATON_FLOWS", "KV_baton"].map((name) => ({ name, ...copies })),
+      authorityExpiresAtMs: 3_000 * dayMs,
+      ...control,
+    },
+    nodes: { instances: [instance("vm-a")], gateways: [gateway("gw1"), gateway("gw2")], openRemaps: [], ...nodes },
+    access: {
+      natsOutdated: [],
+      credentials: [...services.map(({ role, name }) => certificate(role, name)), ...certificates],
+    },
+  };
+}
+
+const screen = (facts: Facts, columns = 0): string[] =>
+  renderLines(statusLines(judge(facts), facts, columns), { colours: false, width: 0 });
+const verdict = (facts: Facts): string[] => [judge(facts).health, ...judge(facts).findings.map(({ id }) => id)];
+const risks = (facts: Facts): string[] =>
+  judge(facts).singleFailures.map(({ host, stops, has }) => `${host} ${stops}: ${has.join(", ")}`);
+
+describe("single failures", () => {
+  it("of a first host that is also the gateway stop the packets", () => {
+    const facts = cluster({ hosts: 1, nodes: { gateways: [gateway("c1")] } });
+    expect(verdict(facts)).toEqual(["healthy"]);
+    expect(risks(facts)).toEqual([
+      "c1 packets: the only gateway, the only copy of the store, the only coordinator, the only copy of 16 shards",
+    ]);
+    expect(screen(facts).join("\n")).toMatch(
+      /--role gateway\n.*--role control {2}for two further hosts.*\n.*baton backup FILE/,
+    );
+  });
+
+  it("of two control hosts are only that of the store's", () => {
+    expect(risks(cluster({ hosts: 2 }))).toEqual(["c1 remaps: the only copy of the store"]);
+    expect(screen(cluster({ hosts: 2 })).join("\n")).toContain("for a third host");
+  });
+
+  it("are none with three control hosts and two gateways", () => {
+    expect(judge(cluster())).toMatchObject({ health: "healthy", findings: [], singleFailures: [], isComplete: true });
+  });
+
+  it("are both other hosts while one of three is dead", () => {
+    const facts = cluster({ dead: "c3" });
+    expect(verdict(facts)).toEqual(["degraded", "services-down", "store-copies"]);
+    expect(judge(facts).findings[0]).toMatchObject({
+      text: "On c3, the coordinator, tracker and NATS server do not answer.",
+      next: expect.stringContaining("baton nodes remove c3"),
+    });
+    expect(risks(facts)).toEqual(
+      ["c1", "c2"].map((host) => `${host} remaps: a copy that the store needs for its majority`),
+    );
+  });
+
+  it("include a bucket that has stayed at one copy", () => {
+    const { streams } = cluster().control;
+    const bucket = { name: "KV_baton-access", wanted: 1, current: ["c2"], behind: [] };
+    expect(risks(cluster({ control: { streams: [...streams, bucket] } }))).toEqual([
+      "c2 remaps: the only copy of KV_baton-access",
+    ]);
+  });
+
+  it("count services with one address as one host", () => {
+    const { services, natsServers } = cluster().control;
+    const together = <T>(all: readonly T[]): T[] => all.map((one) => ({ ...one, address: "10.0.0.1" }));
+    const facts = cluster({ control: { services: together(services), natsServers: together(natsServers) } });
+    expect(judge(facts).singleFailures).toMatchObject([{ host: "c1", has: { length: 3 } }]);
+  });
+});
+
+describe("the health", () => {
+  const { services, natsServers, shards } = cluster().control;
+  const waitingFor = [{ node: "vm-a", sinceMs: -120_000, what: "apply its state" }];
+  const old = natsServers.map((one) => ({ ...one, version: "2.9.10", tooOldForCopies: true }));
+  const noNodes = { instances: [], gateways: [] };
+  const serving = (names: readonly string[]) => shards.map((group) => ({ ...group, serving: names }));
+
+  it.each<[string, Shape]>([
+    ["failing held-back", { nodes: { instances: [instance("vm-a", { heldBack: "why" })] } }],
+    ["failing no-gateway-connected", { nodes: { gateways: [gateway("gw1", { connected: false })] } }],
+    ["failing shards-without-copy", { control: { shards: serving([]) } }],
+    ["degraded shard-copies", { control: { shards: serving(["c1-tracker"]) } }],
+    ["degraded store-empty", { nodes: noNodes, certificates: [certificate("agent", "vm-a")] }],
+    ["healthy no-nodes", { nodes: noNodes }],
+    ["degraded services-down", { control: { services: services.slice(0, -1) } }],
+    [
+      "degraded coordinators-not-ready",
+      { control: { services: services.map((one, index) => (index === 2 ? { ...one, state: "not-ready" } : one)) } },
+    ],
+    ["degraded store-copies", { control: { streams: [] } }],
+    ["degraded nats-too-old", { control: { natsServers: old } }],
+    ["healthy nats-too-old-to-grow", { hosts: 1, control: { natsServers: old.slice(0, 1) } }],
+    ["degraded gateways-down", { nodes: { gateways: [gateway("gw1"), gateway("gw2", { connected: false })] } }],
+    ["degraded agents-down", { nodes: { instances: [instance("vm-a", { connected: false })] } }],
+    ["degraded node-troubles", { nodes: { instances: [instance("vm-a", { troubles: ["a firewall"] })] } }],
+    [
+      "failing remaps-stalled",
+      {
+        nodes: {
+          openRemaps: [{ id: "r1", phase: "draining", waitingFor, stall: { place: "in-target", message: "" } }],
+        },
+      },
+    ],
+    ["degraded remaps-waiting", { nodes: { openRemaps: [{ id: "r1", phase: "arming", waitingFor }] } }],
+    ["healthy", { nodes: { openRemaps: [{ id: "r1", phase: "draining", waitingFor }] } }],
+    ["degraded certificates-expire", { certificates: [certificate("agent", "vm-a", 3)] }],
+    ["healthy", { certificates: [certificate("agent", "vm-a", 29), certificate("agent", "vm-a", 3)] }],
+    ["degraded control-hosts-change", { control: { controlChange: "the others remove c2" } }],
+    ["healthy store-adopted", { control: { lastAdoption: { atMs: -60_000, addresses: 2 } } }],
+    ["healthy", { control: { lastAdoption: { atMs: -dayMs, addresses: 2 } } }],
+    ["healthy people-expire", { certificates: [certificate("view", "ann", 3)] }],
+    ["degraded authority-expires", { control: { authorityExpiresAtMs: 30 * dayMs } }],
+  ])("is %s (case %#)", (expected, shape) => {
+    expect(verdict(cluster(shape)).join(" ")).toBe(expected);
+  });
+
+  it("names a NATS server that has not loaded the members", () => {
+    const facts = cluster();
+    const access = { credentials: facts.access?.credentials ?? [], natsOutdated: ["10.0.0.2:4222"] };
+    expect(verdict({ ...facts, access })).toEqual(["degraded", "nats-users-outdated"]);
+  });
+
+  it("does not miss a removed host that the gossip remembers", () => {
+    const removed: ServiceStatus = {
+      name: "c9-coordinator",
+      role: "coordinator",
+      address: "10.0.0.9",
+      state: "dead",
+      version,
+    };
+    const certificates = [{ ...certificate("coordinator", removed.name), revoked: true }];
+    expect(verdict(cluster({ control: { services: [...services, removed] }, certificates }))).toEqual(["healthy"]);
+  });
+
+  it("without a leader gives the cause, and promises nothing", () => {
+    const facts = { ...cluster({ control: { storeTrouble: "no connection to NATS", leader: "" } }), nodes: undefined };
+    expect(verdict(facts)).toEqual(["failing", "no-leader"]);
+    expect(screen(facts).join("\n")).toContain("c1-coordinator can't use the store: no connection to NATS");
+    expect(screen(facts).join("\n")).not.toContain("survive");
+  });
+});
+
+it.each([80, 200])("a thousand instances with all kinds of trouble fit on a screen of %i columns", (columns) => {
+  const instances = Array.from({ length: 1_000 }, (_, index) =>
+    instance(`web-${index}`, {
+      connected: index % 3 > 0,
+      version: `0.${index % 7}.0`,
+      addresses: [ip("203.0.113.10")],
+      troubles: ["a firewall drops the packets of the channels"],
+    }),
+  );
+  const certificates = instances.map(({ name }) => certificate("agent", name, 2));
+  const gateways = [gateway("gw1"), gateway("gw2", { connected: false })];
+  const lines = screen(cluster({ dead: "c3", nodes: { instances, gateways }, certificates }), columns);
+  expect(lines.length).toBeLessThanOrEqual(24);
+  expect(lines.filter((line) => line.length > columns)).toEqual([]);
+  expect(lines.join("\n")).toMatch(/666 of 1000.*On c3.*gw1 has the only gateway.*\d more: baton status --json$/s);
+});
