@@ -11,6 +11,7 @@ import { DeviceReport } from "../../src/agent/device-report.ts";
 import { DatagramFlows } from "../../src/agent/drain/datagram-flows.ts";
 import { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
 import { OfflineHook } from "../../src/agent/drain/offline-hook.ts";
+import { servedAddress } from "../../src/agent/drain/served-addresses.ts";
 import { SilenceWatch } from "../../src/agent/drain/silence-watch.ts";
 import { SupersededSockets } from "../../src/agent/drain/superseded-sockets.ts";
 import { EdgeDuties } from "../../src/agent/edges/edge-duties.ts";
@@ -43,6 +44,7 @@ import { externalActivity, KernelConnections } from "../../src/host/connections/
 import { ProgressWatch } from "../../src/host/connections/progress-watch.ts";
 import { TranslatedResets } from "../../src/host/connections/translated-resets.ts";
 import { muteSockets } from "../../src/host/dataplane/agent/flow-sets.ts";
+import { cutMark, segmentMark } from "../../src/host/dataplane/nft/mark.ts";
 import {
   closeConntrack,
   conntrackUsage,
@@ -302,7 +304,8 @@ function watchDrains(
   const lookup = (keys: readonly FlowKey[], signal: AbortSignal) => trackers.lookup(keys, [], { signal });
   const diag = resources.use(openSockDiag());
   const silence = new SilenceWatch({
-    activity: (address, state) => externalActivity(listTcpActivity(diag, address.private), address, state),
+    activity: (address, state) =>
+      externalActivity(listTcpActivity(diag, address.private), servedAddress(address, state)),
     sockets: countTcpSockets,
     clock: systemClock,
     log,
@@ -341,11 +344,10 @@ function translatedResetsOf({ kernel: { marks } }: Surroundings, resources: Asyn
   const raw = resources.use(new RawIpSocket());
   return resources.use(
     new TranslatedResets({
-      marks,
-      mark: (record, mark) => setConntrackMark(conntrack, record, mark, marks.mask) === "done",
+      intercept: (record) => setConntrackMark(conntrack, record, cutMark(marks), marks.mask) === "done",
       close: (record) => closeConntrack(conntrack, record),
       // A segment that the host refuses leaves its connection unanswered, which the report shows.
-      send: (packet, destination, mark) => raw.send(packet, destination, mark),
+      send: (packet, destination, end) => raw.send(packet, destination, segmentMark(marks, end)),
       clock: systemClock,
     }),
   );

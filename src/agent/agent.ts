@@ -38,6 +38,7 @@ import type { ServiceWatch } from "./checks/service-watch.ts";
 import type { DeviceReport } from "./device-report.ts";
 import type { DrainWatch } from "./drain/drain-watch.ts";
 import type { OfflineHook } from "./drain/offline-hook.ts";
+import { drainingAddresses, moveStep } from "./drain/served-addresses.ts";
 import type { EdgeDuties } from "./edges/edge-duties.ts";
 import type { Barriers } from "./flows/barriers.ts";
 import type { FlowObserver } from "./flows/flow-observer.ts";
@@ -238,11 +239,11 @@ export class Agent {
     if (this.#parts.tracking.tick()) this.report();
     if (this.#held !== undefined && this.#unserved.check(this.#held)) this.report();
     if (state === undefined) return;
-    if (this.#parts.tracking.isOn) this.#parts.ipvsEntries.tick(state);
+    if (this.#parts.tracking.isOn) this.#parts.ipvsEntries.tick(moveStep(state));
     try {
       this.#own.syncBoundPorts(state);
       const drained = this.#parts.drainWatch.count(state);
-      const sampled = this.#parts.progressWatch.count(state);
+      const sampled = this.#parts.progressWatch.count(drainingAddresses(state));
       const compared = this.#parts.services.count(state);
       if (this.#links.count(state) || drained || sampled || compared) this.report();
     } catch (error) {
@@ -412,7 +413,7 @@ export class Agent {
     this.#own.syncBoundPorts(state);
     this.#parts.tracking.sync(state);
     observer.watch(state);
-    if (this.#parts.tracking.isOn) this.#parts.ipvsEntries.tick(state);
+    if (this.#parts.tracking.isOn) this.#parts.ipvsEntries.tick(moveStep(state));
     unknownPackets.watch(state);
     followSets.sync(state.addresses, state.links);
     barriers.sync(state.barriers);

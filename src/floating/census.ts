@@ -1,15 +1,14 @@
 /** Reads from the kernel what this host has of its floating addresses, and what it knows of its peers. */
 
 import type { AddressFamily, IpAddress } from "../core/flow/address.ts";
-import { type ConntrackRecord, isTranslated } from "../core/flow/observe.ts";
+import { listConnections, type TcpConnections } from "../host/connections/open-connections.ts";
 import { type FloatingAddress, familiesOf, floatingTable, udpSet } from "../host/dataplane/floating/layout.ts";
-import { conntrackUsage, dumpConntrack, openConntrack } from "../host/kernel/conntrack/conntrack.ts";
+import { openConntrack } from "../host/kernel/conntrack/conntrack.ts";
 import { KernelError } from "../host/kernel/kernel-error.ts";
 import { streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
 import { isLocal } from "../host/kernel/routing/route.ts";
 import { addressFromRaw, openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
-import { listTcpSockets, openSockDiag } from "../host/kernel/sockets/sock-diag.ts";
-import type { TcpSocket } from "../host/kernel/sockets/sock-diag-codec.ts";
+import { openSockDiag } from "../host/kernel/sockets/sock-diag.ts";
 
 export interface UdpFlow {
   readonly address: IpAddress;
@@ -19,17 +18,12 @@ export interface UdpFlow {
 }
 
 /** What this host has of one floating address. */
-export interface Connections {
-  readonly sockets: readonly TcpSocket[];
-  /** TCP connections that the host's NAT passes on, for example to a container. */
-  readonly translated: readonly ConntrackRecord[];
+export interface Connections extends TcpConnections {
   readonly udp: readonly UdpFlow[];
 }
 
 export const countOf = ({ sockets, translated, udp }: Connections): number =>
   sockets.length + translated.length + udp.length;
-
-const endedStates: readonly (string | undefined)[] = ["TIME_WAIT", "CLOSE", "NONE"];
 
 const isMissing = (error: unknown): boolean => error instanceof KernelError && error.errno === "ENOENT";
 
@@ -45,29 +39,15 @@ export class Census implements Disposable {
 
   /** Reads each of the kernel's tables once, however many addresses there are. */
   connections(addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, Connections> {
-    if (addresses.length === 0) return new Map();
-    const only = addresses.length === 1 ? { localAddress: addresses[0]?.address as IpAddress } : {};
-    const open = listTcpSockets(this.diag, only).filter(({ state }) => state !== "TIME_WAIT");
-    const tracked =
-      (conntrackUsage()?.count ?? 0) > 0 ? [...dumpConntrack(this.netfilter, { protocol: "tcp", ...only })] : [];
-    const translated = tracked.filter((record) => isTranslated(record) && !endedStates.includes(record.tcpState));
-    const sockets = Map.groupBy(open, ({ local }) => local);
-    const accepted = Map.groupBy(translated, ({ original }) => original.destination);
-    const opened = Map.groupBy(translated, ({ reply }) => reply.destination);
+    const tcp = listConnections(
+      this,
+      addresses.map(({ address }) => address),
+    );
     const udp = Map.groupBy(
       familiesOf(addresses).flatMap((family) => [...this.udpFlows(family)]),
       ({ address }) => address,
     );
-    return new Map(
-      addresses.map(({ address }) => [
-        address,
-        {
-          sockets: sockets.get(address) ?? [],
-          translated: [...new Set([...(accepted.get(address) ?? []), ...(opened.get(address) ?? [])])],
-          udp: udp.get(address) ?? [],
-        },
-      ]),
-    );
+    return new Map([...tcp].map(([address, own]) => [address, { ...own, udp: udp.get(address) ?? [] }]));
   }
 
   /** None if the kernel lacks the set. Use nothing else of this census until the generator ends. */

@@ -2,7 +2,7 @@
 
 import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
 import { Census, type Connections, countOf } from "../../../src/floating/census.ts";
-import { cutConnections } from "../../../src/floating/removal.ts";
+import { cutConnections } from "../../../src/floating/cut.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type FloatingAddress, straySet } from "../../../src/host/dataplane/floating/layout.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -41,7 +41,7 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
     shown = text;
     const isLate = clock.monotonicMs() >= endMs;
     if (busy.length === 0 || isLate) {
-      const cut = busy.length === 0 ? 0 : cutAtDeadline(census, busy, [...connections.values()], options);
+      const cut = busy.length === 0 ? 0 : await cutAtDeadline(shell, busy, connections, options);
       if (options.json) terminal.json({ free: true, cut });
       else
         terminal.lines([
@@ -85,12 +85,12 @@ function busyText({ address, holdsHere, tcp, udp, stillAddressed }: Busy): strin
 }
 
 /** Returns the number of connections and flows that were cut. Throws if the host is not free afterwards. */
-function cutAtDeadline(
-  census: Census,
+async function cutAtDeadline(
+  shell: Shell,
   busy: readonly Busy[],
-  all: readonly Connections[],
+  all: ReadonlyMap<IpAddress, Connections>,
   options: WaitOptions,
-): number {
+): Promise<number> {
   const held = busy.find(({ holdsHere }) => holdsHere);
   if (held !== undefined)
     throw new CommandFailed(
@@ -111,7 +111,10 @@ function cutAtDeadline(
       "the deadline has passed",
       "wait longer, or reset the connections with --on-deadline cut",
     );
-  if (!all.map((connections) => cutConnections(census, connections)).every(Boolean))
+  const { unresettable, unanswered } = await cutConnections(all, shell);
+  if (unresettable > 0)
     throw new CommandFailed(exitCodes.failed, "this kernel can't reset connections", "stop the application instead");
-  return all.reduce((sum, connections) => sum + countOf(connections), 0);
+  if (unanswered > 0)
+    shell.terminal.note(`warning: ${counted(unanswered, "connection")} got no reset, because the ends did not answer`);
+  return [...all.values()].reduce((sum, connections) => sum + countOf(connections), 0);
 }

@@ -12,7 +12,7 @@ import type { FlowKey } from "../../core/flow/flow.ts";
 import { type ConntrackRecord, observeConntrack, reversed } from "../../core/flow/observe.ts";
 import { isSelected } from "../../core/flow/port.ts";
 import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../core/node/state.ts";
-import { vantageOf } from "../../host/connections/open-connections.ts";
+import { vantageOf } from "../../host/connections/served-address.ts";
 import { addServedPorts } from "../../host/dataplane/agent/elements.ts";
 import { cutFlows, type SetChange, sentFlows } from "../../host/dataplane/agent/flow-sets.ts";
 import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
@@ -24,6 +24,7 @@ import { SetFull } from "../../host/kernel/nftables/set-changes.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { FlowObserver } from "../flows/flow-observer.ts";
 import { visitSent } from "../follow/set-entries.ts";
+import { servedAddress } from "./served-addresses.ts";
 
 const sliceMs = 4;
 const flowsPerStepMax = 500;
@@ -143,7 +144,7 @@ export class DatagramFlows implements Disposable {
       if (key.protocol === "udp" && isSelected(address.moving, "udp", key.port)) flows.set(idOf(key), { key });
     };
     await eachInSlices(this.#observer.flowsOf(address.address), takeKnown, this.#slices);
-    const vantage = vantageOf(address, state, this.#kernel.marks);
+    const vantage = vantageOf(servedAddress(address, state), this.#kernel.marks);
     const takeTracked = (rows: ConntrackRows): void => {
       for (const record of rows) {
         const key = observeConntrack(record, vantage)?.key;

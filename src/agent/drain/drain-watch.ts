@@ -21,6 +21,7 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
+import { discardedAddress, servedAddress } from "./served-addresses.ts";
 import type { SilenceWatch } from "./silence-watch.ts";
 import type { SupersededSockets } from "./superseded-sockets.ts";
 
@@ -189,7 +190,7 @@ export class DrainWatch {
     const { clock, connections } = this.#parts;
     const drain = this.#drainOf(address);
     const startMs = clock.monotonicMs();
-    const sockets = await connections.sockets(address, state);
+    const sockets = await connections.sockets(servedAddress(address, state));
     drain.sockets = sockets.length;
     if (address.cut && this.#parts.resets) drain.cut += this.#cut(sockets, drain);
     else if (hasSwitched(address.egress)) {
@@ -226,7 +227,7 @@ export class DrainWatch {
 
   async #listTranslated(address: AgentAddress, state: AgentState, sockets: readonly TcpSocket[]): Promise<void> {
     const drain = this.#drainOf(address);
-    const translated = await this.#parts.connections.translated(address, state, sockets);
+    const translated = await this.#parts.connections.translated(servedAddress(address, state), sockets);
     if (address.cut) return await this.#cutTranslated(address.private, translated, drain);
     const chosen = new Set(cutsSome(address) ? drain.partial.translated(translated, address) : []);
     if (cutsSome(address)) await this.#cutTranslated(address.private, [...chosen], drain);
@@ -258,10 +259,10 @@ export class DrainWatch {
 
   /** Resets connections of a private address that the gateways no longer translate. Their packets are dropped there. */
   async #discard(own: IpAddress, state: AgentState): Promise<void> {
-    const sockets = await this.#parts.connections.socketsAt(own, state);
+    const everything = discardedAddress(own, state);
+    const sockets = await this.#parts.connections.sockets(everything);
     const ended = this.#parts.resets ? this.#reset(sockets).length : 0;
-    const everything = { private: own, address: own, generation: 0n };
-    const translated = await this.#parts.connections.translated(everything, state, sockets);
+    const translated = await this.#parts.connections.translated(everything, sockets);
     await this.#parts.translatedResets.cut(own, translated);
     this.#parts.log.info(
       { private: own, ended, left: sockets.length - ended, translated: translated.length },

@@ -25,7 +25,7 @@ import type { Reconciliation } from "../../core/flow/reconciliation.ts";
 import type { FlowChange } from "../../core/flow/sequencer.ts";
 import type { AgentState, BarrierRequest, ShardPosition } from "../../core/node/state.ts";
 import type { BarrierReport } from "../../core/node/status.ts";
-import { publicAddressOf } from "../../host/connections/open-connections.ts";
+import { publicAddressOf } from "../../host/connections/served-address.ts";
 import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";

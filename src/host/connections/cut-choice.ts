@@ -6,7 +6,7 @@
  */
 import { type IpAddress, parsePrefix, prefixContains } from "../../core/flow/address.ts";
 import type { Protocol } from "../../core/flow/flow.ts";
-import type { AgentAddress, CutOrder } from "../../core/node/state.ts";
+import type { CutOrder } from "../../core/node/state.ts";
 
 /** They are listed separately. */
 const kinds = ["sockets", "translated", "datagrams"] as const;
@@ -19,7 +19,11 @@ export interface Connection {
   readonly silentMs: number;
 }
 
-export type Orders = Pick<AgentAddress, "cuts" | "closeIdleMs">;
+export interface Orders {
+  readonly cuts?: readonly CutOrder[];
+  /** TCP connections end when they have carried no data for this long. */
+  readonly closeIdleMs?: number;
+}
 
 interface Pace {
   lastMs: number;

@@ -8,7 +8,6 @@
 
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type ConntrackRecord, isTranslated, isUnanswered, openerEnds } from "../../core/flow/observe.ts";
-import type { AgentState } from "../../core/node/state.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
@@ -22,6 +21,13 @@ export interface IpvsKernel {
   balancedAddresses(): readonly IpAddress[];
   /** Whether IPVS would bypass connection tracking without baton. */
   ipvsWasUntracked(): boolean;
+}
+
+export interface MoveStep {
+  /** Whether an address is moving to or from this host. */
+  readonly isMoving: boolean;
+  /** Changes with each step of a move. */
+  readonly key: string;
 }
 
 const sliceMs = 4;
@@ -47,13 +53,13 @@ export class IpvsEntries implements Disposable {
   }
 
   /** Starts a comparison if one is due. */
-  tick(state: AgentState): void {
+  tick({ isMoving, key }: MoveStep): void {
     const addresses = this.#kernel.balancedAddresses();
     if (addresses.length === 0) return;
     const startMs = this.#clock.monotonicMs();
     // Each step of a remap gets a comparison, however long the last one has taken.
-    const subject = `${addresses} ${state.links.length} ${state.addresses.map(({ egress }) => egress.kind)}`;
-    if (this.#running || (subject === this.#last.subject && !this.#isDue(state, startMs))) return;
+    const subject = `${addresses} ${key}`;
+    if (this.#running || (subject === this.#last.subject && !this.#isDue(isMoving, startMs))) return;
     this.#running = true;
     void this.#compareAll(addresses)
       .catch((error: unknown) => {
@@ -71,9 +77,8 @@ export class IpvsEntries implements Disposable {
     this.#resources.dispose();
   }
 
-  #isDue(state: AgentState, nowMs: number): boolean {
+  #isDue(moving: boolean, nowMs: number): boolean {
     const { startMs, tookMs, added } = this.#last;
-    const moving = state.links.length > 0;
     if (!moving && added === 0) return false;
     return nowMs - startMs >= Math.max(intervalMs[moving ? "moving" : "steady"], tookMs / comparingShare);
   }

@@ -1,29 +1,34 @@
-/** Lists the open connections of a public address in this host's kernel, in slices and on its own netlink sockets. */
+/** Lists the open connections of addresses in this host's kernel. */
 
 import type { IpAddress } from "../../core/flow/address.ts";
 import {
   type ConntrackRecord,
-  createVantage,
   innerEnds,
+  isEndedConnection,
   isExternal,
   isOpenedSince,
   isTranslated,
   observeConntrack,
   observeSocket,
   openerEnds,
-  type PublicAddress,
   socketEnds,
   type Vantage,
 } from "../../core/flow/observe.ts";
 import type { SilenceSample } from "../../core/flow/silence.ts";
-import { type AgentAddress, type AgentState, hasSwitched } from "../../core/node/state.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
-import { connectionMark, type MarkLayout } from "../dataplane/nft/mark.ts";
-import { openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
-import { openSockDiag, streamTcpSockets } from "../kernel/sockets/sock-diag.ts";
+import type { MarkLayout } from "../dataplane/nft/mark.ts";
+import { conntrackUsage, dumpConntrack, openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
+import type { NetlinkSocket } from "../kernel/netlink/netlink.ts";
+import { listTcpSockets, openSockDiag, streamTcpSockets } from "../kernel/sockets/sock-diag.ts";
 import type { TcpActivity, TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
+import { publicAddressOf, type ServedAddress, vantageOf } from "./served-address.ts";
 
-export type AddressPart = Pick<AgentAddress, "private" | "address" | "generation" | "moving">;
+/** The TCP connections of one address. */
+export interface TcpConnections {
+  readonly sockets: readonly TcpSocket[];
+  /** Those that the host's NAT passes on, for example to a container. None of them ends at one of the sockets. */
+  readonly translated: readonly ConntrackRecord[];
+}
 
 /** Open connections with external peers. Only one call may run at a time. */
 export interface OpenConnections {
@@ -31,20 +36,15 @@ export interface OpenConnections {
    * Includes half-open and half-closed connections, but not those that this host is still trying to open, nor those that
    * it has opened since the address moved away.
    */
-  sockets(address: AgentAddress, state: AgentState): Promise<readonly TcpSocket[]>;
-  /** Sockets at this private address, even if the state does not name it. */
-  socketsAt(own: IpAddress, state: AgentState): Promise<readonly TcpSocket[]>;
+  sockets(address: ServedAddress): Promise<readonly TcpSocket[]>;
   /** TCP connections whose addresses this host translates, except those that end at one of the sockets. */
-  translated(
-    address: AddressPart,
-    state: AgentState,
-    sockets: readonly TcpSocket[],
-  ): Promise<readonly ConntrackRecord[]>;
+  translated(address: ServedAddress, sockets: readonly TcpSocket[]): Promise<readonly ConntrackRecord[]>;
 }
 
 const sliceMs = 4;
 const socketsPerLook = 32;
 
+/** Lists in slices, and on its own netlink sockets. */
 export class KernelConnections implements OpenConnections, Disposable {
   readonly #resources = new DisposableStack();
   readonly #conntrack = this.#resources.use(openConntrack());
@@ -58,20 +58,16 @@ export class KernelConnections implements OpenConnections, Disposable {
     this.#marks = marks;
   }
 
-  async sockets(address: AgentAddress, state: AgentState): Promise<readonly TcpSocket[]> {
-    const sockets = await this.#list(address.private, vantageOf(address, state));
-    return hasSwitched(address.egress) ? await this.#withoutOpened(sockets, address) : sockets;
-  }
-
-  socketsAt(own: IpAddress, state: AgentState): Promise<readonly TcpSocket[]> {
-    return this.#list(own, vantageOf({ private: own, address: own, generation: 0n }, state));
+  async sockets(address: ServedAddress): Promise<readonly TcpSocket[]> {
+    const sockets = await this.#list(address.private, vantageOf(address));
+    return address.hasMoved ? await this.#withoutOpened(sockets, address) : sockets;
   }
 
   /**
    * Reads the tracking entries only if there are sockets that it has not judged yet. Connection tracking drops
    * half-closed connections early, so the judgement is kept as long as the socket exists.
    */
-  async #withoutOpened(sockets: readonly TcpSocket[], address: AgentAddress): Promise<readonly TcpSocket[]> {
+  async #withoutOpened(sockets: readonly TcpSocket[], address: ServedAddress): Promise<readonly TcpSocket[]> {
     const known = this.#openedSince.get(address.private);
     const opened = sockets.every(({ cookie }) => known?.has(cookie)) ? undefined : await this.#openedEnds(address);
     const judged = new Map(
@@ -81,7 +77,7 @@ export class KernelConnections implements OpenConnections, Disposable {
     return sockets.filter(({ cookie }) => judged.get(cookie) !== true);
   }
 
-  async #openedEnds(address: AgentAddress): Promise<ReadonlySet<string>> {
+  async #openedEnds(address: ServedAddress): Promise<ReadonlySet<string>> {
     const { signal } = this.#closed;
     const owner = publicAddressOf(address, this.#marks);
     const ends = new Set<string>();
@@ -93,20 +89,13 @@ export class KernelConnections implements OpenConnections, Disposable {
     return ends;
   }
 
-  async translated(
-    address: AddressPart,
-    state: AgentState,
-    sockets: readonly TcpSocket[],
-  ): Promise<readonly ConntrackRecord[]> {
-    const vantage = vantageOf(address, state, this.#marks);
+  async translated(address: ServedAddress, sockets: readonly TcpSocket[]): Promise<readonly ConntrackRecord[]> {
+    const vantage = vantageOf(address, this.#marks);
     const live: ConntrackRecord[] = [];
-    let counted: ReadonlySet<string> | undefined;
+    const isCounted = endsAtOneOf(sockets, address.private);
     const take = (records: Iterable<ConntrackRecord>) => {
       for (const record of records) {
-        const change = isTranslated(record) ? observeConntrack(record, vantage) : undefined;
-        if (change === undefined || change.state === "closed") continue;
-        counted ??= new Set(sockets.map(socketEnds));
-        if (!counted.has(innerEnds(record, change.direction))) live.push(record);
+        if (isOpenTranslation(record) && observeConntrack(record, vantage) && !isCounted(record)) live.push(record);
       }
     };
     const tables = streamConntrack(this.#conntrack, { protocol: "tcp", localAddress: address.private });
@@ -132,13 +121,36 @@ export class KernelConnections implements OpenConnections, Disposable {
   }
 }
 
+/**
+ * The connections of addresses that no gateway translates, with any peer and including those that this host is opening.
+ * Reads each of the kernel's tables once and without a pause, however many addresses there are.
+ */
+export function listConnections(
+  { diag, netfilter }: Readonly<Record<"diag" | "netfilter", NetlinkSocket>>,
+  addresses: readonly IpAddress[],
+): ReadonlyMap<IpAddress, TcpConnections> {
+  const [first, second] = addresses;
+  if (first === undefined) return new Map();
+  const only = second === undefined ? { localAddress: first } : {};
+  const sockets = Map.groupBy(listTcpSockets(diag, only), ({ local }) => local);
+  const tracked = (conntrackUsage()?.count ?? 0) > 0 ? [...dumpConntrack(netfilter, { protocol: "tcp", ...only })] : [];
+  const open = tracked.filter(isOpenTranslation);
+  const accepted = Map.groupBy(open, ({ original }) => original.destination);
+  const opened = Map.groupBy(open, ({ reply }) => reply.destination);
+  return new Map(
+    addresses.map((address) => {
+      const own = sockets.get(address) ?? [];
+      const hasSocket = endsAtOneOf(own, address);
+      const entries = new Set([...(accepted.get(address) ?? []), ...(opened.get(address) ?? [])]);
+      const translated = [...entries].filter((record) => !hasSocket(record));
+      return [address, { sockets: own.filter((socket) => !hasEnded(socket)), translated }];
+    }),
+  );
+}
+
 /** Idle times of the connections with an external peer. */
-export function externalActivity(
-  activities: readonly TcpActivity[],
-  address: AgentAddress,
-  state: AgentState,
-): readonly SilenceSample[] {
-  const vantage = vantageOf(address, state);
+export function externalActivity(activities: readonly TcpActivity[], address: ServedAddress): readonly SilenceSample[] {
+  const vantage = vantageOf(address);
   return activities.flatMap(({ cookie, remote, idleMs }) =>
     isExternal(remote, address, vantage) ? [{ flow: cookie, idleMs }] : [],
   );
@@ -148,22 +160,23 @@ export function isOpen(socket: TcpSocket, vantage: Vantage): boolean {
   // No flow, but it ends when the host gives up an address that it has itself.
   if (socket.remote === socket.local && vantage.owned.get(socket.local)?.address === socket.local)
     return socket.state === "ESTABLISHED";
-  const change = observeSocket(socket, vantage);
-  return change !== undefined && change.state !== "closed" && socket.state !== "SYN_SENT";
+  return !hasEnded(socket) && socket.state !== "SYN_SENT" && observeSocket(socket, vantage) !== undefined;
 }
 
-/** Sees the connections of the part of the address that moves. */
-export function vantageOf(address: AddressPart, state: AgentState, marks?: MarkLayout): Vantage {
-  const part = { ...publicAddressOf(address, marks), ...(address.moving && { ports: address.moving }) };
-  const owned = new Map([[address.private, part]]);
-  return createVantage(owned, state.fabric, [{ address: state.probeSource, length: 32 }]);
+/** In FIN_WAIT2 the peer has acknowledged everything. If the process has closed the socket, it takes no more data either. */
+function hasEnded({ state, inode }: TcpSocket): boolean {
+  return state === "TIME_WAIT" || state === "CLOSE" || (state === "FIN_WAIT2" && inode === 0);
 }
 
-/** `marks`: leave out connections that the instance has opened since the address moved away. */
-export function publicAddressOf(
-  { address, generation }: Pick<AgentAddress, "address" | "generation">,
-  marks: MarkLayout | undefined,
-): PublicAddress {
-  if (marks === undefined) return { address, generation };
-  return { address, generation, openedSince: { mask: marks.mask, mark: connectionMark(marks, "new", generation) } };
+function isOpenTranslation(record: ConntrackRecord): boolean {
+  return isTranslated(record) && record.tcpState !== "NONE" && !isEndedConnection(record);
+}
+
+/** A connection to a redirected port has both an entry and a socket. */
+function endsAtOneOf(sockets: readonly TcpSocket[], own: IpAddress): (record: ConntrackRecord) => boolean {
+  let ends: ReadonlySet<string> | undefined;
+  return (record) => {
+    ends ??= new Set(sockets.map(socketEnds));
+    return ends.has(innerEnds(record, record.original.destination === own ? "in" : "out"));
+  };
 }

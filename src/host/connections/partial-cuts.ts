@@ -3,10 +3,12 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { ConntrackRecord } from "../../core/flow/observe.ts";
 import type { EntryTimeouts } from "../../core/flow/progress.ts";
-import type { AgentAddress } from "../../core/node/state.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { TcpActivity, TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
-import { CutChoice } from "./cut-choice.ts";
+import { CutChoice, type Orders } from "./cut-choice.ts";
+import type { ServedAddress } from "./served-address.ts";
+
+type OrderedAddress = Orders & Pick<ServedAddress, "private">;
 
 export interface PartialCutsParts {
   silences(own: IpAddress): readonly TcpActivity[];
@@ -30,12 +32,12 @@ export class PartialCuts {
   }
 
   /** Whether an order or a reset is under way, so that every listing must cover all kinds of connections. */
-  isBusy(address: AgentAddress): boolean {
+  isBusy(address: OrderedAddress): boolean {
     return this.#choice.open(address).length > 0 || this.#entries.size > 0;
   }
 
   /** The sockets to reset now. Each is returned once. */
-  sockets(sockets: readonly TcpSocket[], address: AgentAddress): readonly TcpSocket[] {
+  sockets(sockets: readonly TcpSocket[], address: OrderedAddress): readonly TcpSocket[] {
     if (address.closeIdleMs === undefined && !this.isBusy(address)) return [];
     const silent = new Map(this.#parts.silences(address.private).map(({ cookie, silentMs }) => [cookie, silentMs]));
     const open = sockets
@@ -53,7 +55,7 @@ export class PartialCuts {
   }
 
   /** The translated connections to reset. That takes several steps, so each is returned until it has ended. */
-  translated(records: readonly ConntrackRecord[], address: AgentAddress): readonly ConntrackRecord[] {
+  translated(records: readonly ConntrackRecord[], address: OrderedAddress): readonly ConntrackRecord[] {
     const established = records.length === 0 ? 0 : this.#parts.timeouts.entryTimeouts().established;
     const open = records
       .filter(({ id }) => !this.#entries.has(id))
@@ -70,7 +72,7 @@ export class PartialCuts {
     return all;
   }
 
-  datagrams(keys: readonly FlowKey[], address: AgentAddress): readonly FlowKey[] {
+  datagrams(keys: readonly FlowKey[], address: OrderedAddress): readonly FlowKey[] {
     const open = keys.map((key) => ({ key, peer: key.peer, port: key.port, silentMs: 0 }));
     return this.#choice.choose("datagrams", open, address, this.#now()).map(({ key }) => key);
   }

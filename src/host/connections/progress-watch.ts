@@ -11,11 +11,10 @@ import {
   type SocketProgress,
   type TranslatedEntry,
 } from "../../core/flow/progress.ts";
-import { type AgentAddress, type AgentState, hasSwitched } from "../../core/node/state.ts";
 import type { ProgressReport } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { vantageOf } from "./open-connections.ts";
+import { type ServedAddress, vantageOf } from "./served-address.ts";
 
 export interface ProgressWatchParts {
   sockets(own: IpAddress, vantage: Vantage, signal: AbortSignal): Promise<readonly SocketProgress[]>;
@@ -54,13 +53,12 @@ export class ProgressWatch implements Disposable {
   }
 
   /** Starts the samples that are due. Returns whether a report is due. */
-  count(state: AgentState): boolean {
-    const draining = state.addresses.filter(({ watchDrain, egress, cut }) => watchDrain && hasSwitched(egress) && !cut);
+  count(draining: readonly ServedAddress[]): boolean {
     this.#watches = new Map(draining.map((address) => [address.address, this.#watchOf(address)]));
     if (draining.length === 0) return false;
     const nowMs = this.#parts.clock.monotonicMs();
     if (nowMs >= this.#samplingDueMs)
-      this.#sampling ??= this.#sampleAll(draining, state).finally(() => {
+      this.#sampling ??= this.#sampleAll(draining).finally(() => {
         this.#sampling = undefined;
       });
     if (nowMs < this.#reportDueMs) return false;
@@ -79,16 +77,16 @@ export class ProgressWatch implements Disposable {
     this.#closed.abort(new Error("the agent is stopping"));
   }
 
-  #watchOf({ address, generation }: AgentAddress): Watch {
+  #watchOf({ address, generation }: ServedAddress): Watch {
     const known = this.#watches.get(address);
     return known?.generation === generation ? known : { generation, meter: new ProgressMeter() };
   }
 
-  async #sampleAll(addresses: readonly AgentAddress[], state: AgentState): Promise<void> {
+  async #sampleAll(addresses: readonly ServedAddress[]): Promise<void> {
     const { clock, log } = this.#parts;
     const startMs = clock.monotonicMs();
     try {
-      for (const address of addresses) await this.#sample(address, state);
+      for (const address of addresses) await this.#sample(address);
     } catch (error) {
       if (!this.#closed.signal.aborted) log.error({ error }, "could not sample the progress of connections");
     }
@@ -98,10 +96,10 @@ export class ProgressWatch implements Disposable {
     this.#reportDueMs = 0;
   }
 
-  async #sample(address: AgentAddress, state: AgentState): Promise<void> {
+  async #sample(address: ServedAddress): Promise<void> {
     const parts = this.#parts;
     const watch = this.#watchOf(address);
-    const from = [address.private, vantageOf(address, state), this.#closed.signal] as const;
+    const from = [address.private, vantageOf(address), this.#closed.signal] as const;
     const sockets = await parts.sockets(...from);
     const entries = parts.translates(address.address) ? await parts.entries(...from) : [];
     watch.counts = watch.meter.note(sockets, entries, parts.entryTimeouts(), parts.clock.monotonicMs());

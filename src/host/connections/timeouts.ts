@@ -76,7 +76,7 @@ function isUnanswered({ state, unanswered = 0 }: TcpSocket): boolean {
   return state !== "SYN_RECV" && unanswered >= unansweredMin;
 }
 
-/** Both ends have closed, and have acknowledged everything. */
+/** One end has closed or both, and they have acknowledged everything. */
 function hasClosed({ tcpState, unacknowledged }: ConntrackRecord): boolean {
-  return tcpState === "TIME_WAIT" && unacknowledged === undefined;
+  return (tcpState === "TIME_WAIT" || tcpState === "CLOSE_WAIT") && unacknowledged === undefined;
 }

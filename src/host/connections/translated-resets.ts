@@ -1,7 +1,7 @@
 /**
  * Resets TCP connections that this host translates, at the peer and at the backend.
  *
- * A mark in the tracking entry makes the rules hand the connection's packets to the agent. The agent probes the backend,
+ * Rules hand the connection's packets to this process. It probes the backend,
  * and the peer too if that is not enough. src/host/dataplane/packets/resets.ts decides how each packet is answered.
  */
 import { randomInt } from "node:crypto";
@@ -9,17 +9,15 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import { type ConntrackRecord, isBalanced, openerEnds, type Tuple } from "../../core/flow/observe.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
-import { cutMark, type MarkLayout, segmentMark } from "../dataplane/nft/mark.ts";
 import { buildTcpPacket, parseTcpPacket, type TcpPacket } from "../dataplane/packets/packet.ts";
 import { answer, type End, otherEnd, probe, resetAsSent, type Segment } from "../dataplane/packets/resets.ts";
 
 export interface TranslatedResetsParts {
-  readonly marks: MarkLayout;
-  /** Sets baton's bits in the mark of a tracking entry. False if the entry no longer exists. */
-  mark(record: ConntrackRecord, mark: number): boolean;
+  /** Makes the rules catch the connection's packets. False if the connection no longer exists. */
+  intercept(record: ConntrackRecord): boolean;
   /** Gives a tracking entry the state of a connection that was reset. */
   close(record: ConntrackRecord): void;
-  send(packet: Uint8Array, destination: IpAddress, mark: number): void;
+  send(packet: Uint8Array, destination: IpAddress, end: "peer" | "backend"): void;
   readonly clock: Clock;
 }
 
@@ -113,7 +111,7 @@ export class TranslatedResets implements Disposable {
   }
 
   #begin(own: IpAddress, cut: Cut, record: ConntrackRecord): Connection | undefined {
-    if (!this.#parts.mark(record, cutMark(this.#parts.marks))) return undefined;
+    if (!this.#parts.intercept(record)) return undefined;
     const backend = record.original.destination === own ? "reply" : "original";
     const probedMs = Number.NEGATIVE_INFINITY;
     const connection: Connection = { record, cut, backend, absent: new Set(), probes: 0, probedMs, isReset: false };
@@ -143,7 +141,7 @@ export class TranslatedResets implements Disposable {
   }
 
   #sendPacket(packet: TcpPacket, end: "peer" | "backend"): void {
-    this.#parts.send(buildTcpPacket(packet), packet.destination, segmentMark(this.#parts.marks, end));
+    this.#parts.send(buildTcpPacket(packet), packet.destination, end);
   }
 }
 

@@ -4,12 +4,14 @@ import { setImmediate } from "node:timers/promises";
 import pino from "pino";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { DrainWatch } from "../../../src/agent/drain/drain-watch.ts";
+import { servedAddress } from "../../../src/agent/drain/served-addresses.ts";
 import { SupersededSockets } from "../../../src/agent/drain/superseded-sockets.ts";
 import type { FlowAnswer } from "../../../src/core/flow/answer.ts";
 import type { FlowKey } from "../../../src/core/flow/flow.ts";
 import type { TcpSocketState } from "../../../src/core/flow/observe.ts";
 import type { AgentState } from "../../../src/core/node/state.ts";
-import { isOpen, vantageOf } from "../../../src/host/connections/open-connections.ts";
+import { isOpen } from "../../../src/host/connections/open-connections.ts";
+import { vantageOf } from "../../../src/host/connections/served-address.ts";
 import { KernelError } from "../../../src/host/kernel/kernel-error.ts";
 import type { TcpSocket } from "../../../src/host/kernel/sockets/sock-diag-codec.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
@@ -72,7 +74,6 @@ class Rig {
           this.nowMs += this.listingMs;
           return this.sockets;
         },
-        socketsAt: async () => this.sockets,
         translated: async () => new Array(this.translated),
       },
       translatedResets: {
@@ -115,7 +116,7 @@ describe("the drain watch", () => {
   });
 
   test("counts half-closed and half-open connections, but no ended, outgoing half-open or internal ones", () => {
-    const vantage = vantageOf(drained, draining);
+    const vantage = vantageOf(servedAddress(drained, draining));
     const open = (state: TcpSocketState, remote?: string) => isOpen(socket(1, state, remote), vantage);
     const live = ["ESTABLISHED", "CLOSE_WAIT", "FIN_WAIT1", "FIN_WAIT2", "LAST_ACK", "SYN_RECV"] as const;
     expect(live.filter((state) => !open(state))).toEqual([]);

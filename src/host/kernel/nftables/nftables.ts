@@ -67,6 +67,12 @@ export class Nftables implements Disposable {
     return this.#run(commands, options.terse === true ? outputFlag.terse : 0);
   }
 
+  /** Like {@link run}. @throws Error with nft's message */
+  apply(commands: string): void {
+    const outcome = this.run(commands);
+    if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
+  }
+
   /** @param command a command with output, such as "list table inet baton"; the output is requested as JSON */
   list(command: string, options: ListOptions = {}): NftablesListing {
     const outcome = this.#run(command, outputFlag.json | (options.terse === true ? outputFlag.terse : 0));

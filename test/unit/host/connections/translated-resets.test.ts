@@ -2,7 +2,6 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import type { ConntrackRecord, Tuple } from "../../../../src/core/flow/observe.ts";
 import { TranslatedResets } from "../../../../src/host/connections/translated-resets.ts";
-import { defaultMarks } from "../../../../src/host/dataplane/nft/mark.ts";
 import {
   buildTcpPacket,
   parseTcpPacket,
@@ -42,8 +41,7 @@ describe("the resets of translated connections", () => {
   beforeEach(() => {
     [sent, closed, nowMs] = [[], 0, 0];
     resets = new TranslatedResets({
-      marks: defaultMarks,
-      mark: () => true,
+      intercept: () => true,
       close: () => closed++,
       send: (packet) => sent.push(parseTcpPacket(packet)),
       clock: { ...systemClock, monotonicMs: () => nowMs },

@@ -1,0 +1,113 @@
+/** Resets any choice of this host's TCP connections at both ends. It needs no agent, and several cuts may run at once. */
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { ConntrackRecord } from "../../core/flow/observe.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import { eachInSlices } from "../../runtime/slices.ts";
+import { catchConnections, cutGroups, cutTable } from "../dataplane/nft/cut-table.ts";
+import { closeConntrack, deleteConntrack, openConntrack } from "../kernel/conntrack/conntrack.ts";
+import { KernelError } from "../kernel/kernel-error.ts";
+import { NflogSubscription } from "../kernel/nftables/nflog.ts";
+import type { LoggedPacket } from "../kernel/nftables/nflog-source.ts";
+import { Nftables } from "../kernel/nftables/nftables.ts";
+import { RawIpSocket } from "../kernel/sockets/raw-socket.ts";
+import { destroyTcpSocket, openSockDiag } from "../kernel/sockets/sock-diag.ts";
+import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
+import type { TcpConnections } from "./open-connections.ts";
+import { TranslatedResets } from "./translated-resets.ts";
+
+/** The connections that a cut could not reset. */
+export interface CutOutcome {
+  /** Sockets that stay open, because this kernel can't reset any. */
+  readonly unresettable: number;
+  /** Translated connections whose ends have not answered. The host has forgotten them. */
+  readonly unanswered: number;
+}
+
+export interface CutContext {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+type ByAddress = ReadonlyMap<IpAddress, TcpConnections>;
+
+const roundMs = 100;
+const sliceMs = 4;
+const connectionsPerTransaction = 500;
+
+/**
+ * Takes about 3 s if the ends of a translated connection don't answer.
+ * @param chosen by the address that the connections have at this host
+ * @throws KernelError, or Error with nft's message
+ */
+export async function cutTcp(chosen: ByAddress, context: CutContext): Promise<CutOutcome> {
+  using diag = openSockDiag();
+  const all = [...chosen.values()];
+  let unresettable = 0;
+  const destroy = (socket: TcpSocket): void => {
+    if (destroyTcpSocket(diag, socket) === "unsupported") unresettable++;
+  };
+  const sockets = all.flatMap((own) => own.sockets);
+  await eachInSlices(sockets, destroy, { sliceMs, signal: context.signal });
+  const translates = all.some(({ translated }) => translated.length > 0);
+  return { unresettable, unanswered: translates ? await cutTranslated(chosen, context) : 0 };
+}
+
+/** Returns the number of connections whose ends have not answered. */
+async function cutTranslated(chosen: ByAddress, context: CutContext): Promise<number> {
+  const { clock } = context;
+  const failed = new AbortController();
+  const signal = AbortSignal.any([context.signal, failed.signal]);
+  const left = new Set([...chosen.values()].flatMap(({ translated }) => translated));
+  using conntrack = openConntrack();
+  using raw = new RawIpSocket();
+  using resets = new TranslatedResets({
+    intercept: () => true,
+    close(record) {
+      left.delete(record);
+      closeConntrack(conntrack, record);
+    },
+    send: (packet, destination) => raw.send(packet, destination),
+    clock,
+  });
+  await using resources = new AsyncDisposableStack();
+  const group = await subscribe(resets, (error) => failed.abort(error), resources);
+  const nftables = resources.use(new Nftables());
+  await eachInSlices(transactions(group, [...left]), (commands) => nftables.apply(commands), { sliceMs, signal });
+  for (let isWaiting = true; isWaiting; ) {
+    isWaiting = false;
+    for (const [own, { translated }] of chosen) {
+      const { open, unanswered } = await resets.cut(own, translated);
+      isWaiting ||= open > unanswered;
+    }
+    // Also after the last round, because an end may still answer that it expects another sequence number.
+    await clock.sleep(roundMs, signal);
+  }
+  await eachInSlices(left, (record) => deleteConntrack(conntrack, record), { sliceMs, signal });
+  return left.size;
+}
+
+function* transactions(group: number, records: readonly ConntrackRecord[]): Generator<string> {
+  yield cutTable(group);
+  for (let start = 0; start < records.length; start += connectionsPerTransaction)
+    yield catchConnections(group, records.slice(start, start + connectionsPerTransaction));
+}
+
+/** Subscribes to the first group that no other cut uses, and returns it. */
+async function subscribe(
+  resets: TranslatedResets,
+  fail: (error: Error) => void,
+  resources: AsyncDisposableStack,
+): Promise<number> {
+  const handle = (packets: readonly LoggedPacket[]): void => {
+    for (const { payload } of packets) resets.onPacket(payload);
+  };
+  for (let group: number = cutGroups.first; group < cutGroups.first + cutGroups.count; group++) {
+    try {
+      resources.use(await NflogSubscription.open({ groups: [group], handle, fail }));
+      return group;
+    } catch (error) {
+      if (!(error instanceof KernelError && error.errno === "EBUSY")) throw error;
+    }
+  }
+  throw new KernelError("cut connections", "EBUSY", `${cutGroups.count} other cuts are running on this host`);
+}

@@ -1,0 +1,45 @@
+/**
+ * The table that exists while a process resets translated connections. It recognises them by their addresses and ports,
+ * so it needs no marks and no other table. The kernel removes it when the process closes its socket or dies.
+ */
+import { addressFamilies, familyOf } from "../../../core/flow/address.ts";
+import type { Ends } from "../packets/resets.ts";
+import { familyWords } from "./rule-family.ts";
+
+/** Each cut that runs on a host takes one of these nflog groups. */
+export const cutGroups = { first: 7720, count: 16 } as const;
+
+/** Before connection tracking, and after the rules that restore the addresses of a tunnel's packets. */
+const priority = "raw + 10";
+
+const tableOf = (group: number): string => `inet baton_cut_${group}`;
+
+/**
+ * Packets of both ends go to the group, because the process needs their sequence numbers. The process's own segments have
+ * their final addresses, so the host must not translate them.
+ */
+export function cutTable(group: number): string {
+  const table = tableOf(group);
+  const hooks = ["prerouting", "output"];
+  const rules = addressFamilies.flatMap((family) => {
+    const { saddr, daddr, addressType } = familyWords[family];
+    const [source, destination, set] = [`${saddr} . tcp sport`, `${daddr} . tcp dport`, `ends${family}`];
+    return [
+      `add set ${table} ${set} { type ${addressType} . inet_service . ${addressType} . inet_service; }`,
+      ...hooks.map((hook) => `add rule ${table} ${hook} ${source} . ${destination} @${set} log group ${group} drop`),
+      `add rule ${table} output ${destination} . ${source} @${set} notrack`,
+    ];
+  });
+  const chains = hooks.map((hook) => `add chain ${table} ${hook} { type filter hook ${hook} priority ${priority}; }`);
+  return [`add table ${table} { flags owner; }`, ...chains, ...rules, ""].join("\n");
+}
+
+/** Adds connections to the group's table. */
+export function catchConnections(group: number, connections: readonly Ends[]): string {
+  const tuples = connections.flatMap(({ original, reply }) => [original, reply]);
+  const commands = [...Map.groupBy(tuples, ({ source }) => familyOf(source))].map(([family, own]) => {
+    const keys = own.map((one) => `${one.source} . ${one.sourcePort} . ${one.destination} . ${one.destinationPort}`);
+    return `add element ${tableOf(group)} ends${family} { ${keys.join(", ")} }\n`;
+  });
+  return commands.join("");
+}
