@@ -41,7 +41,7 @@ function tool(name: string, args: readonly string[]): string {
 
 /** The console's page has a project of its own, so that no other code can use a browser's names. */
 function checkTypes(): string {
-  const faults = [".", "services/cli/console/page"].map((project) => tool("tsc", ["-p", project, "--noEmit"]));
+  const faults = [".", "services/console/page"].map((project) => tool("tsc", ["-p", project, "--noEmit"]));
   return faults.join("\n").trim();
 }
 

@@ -1,7 +1,7 @@
 /** Shared parts of all commands: their help, common options, argument parsers and exit code. */
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { durationForms, parseDuration } from "../../src/core/api/duration.ts";
 import { type IpAddress, parseIpAddress } from "../../src/core/flow/address.ts";
-import { durationForms, parseDuration } from "./duration.ts";
 import { type Example, withExamples } from "./examples.ts";
 import type { ExitCode } from "./exit-code.ts";
 import type { Shell } from "./shell.ts";

@@ -1,7 +1,7 @@
 /** Converts every exception of a command into an error message and an exit code. */
 import type { CallFailed } from "../../src/cluster/rpc/client/failover.ts";
+import { withOptionNames } from "../../src/core/api/option-names.ts";
 import { type ExitCode, exitCodeOf, exitCodes } from "./exit-code.ts";
-import { withOptionNames } from "./option-names.ts";
 
 export interface Failure {
   readonly exitCode: ExitCode;

@@ -10,8 +10,6 @@ import { services } from "./services.ts";
 
 type Load = () => Promise<(program: Command, host: Host) => void>;
 
-const edges: Load = async () => (await import("./commands/edges.ts")).registerEdges;
-const members: Load = async () => (await import("./commands/members.ts")).registerMembers;
 const backup: Load = async () => (await import("./commands/backup.ts")).registerBackup;
 
 /** In the order of the catalogue. */
@@ -19,22 +17,22 @@ const loaders: Readonly<Record<CommandName, Load>> = {
   status: async () => (await import("./commands/status.ts")).registerStatus,
   console: async () => (await import("./commands/console.ts")).registerConsole,
   addresses: async () => (await import("./commands/addresses.ts")).registerAddresses,
-  instances: async () => (await import("./commands/nodes.ts")).registerInstances,
-  gateways: async () => (await import("./commands/nodes.ts")).registerGateways,
+  instances: async () => (await import("./commands/instances.ts")).registerInstances,
+  gateways: async () => (await import("./commands/gateways.ts")).registerGateways,
   remap: async () => (await import("./commands/remap.ts")).registerRemap,
   evacuate: async () => (await import("./commands/evacuate.ts")).registerEvacuate,
   remaps: async () => (await import("./commands/remaps.ts")).registerRemaps,
   evacuations: async () => (await import("./commands/evacuations.ts")).registerEvacuations,
-  edges,
-  rehearse: edges,
+  edges: async () => (await import("./commands/edges.ts")).registerEdges,
+  rehearse: async () => (await import("./commands/rehearse.ts")).registerRehearse,
   floating: async () => (await import("./commands/floating.ts")).registerFloating,
   flows: async () => (await import("./commands/flows.ts")).registerFlows,
   cluster: async () => (await import("./commands/cluster.ts")).registerCluster,
-  init: members,
-  join: members,
-  nodes: members,
-  users: members,
-  gossip: members,
+  init: async () => (await import("./commands/init.ts")).registerInit,
+  join: async () => (await import("./commands/join.ts")).registerJoin,
+  nodes: async () => (await import("./commands/nodes.ts")).registerNodes,
+  users: async () => (await import("./commands/users.ts")).registerUsers,
+  gossip: async () => (await import("./commands/gossip.ts")).registerGossip,
   backup,
   restore: backup,
   reconnect: backup,

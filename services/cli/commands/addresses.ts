@@ -9,7 +9,7 @@ import { printListing } from "../empty-listing.ts";
 import { exitCodes } from "../exit-code.ts";
 import { addressJson, addressTable, floatingJson, floatingTable } from "../render/inventory.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
-import { addSet } from "./address-settings.ts";
+import { addSet } from "./addresses-set.ts";
 
 interface ListOptions extends CommonOptions {
   readonly instance?: string;

@@ -3,8 +3,8 @@ import type { Command } from "commander";
 import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type CommandText, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { filesOf, startedJson, startedLines } from "../setup/command-parts.ts";
 import { personIdentityFile, type Shell } from "../shell.ts";
-import { filesOf, startedJson, startedLines } from "./members.ts";
 
 interface Options {
   readonly json?: true;

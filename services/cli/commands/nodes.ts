@@ -1,147 +1,83 @@
-/** `baton instances` and `baton gateways`: list the nodes, remove dead ones, and cordon instances. */
+/** `baton nodes`: lists, invites, removes and revokes the hosts of a secure cluster. */
 
-import type { Command } from "commander";
-import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
-import type { Json } from "../../../src/core/api/json.ts";
+import { type Command, Option } from "commander";
+import { controlRole } from "../../../src/cluster/authority/control-token.ts";
+import { type NodeRole, nodeRoles } from "../../../src/cluster/authority/role.ts";
+import type { CreatedToken } from "../../../src/cluster/rpc/client/authority-client.ts";
 import { catalogue } from "../catalogue.ts";
-import { action, addCommand, addGroup, type Host, removeAliases } from "../command.ts";
-import { printListing } from "../empty-listing.ts";
-import { exitCodes } from "../exit-code.ts";
-import { gatewayJson, gatewayTable, instanceJson, instanceTable } from "../render/inventory.ts";
-import type { Line } from "../render/text.ts";
-import { type CommonOptions, withCoordinators } from "../shell.ts";
+import { action, addCommand, addGroup, durationArgument, type Host } from "../command.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { inviteControlHost, registerRemove } from "../members/control-hosts.ts";
+import { listCommand, revokeCommand } from "../members/credentials.ts";
+import { warnOfSameName } from "../members/warnings.ts";
+import { tokenLifetimeMs } from "../setup/command-parts.ts";
+import { type CommonOptions, type Shell, withAuthority } from "../shell.ts";
+import { registerRotateAuthority } from "./nodes-rotate-authority.ts";
 
-interface ListOptions extends CommonOptions {
-  readonly name?: string;
-  readonly disconnected?: true;
+interface AddOptions extends CommonOptions {
+  readonly role: NodeRole | typeof controlRole;
+  readonly valid?: number;
 }
 
-/** What differs between the two commands. */
-interface NodeGroup<View> {
-  readonly name: "instances" | "gateways";
-  readonly noun: string;
-  readonly example: string;
-  /** When a coordinator refuses to remove the node. */
-  readonly refusal: string;
-  list(coordinators: BatonClient): Promise<View[]>;
-  remove(coordinators: BatonClient, name: string): Promise<void>;
-  json(view: View): Json;
-  table(views: readonly View[], nowMs: number): Line[];
-}
-
-export function registerInstances(program: Command, host: Host): void {
-  const group = registerGroup(program, host, {
-    name: "instances",
-    noun: "instance",
-    example: "vm-a",
-    refusal: "the agent is connected, an address is mapped to the instance, or a new remap moves one there",
-    list: (coordinators) => coordinators.listInstances(),
-    remove: (coordinators, name) => coordinators.removeInstance(name),
-    json: instanceJson,
-    table: instanceTable,
-  });
-  addCordon(group, host, "cordon", "keep evacuations and failovers from choosing an instance");
-  addCordon(group, host, "uncordon", "let evacuations and failovers choose an instance again");
-}
-
-function addCordon(group: Command, host: Host, usage: "cordon" | "uncordon", summary: string): void {
-  const { shell } = host;
-  addCommand(group, {
-    usage,
-    summary,
-    details: "No address moves because of this.",
-    examples: [{ command: `baton instances ${usage} vm-a`, what: `${usage} vm-a` }],
-  })
-    .argument("<name>", "name of the instance")
-    .action(
-      action(host, (name: string, options: CommonOptions) =>
-        withCoordinators(shell, options, async (coordinators) => {
-          const view = await coordinators.cordonInstance(name, usage === "cordon");
-          if (options.json) shell.terminal.json(instanceJson(view));
-          else shell.terminal.lines([[`instance ${name} is ${usage}ed`]]);
-          return exitCodes.done;
-        }),
-      ),
-    );
-}
-
-export function registerGateways(program: Command, host: Host): void {
-  registerGroup(program, host, {
-    name: "gateways",
-    noun: "gateway",
-    example: "gw1",
-    refusal: "the gateway is connected",
-    list: (coordinators) => coordinators.listGateways(),
-    remove: (coordinators, name) => coordinators.removeGateway(name),
-    json: gatewayJson,
-    table: gatewayTable,
-  });
-}
-
-function registerGroup<View extends { readonly name: string; readonly connected: boolean }>(
-  program: Command,
-  host: Host,
-  nodes: NodeGroup<View>,
-): Command {
+export function registerNodes(program: Command, host: Host): void {
   const { shell } = host;
   const { terminal } = shell;
-  const { name, noun, example, refusal } = nodes;
   const group = addGroup(program, {
-    usage: name,
-    summary: catalogue[name].summary,
+    usage: "nodes",
+    summary: catalogue.nodes.summary,
     examples: [
-      { command: `baton ${name}`, what: `list all ${noun}s` },
-      { command: `baton ${name} rm ${example}`, what: `remove a dead ${noun}` },
+      { command: "baton nodes", what: "list them" },
+      { command: "baton nodes add vm-c --role agent", what: "print the command with which vm-c joins" },
+      { command: "baton nodes add c2 --role control", what: "the same for a host with coordinator, tracker and NATS" },
+      { command: "baton nodes revoke vm-c", what: "revoke the certificates of vm-c" },
     ],
   });
-
-  addCommand(
-    group,
-    {
-      usage: "list",
-      summary: `list the ${noun}s and whether they are connected`,
-      examples: [{ command: `baton ${name} list --json`, what: "print the list as JSON" }],
-    },
-    { isDefault: true },
-  )
-    .option("--name <text>", `only ${noun}s whose names contain this text`)
-    .option("--disconnected", `only ${noun}s that are not connected`)
-    .action(
-      action(host, (options: ListOptions) =>
-        withCoordinators(shell, options, async (coordinators) => {
-          const all = await nodes.list(coordinators);
-          const part = options.name?.toLowerCase() ?? "";
-          const views = all.filter(
-            (view) => view.name.toLowerCase().includes(part) && !(options.disconnected && view.connected),
-          );
-          const isFiltered = views.length === 0 && all.length > 0;
-          await printListing(shell, coordinators, options, {
-            isEmpty: all.length === 0,
-            json: () => views.map(nodes.json),
-            lines: () => (isFiltered ? [[`no ${noun} matches`]] : nodes.table(views, shell.clock.nowMs())),
-          });
-          return exitCodes.done;
-        }),
-      ),
-    );
-
+  listCommand(group, host, "nodes", nodeRoles);
   addCommand(group, {
-    usage: "rm",
-    summary: `remove a dead ${noun}, so that remaps no longer wait for it`,
-    details: `The coordinator refuses this while ${refusal}.`,
-    examples: [{ command: `baton ${name} rm ${example}`, what: `remove ${example}` }],
+    usage: "add",
+    summary: "print the command with which a new host joins",
+    examples: [{ command: "baton nodes add gw2 --role gateway", what: "valid once, for 24 hours" }],
   })
-    .aliases(removeAliases)
-    .argument("<name>", `name of the ${noun}`)
-    .action(
-      action(host, (node: string, options: CommonOptions) =>
-        withCoordinators(shell, options, async (coordinators) => {
-          await nodes.remove(coordinators, node);
-          if (options.json) terminal.json({ removed: node });
-          else terminal.lines([[`${noun} ${node} is removed`]]);
-          return exitCodes.done;
-        }),
-      ),
-    );
-  return group;
+    .argument("<name>", "name of the node")
+    .addOption(new Option("--role <role>", "role of the node").choices([...nodeRoles, controlRole]).default("agent"))
+    .option("--valid <duration>", "how long the token is valid (default: 24h)", durationArgument)
+    .action(action(host, (name: string, options: AddOptions) => addNode(shell, name, options)));
+  registerRemove(group, host);
+  revokeCommand(group, host, "node");
+  registerRotateAuthority(group, host);
+  addCommand(group, {
+    usage: "require-certificates",
+    summary: "refuse connections without a certificate, at the end of a change to a secure cluster",
+    examples: [
+      {
+        command: "baton nodes require-certificates",
+        what: "run it when `baton doctor` lists no member without a certificate",
+      },
+    ],
+  }).action(
+    action(host, (options: CommonOptions) =>
+      withAuthority(shell, options, async (authority) => {
+        await authority.requireCertificates();
+        if (options.json) terminal.json({ plainAccepted: false });
+        else terminal.lines([["Connections without a certificate are refused within a minute."]]);
+        return exitCodes.done;
+      }),
+    ),
+  );
+}
+
+async function addNode(shell: Shell, name: string, options: AddOptions): Promise<ExitCode> {
+  const { role, valid = tokenLifetimeMs } = options;
+  const print = ({ endpoint, token, expiresAtMs }: CreatedToken): ExitCode => {
+    const command = `baton join ${endpoint} ${token}`;
+    if (options.json) shell.terminal.json({ name, role, command, expiresAtMs });
+    else shell.terminal.write(`${command}\n`);
+    return exitCodes.done;
+  };
+  if (role === controlRole) return print(await inviteControlHost(shell, options, name, valid));
+  return await withAuthority(shell, options, async (authority) => {
+    const code = print(await authority.createToken(role, name, valid));
+    await warnOfSameName(shell, authority, { role, name });
+    return code;
+  });
 }

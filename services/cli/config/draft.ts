@@ -1,7 +1,7 @@
 /** Drafts the configuration of a service for a host, as text with comments. Pure. */
 import { serviceNames } from "../../../src/core/api/control-host.ts";
 import { ports } from "../../../src/core/api/ports.ts";
-import { familyOf, formatPrefix, type Prefix, parsePrefix, prefixContains } from "../../../src/core/flow/address.ts";
+import { familyOf, formatPrefix, isPrivateAddress, type Prefix } from "../../../src/core/flow/address.ts";
 import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import type { HostAddress, HostFacts } from "./host-facts.ts";
 
@@ -21,12 +21,6 @@ export type Draft =
   | { readonly ok: true; readonly text: string }
   | { readonly ok: false; readonly message: string; readonly next: string };
 
-/** Private networks (RFC 1918, RFC 4193), and the shared one of RFC 6598. */
-const privateNetworks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"].flatMap(
-  (text) => parsePrefix(text) ?? [],
-);
-export const isPrivateAddress = (address: HostAddress["address"]): boolean =>
-  privateNetworks.some((network) => prefixContains(network, address));
 const isPrivate = ({ address }: HostAddress): boolean => isPrivateAddress(address);
 
 export function draftConfig(service: DraftedService, facts: HostFacts, options: DraftOptions): Draft {

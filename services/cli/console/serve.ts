@@ -14,16 +14,17 @@ import { openBrowser } from "../../../src/runtime/browser.ts";
 import { formatEndpoint, isLoopback, parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import { listenFault } from "../../../src/runtime/listen-fault.ts";
 import { BatonEvents } from "../../../src/sdk/events/subscription.ts";
+import { Board } from "../../console/cluster/board.ts";
+import type { Connection } from "../../console/cluster/connection.ts";
+import { Mirror } from "../../console/cluster/mirror.ts";
+import { loadPageFiles } from "../../console/http/page-files.ts";
+import { ConsoleServer } from "../../console/http/server.ts";
+import type { Session } from "../../console/model/tables.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { hostFiles } from "../setup/host-files.ts";
 import { type CommonOptions, type Shell, usableEndpoints } from "../shell.ts";
-import { Board } from "./cluster/board.ts";
-import type { Connection } from "./cluster/connection.ts";
-import { Mirror } from "./cluster/mirror.ts";
-import { loadPageFiles } from "./http/page-files.ts";
-import { ConsoleServer } from "./http/server.ts";
-import type { Session } from "./model/tables.ts";
+import { faultOf, parsePolicy } from "./command-line.ts";
 
 export interface ConsoleOptions extends CommonOptions {
   readonly listen?: string;
@@ -48,7 +49,14 @@ export async function serveConsole(shell: Shell, options: ConsoleOptions): Promi
 
   using client = new BatonClient(endpoints, { signal, ...(person?.file && { identity: person.file }) });
   const connectEvents = eventsConnector(shell, options, endpoints, person);
-  const connection: Connection = { client, clock, endpoints: () => currentEndpoints(endpoints, person), connectEvents };
+  const connection: Connection = {
+    client,
+    clock,
+    endpoints: () => currentEndpoints(endpoints, person),
+    connectEvents,
+    parsePolicy,
+    faultOf,
+  };
   using board = new Board(clock);
   board.note("session", sessionOf(person?.subject, options));
   const mirror = new Mirror(connection, board);

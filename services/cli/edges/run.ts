@@ -7,12 +7,12 @@ import {
   driverVerbs,
   type ShippedDriver,
 } from "../../../src/core/remap/edges/driver-contract.ts";
+import { aws } from "../../drivers/aws.ts";
+import { hetzner } from "../../drivers/hetzner.ts";
+import { Declined, type ShippedProgram } from "../../drivers/provider-tool.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
-import { aws } from "./aws.ts";
-import { hetzner } from "./hetzner.ts";
-import { Declined, type ShippedProgram } from "./provider-tool.ts";
 
 const programs: Readonly<Record<ShippedDriver, ShippedProgram>> = { aws, hetzner };
 

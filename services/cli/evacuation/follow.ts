@@ -3,8 +3,8 @@
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { type EvacuationMove, type Move, movesIn } from "../../../src/core/api/evacuation.ts";
 import { hasReached, type RemapGoal } from "../../../src/core/api/goal.ts";
+import { withOptionNames } from "../../../src/core/api/option-names.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
-import { withOptionNames } from "../option-names.ts";
 
 /** The state of one remap. `move` is the same object in all its states; an address can have several remaps. */
 export type Progress =

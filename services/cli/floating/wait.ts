@@ -1,5 +1,6 @@
 /** `baton floating wait` */
 
+import { counted } from "../../../src/core/api/units.ts";
 import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
 import { Census, type Connections, countOf } from "../../../src/floating/census.ts";
 import { cutConnections } from "../../../src/floating/cut.ts";
@@ -7,7 +8,6 @@ import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type FloatingAddress, straySet } from "../../../src/host/dataplane/floating/layout.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { counted } from "../render/units.ts";
 import type { Shell } from "../shell.ts";
 import { addHint, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
 

@@ -1,9 +1,9 @@
 /** Renders cluster members and shards as tables and as JSON. */
 import type { Json } from "../../../src/core/api/json.ts";
+import { counted, formatCount } from "../../../src/core/api/units.ts";
 import type { AddressShardsView, MemberView, ShardView } from "../../../src/core/api/views.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, paint } from "./text.ts";
-import { counted, formatCount } from "./units.ts";
 
 const statePaint: Record<MemberView["state"], Paint> = { alive: "green", suspect: "yellow", dead: "red", left: "dim" };
 

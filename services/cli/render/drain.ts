@@ -1,11 +1,11 @@
 /** Renders the checks and the share of a remap, and who keeps its source busy, as pairs of a label and its content. */
 
 import type { FlowGroup, SideCounts } from "../../../src/core/api/drain.ts";
+import { formatDuration } from "../../../src/core/api/duration.ts";
 import { hasEnded } from "../../../src/core/api/goal.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
-import { formatDuration } from "../duration.ts";
+import { counted, formatCount } from "../../../src/core/api/units.ts";
 import { paint, type Span } from "./text.ts";
-import { counted, formatCount } from "./units.ts";
 
 export type Row = readonly [label: string, content: Span | readonly Span[]];
 

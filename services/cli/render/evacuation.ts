@@ -3,13 +3,13 @@
 import { type Evacuation, type EvacuationPlan, moveStates, movesIn } from "../../../src/core/api/evacuation.ts";
 import type { Json } from "../../../src/core/api/json.ts";
 import { timeText } from "../../../src/core/api/json.ts";
+import { withOptionNames } from "../../../src/core/api/option-names.ts";
 import type { RemapPhase } from "../../../src/core/api/remap.ts";
+import { formatCount } from "../../../src/core/api/units.ts";
 import type { Progress } from "../evacuation/follow.ts";
-import { withOptionNames } from "../option-names.ts";
 import { labelled, phasePiece } from "./remap.ts";
 import { table } from "./table.ts";
 import { type Line, paint } from "./text.ts";
-import { formatCount } from "./units.ts";
 
 /** Addresses that are shown by name, so that a live view fits a terminal. */
 const shownMax = 10;

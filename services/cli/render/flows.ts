@@ -1,8 +1,8 @@
 /** Renders flows as a table and as JSON. */
 
+import { formatDuration } from "../../../src/core/api/duration.ts";
 import { type Json, timeText } from "../../../src/core/api/json.ts";
 import type { Flow, FlowState } from "../../../src/core/flow/flow.ts";
-import { formatDuration } from "../duration.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, paint } from "./text.ts";
 

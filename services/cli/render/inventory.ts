@@ -1,9 +1,10 @@
 /** Renders addresses, instances and gateways as tables and as JSON. */
+
+import { formatDuration } from "../../../src/core/api/duration.ts";
 import { gatewaysEdge } from "../../../src/core/api/edge.ts";
 import type { Json } from "../../../src/core/api/json.ts";
 import { timeText } from "../../../src/core/api/json.ts";
 import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../src/core/api/views.ts";
-import { formatDuration } from "../duration.ts";
 import { table } from "./table.ts";
 import { type Line, paint, type Span } from "./text.ts";
 

@@ -2,9 +2,11 @@
  * The live view of a remap: a pure reducer over its updates, and a function that renders one frame. Phase times are
  * from the coordinator's clock. If that clock is ahead of this host's, elapsed times are 0 and not negative.
  */
+
+import { formatDuration } from "../../../src/core/api/duration.ts";
 import { hasEnded } from "../../../src/core/api/goal.ts";
 import { type Remap, remapPhases } from "../../../src/core/api/remap.ts";
-import { formatDuration } from "../duration.ts";
+import { formatCount } from "../../../src/core/api/units.ts";
 import {
   drainLines,
   labelled,
@@ -15,7 +17,6 @@ import {
   remapTitle,
 } from "./remap.ts";
 import { type Line, paint, type Span } from "./text.ts";
-import { formatCount } from "./units.ts";
 
 interface Sample {
   readonly atMs: number;

@@ -1,5 +1,6 @@
 /** Renders remaps as a table, in detail and as a preview. The live view is in live.ts. */
 
+import { formatDuration } from "../../../src/core/api/duration.ts";
 import type { BatonError } from "../../../src/core/api/error.ts";
 import type { Json } from "../../../src/core/api/json.ts";
 import type { RemapPolicy } from "../../../src/core/api/policy.ts";
@@ -14,11 +15,10 @@ import {
 } from "../../../src/core/api/remap.ts";
 import { channelToJson } from "../../../src/core/api/remap-json.ts";
 import { udpText } from "../../../src/core/api/udp-policy.ts";
-import { formatDuration } from "../duration.ts";
+import { counted, formatBytes, formatCount } from "../../../src/core/api/units.ts";
 import { busyRows, steeringRows } from "./drain.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, type Piece, paint, type Span } from "./text.ts";
-import { counted, formatBytes, formatCount } from "./units.ts";
 
 const labelWidth = 13;
 /** Nodes that are listed by name. The others are only counted, so that a live view fits a terminal. */

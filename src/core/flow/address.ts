@@ -74,6 +74,15 @@ export function isLinkScoped(address: IpAddress): boolean {
   return linkScopes.some((prefix) => prefixContains(prefix, address));
 }
 
+/** Private networks (RFC 1918, RFC 4193), and the shared one of RFC 6598. */
+const privateNetworks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"].flatMap(
+  (text) => parsePrefix(text) ?? [],
+);
+
+export function isPrivateAddress(address: IpAddress): boolean {
+  return privateNetworks.some((network) => prefixContains(network, address));
+}
+
 export function prefixContains(prefix: Prefix, address: IpAddress): boolean {
   if (familyOf(prefix.address) !== familyOf(address)) return false;
   return networkOf(address, prefix.length) === prefix.address;

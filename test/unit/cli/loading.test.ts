@@ -43,7 +43,9 @@ describe("the modules that a process loads", () => {
     expect(code).toBe(4);
     expect(packages).toEqual(["@bufbuild/protobuf", "@grpc/grpc-js", "@js-sdsl/ordered-map", "commander", "zod"]);
     expect(own.filter((path) => path.startsWith("services/cli/commands/"))).toEqual(["services/cli/commands/remap.ts"]);
-    expect(own.filter((path) => /^src\/(?:bus|kernel|coordinator|agent|gateway)/.test(path))).toEqual([]);
+    expect(own.filter((path) => /^src\/(?:cluster\/bus|host\/kernel|coordinator|agent|gateway)/.test(path))).toEqual(
+      [],
+    );
     expect(own.length, own.join(" ")).toBeLessThanOrEqual(120);
   });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { table } from "../../../services/cli/render/table.ts";
 import { paint, renderLine, renderLines } from "../../../services/cli/render/text.ts";
-import { counted, formatBytes, formatCount } from "../../../services/cli/render/units.ts";
+import { counted, formatBytes, formatCount } from "../../../src/core/api/units.ts";
 
 const plainText = { colours: false, width: 0 };
 describe("a line", () => {

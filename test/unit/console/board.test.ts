@@ -1,8 +1,8 @@
 /** How the console keeps its pages current, and how often it asks the leader. */
 import { describe, expect, it, vi } from "vitest";
-import { Board } from "../../../services/cli/console/cluster/board.ts";
-import { Poll } from "../../../services/cli/console/cluster/poll.ts";
-import { emptySnapshot, type Patch, patched } from "../../../services/cli/console/model/tables.ts";
+import { Board } from "../../../services/console/cluster/board.ts";
+import { Poll } from "../../../services/console/cluster/poll.ts";
+import { emptySnapshot, type Patch, patched } from "../../../services/console/model/tables.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";
 import { instance } from "./rows.ts";
 

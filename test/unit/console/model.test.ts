@@ -1,13 +1,13 @@
 /** What the console concludes from the cluster's lists. */
 import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
-import { parsePolicy } from "../../../services/cli/console/cluster/calls.ts";
-import { commandLine, optionWords } from "../../../services/cli/console/model/command-line.ts";
-import { isNoOlder, merged, type Sample, samplesMax, samplesOf } from "../../../services/cli/console/model/curve.ts";
-import { fleetOf, matching } from "../../../services/cli/console/model/fleet.ts";
-import { outlookOf } from "../../../services/cli/console/model/outlook.ts";
-import type { Tables } from "../../../services/cli/console/model/tables.ts";
-import { trafficOf } from "../../../services/cli/console/model/traffic.ts";
+import { parsePolicy } from "../../../services/cli/console/command-line.ts";
+import { commandLine, optionWords } from "../../../services/console/model/command-line.ts";
+import { isNoOlder, merged, type Sample, samplesMax, samplesOf } from "../../../services/console/model/curve.ts";
+import { fleetOf, matching } from "../../../services/console/model/fleet.ts";
+import { outlookOf } from "../../../services/console/model/outlook.ts";
+import type { Tables } from "../../../services/console/model/tables.ts";
+import { trafficOf } from "../../../services/console/model/traffic.ts";
 import { address, instance, remap, tablesOf } from "./rows.ts";
 
 const [a, b, c] = [instance("vm-a"), instance("vm-b"), instance("vm-c")];

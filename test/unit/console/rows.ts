@@ -6,7 +6,7 @@ import {
   plain,
   type RemapRow,
   type Tables,
-} from "../../../services/cli/console/model/tables.ts";
+} from "../../../services/console/model/tables.ts";
 import { defaultPolicy } from "../../../src/core/api/policy.ts";
 
 export function instance(name: string, more: Partial<InstanceRow> = {}): InstanceRow {

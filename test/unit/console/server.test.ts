@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { calls } from "../../../services/cli/console/cluster/calls.ts";
+import { calls } from "../../../services/console/cluster/calls.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { killed } from "../../support/killed.ts";
 

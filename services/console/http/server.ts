@@ -1,0 +1,153 @@
+/** The console's HTTP server: the page's files for everybody, and calls and event streams for those with the token. */
+import { once } from "node:events";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import type { Board } from "../cluster/board.ts";
+import { type Call, calls } from "../cluster/calls.ts";
+import type { Connection } from "../cluster/connection.ts";
+import type { Mirror } from "../cluster/mirror.ts";
+import { RemapWatch } from "../cluster/remap-watch.ts";
+import { type Fault, plainText } from "../model/tables.ts";
+import { foreignFault, presents, securityHeaders } from "./admission.ts";
+import type { PageFiles } from "./page-files.ts";
+
+export interface ServerOptions {
+  readonly connection: Connection;
+  readonly mirror: Mirror;
+  readonly board: Board;
+  readonly files: PageFiles;
+  readonly token: string;
+  /** Can be exchanged for the token once. */
+  readonly ticket: string | undefined;
+  readonly hostNames: readonly string[];
+  readonly isReadOnly: boolean;
+}
+
+const connectionsMax = 512;
+const bodyBytesMax = 262_144;
+/** A page that has not read this much is disconnected. It connects again, and gets everything anew. */
+const unsentBytesMax = 32 * 1_048_576;
+/** A page takes a longer silence for a lost connection. */
+const keepAliveMs = 2_000;
+const callTimeoutMs = 30_000;
+
+export class ConsoleServer implements Disposable {
+  readonly #options: ServerOptions;
+  readonly #server: Server;
+  #ticket: string | undefined;
+
+  constructor(options: ServerOptions) {
+    this.#options = options;
+    this.#ticket = options.ticket;
+    this.#server = createServer((request, response) => {
+      this.#answer(request, response).catch((error: unknown) => {
+        if (response.headersSent) response.destroy();
+        else refuse(response, 422, options.connection.faultOf(error));
+      });
+    });
+    this.#server.maxConnections = connectionsMax;
+  }
+
+  /** Returns the port. */
+  async listen(host: string, port: number): Promise<number> {
+    await once(this.#server.listen(port, host), "listening");
+    return (this.#server.address() as AddressInfo).port;
+  }
+
+  [Symbol.dispose](): void {
+    this.#server.close();
+    this.#server.closeAllConnections();
+  }
+
+  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { connection, mirror, board, token, hostNames } = this.#options;
+    for (const [name, value] of Object.entries(securityHeaders)) response.setHeader(name, value);
+    const foreign = foreignFault(request.headers, hostNames);
+    if (foreign !== undefined) return refuse(response, 403, { message: foreign });
+    const [path = ""] = (request.url ?? "").split("?");
+    const route = `${request.method} ${path}`;
+    if (request.method === "GET" && !path.startsWith("/api/")) return this.#sendFile(path, request, response);
+    if (route === "POST /api/token" && this.#ticket !== undefined && presents(request.headers, this.#ticket)) {
+      this.#ticket = undefined;
+      return sendJson(response, 200, { token });
+    }
+    if (!presents(request.headers, token))
+      return refuse(response, 401, {
+        message: "the token is missing or wrong",
+        next: "use the URL that baton printed",
+      });
+    const closed = new AbortController();
+    response.once("close", () => closed.abort());
+    const { signal } = closed;
+    const [, id] = /^GET \/api\/remaps\/([\w-]{1,128})$/.exec(route) ?? [];
+    const [, name = ""] = /^POST \/api\/calls\/(\w+)$/.exec(route) ?? [];
+    if (route === "GET /api/events") {
+      const following = board.follow(this.#openStream(response));
+      response.once("close", () => following[Symbol.dispose]());
+    } else if (id !== undefined) {
+      const send = this.#openStream(response);
+      await new RemapWatch(connection, mirror, (event) => send(JSON.stringify(event))).run(id, signal);
+    } else if (Object.hasOwn(calls, name))
+      await this.#call(calls[name as keyof typeof calls], request, response, signal);
+    else refuse(response, 404, { message: "the console has no such call" });
+  }
+
+  /** Every path without a file is a view of the page. */
+  #sendFile(path: string, request: IncomingMessage, response: ServerResponse): void {
+    const { files } = this.#options;
+    const { type, content, gzipped } = files.byPath.get(path) ?? files.index;
+    const isGzipped = /\bgzip\b/.test(request.headers["accept-encoding"] ?? "");
+    response.writeHead(200, { "content-type": type, ...(isGzipped && { "content-encoding": "gzip" }) });
+    response.end(isGzipped ? gzipped : content);
+  }
+
+  async #call(
+    call: Call<unknown>,
+    request: IncomingMessage,
+    response: ServerResponse,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { connection, mirror, isReadOnly } = this.#options;
+    if (call.kind === "change" && isReadOnly) return refuse(response, 403, { message: "this console is read-only" });
+    const input = call.input.safeParse(await readJson(request));
+    if (!input.success) return refuse(response, 400, { message: "the request is not valid for this call" });
+    const answer = await call.run(input.data, { ...connection, mirror, terms: { signal, timeoutMs: callTimeoutMs } });
+    if (call.kind === "change") mirror.changed();
+    sendJson(response, 200, answer);
+  }
+
+  /** Begins a stream of server-sent events. Returns the function that sends one. */
+  #openStream(response: ServerResponse): (json: string) => void {
+    response.writeHead(200, { "content-type": "text/event-stream" }).flushHeaders();
+    const write = (text: string): void => {
+      if (response.writableLength > unsentBytesMax) response.destroy();
+      else response.write(text);
+    };
+    const timer = this.#options.connection.clock.every(keepAliveMs, () => write(":\n\n"));
+    response.once("close", () => timer[Symbol.dispose]());
+    return (json) => write(`data: ${json}\n\n`);
+  }
+}
+
+/** Undefined if the body is too long or not JSON. */
+async function readJson(request: IncomingMessage): Promise<unknown> {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  for await (const part of request as AsyncIterable<Buffer>) {
+    bytes += part.length;
+    if (bytes <= bodyBytesMax) parts.push(part);
+  }
+  try {
+    return bytes > bodyBytesMax ? undefined : JSON.parse(Buffer.concat(parts).toString());
+  } catch {
+    return undefined;
+  }
+}
+
+function refuse(response: ServerResponse, status: number, fault: Fault): void {
+  sendJson(response, status, fault);
+}
+
+function sendJson(response: ServerResponse, status: number, value: unknown): void {
+  response.writeHead(status, { "content-type": "application/json" }).end(plainText(value));
+}

@@ -1,0 +1,180 @@
+/** The dialogs that move one address, and all addresses of an instance. Both show the preview first. */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { formatDuration } from "../../../../src/core/api/duration.ts";
+import { formatCount } from "../../../../src/core/api/units.ts";
+import type { FleetInstance } from "../../model/fleet.ts";
+import { useCall, useCluster } from "../cluster.ts";
+import { go } from "../location.ts";
+import { Answered, Facts, FaultNotice, Notice, sentence, Warnings } from "../parts/layout.tsx";
+import { stateLooks } from "../parts/names.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+import { ask, type OutputOf } from "../server.ts";
+import { Dialog, Field, useIdempotencyKey } from "./dialog.tsx";
+import { breaksConnections, Effect, usePolicyFields } from "./policy-fields.tsx";
+
+const previewEveryMs = 5_000;
+
+/** The other instances as they were when the dialog opened, the best target first. */
+function useTargets(source: string): readonly (readonly [string, string])[] {
+  const { fleet } = useCluster();
+  const cost = ({ states, holdings }: FleetInstance): number =>
+    states.every((state) => state === "free" || state === "serving") ? holdings.length : Number.MAX_SAFE_INTEGER;
+  const [targets] = useState(() =>
+    fleet
+      .filter(({ row }) => row.name !== source)
+      .sort((a, b) => cost(a) - cost(b))
+      .map(
+        ({ row, states }) =>
+          [
+            row.name,
+            `${row.name} (${states.map((state) => stateLooks[state].name.toLowerCase()).join(", ")})`,
+          ] as const,
+      ),
+  );
+  return targets;
+}
+
+export function MoveDialog({
+  addresses,
+  source,
+}: {
+  readonly addresses: readonly string[];
+  readonly source: string;
+}): JSX.Element {
+  const targets = useTargets(source);
+  const [address, setAddress] = useState(addresses[0] ?? "");
+  const [target, setTarget] = useState(targets[0]?.[0] ?? "");
+  const [policyFields, options] = usePolicyFields();
+  const request = { address, target, options };
+  const idempotencyKey = useIdempotencyKey(request);
+  const { answer, isCurrent } = useCall("preview", target === "" ? undefined : request, previewEveryMs);
+  return (
+    <Dialog
+      title={`Move ${address}`}
+      command={["remap", address, "--to", target, ...options]}
+      confirm="Move"
+      isDanger={answer?.value !== undefined && breaksConnections(answer.value.policy)}
+      isReady={isCurrent && answer?.value?.refusals.length === 0}
+      run={() => ask("move", { ...request, idempotencyKey })}
+      onDone={({ id }) => go(`/remaps/${id}`)}
+    >
+      <div class="fields">
+        {addresses.length > 1 && (
+          <Field label="Address" value={address} choices={addresses.map((one) => [one, one])} onChange={setAddress} />
+        )}
+        <Field label="Target" value={target} choices={targets} onChange={setTarget} />
+      </div>
+      {policyFields}
+      <section aria-label="Preview" aria-live="polite">
+        {target === "" ? (
+          <Notice tone="warn">
+            There is no other instance. Add one: <code>baton nodes add NAME</code>
+          </Notice>
+        ) : (
+          <Answered answer={answer} what="the preview">
+            {(preview) => <Preview preview={preview} />}
+          </Answered>
+        )}
+      </section>
+    </Dialog>
+  );
+}
+
+function Preview({ preview }: { readonly preview: OutputOf<"preview"> }): JSX.Element {
+  const { refusals, remarks = [], channel, oldestAgeMs, untrackedPorts, policy, source, flows } = preview;
+  const facts = {
+    "Private address": preview.targetPrivate,
+    Channel: channel && `${channel.kind}, up to ${formatCount(channel.mtu)} bytes`,
+    "Connections not counted": untrackedPorts?.join(", "),
+  };
+  return (
+    <>
+      {refusals.map(({ code, message }) => (
+        <FaultNotice key={message} fault={{ message: `refused (${code}): ${message}` }} />
+      ))}
+      {remarks.map((remark) => (
+        <Notice key={remark} tone="warn">
+          {sentence(remark)}
+        </Notice>
+      ))}
+      <Warnings of={preview.warnings} />
+      {preview.companions && (
+        <Notice tone="plain">
+          Its group moves in the same way: {preview.companions.join(", ")}. The figures below leave those addresses out.
+        </Notice>
+      )}
+      {refusals.length === 0 && <Effect policy={policy} source={source} open={flows} />}
+      <div aria-live="off">
+        <Facts of={{ ...facts, "Oldest connection": oldestAgeMs !== undefined && formatDuration(oldestAgeMs) }} />
+      </div>
+    </>
+  );
+}
+
+export function EvacuateDialog({ source }: { readonly source: string }): JSX.Element {
+  const targets = useTargets(source);
+  const open = useCluster().fleet.find(({ row }) => row.name === source)?.connections ?? 0;
+  const [target, setTarget] = useState("");
+  const [policyFields, options] = usePolicyFields();
+  const request = { source, to: target === "" ? [] : [target], options };
+  const idempotencyKey = useIdempotencyKey(request);
+  const { answer, isCurrent } = useCall("plan", request, previewEveryMs);
+  const confirmed = answer?.value?.moves ?? [];
+  return (
+    <Dialog
+      title={`Evacuate ${source}`}
+      command={["evacuate", source, ...(target === "" ? [] : ["--to", target]), ...options]}
+      confirm="Evacuate"
+      isDanger={answer?.value !== undefined && breaksConnections(answer.value.policy)}
+      isReady={isCurrent && confirmed.length > 0}
+      run={() => ask("evacuate", { ...request, confirmed, idempotencyKey })}
+    >
+      <Field
+        label="Target"
+        value={target}
+        choices={[["", "spread over the other instances"], ...targets]}
+        onChange={setTarget}
+      />
+      {policyFields}
+      <section aria-label="Preview">
+        <Answered answer={answer} what="the plan">
+          {({ moves, policy, emptied, warnings, previewed, flows }) => (
+            <>
+              <Warnings of={warnings} />
+              {previewed < moves.length && (
+                <p class="dim">Only the first {previewed} addresses were examined for warnings.</p>
+              )}
+              {emptied
+                .filter((name) => moves.some((move) => move.target === name))
+                .map((name) => (
+                  <Notice key={name} tone="warn">
+                    Earlier remaps have emptied {name}, and it gets addresses again.
+                  </Notice>
+                ))}
+              {moves.length > 0 && (
+                <Effect
+                  policy={policy}
+                  source={source}
+                  open={previewed < moves.length ? Math.max(open, flows) : flows}
+                />
+              )}
+              <Table
+                columns={moveColumns}
+                rows={moves}
+                keyOf={({ address }) => address}
+                rowsPerPage={5}
+                empty="No address is left to move."
+              />
+            </>
+          )}
+        </Answered>
+      </section>
+    </Dialog>
+  );
+}
+
+const moveColumns: readonly Column<OutputOf<"plan">["moves"][number]>[] = [
+  { name: "Address", cell: ({ address }) => <span class="mono">{address}</span> },
+  { name: "Goes to", cell: ({ target }) => target },
+];

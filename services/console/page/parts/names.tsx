@@ -1,0 +1,81 @@
+/** Links and badges for instances, addresses and remaps. */
+import type { JSX } from "preact";
+import type { RemapPhase } from "../../../../src/core/api/remap.ts";
+import { isEnded } from "../../model/curve.ts";
+import type { FleetInstance, InstanceState } from "../../model/fleet.ts";
+import type { RemapRow } from "../../model/tables.ts";
+import { Badge, type Tone } from "./layout.tsx";
+
+export const stateLooks: Readonly<Record<InstanceState, { readonly name: string; readonly tone: Tone }>> = {
+  serving: { name: "Serving", tone: "busy" },
+  draining: { name: "Draining", tone: "warn" },
+  free: { name: "Free", tone: "good" },
+  cordoned: { name: "Cordoned", tone: "plain" },
+  trouble: { name: "In trouble", tone: "bad" },
+};
+
+const phaseTones: Readonly<Record<RemapPhase, Tone>> = {
+  preparing: "busy",
+  arming: "busy",
+  switching: "busy",
+  draining: "warn",
+  finalizing: "busy",
+  completed: "good",
+  aborting: "bad",
+  aborted: "bad",
+};
+
+export function InstanceLink({ name }: { readonly name: string }): JSX.Element {
+  return (
+    <a class="name" href={`/instances/${name}`}>
+      {name}
+    </a>
+  );
+}
+
+export function AddressLink({ address }: { readonly address: string }): JSX.Element {
+  return (
+    <a class="mono" href={`/addresses/${address}`}>
+      {address}
+    </a>
+  );
+}
+
+export function Way({ remap }: { readonly remap: Pick<RemapRow, "source" | "target"> }): JSX.Element {
+  return (
+    <>
+      <InstanceLink name={remap.source} /> <span class="dim">to</span> <InstanceLink name={remap.target} />
+    </>
+  );
+}
+
+export function StateBadges({ instance }: { readonly instance: FleetInstance }): JSX.Element {
+  return (
+    <span class="badges">
+      {instance.states.map((state) => (
+        <Badge key={state} tone={stateLooks[state].tone}>
+          {stateLooks[state].name.toLowerCase()}
+        </Badge>
+      ))}
+    </span>
+  );
+}
+
+export function PhaseBadge({ remap: { phase, outcome, stall } }: { readonly remap: RemapRow }): JSX.Element {
+  if (stall !== undefined) return <Badge tone="bad">stalled</Badge>;
+  if (outcome === undefined || outcome === phase) return <Badge tone={phaseTones[phase]}>{phase}</Badge>;
+  return <Badge tone={outcome === "cut" ? "warn" : "bad"}>{outcome.replace("-", " ")}</Badge>;
+}
+
+export function RemapTags({ remap }: { readonly remap: RemapRow }): JSX.Element {
+  const { failover, policy, warnings = [] } = remap;
+  return (
+    <>
+      {failover !== undefined && <Badge tone="plain">failover</Badge>}
+      {!isEnded(remap) && (policy.sharePercent ?? 100) < 100 && (
+        <Badge tone="plain">share {policy.sharePercent} %</Badge>
+      )}
+      {!isEnded(remap) && warnings.length > 0 && <Badge tone="bad">warning</Badge>}
+    </>
+  );
+}

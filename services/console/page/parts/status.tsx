@@ -1,0 +1,30 @@
+/** What `baton status` says. */
+import type { JSX } from "preact";
+import type { Severity } from "../../../../src/core/status/findings.ts";
+import type { Health } from "../../../../src/core/status/judge.ts";
+import { useCluster } from "../cluster.ts";
+import { Badge, Notice, sentence, type Tone } from "./layout.tsx";
+
+const healthTones: Readonly<Record<Health, Tone>> = { healthy: "good", degraded: "warn", failing: "bad" };
+const severityTones: Readonly<Record<Severity, Tone>> = { failure: "bad", warning: "warn", note: "plain" };
+
+export function HealthBadge(): JSX.Element | null {
+  const { notes, stream } = useCluster();
+  if (notes.status === undefined || stream !== "open") return null;
+  return <Badge tone={healthTones[notes.status.health]}>{notes.status.health}</Badge>;
+}
+
+/** Notes say that nothing is wrong, so only the view of the cluster shows them. */
+export function Findings({ withNotes = false }: { readonly withNotes?: boolean }): JSX.Element {
+  const findings = useCluster().notes.status?.findings.filter(({ severity }) => withNotes || severity !== "note") ?? [];
+  return (
+    <>
+      {findings.map(({ id, severity, text, next }) => (
+        <Notice key={id} tone={severityTones[severity]}>
+          <strong>{severity}:</strong> {text}
+          {next && <p>{sentence(`Next: ${next}`)}</p>}
+        </Notice>
+      ))}
+    </>
+  );
+}

@@ -1,0 +1,68 @@
+/** The checks of a remap, and how both sides answer new connections while they share them. */
+import type { JSX } from "preact";
+import { formatCount } from "../../../../src/core/api/units.ts";
+import type { RemapRow } from "../../model/tables.ts";
+import { Badge, Card } from "../parts/layout.tsx";
+import { InstanceLink } from "../parts/names.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+
+interface Props {
+  readonly remap: RemapRow;
+}
+
+export function Checks({ remap: { policy, checks = [], target } }: Props): JSX.Element | null {
+  if (policy.checks === undefined) return null;
+  const resultOf = (name: string) => checks.find(({ check }) => check === name);
+  const columns: readonly Column<string>[] = [
+    { name: "Check", cell: (name) => <span class="mono">{name}</span> },
+    {
+      name: "Result",
+      cell: (name) => {
+        const passing = resultOf(name)?.passing;
+        return passing === undefined ? (
+          <Badge tone="plain">no result</Badge>
+        ) : (
+          <Badge tone={passing ? "good" : "bad"}>{passing ? "passes" : "fails"}</Badge>
+        );
+      },
+    },
+    { name: "Message", cell: (name) => resultOf(name)?.message },
+  ];
+  return (
+    <Card
+      title={`Checks at ${target}`}
+      aside={policy.onFailure === "return" && <span class="dim">a failure moves the address back</span>}
+    >
+      <Table columns={columns} rows={policy.checks} keyOf={(name) => name} empty="" />
+    </Card>
+  );
+}
+
+export function Sides({ remap }: Props): JSX.Element | null {
+  const { sides, rampToPercent, policy } = remap;
+  if (sides === undefined) return null;
+  const { sharePercent = 100 } = policy;
+  const shares = { target: sharePercent, source: 100 - sharePercent };
+  const columns: readonly Column<keyof typeof sides>[] = [
+    {
+      name: "Instance",
+      cell: (side) => (
+        <>
+          <InstanceLink name={remap[side]} /> <span class="dim">{side}</span>
+        </>
+      ),
+    },
+    { name: "Share", kind: "number", cell: (side) => `${shares[side]} %` },
+    { name: "New connections", kind: "number", cell: (side) => formatCount(sides[side].accepted) },
+    { name: "Refusals", kind: "number", cell: (side) => formatCount(sides[side].refused) },
+    { name: "Resets", kind: "number", cell: (side) => formatCount(sides[side].resets) },
+  ];
+  return (
+    <Card
+      title="Both sides"
+      aside={rampToPercent !== undefined && <span class="dim">on a ramp to {rampToPercent} %</span>}
+    >
+      <Table columns={columns} rows={["target", "source"]} keyOf={(side) => side} empty="" />
+    </Card>
+  );
+}

@@ -1,0 +1,115 @@
+/** The driver for AWS. A public address is an Elastic IP, and a private one a secondary address of a network interface. */
+import { z } from "zod";
+import { familyOf, type IpAddress, isPrivateAddress, parseIpAddress } from "../../src/core/flow/address.ts";
+import { change, read, refusal, type ShippedProgram, type Surroundings, type Tool } from "./provider-tool.ts";
+
+const tool: Tool = {
+  program: "aws",
+  // A repetition by the tool could come after the coordinator has lost its lease.
+  variables: { AWS_MAX_ATTEMPTS: "1", AWS_PAGER: "" },
+  judge(stderr) {
+    const code = /An error occurred \(([A-Za-z][\w.]*)\)/.exec(stderr)?.[1];
+    if (code === undefined || /Internal|Unavailable|Timeout/.test(code)) return undefined;
+    return /^(RequestLimitExceeded|Throttling)/.test(code) ? "later" : "refused";
+  },
+};
+
+const elasticForm = z.object({
+  Addresses: z.array(
+    z.object({
+      AllocationId: z.string(),
+      PrivateIpAddress: z.string().optional(),
+      InstanceId: z.string().optional(),
+      NetworkInterfaceId: z.string().optional(),
+    }),
+  ),
+});
+
+const interfaceForm = z.object({
+  NetworkInterfaces: z.array(
+    z.object({
+      NetworkInterfaceId: z.string(),
+      VpcId: z.string(),
+      PrivateIpAddress: z.string(),
+      PrivateIpAddresses: z.array(z.object({ PrivateIpAddress: z.string() })),
+    }),
+  ),
+});
+
+/** Of an internet gateway. */
+const internetMtu = 1_500;
+
+export const aws: ShippedProgram = {
+  async locate({ address }, around) {
+    const edge = { clientMtu: internetMtu, keepsFlows: false };
+    if (!isSecondary(address)) {
+      const { PrivateIpAddress, InstanceId, NetworkInterfaceId } = await elasticIp(address, around);
+      const place = InstanceId || NetworkInterfaceId;
+      return { ...edge, onHost: false, at: addressesIn([PrivateIpAddress ?? ""]), ...(place && { place }) };
+    }
+    const holders = await interfacesWith(address, around);
+    if (holders.some(({ PrivateIpAddress }) => PrivateIpAddress === address))
+      throw refusal(`${address} is the primary address of a network interface, and only a secondary one can move`);
+    const all = holders.flatMap(({ PrivateIpAddresses }) => PrivateIpAddresses.map((each) => each.PrivateIpAddress));
+    const place = holders.map(({ NetworkInterfaceId }) => NetworkInterfaceId).join(", ");
+    const at = addressesIn(all).filter((each) => each !== address);
+    return { ...edge, onHost: true, at, ...(place !== "" && { place }) };
+  },
+
+  async move({ address, private: own }, around) {
+    const [elastic, [target]] = await Promise.all([
+      isSecondary(address) ? undefined : elasticIp(address, around),
+      interfacesWith(own, around),
+    ]);
+    const allocation = elastic?.AllocationId;
+    if (target === undefined) throw refusal(`no network interface has the private address ${own}`);
+    const request =
+      allocation === undefined
+        ? ["assign-private-ip-addresses", "--private-ip-addresses", address, "--allow-reassignment"]
+        : ["associate-address", "--allocation-id", allocation, "--private-ip-address", own, "--allow-reassociation"];
+    return await change(tool, ec2([...request, "--network-interface-id", target.NetworkInterfaceId], around), around);
+  },
+};
+
+function isSecondary(address: IpAddress): boolean {
+  if (familyOf(address) === 6) throw refusal("the driver moves only IPv4 addresses");
+  return isPrivateAddress(address);
+}
+
+async function elasticIp(
+  address: IpAddress,
+  around: Surroundings,
+): Promise<z.infer<typeof elasticForm>["Addresses"][0]> {
+  const args = ec2(["describe-addresses", "--filters", `Name=public-ip,Values=${address}`], around);
+  const [found] = (await read(tool, args, elasticForm, around)).Addresses;
+  if (found === undefined) throw refusal(`the account has no Elastic IP ${address} in this region`);
+  return found;
+}
+
+/** There may be two while an address moves. */
+async function interfacesWith(
+  address: IpAddress,
+  around: Surroundings,
+): Promise<z.infer<typeof interfaceForm>["NetworkInterfaces"]> {
+  const vpc = around.env["BATON_AWS_VPC"];
+  const filters = [
+    `Name=addresses.private-ip-address,Values=${address}`,
+    ...(vpc ? [`Name=vpc-id,Values=${vpc}`] : []),
+  ];
+  const args = ec2(["describe-network-interfaces", "--filters", ...filters], around);
+  const found = (await read(tool, args, interfaceForm, around)).NetworkInterfaces;
+  const networks = [...new Set(found.map(({ VpcId }) => VpcId))];
+  if (networks.length > 1)
+    throw refusal(`${address} exists in ${networks.join(" and ")}: set BATON_AWS_VPC to one of them`);
+  return found;
+}
+
+/** Debian 12's version of the tool does not read the variables for the endpoint. */
+function ec2(args: readonly string[], { env }: Surroundings): string[] {
+  const endpoint = env["AWS_ENDPOINT_URL_EC2"] || env["AWS_ENDPOINT_URL"];
+  return ["ec2", ...args, "--output", "json", ...(endpoint ? ["--endpoint-url", endpoint] : [])];
+}
+
+function addressesIn(texts: readonly string[]): IpAddress[] {
+  return texts.flatMap((text) => parseIpAddress(text) ?? []);
+}
