@@ -1,6 +1,4 @@
-/**
- * Test projects. `npm test` runs `unit`, `containers`, `system` and `system-traffic`. `npm run soak` runs the others.
- */
+/** Test projects. The folder of a test decides its project: see "Tests" in CONTRIBUTING.md. */
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 
 const nodeMajor = 24;
@@ -12,36 +10,10 @@ if (Number(process.versions.node.split(".")[0]) < nodeMajor)
 /** The folders of system tests that `npm test` runs. */
 const basic = "test/system/{kernel,basic}";
 /** These tests judge steady traffic. Another lab would take the processors from their clients. */
-const alone = "test/system/*/alone/*.test.ts";
+const alone = "test/system/**/alone/*.test.ts";
 
 /** Unit tests that take seconds, because they simulate hours, start processes or wait for real timers. */
-const slowUnits = [
-  "property/gossip-datagrams",
-  "property/placement",
-  "simulation/**/*",
-  "unit/agent/tracker-keeper",
-  "unit/cluster/bus/flow-publisher",
-  "unit/check/breaking",
-  "unit/cli/baton",
-  "unit/cli/doctor",
-  "unit/cli/evacuate-command",
-  "unit/console/server",
-  "unit/coordinator/evacuations",
-  "unit/coordinator/failovers",
-  "unit/coordinator/gradual",
-  "unit/coordinator/power-cut",
-  "unit/cli/unknown-outcomes",
-  "unit/cluster/membership/events",
-  "unit/cluster/membership/membership",
-  "unit/cluster/membership/seeds",
-  "unit/cluster/rpc/failover",
-  "unit/cluster/rpc/tracker-directory",
-  "unit/cluster/rpc/tracker-service",
-  "unit/tracker/replica",
-  "unit/tracker/store-keeper",
-  "unit/tracker/tracker",
-  "unit/traffic/client-server",
-].map((name) => `test/${name}.test.ts`);
+const slowUnits = ["test/**/slow/**", "test/simulation/**"];
 
 /** Catches tests that hang, not slow ones: many tests start processes, which takes long on a loaded machine. */
 const longTimeouts = { testTimeout: 180_000, hookTimeout: 180_000 };
@@ -82,13 +54,13 @@ export default defineConfig(({ mode }) => ({
           ...longTimeouts,
         },
       },
-      system("system", 3, { include: [`${basic}/*.test.ts`] }),
-      system("system-traffic", 1, { include: [`${basic}/alone/*.test.ts`] }),
+      system("system", 3, { include: [`${basic}/**/*.test.ts`], exclude: [alone] }),
+      system("system-traffic", 1, { include: [`${basic}/**/alone/*.test.ts`] }),
       system("system-further", 2, { include: ["test/system/**/*.test.ts"], exclude: [`${basic}/**`, alone] }),
       system("system-further-traffic", 1, { include: [alone], exclude: [`${basic}/**`] }),
       { test: { name: "containers", include: ["test/containers/*.test.ts"], ...inContainers } },
       { test: { name: "containers-long", include: ["test/containers/long/*.test.ts"], ...inContainers } },
-      system("soak", 1, { include: ["test/soak/*.test.ts"] }),
+      system("soak", 1, { include: ["test/soak/**/*.test.ts"] }),
     ],
   },
 }));

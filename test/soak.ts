@@ -5,7 +5,6 @@
 import { exitCode } from "./run/tally.ts";
 import { execute } from "./soak/runner/execute.ts";
 import { parts } from "./soak/runner/parts.ts";
-import { projectFiles } from "./soak/runner/project-files.ts";
 import { runParts, summaryOf, totalOf } from "./soak/runner/results.ts";
 
 const wrongUsage = 2;
@@ -26,9 +25,8 @@ async function main(words: readonly string[]): Promise<number> {
     process.stderr.write(`the soak has no part ${unknown.join(", ")}\n${usage}\n`);
     return wrongUsage;
   }
-  const files = projectFiles();
   const chosen = parts.filter(({ name }) => words.length === 0 || words.includes(name));
-  const results = await runParts(chosen, (part) => execute(part, files), say);
+  const results = await runParts(chosen, execute, say);
   say(summaryOf(results));
   return exitCode(totalOf(results).tally, false);
 }

@@ -62,7 +62,8 @@ function range(first: string, last: string): string[] {
 
 function pageOf(sections: readonly Section[], tests: ReadonlyMap<string, ReadonlySet<string>>): string {
   const untested = [...tests].filter(([, paths]) => paths.size === 0).map(([name]) => name);
-  const link = (path: string): string => `[${path.slice("test/".length)}](../${path})`;
+  const link = (path: string): string =>
+    `[${path.replace(/^test\/(\w+\/)(?:.*\/)?(.*)\.test\.ts$/, "$1$2").replace("/", ": ")}](../${path})`;
   const row = (name: string): string =>
     `| ${name} | ${[...(tests.get(name) ?? [])].toSorted().map(link).join("<br>") || "**none**"} |`;
   return [

@@ -1,4 +1,4 @@
-/** The commands of docs/floating.md. test/soak/debian-floating.test.ts types them at lb1, between keepalived's moves. */
+/** The commands of docs/floating.md. test/soak/debian/debian-floating.test.ts types them at lb1, between keepalived's moves. */
 import { retry, run, type Step } from "./step.ts";
 
 const isFree = /^This host is free\.$/m;

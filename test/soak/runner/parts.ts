@@ -1,19 +1,11 @@
-/** The parts of the soak in the order in which they run, and the part of each test file. Pure. */
+/** The parts of the soak, in the order in which they run. Pure. */
 
-/** Runs the files of vitest's projects that it owns. */
-interface OwnFiles {
-  readonly kind: "files";
-  readonly project: "soak" | "containers*";
-  /** Tested against a file's name without its extension. The first part that matches owns the file. */
-  readonly names: RegExp;
-}
-
-/** Runs whole projects of vitest, or repeats some of their files with other settings. */
+/** Runs projects of vitest, or some of their folders. */
 interface Projects {
   readonly kind: "projects";
   readonly projects: readonly string[];
-  /** Parts of the files' paths. */
-  readonly filters: readonly string[];
+  /** Each ends with a slash. Without one, the whole projects run. */
+  readonly folders: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
 }
 
@@ -26,50 +18,52 @@ interface Script {
 export interface Part {
   readonly name: string;
   readonly about: string;
-  readonly work: OwnFiles | Projects | Script;
+  readonly work: Projects | Script;
 }
 
-/** Paths of test files, by project. */
-export type ProjectFiles = Readonly<Record<OwnFiles["project"], readonly string[]>>;
-
-function files(name: string, about: string, names: RegExp, project: OwnFiles["project"] = "soak"): Part {
-  return { name, about, work: { kind: "files", project, names } };
+/** The tests in the folder of test/soak that has the part's name. */
+function folder(name: string, about: string): Part {
+  return {
+    name,
+    about,
+    work: { kind: "projects", projects: ["soak"], folders: [`test/soak/${name}/`], environment: {} },
+  };
 }
 
-const packetsAndRemaps = ["/remap-", "system/packet-", "system/flush", "system/boot"];
+const packetsAndRemaps = ["test/system/kernel/packets/", "test/system/basic/remap/", "test/system/remap/"];
 
 export const parts: readonly Part[] = [
   {
     name: "system",
-    about: "the system tests that npm test leaves out, apart from the long ones",
-    work: { kind: "projects", projects: ["system-further*"], filters: [], environment: {} },
+    about: "the system tests that npm test leaves out",
+    work: { kind: "projects", projects: ["system-further*"], folders: [], environment: {} },
   },
-  files("simulation", "the control plane in simulated time", /^control-plane-/),
-  files("chaos", "random remaps and faults in real labs", /^chaos/),
-  files("remaps", "remaps with every option", /^(?:remap-|affinity|away|share-|slow-switch|stalls|steering)/),
-  files("networks", "channels, edges, firewalls and NAT", /^(?:channels|docker-|edge|firewalld|link-|translated)/),
-  files("floating", "floating addresses and failover", /^(?:floating|failover)/),
-  files("load", "many flows and remaps, and a full table", /^(?:many-|full-table)/),
-  files("trackers", "trackers, shards and flow events", /^(?:tracker-|shard-|hosting|flow-events)/),
-  files("gossip", "members, invalid datagrams and removed rules", /^gossip-/),
-  files(
-    "store",
-    "backups, power cuts and control hosts",
-    /^(?:backup|lost-writes|power-cut|replicated-|.*control-hosts)/,
-  ),
-  files("security", "certificates and their replacement", /secure|^rotate-/),
-  files("packages", "installation and upgrades", /^(?:deb$|install|nats-package|upgrade|fleet)/),
-  files("docs", "documented commands and the console's demo", /^(?:documented-|console-demo)/),
-  files("debian", "the kernels and systemd of Debian, in QEMU", /^debian/),
-  files("other", "the files that no part above has", /^/),
-  files("containers", "baton in Docker", /^/, "containers*"),
+  folder("simulation", "the control plane in simulated time"),
+  folder("chaos", "random remaps and faults in real labs"),
+  folder("remaps", "remaps with every option and channel"),
+  folder("drains", "drains with affinity, shares, stalls and faults"),
+  folder("networks", "edges, links, firewalls and NAT"),
+  folder("floating", "floating addresses and failover"),
+  folder("load", "many flows and remaps, and a full table"),
+  folder("trackers", "trackers, shards and flow events"),
+  folder("gossip", "members, invalid datagrams and removed rules"),
+  folder("store", "backups, power cuts and control hosts"),
+  folder("security", "certificates and their replacement"),
+  folder("packages", "installation, alerts and the upgrade of a fleet"),
+  folder("docs", "documented commands and the console's demo"),
+  folder("debian", "the kernels and systemd of Debian, in QEMU"),
+  {
+    name: "containers",
+    about: "baton in Docker",
+    work: { kind: "projects", projects: ["containers*"], folders: [], environment: {} },
+  },
   {
     name: "normal-way",
     about: "packets and remaps without the fast paths",
     work: {
       kind: "projects",
       projects: ["system*", "soak"],
-      filters: [...packetsAndRemaps, "soak/steering", "soak/channels"],
+      folders: [...packetsAndRemaps, "test/soak/remaps/"],
       environment: { BATON_FAST_PATH: "false" },
     },
   },
@@ -79,7 +73,7 @@ export const parts: readonly Part[] = [
     work: {
       kind: "projects",
       projects: ["system*"],
-      filters: packetsAndRemaps,
+      folders: packetsAndRemaps,
       environment: { BATON_TRACKING: "on-demand", BATON_CONNTRACK_WATCH_MS: "1000" },
     },
   },
@@ -89,7 +83,7 @@ export const parts: readonly Part[] = [
     work: {
       kind: "projects",
       projects: ["unit"],
-      filters: ["test/property"],
+      folders: ["test/property/"],
       environment: { PROPERTY_SEED: "random" },
     },
   },
@@ -99,14 +93,3 @@ export const parts: readonly Part[] = [
     work: { kind: "script", path: "test/soak/figures.ts" },
   },
 ];
-
-export function filesOf(part: Part, all: ProjectFiles): readonly string[] {
-  if (part.work.kind !== "files") return [];
-  const { project } = part.work;
-  return all[project].filter((path) => {
-    const name = path.replace(/^.*\/|\.test\.ts$/g, "");
-    return (
-      part === parts.find(({ work }) => work.kind === "files" && work.project === project && work.names.test(name))
-    );
-  });
-}

@@ -1,4 +1,4 @@
-/** One power cut of the control host. test/soak/power-cut.test.ts has all phases, and three control hosts. */
+/** One power cut of the control host. test/soak/store/power-cut.test.ts has all phases, and three control hosts. */
 import { expect, test } from "vitest";
 import { hasLoopDevices } from "../power/disk.ts";
 import { cutMs, PowerCuts } from "../power/power-cuts.ts";

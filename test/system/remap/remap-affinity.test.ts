@@ -1,4 +1,4 @@
-/** Affinity with the default options. test/soak/affinity.test.ts has the other ways between the instances. */
+/** Affinity with the default options. test/soak/drains/affinity.test.ts has the other ways between the instances. */
 import { describe } from "vitest";
 import { affinityRemap } from "../affinity-remaps.ts";
 

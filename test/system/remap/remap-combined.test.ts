@@ -1,4 +1,4 @@
-/** Combined options over IPv4. test/soak/steering.test.ts has them over IPv6. */
+/** Combined options over IPv4. test/soak/remaps/steering.test.ts has them over IPv6. */
 import { describe } from "vitest";
 import { combinedRemaps } from "../combined-remaps.ts";
 

@@ -1,4 +1,4 @@
-/** Mappings with a port over IPv4. test/soak/steering.test.ts has the other variants. */
+/** Mappings with a port over IPv4. test/soak/remaps/steering.test.ts has the other variants. */
 import { describe } from "vitest";
 import { portRemaps } from "../port-remaps.ts";
 

@@ -1,4 +1,4 @@
-/** Steering from the source over IPv4. test/soak/steering.test.ts has the other variants. */
+/** Steering from the source over IPv4. test/soak/remaps/steering.test.ts has the other variants. */
 import { describe } from "vitest";
 import { steeredRemaps } from "../steered-remaps.ts";
 

@@ -1,4 +1,4 @@
-/** Hosts that pass connections on. test/soak/translated.test.ts has the other options of a remap. */
+/** Hosts that pass connections on. test/soak/networks/translated.test.ts has the other options of a remap. */
 import { describe } from "vitest";
 import { translatedRemaps } from "../translated/translated-remaps.ts";
 

@@ -14,7 +14,10 @@ import { tutorial } from "../../walkthrough/tutorial.ts";
 import { commandsOf, type DocumentedCommand, documentedCommands, isTypedAs } from "./documented-commands.ts";
 import { pageAt } from "./pages.ts";
 
-const [twoMachines, drivers] = ["test/system/basic/edge-two-machines.test.ts", "test/soak/edge-drivers.test.ts"];
+const [twoMachines, drivers] = [
+  "test/system/basic/edge-two-machines.test.ts",
+  "test/soak/networks/edge-drivers.test.ts",
+];
 
 /** Commands outside the walkthroughs: the file that runs each, and the code that does so. */
 const elsewhere: readonly (readonly [command: string, file: string, code: string])[] = [
@@ -23,28 +26,28 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton demo", "package.json", '"demo": "sh bin/setup lab && bin/baton demo"'],
   ["baton demo floating", "test/system/operations/lab-pair.test.ts", '["demo", "floating"]'],
   ["baton demo --console", "test/support/console-demo.ts", '["demo", "--console"]'],
-  ["npm run demo -- --console", "test/soak/console-demo.test.ts", "startConsoleDemo()"],
-  ["baton console", "test/soak/deb.script.sh", "exec baton console"],
+  ["npm run demo -- --console", "test/soak/docs/console-demo.test.ts", "startConsoleDemo()"],
+  ["baton console", "test/soak/packages/deb.script.sh", "exec baton console"],
   [
     "baton console --listen 0.0.0.0:7480 --read-only",
-    "test/soak/deb.script.sh",
+    "test/soak/packages/deb.script.sh",
     "baton console --listen 0.0.0.0:7480 --read-only",
   ],
-  ["systemctl stop keepalived", "test/soak/debian-floating.test.ts", 'run("systemctl stop keepalived")'],
+  ["systemctl stop keepalived", "test/soak/debian/debian-floating.test.ts", 'run("systemctl stop keepalived")'],
   [
     "baton addresses --floating --json",
     "test/system/floating/floating-cluster.test.ts",
     'json("addresses", "--floating")',
   ],
   ["baton users export keys", "test/system/basic/standard-clients.test.ts", '"users", "export"'],
-  ["baton nodes rotate-authority", "test/soak/rotate-authority.test.ts", '"nodes", "rotate-authority"'],
+  ["baton nodes rotate-authority", "test/soak/security/rotate-authority.test.ts", '"nodes", "rotate-authority"'],
   ["ss -tn src 10.0.1.100", "test/system/basic/floating-commands.test.ts", '"ss -tn src 10.0.1.100"'],
   ["baton init --agent --agents vm-b", twoMachines, '"init", "--agent", "--agents", "vm-b"'],
   ["baton addresses add 10.0.1.100 --instance vm-a --edge lan", twoMachines, '"--instance", "vm-a", "--edge", "lan"'],
   ["baton remap 10.0.1.100 --to vm-b --wait completed", twoMachines, '"remap", address, "--to", "vm-b"'],
   [
     "baton addresses add 10.0.1.100 --instance vm-a --edge lan --tunnel",
-    "test/soak/edges.test.ts",
+    "test/soak/networks/edges.test.ts",
     '"lan", "--tunnel"',
   ],
   [
@@ -64,13 +67,13 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton edges run <name> <verb>", "src/coordinator/edges/config.ts", '"edges", "run", name'],
   ["baton addresses --json", drivers, 'fixture.baton("addresses")'],
   ["sh bin/setup edges", "package.json", "sh bin/setup soak"],
-  ["baton rehearse 203.0.113.11", "test/soak/edges.test.ts", '"rehearse", fixture.publicAddress'],
-  ["npm run test:containers", "test/soak/containers.test.ts", '"npm", ["run", "test:containers"'],
+  ["baton rehearse 203.0.113.11", "test/soak/networks/edges.test.ts", '"rehearse", fixture.publicAddress'],
+  ["npm run test:containers", "test/soak/packages/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];
 
 /** Pages whose commands one test reads and runs. */
-const wholePages = { "docs/fleet.md": "test/soak/fleet.test.ts" };
+const wholePages = { "docs/fleet.md": "test/soak/packages/fleet.test.ts" };
 
 const notRun = [
   // It starts the walkthroughs, so they can't run it.

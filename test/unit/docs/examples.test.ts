@@ -54,7 +54,7 @@ describe("a configuration in the documents", () => {
     expect(parse(whole(service))).toHaveProperty("name");
   });
 
-  // test/soak/fleet.test.ts runs the play.
+  // test/soak/packages/fleet.test.ts runs the play.
   const configurations = inLanguage("yaml").filter(([, { info }]) => info[0] !== "ansible");
 
   it.each(configurations)("at %s is accepted by the service that it names", (at, { info, text }) => {

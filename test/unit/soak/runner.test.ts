@@ -6,39 +6,19 @@ import { join } from "node:path";
 import { describe, expect, it, vi } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
 import { execute } from "../../soak/runner/execute.ts";
-import { filesOf, type Part, type ProjectFiles, parts } from "../../soak/runner/parts.ts";
-import { projectFiles } from "../../soak/runner/project-files.ts";
+import { type Part, parts } from "../../soak/runner/parts.ts";
 import { runParts, summaryOf } from "../../soak/runner/results.ts";
 
-const noFiles: ProjectFiles = { soak: [], "containers*": [] };
-const ownersOf = (path: string, all: ProjectFiles): string[] =>
-  parts.filter((part) => filesOf(part, all).includes(path)).map(({ name }) => name);
-
 describe("the parts of the soak", () => {
-  const all = projectFiles();
-  const paths = Object.values(all).flat();
+  const folders = parts.flatMap(({ work }) => (work.kind === "projects" ? work.folders : []));
+  const testsIn = (folder: string): string[] => globSync(`${folder}**/*.test.ts`, { cwd: repositoryRoot });
 
-  it("run every file of the projects soak and containers* exactly once", () => {
-    const onDisk = globSync("test/{soak,containers}/**/*.test.ts", { cwd: repositoryRoot });
-    expect(paths).toEqual(expect.arrayContaining([...onDisk, "test/soak/away.test.ts"]));
-    expect(paths.filter((path) => ownersOf(path, all).length !== 1)).toEqual([]);
-    // vitest runs every file whose path contains a filter.
-    expect(paths.filter((path) => paths.some((other) => other !== path && other.includes(path)))).toEqual([]);
+  it("have every test of test/soak in one of their folders", () => {
+    expect(folders.flatMap(testsIn)).toEqual(expect.arrayContaining(testsIn("test/soak/")));
   });
 
-  it.each([
-    ["control-plane-seeds", "simulation"],
-    ["debian-floating", "debian"],
-    ["deb", "packages"],
-    ["a-new-subject", "other"],
-  ])("put the file %s into the part %s", (name, part) => {
-    const path = `test/soak/${name}.test.ts`;
-    expect(ownersOf(path, { ...noFiles, soak: [path] })).toEqual([part]);
-  });
-
-  it("start nothing if they have no file", async () => {
-    for (const part of parts.filter(({ work }) => work.kind === "files"))
-      expect(await execute(part, noFiles)).toEqual({ passed: 0, failed: 0, leftOut: [] });
+  it("name only folders that have tests", () => {
+    expect(folders.filter((folder) => testsIn(folder).length === 0)).toEqual([]);
   });
 });
 
@@ -58,7 +38,7 @@ describe("the runner of the soak", () => {
       writeFileSync(path, code);
       return { name, about: "", work: { kind: "script", path } };
     });
-    const start = (part: Part) => (part.name === "throws" ? Promise.reject(new Error("no")) : execute(part, noFiles));
+    const start = (part: Part) => (part.name === "throws" ? Promise.reject(new Error("no")) : execute(part));
     const results = await runParts(some, start, () => undefined);
     expect(results.map(({ name, tally }) => `${name} ${tally.passed} ${tally.failed}`)).toEqual([
       "fails 2 3",

@@ -1,0 +1,45 @@
+/** Runs the commands of the README and of docs. Needs Debian's mirror and the npm registry. */
+import { execFile } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { beforeAll, describe, it } from "vitest";
+import { repositoryRoot } from "../../check/files.ts";
+import { building } from "../../walkthrough/building.ts";
+import { performOnHosts } from "../../walkthrough/hosts.ts";
+import { installing } from "../../walkthrough/installing.ts";
+import { measuring } from "../../walkthrough/measuring.ts";
+import { operating } from "../../walkthrough/operating.ts";
+import { performInSandbox } from "../../walkthrough/sandbox.ts";
+
+const timeout = 30 * 60_000;
+const sh = (...args: string[]) => promisify(execFile)("sh", args, { cwd: repositoryRoot });
+
+describe("documented commands in a checkout", { timeout }, () => {
+  it.each(Object.entries(operating))("%s", (_name, steps) => performInSandbox("checkout", steps));
+});
+
+describe("documented commands in a fresh clone", { timeout }, () => {
+  it.each(Object.entries(building))("%s", (_name, steps) => performInSandbox("overlay", steps));
+});
+
+describe("documented commands on fresh Debian hosts", { timeout }, () => {
+  const cache = "/var/tmp/baton-debian/container";
+  let share: string;
+
+  beforeAll(async () => {
+    share = mkdtempSync(join(tmpdir(), "baton-hosts-"));
+    await sh("test/walkthrough/debian-root.sh", cache);
+    await sh("packaging/deb/build", share);
+    return () => rmSync(share, { recursive: true, force: true });
+  }, timeout);
+
+  it.each(Object.entries(installing))("%s", (_name, steps) =>
+    performOnHosts({ root: join(cache, "root"), share }, steps),
+  );
+});
+
+describe("documented measurements", { timeout }, () => {
+  it.each(Object.entries(measuring))("%s", (_name, steps) => performInSandbox("checkout", steps));
+});

@@ -1,0 +1,192 @@
+/** Remaps behind the simulated provider, through the real drivers and the providers' own command-line tools. */
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import type { RemapJson } from "../../../services/lab/demo/baton.ts";
+import { serviceOf, untilReady } from "../../../services/lab/lab.ts";
+import { batonProgram } from "../../../services/lab/program-kind.ts";
+import { killService, startService } from "../../../services/lab/services.ts";
+import { LiveTraffic, runLiveSuite } from "../../system/edges/live-suite.ts";
+import { holderAt, provider, usualKnobs } from "../../system/edges/provider.ts";
+import { LabFixture, until } from "../../system/lab-fixture.ts";
+
+const [elastic, floating, secondary] = ["203.0.113.10", "203.0.113.11", "10.77.0.100"];
+const waiting = { timeout: 120_000, interval: 1_000 };
+
+describe("an edge with a driver", { timeout: 900_000 }, () => {
+  let fixture: LabFixture;
+  let traffic: LiveTraffic;
+
+  beforeAll(async () => {
+    fixture = await LabFixture.start("edge-cloud", { edge: "cloud", instances: 3 });
+  }, 300_000);
+  afterAll(() => fixture?.[Symbol.asyncDispose]());
+  beforeEach(async () => {
+    await provider(fixture, usualKnobs);
+    traffic = new LiveTraffic(fixture);
+  });
+
+  async function stored(address = elastic): Promise<{ instance: string; private: string }> {
+    const all = (await fixture.baton("addresses")).json.at(-1) as {
+      address: string;
+      instance: string;
+      private: string;
+    }[];
+    return all.find((each) => each.address === address) ?? { instance: "", private: "" };
+  }
+
+  /** Opens connections at the holder, and returns another instance. */
+  async function prepare(): Promise<string> {
+    const { instance } = await stored();
+    await traffic.open(instance);
+    return instance === "vm-a" ? "vm-b" : "vm-a";
+  }
+
+  async function expectAgreement(): Promise<void> {
+    expect(await holderAt(fixture, elastic)).toBe((await stored()).private);
+  }
+
+  it.each([
+    ["aws", elastic],
+    ["hetzner", floating],
+  ])("passes baton edges test: %s", async (name, address) => {
+    const config = ["--config", fixture.lab.directory.config("coordinator1")];
+    const [program = "", ...args] = [...fixture.inside("coordinator1"), batonProgram, "edges", "test", name, address];
+    const { stdout } = await promisify(execFile)(program, [...args, ...config], { timeout: waiting.timeout });
+    expect(stdout.match(/^ok /gm)).toHaveLength(5);
+  });
+
+  it("keeps connections of an Elastic IP to and fro and in a chain (X1, X4)", async () => {
+    const first = await runLiveSuite(traffic);
+    expect(first.channel).toMatchObject({ kind: "vxlan", provenMtu: 1450 });
+    await expectAgreement();
+  });
+
+  it("serves new connections at an instance that still drains, long before the provider confirms the return (X4)", async () => {
+    const { instance: source } = await stored();
+    await traffic.move(await prepare());
+    await provider(fixture, { confirmMs: 15_000, unmapped: "alias" });
+    await traffic.move(source);
+    await traffic.end();
+  });
+
+  it("keeps connections of Hetzner's floating IP to and fro and in a chain (X1, X4)", async () => {
+    await provider(fixture, { flip: "gap" });
+    await runLiveSuite(new LiveTraffic(fixture, { address: floating }), ["vm-b", "vm-c", "vm-a"]);
+  });
+
+  it("assigns and moves a secondary private address (X1, X4)", async () => {
+    expect(await fixture.baton("addresses", "add", secondary, "--instance", "vm-a", "--edge", "aws")).toMatchObject({
+      code: 0,
+    });
+    const own = new LiveTraffic(fixture, { address: secondary });
+    await own.open("vm-a");
+    await own.move("vm-b");
+    await own.end();
+    expect(await fixture.baton("addresses", "rm", secondary)).toMatchObject({ code: 0 });
+    const elsewhere = await fixture.baton("addresses", "add", secondary, "--instance", "vm-a", "--edge", "aws");
+    expect(elsewhere).toMatchObject({ code: 3, stderr: expect.stringContaining("at 10.77.0.12 (eni-vm-b)") });
+  });
+
+  it.each([
+    ["gap", "drop"],
+    ["in-first", "drop"],
+    ["out-first", "drop"],
+    ["split", "drop"],
+    ["flap", "drop"],
+    ["clean", "alias"],
+    ["split", "alias"],
+    ["clean", "snat"],
+  ] as const)(
+    "keeps connections through the flip %s, if packets of other machines meet %s (X4)",
+    async (flip, unmapped) => {
+      if (unmapped === "alias") traffic = new LiveTraffic(fixture, { aliased: true });
+      const target = await prepare();
+      await provider(fixture, { flip, unmapped, confirmMs: 1_000 });
+      await traffic.move(target);
+      await traffic.end();
+    },
+  );
+
+  it("keeps connections through a flip that comes seconds after the call (X4)", async () => {
+    const target = await prepare();
+    await provider(fixture, { delayMs: 5_000 });
+    await traffic.move(target);
+    await traffic.end();
+  });
+
+  it("aborts after a refusal, waits after a limit of the rate, and looks up a timeout (X5)", async () => {
+    const target = await prepare();
+    await provider(fixture, { answers: ["refuse"] });
+    const refused = await traffic.follow(await traffic.begin(target), "aborted");
+    expect(refused.error?.message).toContain("UnauthorizedOperation");
+    await traffic.expectAlive();
+    const before = (await provider(fixture, { answers: ["throttle", "hang"] })).requests.length;
+    await traffic.move(target);
+    expect((await provider(fixture)).requests.length).toBe(before + 2);
+    await expectAgreement();
+    await traffic.end();
+  });
+
+  it("names a flip that never comes, and puts it right if it comes after the abort (X6)", async () => {
+    const { instance: source } = await stored();
+    const target = await prepare();
+    const before = (await provider(fixture, { flip: "never" })).requests.length;
+    const id = await traffic.begin(target);
+    await until("the call", waiting.timeout, async () => (await provider(fixture)).requests.length > before);
+    const { targetPrivate } = await fixture.follow(id, ({ waitingFor }) =>
+      waitingFor.some(({ node }) => node === "aws"),
+    );
+    const back = (await fixture.baton("remaps", "abort", id, "--yes")).json.at(-1) as RemapJson;
+    await fixture.follow(back.id, ({ phase }) => phase === "draining" || phase === "completed", waiting.timeout);
+    await traffic.expectAlive();
+    await traffic.end();
+
+    await provider(fixture, { ...usualKnobs, move: elastic, to: targetPrivate });
+    await expect.poll(() => holderAt(fixture, elastic), waiting).toBe(targetPrivate);
+    await expect.poll(() => holderAt(fixture, elastic), waiting).toBe((await stored()).private);
+    expect((await stored()).instance).toBe(source);
+  });
+
+  it("adopts a move in the provider's console with its TCP connections, and reports one to nowhere (X7)", async () => {
+    await prepare();
+    const before = (await provider(fixture, { move: elastic, to: "10.77.0.113" })).requests.length;
+    await expect.poll(() => stored(), waiting).toMatchObject({ instance: "vm-c", private: "10.77.0.113" });
+    await traffic.expectVisitsAt("vm-c");
+    await traffic.expectAlive({ udp: false });
+
+    await provider(fixture, { move: elastic });
+    const troubles = async () => JSON.stringify((await fixture.baton("instances")).json);
+    await expect.poll(troubles, waiting).toContain(`edge aws has ${elastic} at no machine instead of vm-c`);
+    expect((await provider(fixture)).requests.length).toBe(before);
+  });
+});
+
+describe("a leader that is killed", { timeout: 900_000 }, () => {
+  it("before, during and after a driver's call leaves the address where the store says (X5)", async () => {
+    await using fixture = await LabFixture.start("edge-leader", { edge: "cloud" });
+    const traffic = new LiveTraffic(fixture);
+    const coordinator = serviceOf(fixture.lab, "coordinator1");
+    const calls = async () => (await provider(fixture)).requests.length;
+    let [source, target] = ["vm-a", "vm-b"];
+    for (const moment of ["before", "during", "after"] as const) {
+      await traffic.open(source);
+      const answers = { before: ["throttle"], during: ["hang"], after: [] } as const;
+      const { requests } = await provider(fixture, { answers: [...answers[moment]], confirmMs: 3_000 });
+      const id = await traffic.begin(target);
+      await until("the call", waiting.timeout, async () => (await calls()) > requests.length);
+      if (moment === "after")
+        await fixture.follow(id, ({ waitingFor }) => /accepted|it is at/.test(JSON.stringify(waitingFor)));
+      await killService(fixture.lab, coordinator, AbortSignal.timeout(30_000));
+      await traffic.expectAlive();
+      startService(fixture.lab, coordinator);
+      await untilReady(fixture.lab, [coordinator], AbortSignal.timeout(60_000));
+      const { targetPrivate } = await traffic.follow(id, "draining");
+      expect(await holderAt(fixture, elastic), moment).toBe(targetPrivate);
+      await traffic.expectVisitsAt(target);
+      await traffic.expectAlive();
+      await traffic.end();
+      [source, target] = [target, source];
+    }
+  });
+});

@@ -1,0 +1,97 @@
+/**
+ * An address returns to an instance whose connection tracking still has ended connections, and clients have reused their
+ * ports at the other instance meanwhile. With `nf_conntrack_tcp_be_liberal`, such an entry accepts any packet of its ports.
+ */
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import type { Client } from "../../../services/lab/traffic/driver.ts";
+import { ports } from "../../../services/lab/traffic/protocol.ts";
+import { forgetFollowed } from "../../system/kernel-state.ts";
+import { LabFixture, publicAddress, until } from "../../system/lab-fixture.ts";
+import { expectWhole } from "../../system/live-remap.ts";
+
+const count = 20;
+const withinMs = 60_000;
+
+describe.each(["channel", "direct"] as const)(
+  "reused ports in remaps to and fro, with return %s",
+  { timeout: 180_000 },
+  (way) => {
+    let fixture: LabFixture;
+    let client: Client;
+    let remap: string;
+
+    beforeAll(async () => {
+      fixture = await LabFixture.start("reback");
+      client = fixture.client();
+      // The client may reuse a port at once. The entries of reset connections last for the whole test, not for 10 s.
+      await fixture.exec("client1", "sysctl", "-qw", "net.ipv4.tcp_max_tw_buckets=0");
+      for (const host of ["vm-a", "vm-b"])
+        await fixture.exec(host, "sysctl", "-qw", "net.netfilter.nf_conntrack_tcp_timeout_close=120");
+    });
+
+    afterAll(async () => {
+      await fixture?.[Symbol.asyncDispose]();
+    });
+
+    async function moveTo(instance: string): Promise<void> {
+      remap = (await fixture.remap(instance, "draining", "--return", way)).id;
+    }
+
+    const open = async (group: string, fromPort: number, server: string): Promise<void> => {
+      for (const kind of await client.open({ group, kind: "echo", to: publicAddress, count, fromPort }))
+        expectWhole(kind, "open", server);
+    };
+
+    it("keeps their connections, whether the trackers name them or not (D26)", async () => {
+      const cases = (["close", "reset"] as const)
+        .flatMap((end) => [true, false].map((isNamed) => ({ end, isNamed })))
+        .map((each, index) => ({
+          ...each,
+          fromPort: 20_000 + index * count,
+          group: `${each.end}, named: ${each.isNamed}`,
+        }));
+      for (const { end, fromPort, group } of cases) {
+        await open(`before ${group}`, fromPort, "vm-a");
+        await client[end](`before ${group}`);
+      }
+      await moveTo("vm-b");
+      await fixture.follow(remap, ({ phase }) => phase === "completed");
+      for (const { fromPort, group } of cases) await open(group, fromPort, "vm-b");
+      await moveTo("vm-a");
+      for (const { fromPort, isNamed } of cases)
+        if (!isNamed) await forgetFollowed(fixture, "vm-a", { fromPort, count, port: ports.echo });
+      const answered = await Promise.all(
+        cases.map(async ({ group }) => [group, (await client.ping(group))[0]?.messages]),
+      );
+      for (const { group } of cases) await client.reset(group);
+      expect(answered).toEqual(cases.map(({ group }) => [group, count]));
+    });
+
+    it("keeps connections that reuse their ports all the time (D26)", async () => {
+      const stop = new AbortController();
+      const rounds = [0, 0, 0, 0];
+      const failures: unknown[] = [];
+      const reusing = rounds.map(async (_, lane) => {
+        for (let round = 0; !stop.signal.aborted; rounds[lane] = ++round) {
+          const group = `lane ${lane}, round ${round}`;
+          // Each port rests for two rounds, so both instances get to see it.
+          const fromPort = 30_000 + 100 * lane + 5 * (round % 3);
+          await client.open({ group, kind: "echo", to: publicAddress, count: 5, fromPort });
+          for (let message = 0; message < 20; message++) await client.ping(group);
+          const [ended] = await (lane % 2 === 0 ? client.close(group) : client.reset(group));
+          if (ended?.states.closed !== 5) failures.push(ended);
+        }
+      });
+      for (const instance of ["vm-b", "vm-a", "vm-b", "vm-a"]) {
+        await moveTo(instance);
+        const before = [...rounds];
+        await until("every port to be reused", withinMs, () =>
+          rounds.every((done, lane) => done > (before[lane] ?? 0) + 3),
+        );
+      }
+      stop.abort();
+      await Promise.all(reusing);
+      expect(failures).toEqual([]);
+    });
+  },
+);

@@ -1,0 +1,115 @@
+/**
+ * Puts known faults back into a copy of the source, one at a time. The simulation of the control plane must find each
+ * within 1,000 seeds, with a seed that passes without the fault.
+ */
+import { spawnSync } from "node:child_process";
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { repositoryRoot } from "../../check/files.ts";
+import { runSeed } from "../../simulation/control-plane/run.ts";
+
+interface KnownFault {
+  readonly fault: string;
+  /** In src. */
+  readonly file: string;
+  readonly from: string;
+  readonly to: string;
+  /** The violation by which it shows. */
+  readonly shows: RegExp;
+}
+
+const knownFaults: readonly KnownFault[] = [
+  {
+    fault: "the deadlock of two remaps at a takeover",
+    file: "remap/switching.ts",
+    from: "if (later.exists && holdsBack(state))",
+    to: "if (false)",
+    shows: /^liveness: .* is switching/,
+  },
+  {
+    fault: "a wait without end for a stalled watch",
+    file: "coordinator/store/mirror.ts",
+    from: "if (silentIntervals === 2)",
+    to: "if (false)",
+    shows: /^liveness: .* 0 coordinators lead/,
+  },
+  {
+    fault: "an old lease in an emptied store",
+    file: "coordinator/election/lease-writer.ts",
+    from: "if (this.#stored === own || (await isIn(bucket, own)))",
+    to: "if (true)",
+    shows: /^(F7|D1)/,
+  },
+  {
+    fault: "orders from a store that has lost writes in a power cut",
+    file: "coordinator/election/term-history.ts",
+    from: "return mark.writes <= (this.#marks.get(markKey(mark))?.writes ?? (hasLease ? 0 : -1));",
+    to: "return hasLease || this.#marks.has(markKey(mark));",
+    shows: /^(F7|D1)/,
+  },
+  {
+    fault: "a source that replies through the channel before the flip, not after it",
+    file: "remap/roles.ts",
+    from: 'egress: { kind: "armed", link: own.link } };',
+    to: 'egress: { kind: "channel", link: own.link } };',
+    shows: /^D1/,
+  },
+  {
+    fault: "a flip before the target follows the source, not after it",
+    file: "remap/before-flip.ts",
+    from: 'return enter(waiting, { kind: "arming" }, context,',
+    to: 'return enter(waiting, { kind: "switching", stage: "flip" }, context,',
+    shows: /^D1/,
+  },
+  {
+    fault: "a node without a fence",
+    file: "node/fence.ts",
+    from: 'if (held === undefined) return { kind: "apply" };',
+    to: 'return { kind: "apply" };',
+    shows: /^(F1|D1)/,
+  },
+  {
+    fault: "an order before its record",
+    file: "coordinator/remaps/remap-steps.ts",
+    from: "if (!(await this.#writes.write(state.record, places, audit))) return false;",
+    to: "const written = this.#writes.write(state.record, places, audit); this.#commit(state); if (!(await written)) return false;",
+    shows: /^R2/,
+  },
+];
+
+const seedsMax = 1_000;
+const timeoutMs = 1_200_000;
+
+describe("the simulation of the control plane", () => {
+  let copy: string;
+
+  beforeAll(() => {
+    copy = mkdtempSync(join(tmpdir(), "baton-known-faults-"));
+    for (const path of ["src", "test/simulation", "test/support", "package.json"])
+      cpSync(join(repositoryRoot, path), join(copy, path), { recursive: true });
+    symlinkSync(join(repositoryRoot, "node_modules"), join(copy, "node_modules"));
+  });
+
+  afterAll(() => rmSync(copy, { recursive: true, force: true }));
+
+  it.each(knownFaults)(
+    "finds $fault",
+    async ({ fault, file, from, to, shows }) => {
+      const path = join(copy, "src", file);
+      const source = readFileSync(path, "utf8");
+      expect(source.split(from)).toHaveLength(2);
+      writeFileSync(path, source.split(from).join(to));
+      const args = [join(copy, "test/simulation/main.ts"), "control-plane", "--seeds", String(seedsMax)];
+      const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8", timeout: timeoutMs });
+      writeFileSync(path, source);
+      const [line, seed, violation] = /^seed (\d+) violates (.*)$/m.exec(stdout) ?? [];
+      process.stdout.write(`${fault}: ${line ?? "not found"}\n`);
+      expect([status, violation], stderr).toEqual([1, expect.stringMatching(shows)]);
+      expect(stdout).toMatch(/REQUEST|FAULT/);
+      expect((await runSeed(Number(seed))).violation).toBeUndefined();
+    },
+    timeoutMs,
+  );
+});
