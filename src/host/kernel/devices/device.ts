@@ -15,6 +15,8 @@ export interface Device {
   readonly kind: string;
   /** Administratively up. The device may still have no carrier. */
   readonly up: boolean;
+  /** Absent for the default group. */
+  readonly group?: number;
 }
 
 export interface DeviceAddress {
@@ -28,7 +30,7 @@ export interface NetworkDevice extends Device {
 }
 
 export const deviceMessage = { create: 16, remove: 17, get: 18, set: 19 } as const;
-export const deviceField = { address: 1, name: 3, mtu: 4, info: 18, infoKind: 1, infoData: 2 } as const;
+export const deviceField = { address: 1, name: 3, mtu: 4, info: 18, group: 27, infoKind: 1, infoData: 2 } as const;
 const addressesGet = 22;
 const addressField = { address: 1, local: 2 } as const;
 const deviceHeaderBytes = 16;
@@ -124,6 +126,7 @@ function decodeLink(payload: Uint8Array): InspectedDevice | undefined {
   const info = attributes.nested(deviceField.info);
   const view = viewOf(payload);
   const address = attributes.bytes(deviceField.address);
+  const group = attributes.u32(deviceField.group) ?? 0;
   const link = {
     index: view.getInt32(4, true),
     name,
@@ -131,6 +134,7 @@ function decodeLink(payload: Uint8Array): InspectedDevice | undefined {
     mtu: attributes.u32(deviceField.mtu) ?? 0,
     kind: info?.text(deviceField.infoKind) ?? "",
     up: (view.getUint32(8, true) & upFlag) !== 0,
+    ...(group !== 0 && { group }),
   };
   return { link, data: info?.nested(deviceField.infoData) };
 }

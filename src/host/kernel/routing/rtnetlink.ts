@@ -14,6 +14,9 @@ import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
  */
 export const batonProtocol = 0xb7;
 
+/** The group of the devices that have source routes (source-routes.ts). */
+export const sourceRouteGroup = 7_000;
+
 export const familyNumber = { 4: 2, 6: 10 } as const;
 
 export const routeTables = { main: 254, local: 255 } as const;

@@ -22,7 +22,15 @@ import {
   viewOf,
 } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
-import { addressFromRaw, batonProtocol, familyNumber, familyOfNumber, rawAddress, routeTables } from "./rtnetlink.ts";
+import {
+  addressFromRaw,
+  batonProtocol,
+  familyNumber,
+  familyOfNumber,
+  rawAddress,
+  routeTables,
+  sourceRouteGroup,
+} from "./rtnetlink.ts";
 
 export interface Rule {
   /** IPv4 by default. Ignored if `from` or `to` is set. */
@@ -58,8 +66,10 @@ const field = {
 } as const;
 /** Every rule has this attribute. It selects only if it is not {@link wholeMark}. */
 const suppressedPrefix = 14;
-/** FRA_GOTO, _TUN_ID, _SUPPRESS_IFGROUP, _OIFNAME, _L3MDEV, _UID_RANGE, and from _IP_PROTO on those of newer kernels. */
-const selectiveFields = [4, 12, 13, 17, 19, 20, 22, 23, 24, 25, 26, 27, 28, 29, 30];
+/** It does not count if it only hides source routes. */
+const suppressedGroup = 13;
+/** FRA_GOTO, _TUN_ID, _OIFNAME, _L3MDEV, _UID_RANGE, and from _IP_PROTO on those of newer kernels. */
+const selectiveFields = [4, 12, 17, 19, 20, 22, 23, 24, 25, 26, 27, 28, 29, 30];
 const invertFlag = 2;
 const ruleHeaderBytes = 12;
 const lookUpTable = 1;
@@ -199,6 +209,7 @@ function isSelective(payload: Uint8Array, attributes: Attributes): boolean {
     typeOfService !== 0 ||
     inverted ||
     suppresses ||
+    (attributes.u32(suppressedGroup) ?? sourceRouteGroup) !== sourceRouteGroup ||
     selectiveFields.some((number) => attributes.bytes(number) !== undefined)
   );
 }
