@@ -1,6 +1,7 @@
 /** Configuration of an agent for floating addresses. It needs no cluster. */
 import { z } from "zod";
 import { familyOf, isLinkScoped } from "../core/flow/address.ts";
+import { portsPerAddressMax } from "../core/flow/port.ts";
 import {
   allPeersMax,
   type FloatingAddress,
@@ -10,7 +11,7 @@ import {
 } from "../host/dataplane/floating/layout.ts";
 import { tunnelKinds } from "../host/dataplane/floating/tunnel.ts";
 import { markMaskField } from "../host/dataplane/nft/mark-mask.ts";
-import { addressField, listenField, nameField } from "../runtime/config-fields.ts";
+import { addressField, listenField, nameField, portRangeField } from "../runtime/config-fields.ts";
 import { logLevels } from "../runtime/log.ts";
 import { channelSettingKeys, settingsOf } from "./peer-paths.ts";
 
@@ -21,6 +22,9 @@ const entry = z.strictObject({
   return: z.enum(["channel", "direct"]).optional(),
   local: addressField.optional(),
   keyFile: z.string().min(1).optional(),
+  ports: z.array(portRangeField).min(1).max(portsPerAddressMax).optional(),
+  except: z.array(portRangeField).max(portsPerAddressMax).optional(),
+  affinity: z.enum(["client"]).optional(),
 });
 
 export const floatingFields = {

@@ -4,6 +4,7 @@ import { type NameUse, nameFault } from "../core/api/name.ts";
 import { formatPrefix, type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../core/flow/address.ts";
 /** A name that is unique in the cluster. File, device and subject names contain it. */
 import { type Port, parsePort } from "../core/flow/port.ts";
+import { type PortRange, parsePortRange, portRangeForms } from "../core/flow/port-range.ts";
 import { endpointForms, parseEndpoint } from "./endpoint.ts";
 
 export const nameField = nameOf("node");
@@ -47,6 +48,13 @@ export const udpPortField = textField<Port>({
   read: (text) => [parsePort(text)].find((port) => port?.startsWith("udp/")),
   write: (port) => port,
 });
+
+/** YAML reads a bare port as a number. */
+export const portRangeField = z.codec(
+  z.union([z.string(), z.number()], { error: portRangeForms }),
+  textField<PortRange>({ expected: portRangeForms, read: parsePortRange, write: (range) => range }),
+  { decode: String, encode: (text) => text },
+);
 
 /** A setting that is text in the file and a parsed value in the program, and can be converted back to text. */
 function textField<Value>(form: {

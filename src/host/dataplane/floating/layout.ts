@@ -1,5 +1,6 @@
 /** What the rules for floating addresses are rendered from, and the names of their objects in the kernel. */
 import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
+import type { PortRange } from "../../../core/flow/port-range.ts";
 import type { MarkLayout } from "../nft/mark.ts";
 import { addressKey } from "../nft/names.ts";
 import { familyWords } from "../nft/rule-family.ts";
@@ -27,6 +28,12 @@ export interface ChannelSettings {
 export interface FloatingAddress extends ChannelSettings {
   readonly address: IpAddress;
   readonly peers: readonly IpAddress[];
+  /** baton keeps only the connections to these ports. Without it, those to all ports. */
+  readonly ports?: readonly PortRange[] | undefined;
+  /** baton keeps no connection to these ports, even if `ports` includes them. */
+  readonly except?: readonly PortRange[] | undefined;
+  /** `client`: a client's new connections go to the host that has its old ones. */
+  readonly affinity?: "client" | undefined;
 }
 
 /** The way from this host to a peer. */

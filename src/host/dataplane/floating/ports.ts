@@ -1,0 +1,19 @@
+/** The ports of a floating address whose connections baton keeps. The others move with the address, as without baton. */
+import type { Protocol } from "../../../core/flow/flow.ts";
+import { complementOf, formatInterval, includesPort, intervalsOf } from "../../../core/flow/port-range.ts";
+import type { FloatingAddress } from "./layout.ts";
+
+export function isFollowed({ ports, except }: FloatingAddress, protocol: Protocol, port: number): boolean {
+  if (except !== undefined && includesPort(except, protocol, port)) return false;
+  return ports === undefined || includesPort(ports, protocol, port);
+}
+
+/** Matches of nftables without the address, at most one for each protocol. A packet is left out if one matches. */
+export function leftOut({ ports, except = [] }: FloatingAddress, field: "dport" | "sport"): string[] {
+  return (["tcp", "udp"] as const).flatMap((protocol) => {
+    const unlisted = ports === undefined ? [] : complementOf(intervalsOf(ports, protocol));
+    const followed = complementOf([...unlisted, ...intervalsOf(except, protocol)]);
+    const elements = complementOf(followed).map(formatInterval);
+    return elements.length === 0 ? [] : [`${protocol} ${field} { ${elements.join(", ")} }`];
+  });
+}
