@@ -74,8 +74,7 @@ export interface Surroundings {
   readonly stateFile: string;
   /** Undefined if this agent does not host a tracker. */
   readonly hosting: Hosting | undefined;
-  /** Undefined if this agent has no floating addresses. */
-  readonly floating: ClusterFloating | undefined;
+  readonly floating: ClusterFloating;
   /**
    * Called when a part that the agent needs has failed. The process then exits, and the service manager restarts it.
    */
@@ -110,7 +109,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const listings = resources.use(new HostListings());
   const endpoints = liveEndpoints("coordinators", config.coordinators);
   const trackers = resources.use(new TrackerClient(liveEndpoints("trackers", config.trackers), endpoints));
-  const flowEvents = openFlowEvents({ config, boot, listings, listed: floating?.flows(listings), log }, resources);
+  const flowEvents = openFlowEvents({ config, boot, listings, listed: floating.flows(listings), log }, resources);
   const { observer } = flowEvents;
   const datagrams = resources.use(new DatagramFlows(kernel, observer));
   const unknownPackets = new UnknownPackets({
@@ -123,7 +122,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const translatedResets = translatedResetsOf(surroundings, resources);
   const report = (): void => agent.report();
   const sources = { trackers, listings, observer, resets, datagrams, translatedResets };
-  const devices = new DeviceReport(() => kernel.devices(), config);
+  const devices = new DeviceReport(() => kernel.devices(), config, floating.agent);
   const duties = { instance: config.name, kernel, onProven: report, fail: surroundings.fail };
   const edges: EdgeDuties = resources.use(new EdgeDuties({ ...duties, clock: systemClock, log }));
   const listeners = resources.use(new Listeners());
@@ -160,7 +159,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     boundPorts: (address) => listings.boundPorts(address),
     sockets: (address) => listings.sockets(address),
     trackedConnections: conntrackUsage,
-    report: (status) => client?.report({ ...status, floating: floating?.reports ?? [] }),
+    report: (status) => client?.report({ ...status, floating: floating.reports }),
     log,
   });
   if (surroundings.hosting !== undefined) surroundings.hosting.onChange = report;
@@ -262,7 +261,7 @@ function relayClientsOf(
 
 function healthOf({ config, kernel, floating }: Surroundings, { bus }: FlowEvents, tracking: Tracking): HostHealth {
   const { privateAddresses } = config;
-  const others = (): readonly string[] => [...tracking.troubles, ...(floating?.agent.troubles() ?? [])];
+  const others = (): readonly string[] => [...tracking.troubles, ...floating.agent.troubles()];
   return new HostHealth({
     privateAddresses,
     devices: () => kernel.devices(),

@@ -1,5 +1,4 @@
 /** The floating addresses of an agent in a cluster: creates their parts, and runs them. */
-import { existsSync } from "node:fs";
 import type { AgentConfig } from "../../src/agent/config.ts";
 import { FloatingFlows } from "../../src/agent/floating/flows.ts";
 import { FloatingMember } from "../../src/agent/floating/member.ts";
@@ -15,9 +14,9 @@ import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.
 import type { FloatingReport } from "../../src/core/node/status.ts";
 import { Census } from "../../src/floating/census.ts";
 import { FloatingAgent, tickMs } from "../../src/floating/floating-agent.ts";
-import { removeFloating, sysctlFile } from "../../src/floating/removal.ts";
+import { sysctlFile } from "../../src/floating/removal.ts";
 import { surveyPeers } from "../../src/floating/survey.ts";
-import { type FloatingAddress, peersOf } from "../../src/host/dataplane/floating/layout.ts";
+import { peersOf } from "../../src/host/dataplane/floating/layout.ts";
 import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { systemClock as clock } from "../../src/runtime/clock.ts";
 import type { Logger } from "../../src/runtime/log.ts";
@@ -35,34 +34,25 @@ export interface ClusterLinks {
 /** The pause after a listing of the flows is at least this long, and this many times as long as the listing took. */
 const listingPauseMs = 1_000;
 const listingPauseFactor = 10;
+/** Time between two ticks of an agent without floating addresses. */
+const idleTickMs = 250;
 
 export class ClusterFloating implements Disposable {
-  readonly addresses: readonly FloatingAddress[];
   readonly agent: FloatingAgent;
   readonly #resources: DisposableStack;
   readonly #config: AgentConfig;
   readonly #log: Logger;
-  /** With one peer for each address there is no search to save. */
-  readonly #hasOwnerSets: boolean;
   #member: FloatingMember | undefined;
 
   /**
    * Writes the rules, and leaves the boot gate to the cluster's state. Without floating addresses it removes what an earlier
    * configuration has left in the kernel.
    */
-  static open(config: AgentConfig, log: Logger): ClusterFloating | undefined {
-    if (config.floating !== undefined) return new ClusterFloating(config, config.floating, log);
-    if (existsSync(sysctlFile(config))) removeFloating(config, (message) => log.error(message), { leavesGate: true });
-    return undefined;
-  }
-
-  private constructor(config: AgentConfig, floating: NonNullable<AgentConfig["floating"]>, log: Logger) {
-    this.addresses = floating;
+  constructor(config: AgentConfig, log: Logger) {
     this.#config = config;
     this.#log = log;
-    this.#hasOwnerSets = floating.some(({ peers }) => peers.length > 1);
     const sysctls = new SavedSysctls(sysctlFile(config), (message) => log.error(message));
-    const settings = { ...config, floating, hasOwnerSets: this.#hasOwnerSets, leavesGate: true };
+    const settings = { ...config, floating: config.floating ?? [], hasOwnerSets: true, leavesGate: true };
     this.#resources = new DisposableStack();
     this.agent = this.#resources.use(new FloatingAgent(settings, sysctls, log));
   }
@@ -72,7 +62,7 @@ export class ClusterFloating implements Disposable {
   }
 
   flows(listings: HostListings): ListedFlows {
-    return new FloatingFlows(this.addresses, listings, this.#resources.use(new Census()));
+    return new FloatingFlows(() => this.agent.addresses, listings, this.#resources.use(new Census()));
   }
 
   /** Resolves when keepalived may start. Call it beside {@link run}. */
@@ -82,18 +72,17 @@ export class ClusterFloating implements Disposable {
 
   /** Throws the abort reason. */
   async run({ flowEvents, trackers, report }: ClusterLinks, signal: AbortSignal): Promise<void> {
-    const { addresses, agent } = this;
+    const { agent } = this;
     const [{ name: instance, coordinators: endpoints }, log] = [this.#config, this.#log];
-    const peers = peersOf(addresses);
+    const peers = () => peersOf(agent.addresses);
     using coordinators = new BatonClient(endpoints, { signal });
-    using sets = this.#hasOwnerSets ? new KernelOwnerSets(peers) : undefined;
-    using hints =
-      sets && new OwnerHints({ watch: (query, stop) => trackers.watch(query, { signal: stop }), log }, sets);
+    using sets = new KernelOwnerSets(() => (agent.hasOwnerSets ? peers() : []));
+    using hints = new OwnerHints({ watch: (query, stop) => trackers.watch(query, { signal: stop }), log }, sets);
     const names = new PeerNames({ peers, list: () => coordinators.listFloatingAddresses({ instance }), clock, log });
     const onDrop = (): void => log.warn("dropped the oldest event of a move, because too many wait for NATS");
     const outbox = new Outbox({ bus: flowEvents.bus, onDrop, clock, log });
-    const survey = () => surveyPeers(agent.census, addresses);
-    const parts = { instance, addresses, agent, survey, names, hints, outbox, clock, log };
+    const survey = () => surveyPeers(agent.census, agent.addresses);
+    const parts = { instance, agent, survey, names, hints, outbox, clock, log };
     this.#member = new FloatingMember({ ...parts, onChange: report });
     await Promise.all([
       this.#tick(this.#member, signal),
@@ -110,7 +99,7 @@ export class ClusterFloating implements Disposable {
   async #tick(member: FloatingMember, signal: AbortSignal): Promise<never> {
     for (;;) {
       member.tick();
-      await sleep(tickMs, signal);
+      await sleep(this.agent.addresses.length > 0 ? tickMs : idleTickMs, signal);
       this.agent.tick();
     }
   }

@@ -16,7 +16,9 @@ import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/cluster
 import type { NodeClient } from "../../src/cluster/rpc/client/node-client.ts";
 import { receiptFileIn } from "../../src/cluster/rpc/client/receipt-file.ts";
 import { liveEndpoints } from "../../src/cluster/rpc/known-endpoints.ts";
+import { AddressStateFiles } from "../../src/floating/address-state.ts";
 import { removeFloating } from "../../src/floating/removal.ts";
+import { configFileSource } from "../../src/floating/sources/config-file.ts";
 import { markLayout } from "../../src/host/dataplane/nft/mark.ts";
 import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
 import { findMarkConflict } from "../../src/host/kernel/marks-in-use.ts";
@@ -57,7 +59,7 @@ export async function run(options: RunOptions): Promise<number> {
     using controlPeers = new ControlPeers(() => controlEndpoints(config));
     using kernel = openKernel(config, controlPeers, log);
     if (options.cleanup === true) await cleanUp(config, kernel, log);
-    else await serve(config, kernel, log, options.signal);
+    else await serve(config, kernel, log, options);
     return 0;
   } catch (error) {
     throw explainKernelError(error);
@@ -85,6 +87,7 @@ async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): P
     wireguardFile(config),
   ];
   for (const file of files) await rm(file, { force: true });
+  new AddressStateFiles(config).remove();
   log.info("removed everything that baton had added to the kernel");
 }
 
@@ -118,7 +121,12 @@ function openKernel(config: AgentConfig, controlPeers: ControlPeers, log: Logger
   });
 }
 
-async function serve(config: AgentConfig, kernel: KernelState, log: Logger, signal: AbortSignal): Promise<void> {
+async function serve(
+  config: AgentConfig,
+  kernel: KernelState,
+  log: Logger,
+  { configFile, signal }: RunOptions,
+): Promise<void> {
   await using resources = new AsyncDisposableStack();
   const failed = new AbortController();
   const ended = AbortSignal.any([signal, failed.signal]);
@@ -131,7 +139,7 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
   onDrainSignal(log, () => drain());
   const { hosting, fault } = await openMember(config, log, resources);
   kernel.begin();
-  const floating = resources.use(ClusterFloating.open(config, log));
+  const floating = resources.use(new ClusterFloating(config, log));
   warnOfMarkConflict(config, log);
   const fail = (error: Error): void => failed.abort(error);
   const parts = assemble(
@@ -146,7 +154,7 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
   const client = parts.connect();
   flowEventMetrics(registry, parts.flowEvents);
   agentMetrics(registry, { ...parts, connected: () => client.endpoint !== undefined });
-  if (floating !== undefined) floatingMetrics(floating.addresses, floating.agent, registry);
+  floatingMetrics(floating.agent, registry);
   if (hosting !== undefined) {
     hostingMetrics(registry, hosting);
     hosting.begin(fail);
@@ -159,8 +167,9 @@ async function serve(config: AgentConfig, kernel: KernelState, log: Logger, sign
     take(parts, client, ended),
     parts.pace.run(parts.agent, ended),
     parts.unknownPackets.run(ended),
-    floating?.run({ ...parts, report: () => parts.agent.report() }, ended),
-    Promise.resolve(floating?.ready(ended)).then(() => notifyReady(log)),
+    floating.run({ ...parts, report: () => parts.agent.report() }, ended),
+    floating.agent.follow(configFileSource(agentConfigSchema, configFile, process.env), ended),
+    floating.ready(ended).then(() => notifyReady(log)),
     keepIdentity({ log, known: () => config.coordinators, places: hostedPlaces(config) }, ended),
   ];
   await Promise.all(work).catch((error: unknown) => {

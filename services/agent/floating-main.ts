@@ -1,7 +1,10 @@
 /** The process of an agent for floating addresses. When it exits, its rules stay in the kernel. */
+
+import { AddressStateFiles } from "../../src/floating/address-state.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../src/floating/config.ts";
 import { FloatingAgent, tickMs } from "../../src/floating/floating-agent.ts";
 import { removeFloating, sysctlFile } from "../../src/floating/removal.ts";
+import { configFileSource } from "../../src/floating/sources/config-file.ts";
 import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
 import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { notifyReady } from "../../src/host/kernel/systemd-notify.ts";
@@ -29,8 +32,9 @@ export async function run(options: RunOptions): Promise<number> {
     prepareStateDirectory(config.stateDirectory);
     const onLost = (message: string): void => log.error(message);
     if (options.cleanup !== true)
-      return await serve(config, new SavedSysctls(sysctlFile(config), onLost), log, options.signal);
+      return await serve(config, new SavedSysctls(sysctlFile(config), onLost), log, options);
     removeFloating(config, onLost);
+    new AddressStateFiles(config).remove();
     log.info("removed everything that baton had added to the kernel");
     return 0;
   } catch (error) {
@@ -38,20 +42,30 @@ export async function run(options: RunOptions): Promise<number> {
   }
 }
 
-async function serve(config: FloatingConfig, sysctls: SavedSysctls, log: Logger, signal: AbortSignal): Promise<number> {
+async function serve(
+  config: FloatingConfig,
+  sysctls: SavedSysctls,
+  log: Logger,
+  { configFile, signal }: RunOptions,
+): Promise<number> {
   using agent = new FloatingAgent(config, sysctls, log);
   await using _admin =
-    config.admin &&
-    (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, config.floating, agent));
+    config.admin && (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, agent));
   log.info({ floating: config.floating.map(({ address }) => address) }, "agent started");
   const tick = async (): Promise<void> => {
     await sleep(tickMs, signal);
     agent.tick();
   };
-  try {
+  const keepTicking = async (): Promise<never> => {
     await awaitPeers(agent, tick);
     notifyReady(log);
     for (;;) await tick();
+  };
+  try {
+    await Promise.all([
+      keepTicking(),
+      agent.follow(configFileSource(floatingConfigSchema, configFile, process.env), signal),
+    ]);
   } catch (error) {
     if (!isAbort(error, signal)) throw error;
   }

@@ -3,23 +3,15 @@ import { Counter, Gauge, Registry } from "prom-client";
 import type { FloatingAgent } from "../../src/floating/floating-agent.ts";
 import { surveyPeers } from "../../src/floating/survey.ts";
 import { fastTable } from "../../src/host/dataplane/floating/fast-path.ts";
-import { type FloatingAddress, familiesOf, floatingTable } from "../../src/host/dataplane/floating/layout.ts";
+import { familiesOf, floatingTable } from "../../src/host/dataplane/floating/layout.ts";
 import { readCounters } from "../../src/host/kernel/nftables/nft-objects.ts";
 import { type AdminOptions, type AdminServer, serveAdmin } from "../../src/runtime/admin.ts";
 
-export function serveFloatingAdmin(
-  listen: AdminOptions["listen"],
-  addresses: readonly FloatingAddress[],
-  agent: FloatingAgent,
-): Promise<AdminServer> {
-  return serveAdmin({ listen, ready: () => agent.troubles(), registry: floatingMetrics(addresses, agent) });
+export function serveFloatingAdmin(listen: AdminOptions["listen"], agent: FloatingAgent): Promise<AdminServer> {
+  return serveAdmin({ listen, ready: () => agent.troubles(), registry: floatingMetrics(agent) });
 }
 
-export function floatingMetrics(
-  addresses: readonly FloatingAddress[],
-  agent: FloatingAgent,
-  registry: Registry = new Registry(),
-): Registry {
+export function floatingMetrics(agent: FloatingAgent, registry: Registry = new Registry()): Registry {
   const gauge = (name: string, help: string, labelNames: string[], read: () => [string[], number][]): Gauge =>
     new Gauge({
       name: `baton_floating_${name}`,
@@ -27,20 +19,21 @@ export function floatingMetrics(
       labelNames,
       registers: [registry],
       collect() {
+        this.reset();
         for (const [labels, value] of read()) this.labels(...labels).set(value);
       },
     });
   gauge("holder", "1 if this host holds the address", ["address"], () =>
-    addresses.map(({ address }) => [[address], Number(agent.roles.of(address) === "holder")]),
+    agent.addresses.map(({ address }) => [[address], Number(agent.roles.of(address) === "holder")]),
   );
   gauge(
     "connections_left",
     "Connections and UDP flows here of an address that this host does not hold",
     ["address"],
-    () => addresses.map(({ address }) => [[address], agent.roles.left(address)]),
+    () => agent.addresses.map(({ address }) => [[address], agent.roles.left(address)]),
   );
   gauge("peer_up", "1 if the peer returns test packets for the address", ["address", "peer"], () =>
-    [...surveyPeers(agent.census, addresses)].flatMap(([address, peers]) =>
+    [...surveyPeers(agent.census, agent.addresses)].flatMap(([address, peers]) =>
       peers.map((peer): [string[], number] => [[address, peer.address], Number(peer.trouble === undefined)]),
     ),
   );
@@ -50,7 +43,8 @@ export function floatingMetrics(
     registers: [registry],
     collect() {
       this.reset();
-      for (const table of [...familiesOf(addresses).map(floatingTable), fastTable])
+      if (agent.addresses.length === 0) return;
+      for (const table of [...familiesOf(agent.addresses).map(floatingTable), fastTable])
         for (const { packets } of readCounters(agent.census.netfilter, table).values()) this.inc(Number(packets));
     },
   });

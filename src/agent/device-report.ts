@@ -3,19 +3,24 @@ import { isDeepStrictEqual } from "node:util";
 import { addressesPerDeviceMax } from "../cluster/rpc/limits.ts";
 import { type IpAddress, isLinkScoped } from "../core/flow/address.ts";
 import type { Device } from "../core/node/status.ts";
+import type { FloatingAgent } from "../floating/floating-agent.ts";
 import type { AgentConfig } from "./config.ts";
 
 export class DeviceReport {
   readonly #devices: () => readonly Device[];
   readonly #private: ReadonlySet<IpAddress>;
-  readonly #floating: ReadonlySet<IpAddress>;
+  readonly #floating: Pick<FloatingAgent, "addresses">;
   #told: readonly Device[] | undefined;
   #changed: readonly Device[] | undefined;
 
-  constructor(devices: () => readonly Device[], config: Pick<AgentConfig, "privateAddresses" | "floating">) {
+  constructor(
+    devices: () => readonly Device[],
+    config: Pick<AgentConfig, "privateAddresses">,
+    floating: Pick<FloatingAgent, "addresses"> = { addresses: [] },
+  ) {
     this.#devices = devices;
     this.#private = new Set(config.privateAddresses);
-    this.#floating = new Set(config.floating?.map(({ address }) => address));
+    this.#floating = floating;
   }
 
   /** Undefined while the hello is still true. */
@@ -38,9 +43,10 @@ export class DeviceReport {
 
   /** A coordinator refuses a device with too many addresses, such as that of kube-proxy. So the private ones come first. */
   #list(): readonly Device[] {
+    const floating = new Set(this.#floating.addresses.map(({ address }) => address));
     return this.#devices().map(({ name, linkAddress, mtu, addresses: all }) => {
       const own = all.filter(({ address }) => this.#private.has(address));
-      const others = all.filter(({ address }) => !this.#private.has(address) && !this.#floating.has(address));
+      const others = all.filter(({ address }) => !this.#private.has(address) && !floating.has(address));
       return { name, linkAddress, mtu, addresses: [...own, ...others].slice(0, addressesPerDeviceMax) };
     });
   }

@@ -1,12 +1,7 @@
 /** Chooses the way to a peer: the network segment that this host shares with it, or a tunnel. Pure. */
 import type { Result } from "../core/api/result.ts";
 import { familyOf, type IpAddress, isLinkScoped, parsePrefix, prefixContains } from "../core/flow/address.ts";
-import {
-  type ChannelSettings,
-  type FloatingAddress,
-  type PeerPath,
-  peersOf,
-} from "../host/dataplane/floating/layout.ts";
+import type { ChannelSettings, FloatingAddress, PeerPath } from "../host/dataplane/floating/layout.ts";
 import { planTunnel, tunnelDevice } from "../host/dataplane/floating/tunnel.ts";
 import type { NetworkDevice } from "../host/kernel/devices/device.ts";
 import type { Path } from "../host/kernel/routing/route.ts";
@@ -30,10 +25,12 @@ export function settingsOf(peer: IpAddress, addresses: readonly FloatingAddress[
   return Object.fromEntries(channelSettingKeys.map((key) => [key, shared.find((each) => each[key])?.[key]]));
 }
 
+/** @param index the peer's number, which only a caller that changes the kernel needs */
 export function pathToPeer(
   peer: IpAddress,
   addresses: readonly FloatingAddress[],
   host: HostNetwork,
+  index = 0,
 ): Result<PeerPath, Trouble> {
   const settings = settingsOf(peer, addresses);
   const { channel = "auto", local } = settings;
@@ -49,7 +46,6 @@ export function pathToPeer(
     const prefix = parsePrefix(`${address}/${prefixLength}`);
     return device.linkAddress !== "" && prefix !== undefined && prefixContains(prefix, peer);
   });
-  const index = peersOf(addresses).indexOf(peer);
   const isOwn = (address: IpAddress): boolean =>
     (local ?? address) === address && !addresses.some((floating) => floating.address === address);
   if (channel !== "direct" && (channel !== "auto" || near.length === 0))

@@ -1,9 +1,10 @@
 /** Prepares the way to each peer: finds its link-layer address, or creates its tunnel. */
-import { type FloatingAddress, type Peer, type PeerPath, peersOf } from "../host/dataplane/floating/layout.ts";
+import type { FloatingAddress, Peer, PeerPath } from "../host/dataplane/floating/layout.ts";
 import { findDevice, listDevices } from "../host/kernel/devices/device.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { findNeighbour, resolveNeighbour } from "../host/kernel/routing/neighbour.ts";
 import { pathTowards } from "../host/kernel/routing/route.ts";
+import type { PeerNumbers } from "./peer-numbers.ts";
 import { type HostNetwork, pathToPeer, settingsOf } from "./peer-paths.ts";
 import { keepTunnel, removeTunnels } from "./tunnels.ts";
 
@@ -21,13 +22,14 @@ export interface PreparedPeers {
 export function preparePeers(
   routes: NetlinkSocket,
   addresses: readonly FloatingAddress[],
+  numbers: PeerNumbers,
   before: readonly Peer[],
 ): PreparedPeers {
   const host = readHostNetwork(routes);
   const faults: string[] = [];
-  const peers = peersOf(addresses).flatMap((address): Peer[] => {
+  const peers = [...numbers].flatMap(([address, number]): Peer[] => {
     const known = before.find((peer) => peer.address === address);
-    const found = pathToPeer(address, addresses, host);
+    const found = pathToPeer(address, addresses, host, number);
     const path = found.ok ? found.value : known?.tunnel && known;
     // Without the peer's rules, this host would reset the peer's connections while its addresses move to another device.
     if (path === undefined) return known && findDevice(routes, known.device) ? [known] : [];

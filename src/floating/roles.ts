@@ -4,15 +4,19 @@ import type { IpAddress } from "../core/flow/address.ts";
 import { type FloatingAddress, familiesOf, straySet } from "../host/dataplane/floating/layout.ts";
 import type { Role } from "../host/dataplane/floating/reports.ts";
 import { type Census, type Connections, countOf, type UdpFlow } from "./census.ts";
+import { entryOf } from "./draining.ts";
 
 export class Roles {
   readonly #census: Pick<Census, "holds" | "connections" | "addressesIn">;
-  readonly #addresses: readonly FloatingAddress[];
+  readonly #addresses: () => readonly FloatingAddress[];
   /** Until the first count, the host may have connections of every address. */
   readonly #roles = new Map<IpAddress, Role>();
   #left: ReadonlyMap<IpAddress, Connections> = new Map();
 
-  constructor(census: Pick<Census, "holds" | "connections" | "addressesIn">, addresses: readonly FloatingAddress[]) {
+  constructor(
+    census: Pick<Census, "holds" | "connections" | "addressesIn">,
+    addresses: () => readonly FloatingAddress[],
+  ) {
     this.#census = census;
     this.#addresses = addresses;
   }
@@ -37,15 +41,16 @@ export class Roles {
    * @param mayHaveHeld the host's addresses have changed, so it may have held an address for a moment
    */
   update(mayHaveHeld: boolean): IpAddress[] {
-    const held = new Set(this.#addresses.filter(({ address }) => this.#census.holds(address)));
-    const doubtful = this.#addresses.filter(
-      (each) => !held.has(each) && (mayHaveHeld || this.of(each.address) !== "idle"),
-    );
+    const addresses = this.#addresses();
+    for (const address of this.#roles.keys())
+      if (entryOf(address, addresses) === undefined) this.#roles.delete(address);
+    const held = new Set(addresses.filter(({ address }) => this.#census.holds(address)));
+    const doubtful = addresses.filter((each) => !held.has(each) && (mayHaveHeld || this.of(each.address) !== "idle"));
     const left = this.#census.connections(doubtful);
     // Another program has just removed the rules, so this count may lack the UDP flows. The last one restores them.
     if (familiesOf(doubtful).some((family) => this.#census.addressesIn(family, straySet) === undefined)) return [];
     this.#left = left;
-    return this.#addresses.flatMap((each) => {
+    return addresses.flatMap((each) => {
       const { address } = each;
       const role = held.has(each) ? "holder" : this.left(address) > 0 ? "draining" : "idle";
       const isSame = this.#roles.get(address) === role;

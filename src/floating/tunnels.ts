@@ -1,7 +1,7 @@
 /** Keeps the tunnels to the peers of floating addresses in the kernel. */
 import { createHmac } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { familyOf, type IpAddress, ipAddressFromBytes } from "../core/flow/address.ts";
+import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import { type PeerPath, tunnelTable } from "../host/dataplane/floating/layout.ts";
 import { isTunnelDevice, type Tunnel, type TunnelKind, tunnelLinkAddress } from "../host/dataplane/floating/tunnel.ts";
 import { deleteDevice, type NetworkDevice } from "../host/kernel/devices/device.ts";
@@ -14,6 +14,7 @@ import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { hasNeighbour, replaceNeighbour } from "../host/kernel/routing/neighbour.ts";
 import { missingRoutes, type Route, replaceRoute } from "../host/kernel/routing/route.ts";
 import { bindingUdpPort } from "../host/kernel/sockets/taken-port.ts";
+import { tunnelAddress } from "./peer-numbers.ts";
 
 type TunnelPath = PeerPath & { readonly tunnel: Tunnel };
 
@@ -53,7 +54,7 @@ export function keepTunnel(
   const via = isEthernet ? { via: tunnel.nextHop } : {};
   const route: Route = { ...common, ...via, table: tunnelTable(index), destination: "default" };
   // Without an address, the reverse-path filter drops every packet that arrives.
-  const address = ipAddressFromBytes(Uint8Array.of(169, 254, 69, index + 1));
+  const address = tunnelAddress(index);
   const found = devices.find(({ name }) => name === device);
   const isComplete =
     found?.addresses.some((each) => each.address === address) === true &&

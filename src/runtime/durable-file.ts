@@ -1,11 +1,42 @@
 /** Reads and writes small files atomically: after a crash, a file has either the old or the new content. */
-import { closeSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  fchmodSync,
+  fchownSync,
+  fsyncSync,
+  openSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  type Stats,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname } from "node:path";
 
-export function writeDurableFile(path: string, content: string): void {
+/** For a file that people maintain. It keeps its owner and mode, and a symbolic link keeps its target. */
+export function replaceDurableFile(path: string, content: string): void {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  const target = stats === undefined ? path : realpathSync(path);
+  try {
+    writeDurableFile(target, content, stats ?? { mode: 0o644, uid: -1, gid: -1 });
+  } catch (error) {
+    // A file that is mounted into a container can't be replaced.
+    if (!(error instanceof Error && "code" in error && error.code === "EBUSY")) throw error;
+    rmSync(`${target}.new`);
+    writeFileSync(target, content);
+  }
+}
+
+export function writeDurableFile(path: string, content: string, access?: Pick<Stats, "mode" | "uid" | "gid">): void {
   const temporary = `${path}.new`;
   const file = openSync(temporary, "w", 0o600);
   try {
+    if (access !== undefined) {
+      fchownSync(file, access.uid, access.gid);
+      fchmodSync(file, access.mode);
+    }
     writeFileSync(file, content);
     fsyncSync(file);
   } finally {

@@ -6,7 +6,9 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import { Document, isSeq, parseDocument } from "yaml";
 import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
+import { AddressStateFiles } from "../../../src/floating/address-state.ts";
 import { Census, countOf } from "../../../src/floating/census.ts";
+import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
 import { pathToPeer, settingsOf } from "../../../src/floating/peer-paths.ts";
 import { readHostNetwork } from "../../../src/floating/peers.ts";
 import { removeFloating } from "../../../src/floating/removal.ts";
@@ -17,6 +19,7 @@ import { claimHost } from "../../../src/host/kernel/host-claim.ts";
 import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
 import { decodeConfigText } from "../../../src/runtime/config-text.ts";
+import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
 import { prepareStateDirectory } from "../../../src/runtime/state-file.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -30,11 +33,12 @@ import {
   requireFloating,
   schemaOf,
 } from "./host-config.ts";
+import { untilApplied } from "./running-agent.ts";
 
 export async function add(shell: Shell, wanted: FloatingAddress, options: FloatingOptions): Promise<ExitCode> {
   const keyFile = join(hostFiles(options.directory).configuration, "floating.key");
   const config = await readFloating(options);
-  const earlier = config?.floating.find(({ address }) => address === wanted.address);
+  const earlier = config && entryOf(wanted.address, [...config.floating, ...config.served]);
   // Options that are not given keep their values.
   const given = Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined));
   const entry: FloatingAddress = {
@@ -65,6 +69,7 @@ export async function add(shell: Shell, wanted: FloatingAddress, options: Floati
   prepareFiles(hostFiles(options.directory));
   const hasNewKey = entry.keyFile === keyFile && !existsSync(keyFile);
   if (hasNewKey) writeFileSync(keyFile, `${randomBytes(32).toString("base64")}\n`, { mode: 0o600 });
+  if (config !== undefined) new AddressStateFiles(config).clearForced(entry.address);
   return apply(shell, text, options, { added: entry.address }, [
     ...dropped.map((peer) => `${peer} is no longer a peer. To keep it, list all peers with --peer.`),
     ...(hasNewKey ? [`Wrote the secret ${keyFile}. Copy it to each peer before you run the command there.`] : []),
@@ -100,16 +105,19 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
   const config = await readFloating(options);
   const entry = requireFloating(config, address);
   if (config === undefined) return exitCodes.refused;
-  if (!options.force) expectNoDrain(entry);
-  // An agent in a cluster removes the rules of its last address when it starts.
-  if (config.floating.length > 1 || config.isInCluster)
-    return apply(shell, await validText(without(address, config, options), options), options, { removed: address }, [
-      `Removed ${address}.`,
-    ]);
+  const agentStays = config.isInCluster || config.floating.some((other) => other.address !== address);
+  if (!options.force) for (const each of agentStays ? [entry] : config.served) expectNoDrain(each);
+  const state = new AddressStateFiles(config);
+  if (agentStays) {
+    const text = await validText(without(address, config, options), options);
+    if (options.force) state.force(address);
+    return apply(shell, text, options, { removed: address }, [`Removed ${address}.`]);
+  }
   stopAgent(hostFiles(options.directory));
   await using _claim = await claimHost("baton floating rm");
   prepareStateDirectory(config.stateDirectory);
   removeFloating(config, (message) => shell.terminal.note(message));
+  state.remove();
   rmSync(agentFile(options), { force: true });
   if (options.json) shell.terminal.json({ removed: address, agent: "stopped" });
   else
@@ -132,20 +140,24 @@ function expectNoDrain(entry: FloatingAddress): void {
   throw new CommandFailed(exitCodes.refused, `${draining} may still have connections of ${address}`, next);
 }
 
-/** Writes the configuration and restarts the agent. Its rules stay in the kernel meanwhile. */
-function apply(
-  { terminal }: Shell,
+/** Writes the configuration. Only an agent that does not follow the file is restarted, and its rules stay meanwhile. */
+async function apply(
+  shell: Shell,
   text: string,
   options: FloatingOptions,
   change: Readonly<Record<string, IpAddress>>,
   notes: readonly string[],
-): ExitCode {
+): Promise<ExitCode> {
+  const { terminal } = shell;
   const file = agentFile(options);
-  writeFileSync(file, text);
-  const command = restartAgent(hostFiles(options.directory)) ? undefined : `baton agent --config ${file}`;
+  replaceDurableFile(file, text);
+  const applied = await untilApplied(shell, options);
+  const drains = applied === undefined ? [] : describeDrains(applied.wanted, applied.served);
+  const command =
+    applied !== undefined || restartAgent(hostFiles(options.directory)) ? undefined : `baton agent --config ${file}`;
   const agent = command === undefined ? "The agent runs." : `Start or restart the agent: ${command}`;
   if (options.json) terminal.json({ ...change, file, agent: command === undefined ? "started" : "not-started" });
-  else terminal.lines([`Wrote ${file}.`, agent, ...notes].map((line) => [line]));
+  else terminal.lines([`Wrote ${file}.`, agent, ...notes, ...drains].map((line) => [line]));
   return exitCodes.done;
 }
 

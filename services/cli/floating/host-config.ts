@@ -2,7 +2,9 @@
 import { existsSync } from "node:fs";
 import type { z } from "zod";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { AddressStateFiles } from "../../../src/floating/address-state.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../../src/floating/config.ts";
+import { union } from "../../../src/floating/draining.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { requireNetworkCapabilities } from "../../../src/host/kernel/capabilities.ts";
 import { hasSetting, loadConfig } from "../../../src/runtime/config.ts";
@@ -22,6 +24,8 @@ export const agentFile = ({ directory }: FloatingOptions): string => configFile(
 /** The settings that both kinds of an agent's configuration have. */
 export interface HostConfig extends Pick<FloatingConfig, "stateDirectory" | "floating"> {
   readonly isInCluster: boolean;
+  /** `floating`, with the removed addresses and peers that still drain. */
+  readonly served: readonly FloatingAddress[];
 }
 
 /** The schema that the agent reads this host's file with. */
@@ -39,11 +43,18 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
   const isInCluster = hasSetting(file, "coordinators");
   const loaded = loadConfig(await schemaOf(isInCluster), file, {});
   if (!loaded.ok) throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"), `correct ${file}`);
-  return { stateDirectory: loaded.value.stateDirectory, floating: loaded.value.floating ?? [], isInCluster };
+  const { stateDirectory, floating = [] } = loaded.value;
+  const files = new AddressStateFiles(loaded.value);
+  return {
+    stateDirectory,
+    floating,
+    served: union(floating, files.withoutForced(files.read()?.served ?? [])),
+    isInCluster,
+  };
 }
 
 export function requireFloating(config: HostConfig | undefined, address: IpAddress): FloatingAddress {
-  const found = config?.floating.find((each) => each.address === address);
+  const found = config?.served.find((each) => each.address === address);
   if (found !== undefined) return found;
   throw new CommandFailed(
     exitCodes.refused,

@@ -1,5 +1,6 @@
 /** `baton floating list` */
 import { Census, countOf } from "../../../src/floating/census.ts";
+import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { table } from "../render/table.ts";
@@ -8,18 +9,25 @@ import type { Shell } from "../shell.ts";
 import { addHint, type FloatingOptions, readFloating } from "./host-config.ts";
 
 export async function list({ terminal }: Shell, options: FloatingOptions): Promise<ExitCode> {
-  const addresses = (await readFloating(options))?.floating ?? [];
+  const { floating: wanted = [], served: addresses = [] } = (await readFloating(options)) ?? {};
   using census = new Census();
   const surveyed = surveyPeers(census, addresses);
   const views = [...census.connections(addresses)].map(([address, connections]) => {
     const peers = surveyed.get(address) ?? [];
     const holders = peers.filter(({ role }) => role === "holder").map((peer) => peer.address);
+    const kept = entryOf(address, wanted)?.peers;
     return {
       address,
+      ...(kept === undefined && { removed: true }),
       holdsHere: census.holds(address),
       holders,
       connectionsHere: countOf(connections),
-      peers: peers.map(({ trouble, ...peer }) => ({ ...peer, healthy: trouble === undefined, ...trouble })),
+      peers: peers.map(({ trouble, ...peer }) => ({
+        ...peer,
+        ...(kept?.includes(peer.address) === false && { removed: true }),
+        healthy: trouble === undefined,
+        ...trouble,
+      })),
     };
   });
   if (options.json) terminal.json(views);
@@ -34,6 +42,7 @@ export async function list({ terminal }: Shell, options: FloatingOptions): Promi
     const troubles = troublesOf(surveyed).flatMap(({ found, next }) => [[], [paint(found, "red")], [`next: ${next}`]]);
     terminal.lines([
       ...table(["ADDRESS", "HOLDER", "CONNECTIONS HERE", "PEERS"], rows, ["CONNECTIONS HERE"]),
+      ...describeDrains(wanted, addresses).map((sentence) => [sentence]),
       ...troubles,
     ]);
   }

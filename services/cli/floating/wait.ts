@@ -24,11 +24,11 @@ type Busy = { address: IpAddress; holdsHere: boolean; tcp: number; udp: number; 
 export async function wait(shell: Shell, named: readonly IpAddress[], options: WaitOptions): Promise<ExitCode> {
   const { terminal, clock, signal } = shell;
   const config = await readFloating(options);
-  if (config === undefined || config.floating.length === 0)
+  if (config === undefined || config.served.length === 0)
     throw new CommandFailed(exitCodes.refused, "this host has no floating addresses", addHint);
   if (options.onDeadline !== undefined && options.deadline === undefined)
     throw new CommandFailed(exitCodes.wrongUsage, "--on-deadline needs a --deadline");
-  const addresses = named.length === 0 ? config.floating : named.map((address) => requireFloating(config, address));
+  const addresses = named.length === 0 ? config.served : named.map((address) => requireFloating(config, address));
   const endMs = clock.monotonicMs() + (options.deadline ?? Number.POSITIVE_INFINITY);
   using census = new Census();
   warnOfPeers(shell, census, addresses);

@@ -13,7 +13,7 @@ const widthMax = 120;
 
 export async function showFloating({ terminal, env }: Shell, options: CommonOptions): Promise<ExitCode> {
   const directory = env["BATON_DIRECTORY"];
-  const addresses = (await readFloating(directory === undefined ? {} : { directory }))?.floating ?? [];
+  const addresses = (await readFloating(directory === undefined ? {} : { directory }))?.served ?? [];
   using census = new Census();
   const findings = troublesOf(surveyPeers(census, addresses)).map(({ found, next }) => {
     return { id: "floating-peer", severity: "warning" as const, text: found, next };

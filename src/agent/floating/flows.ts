@@ -4,13 +4,7 @@
  */
 
 import type { IpAddress } from "../../core/flow/address.ts";
-import {
-  createVantage,
-  isTranslated,
-  ListingObserver,
-  type ObservedChange,
-  type Vantage,
-} from "../../core/flow/observe.ts";
+import { createVantage, isTranslated, ListingObserver, type ObservedChange } from "../../core/flow/observe.ts";
 import type { Census, UdpFlow } from "../../floating/census.ts";
 import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
@@ -22,27 +16,30 @@ const generation = 0n;
 const slices = { sliceMs: 4, itemsPerLook: 32 } as const;
 
 export class FloatingFlows implements ListedFlows {
-  readonly addresses: readonly IpAddress[];
-  readonly #floating: readonly FloatingAddress[];
+  readonly #floating: () => readonly FloatingAddress[];
   readonly #listings: Pick<HostListings, "walk">;
   readonly #census: Pick<Census, "udpFlows">;
-  readonly #vantage: Vantage;
 
   /** Nobody else may use `census`, because other tasks run while it lists. */
   constructor(
-    floating: readonly FloatingAddress[],
+    floating: () => readonly FloatingAddress[],
     listings: Pick<HostListings, "walk">,
     census: Pick<Census, "udpFlows">,
   ) {
-    this.addresses = floating.map(({ address }) => address);
     this.#floating = floating;
     this.#listings = listings;
     this.#census = census;
-    this.#vantage = createVantage(new Map(this.addresses.map((address) => [address, { address, generation }])), []);
+  }
+
+  get addresses(): readonly IpAddress[] {
+    return this.#floating().map(({ address }) => address);
   }
 
   async list(note: (flow: ObservedChange) => void): Promise<void> {
-    const observer = new ListingObserver(this.#vantage);
+    const families = familiesOf(this.#floating());
+    if (families.length === 0) return;
+    const owned = new Map(this.addresses.map((address) => [address, { address, generation }]));
+    const observer = new ListingObserver(createVantage(owned, []));
     const take = (flow: ObservedChange | undefined): void => flow && note(flow);
     await this.#listings.walk(this.addresses.length === 1 ? this.addresses[0] : undefined, {
       connection(record) {
@@ -50,7 +47,7 @@ export class FloatingFlows implements ListedFlows {
       },
       socket: (socket) => take(observer.socket(socket)),
     });
-    for (const family of familiesOf(this.#floating))
+    for (const family of families)
       await eachInSlices(this.#census.udpFlows(family), (flow) => note(changeOf(flow)), slices);
   }
 }

@@ -18,12 +18,14 @@ import type { PeerNames } from "./peer-names.ts";
 
 export interface MemberParts {
   readonly instance: string;
-  readonly addresses: readonly FloatingAddress[];
-  readonly agent: { readonly roles: Pick<Roles, "of" | "left">; readonly writes: number };
+  readonly agent: {
+    readonly addresses: readonly FloatingAddress[];
+    readonly roles: Pick<Roles, "of" | "left">;
+    readonly writes: number;
+  };
   survey(): ReadonlyMap<IpAddress, readonly PeerView[]>;
   readonly names: Pick<PeerNames, "of" | "hurry">;
-  /** Undefined if the rules have no sets of owned flows. */
-  readonly hints: Pick<OwnerHints, "sync" | "reset"> | undefined;
+  readonly hints: Pick<OwnerHints, "sync" | "reset">;
   readonly outbox: Pick<Outbox, "push">;
   /** Called when {@link FloatingMember.reports} has changed. */
   onChange(): void;
@@ -55,17 +57,20 @@ export class FloatingMember {
 
   /** Call it after each tick of the agent. A failure is logged, and the next look tries again. */
   tick(): void {
-    const { addresses, agent, clock, log } = this.#parts;
-    const reports = addresses.map(({ address, peers }) => ({
+    const { agent, clock, log } = this.#parts;
+    const reports = agent.addresses.map(({ address, peers }) => ({
       address,
       holds: agent.roles.of(address) === "holder",
       connectionsLeft: agent.roles.left(address),
       peers,
     }));
-    if (reports.some((report, index) => !isSame(report, this.#reports[index]))) {
+    if (
+      reports.length !== this.#reports.length ||
+      reports.some((report, index) => !isSame(report, this.#reports[index]))
+    ) {
       this.#reports = reports;
       this.#parts.onChange();
-    } else if (clock.monotonicMs() - this.#lookedAtMs < lookMs) return;
+    } else if (reports.length === 0 || clock.monotonicMs() - this.#lookedAtMs < lookMs) return;
     this.#lookedAtMs = clock.monotonicMs();
     try {
       this.#look();
@@ -79,6 +84,7 @@ export class FloatingMember {
   #look(): void {
     const { agent, names, hints, survey } = this.#parts;
     const views = survey();
+    this.#moves.keepOnly(views);
     for (const { address, holds } of this.#reports) {
       const holders = (views.get(address) ?? []).filter(({ role }) => role === "holder");
       const move = this.#moves.look({ address, holdsHere: holds, peers: holders.map((peer) => peer.address) });
@@ -89,9 +95,9 @@ export class FloatingMember {
     if (roles !== this.#unnamed) names.hurry();
     this.#unnamed = roles;
     // A write of the rules may have created the sets anew.
-    if (this.#writes !== agent.writes) hints?.reset();
+    if (this.#writes !== agent.writes) hints.reset();
     this.#writes = agent.writes;
-    hints?.sync([...views].flatMap(([address, peers]) => this.#ownersOf(address, peers)));
+    hints.sync([...views].flatMap(([address, peers]) => this.#ownersOf(address, peers)));
   }
 
   #ownersOf(address: IpAddress, peers: readonly PeerView[]): Owner[] {
@@ -112,5 +118,10 @@ export class FloatingMember {
 }
 
 function isSame(report: FloatingReport, before: FloatingReport | undefined): boolean {
-  return report.holds === before?.holds && report.connectionsLeft === before.connectionsLeft;
+  return (
+    report.address === before?.address &&
+    report.peers === before.peers &&
+    report.holds === before.holds &&
+    report.connectionsLeft === before.connectionsLeft
+  );
 }

@@ -17,6 +17,10 @@ export interface Move {
 export class Moves {
   readonly #last = new Map<IpAddress, { readonly holdsHere: boolean; readonly peer: IpAddress | undefined }>();
 
+  keepOnly(addresses: Pick<ReadonlySet<IpAddress>, "has">): void {
+    for (const address of this.#last.keys()) if (!addresses.has(address)) this.#last.delete(address);
+  }
+
   /** The first look at an address shows no move: the host may have held it before the agent started. */
   look({ address, holdsHere, peers }: Holders): Move | undefined {
     const before = this.#last.get(address);

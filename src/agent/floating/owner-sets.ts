@@ -34,9 +34,9 @@ export class KernelOwnerSets implements OwnerSets, Disposable {
   readonly #netfilter = this.#resources.use(openConntrack());
   /** It watches no table, and tells the other watches that these transactions are the agent's own. */
   readonly #own = this.#resources.use(new TableWatch(this.#resources.use(new Nftables()), []));
-  readonly #peers: readonly IpAddress[];
+  readonly #peers: () => readonly IpAddress[];
 
-  constructor(peers: readonly IpAddress[]) {
+  constructor(peers: () => readonly IpAddress[]) {
     this.#peers = peers;
   }
 
@@ -47,7 +47,8 @@ export class KernelOwnerSets implements OwnerSets, Disposable {
   }
 
   clear(): void {
-    const commands = this.#peers.map((peer) => `flush set ${floatingTable(familyOf(peer))} ${ownedSet(peer)}\n`);
+    const commands = this.#peers().map((peer) => `flush set ${floatingTable(familyOf(peer))} ${ownedSet(peer)}\n`);
+    if (commands.length === 0) return;
     const outcome = this.#own.run(commands.join(""));
     if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
   }

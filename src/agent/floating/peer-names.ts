@@ -5,7 +5,7 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 
 export interface PeerNamesParts {
-  readonly peers: readonly IpAddress[];
+  peers(): readonly IpAddress[];
   /** Asks a coordinator for the floating addresses of this instance. */
   list(signal: AbortSignal): Promise<readonly FloatingAddressView[]>;
   readonly clock: Clock;
@@ -40,8 +40,8 @@ export class PeerNames {
     const { peers, clock } = this.#parts;
     for (let pauseMs = pauseMinMs; ; ) {
       this.#wake = new AbortController();
-      await this.#ask(signal);
-      const isComplete = peers.every((peer) => this.#names.has(peer));
+      if (peers().length > 0) await this.#ask(signal);
+      const isComplete = peers().every((peer) => this.#names.has(peer));
       const stop = AbortSignal.any([signal, this.#wake.signal]);
       await clock.sleep(isComplete ? pauseMaxMs : pauseMs, stop).catch(() => signal.throwIfAborted());
       pauseMs = this.#wake.signal.aborted ? pauseMinMs : Math.min(2 * pauseMs, pauseMaxMs);
@@ -53,7 +53,7 @@ export class PeerNames {
     try {
       for (const { instance, connected, ownAddresses } of (await list(signal)).flatMap(({ hosts }) => hosts))
         for (const address of ownAddresses)
-          if (peers.includes(address) && (connected || !this.#names.has(address))) this.#names.set(address, instance);
+          if (peers().includes(address) && (connected || !this.#names.has(address))) this.#names.set(address, instance);
     } catch (error) {
       signal.throwIfAborted();
       log.debug({ error }, "could not ask for the names of the peers; trying again");

@@ -97,6 +97,7 @@ export class FlowObserver {
   #watching = false;
   #overflows = 0;
   #openedEver = 0;
+  #lastListed: readonly IpAddress[] = [];
 
   constructor(parts: ObserverParts) {
     this.#parts = parts;
@@ -223,11 +224,17 @@ export class FlowObserver {
     return this.#turns.take("listed flows", async () => {
       if (!this.#watching) return;
       using open = new DisposableStack();
+      const listed = this.#listedAddresses();
+      // The listing has no flows of a removed address, so they end.
+      const removed = this.#lastListed.filter(
+        (address) => !listed.includes(address) && this.#privateOf(address) === undefined,
+      );
       const each = new Map(
-        this.#listedAddresses().map((address) => [address, open.use(this.#table.reconcile(address))]),
+        [...listed, ...removed].map((address) => [address, open.use(this.#table.reconcile(address))]),
       );
       await this.#parts.listed?.list((flow) => each.get(flow.key.address)?.note(flow));
       for (const [address, reconciliation] of each) await this.#finish(address, reconciliation);
+      this.#lastListed = listed;
     });
   }
 

@@ -13,6 +13,7 @@ export type HostLock =
   | { readonly ok: false; readonly holder: string };
 
 const path = "\0baton-kernel";
+const ended = "another baton process (just ended)";
 const answerTimeoutMs = 1_000;
 const answerBytesMax = 200;
 
@@ -40,6 +41,14 @@ export async function lockHost(service: string): Promise<HostLock> {
   };
 }
 
+/** The process that holds the lock. `unknown`: it does not answer. */
+export async function lockHolderPid(): Promise<number | "none" | "unknown"> {
+  const holder = await askHolder();
+  if (holder === ended) return "none";
+  const pid = /\(process (\d+)\)$/.exec(holder)?.[1];
+  return pid === undefined ? "unknown" : Number(pid);
+}
+
 async function askHolder(): Promise<string> {
   const socket = connect(path).setEncoding("utf8").setTimeout(answerTimeoutMs);
   let answer = "";
@@ -47,7 +56,7 @@ async function askHolder(): Promise<string> {
     socket.on("timeout", () => socket.destroy());
     for await (const piece of socket) answer = `${answer}${String(piece)}`.slice(0, answerBytesMax);
   } catch {
-    return "another baton process (just ended)";
+    return ended;
   }
   return answer === "" ? "another baton process (not responding)" : answer;
 }

@@ -4,8 +4,8 @@ import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import { linkAddressFor } from "../../../services/lab/addresses.ts";
-import { serviceOf, untilReady } from "../../../services/lab/lab.ts";
-import { startService, stopService } from "../../../services/lab/services.ts";
+import { serviceOf } from "../../../services/lab/lab.ts";
+import { stopService } from "../../../services/lab/services.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { handedCounter, ownedSet } from "../../../src/host/dataplane/floating/layout.ts";
 import { repositoryRoot } from "../../check/files.ts";
@@ -147,7 +147,6 @@ describe("floating addresses in a cluster", { timeout: 300_000 }, () => {
     const before = await kernelState(fixture, "vm-b");
     await hosts.move("vm-a");
     await Promise.all(pair.map((host) => hosts.add(host)));
-    await hosts.restart(pair);
 
     const [outside, inside] = [fixture.client(), fixture.client("tracker1")];
     const groups = [{ client: outside, to: publicAddress }, ...floating.map((to) => ({ client: inside, to }))];
@@ -169,7 +168,6 @@ describe("floating addresses in a cluster", { timeout: 300_000 }, () => {
     await fixture.remap("vm-a", "completed");
     for (const address of floating)
       await hosts.baton("vm-b", "floating", "rm", address, "--force", "--directory", hosts.directory("vm-b"));
-    await hosts.restart(["vm-b"]);
     await eventually(() => kernelState(fixture, "vm-b")).toEqual(before);
 
     await stopService(fixture.lab, serviceOf(fixture.lab, "agent-vm-a"), AbortSignal.timeout(withinMs));
@@ -223,17 +221,6 @@ class LabHosts {
         "--directory",
         dirname(file),
       );
-  }
-
-  async restart(hosts: readonly Host[]): Promise<void> {
-    const { lab } = this.#fixture;
-    const services = hosts.map((host) => serviceOf(lab, `agent-${host}`));
-    const signal = AbortSignal.timeout(withinMs);
-    for (const service of services) {
-      await stopService(lab, service, signal);
-      startService(lab, service);
-    }
-    await untilReady(lab, services, signal);
   }
 
   async move(to: Host): Promise<void> {

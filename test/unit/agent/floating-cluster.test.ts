@@ -53,7 +53,7 @@ describe("the names of the peers", () => {
       return answers.shift() ?? Promise.reject(new Error("no leader"));
     };
     const clock = { ...systemClock, sleep: async () => undefined };
-    const names = new PeerNames({ peers: [lb1, lb2], list, clock, log: pino({ level: "silent" }) });
+    const names = new PeerNames({ peers: () => [lb1, lb2], list, clock, log: pino({ level: "silent" }) });
     await expect(names.run(stop.signal)).rejects.toThrow("done");
     expect([names.of(lb1), names.of(lb2)]).toEqual(["lb1", undefined]);
   });
@@ -103,7 +103,7 @@ describe("the flows of a floating address", () => {
       yield { address, client, clientPort: 6, port: 80 };
     };
     const found: string[] = [];
-    const flows = new FloatingFlows([{ address, peers: [lb2] }], { walk }, { udpFlows });
+    const flows = new FloatingFlows(() => [{ address, peers: [lb2] }], { walk }, { udpFlows });
     await flows.list(({ key }) => found.push(`${key.protocol} ${key.peerPort}`));
     expect(found).toEqual(["tcp 1", "tcp 4", "udp 6"]);
   });

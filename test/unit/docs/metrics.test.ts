@@ -36,7 +36,7 @@ const registries: Readonly<Record<MeasuredService, (membership: ClusterMembershi
     hostingMetrics(registry, { registerGossip } as Hosting);
     return registry;
   },
-  "floating agent": () => floatingMetrics([], unread as FloatingAgent),
+  "floating agent": () => floatingMetrics(unread as FloatingAgent),
   gateway: () => gatewayMetrics(unread as MetricSources),
   tracker: (membership) => {
     const { registry } = trackerMetrics({ shards: () => [], epoch: () => undefined });

@@ -14,7 +14,7 @@ it("a count while the rules are missing keeps the UDP flows of a floating addres
       connections: () => new Map([[address, { sockets: [], translated: [], udp: udp ?? [] }]]),
       addressesIn: () => udp && new Set(),
     },
-    [{ address, peers: [] }],
+    () => [{ address, peers: [] }],
   );
   roles.update(true);
   udp = undefined;

@@ -39,7 +39,7 @@ export interface FloatingAddress extends ChannelSettings {
 /** The way from this host to a peer. */
 export interface PeerPath {
   readonly address: IpAddress;
-  /** The peer's position in {@link peersOf}. */
+  /** The peer's number, below {@link allPeersMax}. It stays when other peers come and go. */
   readonly index: number;
   /** The address by which the peer knows this host. */
   readonly local: IpAddress;

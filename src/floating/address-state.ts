@@ -1,0 +1,79 @@
+/** The files in which an agent tells its successor and the command line which addresses it serves. */
+import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import type { IpAddress } from "../core/flow/address.ts";
+import { allPeersMax, type FloatingAddress } from "../host/dataplane/floating/layout.ts";
+import { addressField } from "../runtime/config-fields.ts";
+import { readDurableFile, writeDurableFile } from "../runtime/durable-file.ts";
+
+export interface AddressState {
+  readonly pid: number;
+  /** The source's last list. */
+  readonly wanted: readonly FloatingAddress[];
+  /** The same, with the removed addresses and peers that still drain. */
+  readonly served: readonly FloatingAddress[];
+  readonly numbers: readonly (readonly [IpAddress, number])[];
+  /** The kernel has the rules for `served`, and the agent has found all of them needed. */
+  readonly isApplied: boolean;
+  readonly fault?: string | undefined;
+}
+
+/** The source has validated an entry's other fields. */
+const entries = z.array(z.looseObject({ address: addressField, peers: z.array(addressField) }));
+const stateSchema = z.object({
+  pid: z.int(),
+  wanted: entries,
+  served: entries,
+  numbers: z.array(z.tuple([addressField, z.int().min(0).lt(allPeersMax)])),
+  isApplied: z.boolean(),
+  fault: z.string().optional(),
+});
+
+export class AddressStateFiles {
+  readonly #file: string;
+  /** Has an empty file for each address that must go without a drain. */
+  readonly #forced: string;
+  #written: string | undefined;
+
+  constructor({ stateDirectory }: { readonly stateDirectory: string }) {
+    this.#file = join(stateDirectory, "floating-addresses.json");
+    this.#forced = join(stateDirectory, "floating-forced");
+  }
+
+  /** Undefined if the file is missing or unusable. */
+  read(onUnusable?: (message: string) => void): AddressState | undefined {
+    try {
+      const text = readDurableFile(this.#file);
+      return text === undefined ? undefined : stateSchema.parse(JSON.parse(text));
+    } catch (error) {
+      onUnusable?.(`${this.#file} can't be used, so removed addresses and peers don't drain: ${error}`);
+      return undefined;
+    }
+  }
+
+  write(state: AddressState): void {
+    const text = `${JSON.stringify(state)}\n`;
+    if (text !== this.#written) writeDurableFile(this.#file, text);
+    this.#written = text;
+  }
+
+  force(address: IpAddress): void {
+    mkdirSync(this.#forced, { recursive: true, mode: 0o700 });
+    writeFileSync(join(this.#forced, address), "");
+  }
+
+  withoutForced(addresses: readonly FloatingAddress[]): FloatingAddress[] {
+    return addresses.filter(({ address }) => !existsSync(join(this.#forced, address)));
+  }
+
+  /** Without an address it withdraws all requests. */
+  clearForced(address?: IpAddress): void {
+    rmSync(join(this.#forced, address ?? ""), { recursive: true, force: true });
+  }
+
+  remove(): void {
+    this.clearForced();
+    rmSync(this.#file, { force: true });
+  }
+}
