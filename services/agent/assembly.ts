@@ -14,7 +14,7 @@ import { OfflineHook } from "../../src/agent/drain/offline-hook.ts";
 import { servedAddress } from "../../src/agent/drain/served-addresses.ts";
 import { SilenceWatch } from "../../src/agent/drain/silence-watch.ts";
 import { SupersededSockets } from "../../src/agent/drain/superseded-sockets.ts";
-import { EdgeDuties } from "../../src/agent/edges/edge-duties.ts";
+import { EdgeTasks } from "../../src/agent/edges/edge-tasks.ts";
 import { Barriers } from "../../src/agent/flows/barriers.ts";
 import { type FlowEvents, openFlowEvents } from "../../src/agent/flows/flow-events.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
@@ -123,8 +123,8 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const report = (): void => agent.report();
   const sources = { trackers, listings, observer, resets, datagrams, translatedResets };
   const devices = new DeviceReport(() => kernel.devices(), config, floating.agent);
-  const duties = { instance: config.name, kernel, onProven: report, fail: surroundings.fail };
-  const edges: EdgeDuties = resources.use(new EdgeDuties({ ...duties, clock: systemClock, log }));
+  const edgeParts = { instance: config.name, kernel, onProven: report, fail: surroundings.fail };
+  const edges: EdgeTasks = resources.use(new EdgeTasks({ ...edgeParts, clock: systemClock, log }));
   const listeners = resources.use(new Listeners());
   const tracking = resources.use(trackingOf({ ...surroundings, ...sources, listeners }));
   const pace = new Pace();
@@ -175,7 +175,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   return { ...sources, agent, tracking, pace, connect, flowEvents, unknownPackets, log };
 }
 
-function clientHandlers({ agent, edges, pace, log }: Pick<Parts, "agent" | "pace" | "log"> & { edges: EdgeDuties }) {
+function clientHandlers({ agent, edges, pace, log }: Pick<Parts, "agent" | "pace" | "log"> & { edges: EdgeTasks }) {
   return {
     onEvent(event: NodeClientEvent): void {
       if (event.kind === "lost") edges.disconnected();

@@ -5,7 +5,7 @@ import type { Listeners } from "../../src/agent/checks/listeners.ts";
 import { type ProbeHost, probe } from "../../src/agent/checks/probes.ts";
 import { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
-import { CensusWatch } from "../../src/agent/drain/census-watch.ts";
+import { FlowSummaryWatch } from "../../src/agent/drain/flow-summary-watch.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import type { HostListings } from "../../src/agent/flows/host-listings.ts";
 import { Orphans } from "../../src/agent/follow/orphans.ts";
@@ -44,7 +44,9 @@ export function serviceParts(
   const services = new ServiceWatch({
     checks: resources.use(checks),
     listeners: listeners,
-    census: resources.use(new CensusWatch({ flowsOf: (address) => observer.flowsOf(address), onChange, clock })),
+    summaries: resources.use(
+      new FlowSummaryWatch({ flowsOf: (address) => observer.flowsOf(address), onChange, clock }),
+    ),
     hosts: new HostWatch(resources.use(new EchoSocket())),
     kernel,
     clock,

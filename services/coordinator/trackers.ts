@@ -4,7 +4,7 @@ import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.
 import type { TrackerQueries } from "../../src/coordinator/dependencies.ts";
 import type { FlowAges } from "../../src/coordinator/requests/preview.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
-import { Census } from "../../src/core/flow/flow-summary.ts";
+import { FlowSummary } from "../../src/core/flow/flow-summary.ts";
 import { isSelected, type PortSelection } from "../../src/core/flow/port.ts";
 
 /** Deadline of one barrier call. The remap's state machine repeats the call. */
@@ -47,14 +47,14 @@ export async function flowAges(
   const flows = counts.filter((count) => count.owner === owner).reduce((sum, count) => sum + count.flows, 0);
   if (flows === 0) return { flows };
   const ages: number[] = [];
-  const census = new Census(nowMs);
+  const summary = new FlowSummary(nowMs);
   const limit = flows > agesMax ? portsSampleMax : agesMax;
   for await (const page of trackers.list({ address, owner, limit }, { signal, deadlineMs: countDeadlineMs }))
     for (const flow of page.filter(({ key }) => isSelected(part, key.protocol, key.port))) {
       ages.push(Math.max(0, nowMs - flow.openedAtMs));
-      census.add(flow);
+      summary.add(flow);
     }
-  const ports = census.groups().ports.map(({ name }) => name);
+  const ports = summary.groups().ports.map(({ name }) => name);
   if (flows > agesMax) return { flows, ports };
   ages.sort((a, b) => a - b);
   const [median, oldest] = [ages[ages.length >> 1], ages.at(-1)];

@@ -39,7 +39,7 @@ import type { DeviceReport } from "./device-report.ts";
 import type { DrainWatch } from "./drain/drain-watch.ts";
 import type { OfflineHook } from "./drain/offline-hook.ts";
 import { drainingAddresses, moveStep } from "./drain/served-addresses.ts";
-import type { EdgeDuties } from "./edges/edge-duties.ts";
+import type { EdgeTasks } from "./edges/edge-tasks.ts";
 import type { Barriers } from "./flows/barriers.ts";
 import type { FlowObserver } from "./flows/flow-observer.ts";
 import type { Tracking } from "./flows/tracking.ts";
@@ -73,7 +73,7 @@ export interface AgentParts extends OwnConnectionsParts {
   readonly linkProbes: LinkProbes;
   readonly services: Pick<ServiceWatch, "sync" | "watch" | "isWatching" | "tick" | "count" | "reports">;
   readonly orphans: Pick<Orphans, "sync" | "reports">;
-  readonly edges: Pick<EdgeDuties, "sync" | "tick" | "reports">;
+  readonly edges: Pick<EdgeTasks, "sync" | "tick" | "reports">;
   /** Undefined if this host does not support channels of kind `ssh`. */
   readonly sshTunnels: Pick<SshTunnels, "sync" | "requirePorts"> | undefined;
   readonly removals: Pick<Removals, "note">;

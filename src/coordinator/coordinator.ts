@@ -38,11 +38,11 @@ import { type Leader, type LeaderOptions, lead, takeOver } from "./leader.ts";
 import {
   type AwaitedNodes,
   arrivalsOf,
-  nodesBeingHeard,
   nodesOfList,
   nodesOfOrder,
   nodesOfRemap,
   nodesOfRemaps,
+  nodesWithPendingReceipts,
   oneNode,
 } from "./nodes/arrivals.ts";
 import { WaitingNodes } from "./nodes/waiting-nodes.ts";
@@ -254,19 +254,22 @@ export class Coordinator {
   }
 
   listAddresses(query: AddressQuery): Promise<Result<Page<AddressView>>> {
-    return this.#ledWith(nodesBeingHeard, async (leader) => ({ ok: true, value: leader.inventory.addresses(query) }));
+    return this.#ledWith(nodesWithPendingReceipts, async (leader) => ({
+      ok: true,
+      value: leader.inventory.addresses(query),
+    }));
   }
 
   addAddress(request: AddressRequest, by: string): Promise<Result<AddressView>> {
-    return this.#ledWith(nodesBeingHeard, (leader) => leader.inventory.addAddress(request, by));
+    return this.#ledWith(nodesWithPendingReceipts, (leader) => leader.inventory.addAddress(request, by));
   }
 
   removeAddress(address: IpAddress, by: string): Promise<Result<void>> {
-    return this.#ledWith(nodesBeingHeard, (leader) => leader.inventory.removeAddress(address, by));
+    return this.#ledWith(nodesWithPendingReceipts, (leader) => leader.inventory.removeAddress(address, by));
   }
 
   updateAddress(address: IpAddress, update: AddressUpdate, by: string): Promise<Result<AddressView>> {
-    return this.#ledWith(nodesBeingHeard, (leader) => leader.inventory.updateAddress(address, update, by));
+    return this.#ledWith(nodesWithPendingReceipts, (leader) => leader.inventory.updateAddress(address, update, by));
   }
 
   listFloatingAddresses(instance: string): Promise<Result<readonly FloatingAddressView[]>> {
@@ -297,7 +300,7 @@ export class Coordinator {
   }
 
   beginAnew(by: string): Promise<Result<readonly string[]>> {
-    return this.#ledWith(nodesBeingHeard, (leader) => leader.inventory.beginAnew(by));
+    return this.#ledWith(nodesWithPendingReceipts, (leader) => leader.inventory.beginAnew(by));
   }
 
   async #led<T>(work: (leader: Leader) => Promise<Result<T>>): Promise<Result<T>> {

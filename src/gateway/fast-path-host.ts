@@ -2,8 +2,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from "../core/flow/address.ts";
 import type { FastPathHost, Obstacle } from "../host/dataplane/gateway/fast-path.ts";
-import type { HostRouting, Side } from "../host/dataplane/gateway/fast-ways.ts";
 import type { GatewayDevices } from "../host/dataplane/gateway/gateway-ruleset.ts";
+import type { HostRouting, Side } from "../host/dataplane/gateway/next-hops.ts";
 import { guardTableName } from "../host/dataplane/nft/guard-table.ts";
 import { tableName } from "../host/dataplane/nft/names.ts";
 import { type Device, findDevice } from "../host/kernel/devices/device.ts";

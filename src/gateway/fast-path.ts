@@ -1,4 +1,4 @@
-/** Remembers what the table of the fast path holds, renders its changes, and says why packets take the normal way. */
+/** Remembers what the table of the fast path holds, renders its changes, and says why packets take the normal path. */
 import { isDeepStrictEqual } from "node:util";
 import {
   type FastPathHost,

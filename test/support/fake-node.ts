@@ -112,7 +112,7 @@ export class FakeNode {
       version: "0.1.0",
       ...(this.kind === "agent" && { kernel: this.kernel.toString(16).padStart(48, "0") }),
       ...(this.held && { held: this.held }),
-      ...(this.receipts && { receiptCover: this.receipts.cover }),
+      ...(this.receipts && { receiptCover: this.receipts.watermark }),
       devices: [
         {
           name: "eth0",

@@ -155,9 +155,9 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
       send: (desired) => node.session === stream && node.inbox.push(desired),
       pace: () => undefined,
       watch: (order) => deliveries.push(() => Object.assign(node, { watched: order }).report()),
-      sendReceipts({ addresses, read, cover, reset }) {
+      sendReceipts({ addresses, read, watermark, reset }) {
         const receipts = Array.from(addresses, (address) => ({ address, data: read(address) }));
-        deliveries.push(() => node.receipts?.add({ receipts, cover, reset, more: false }));
+        deliveries.push(() => node.receipts?.add({ receipts, watermark, reset, more: false }));
       },
       askReceipts: (onPart) => deliveries.push(() => [...(node.receipts?.parts() ?? [])].map(onPart)),
       end() {

@@ -5,7 +5,7 @@ import type { NodeStatus, SideReport } from "../../core/node/status.ts";
 import { answerCounter } from "../../host/dataplane/agent/share-rules.ts";
 import type { HostWatch } from "../../host/proof/host-watch.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import type { CensusWatch } from "../drain/census-watch.ts";
+import type { FlowSummaryWatch } from "../drain/flow-summary-watch.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 import type { CheckRunner } from "./check-runner.ts";
 import type { Listeners } from "./listeners.ts";
@@ -13,7 +13,7 @@ import type { Listeners } from "./listeners.ts";
 export interface ServiceWatchParts {
   readonly checks: CheckRunner;
   readonly listeners: Listeners;
-  readonly census: CensusWatch;
+  readonly summaries: FlowSummaryWatch;
   readonly hosts: HostWatch;
   readonly kernel: Pick<KernelState, "counters">;
   readonly clock: Pick<Clock, "monotonicMs">;
@@ -35,7 +35,7 @@ export class ServiceWatch {
   sync(state: AgentState): void {
     this.#ofRemaps = state.checks ?? [];
     this.#syncChecks();
-    this.#parts.census.count(state);
+    this.#parts.summaries.count(state);
     if (state.links.length > 0) this.#listenersDueMs = 0;
   }
 
@@ -52,11 +52,11 @@ export class ServiceWatch {
 
   /** Returns whether the agent must report. */
   tick(state: AgentState | undefined): boolean {
-    const { listeners, census, hosts, clock } = this.#parts;
+    const { listeners, summaries, hosts, clock } = this.#parts;
     const nowMs = clock.monotonicMs();
     const lists = nowMs >= this.#listenersDueMs;
     if (lists) this.#listenersDueMs = nowMs + listenersMs;
-    if (state !== undefined) census.count(state);
+    if (state !== undefined) summaries.count(state);
     return [hosts.tick(nowMs), lists && listeners.check()].includes(true);
   }
 
@@ -74,11 +74,11 @@ export class ServiceWatch {
   }
 
   reports(): Pick<NodeStatus, "checks" | "listeners" | "censuses" | "sides" | "hosts"> {
-    const { checks, listeners, census, hosts } = this.#parts;
+    const { checks, listeners, summaries, hosts } = this.#parts;
     return {
       checks: checks.reports(),
       ...(listeners.report && { listeners: listeners.report }),
-      censuses: census.reports(),
+      censuses: summaries.reports(),
       sides: this.#sides,
       hosts: hosts.reports(),
     };

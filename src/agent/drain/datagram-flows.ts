@@ -12,7 +12,7 @@ import type { FlowKey } from "../../core/flow/flow.ts";
 import { type ConntrackRecord, observeConntrack, reversed } from "../../core/flow/observe.ts";
 import { isSelected } from "../../core/flow/port.ts";
 import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../core/node/state.ts";
-import { vantageOf } from "../../host/connections/served-address.ts";
+import { flowScopeOf } from "../../host/connections/served-address.ts";
 import { addServedPorts } from "../../host/dataplane/agent/elements.ts";
 import { cutFlows, type SetChange, sentFlows } from "../../host/dataplane/agent/flow-sets.ts";
 import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
@@ -144,10 +144,10 @@ export class DatagramFlows implements Disposable {
       if (key.protocol === "udp" && isSelected(address.moving, "udp", key.port)) flows.set(idOf(key), { key });
     };
     await eachInSlices(this.#observer.flowsOf(address.address), takeKnown, this.#slices);
-    const vantage = vantageOf(servedAddress(address, state), this.#kernel.marks);
+    const flowScope = flowScopeOf(servedAddress(address, state), this.#kernel.marks);
     const takeTracked = (rows: ConntrackRows): void => {
       for (const record of rows) {
-        const key = observeConntrack(record, vantage)?.key;
+        const key = observeConntrack(record, flowScope)?.key;
         if (key !== undefined) flows.set(idOf(key), { key, record });
       }
     };

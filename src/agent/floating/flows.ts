@@ -4,7 +4,7 @@
  */
 
 import type { IpAddress } from "../../core/flow/address.ts";
-import { createVantage, isTranslated, ListingObserver, type ObservedChange } from "../../core/flow/observe.ts";
+import { createFlowScope, isTranslated, ListingObserver, type ObservedChange } from "../../core/flow/observe.ts";
 import type { Census, UdpFlow } from "../../floating/census.ts";
 import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
@@ -39,7 +39,7 @@ export class FloatingFlows implements ListedFlows {
     const families = familiesOf(this.#floating());
     if (families.length === 0) return;
     const owned = new Map(this.addresses.map((address) => [address, { address, generation }]));
-    const observer = new ListingObserver(createVantage(owned, []));
+    const observer = new ListingObserver(createFlowScope(owned, []));
     const take = (flow: ObservedChange | undefined): void => flow && note(flow);
     await this.#listings.walk(this.addresses.length === 1 ? this.addresses[0] : undefined, {
       connection(record) {

@@ -15,11 +15,11 @@ import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../core/flo
 import type { Layouts } from "../../core/flow/layouts.ts";
 import {
   type ConntrackRecord,
-  createVantage,
+  createFlowScope,
+  type FlowScope,
   ListingObserver,
   type ObservedChange,
   observeConntrack,
-  type Vantage,
 } from "../../core/flow/observe.ts";
 import type { Reconciliation } from "../../core/flow/reconciliation.ts";
 import type { FlowChange } from "../../core/flow/sequencer.ts";
@@ -77,7 +77,7 @@ const emptyShardsPerTick = 2;
 export class FlowObserver {
   readonly #parts: ObserverParts;
   readonly #table: FlowTable;
-  #vantage: Vantage = createVantage(new Map(), []);
+  #flowScope: FlowScope = createFlowScope(new Map(), []);
   readonly #opened = new Map<IpAddress, number>();
   readonly #relistings = new Relistings();
   readonly #kept: KeptDatagrams;
@@ -108,11 +108,11 @@ export class FlowObserver {
 
   /** Takes over the addresses of a new state. New addresses are listed and published in full. */
   watch(state: AgentState): void {
-    const before = this.#vantage.owned;
+    const before = this.#flowScope.owned;
     const owned = new Map(
       state.addresses.map((address) => [address.private, publicAddressOf(address, this.#parts.marks)]),
     );
-    this.#vantage = createVantage(owned, state.fabric, [{ address: state.probeSource, length: 32 }]);
+    this.#flowScope = createFlowScope(owned, state.fabric, [{ address: state.probeSource, length: 32 }]);
     this.#watching = true;
     this.#drained = new Set(state.addresses.flatMap(({ address, watchDrain }) => (watchDrain ? [address] : [])));
     for (const address of this.#kept.watch(state)) this.#relistings.certain(address, this.#parts.clock.monotonicMs());
@@ -181,7 +181,7 @@ export class FlowObserver {
   onConnections(records: Iterable<ConntrackRecord>): void {
     const nowMs = this.#parts.clock.monotonicMs();
     for (const record of records) {
-      const change = observeConntrack(record, this.#vantage);
+      const change = observeConntrack(record, this.#flowScope);
       if (change === undefined || (change.state === "closed" && this.#kept.has(change.key))) continue;
       if (change.unproven === true) this.#relistings.doubt(change.key, nowMs);
       else if (change.forgotten) this.#relistings.certain(change.key.address, nowMs);
@@ -205,7 +205,7 @@ export class FlowObserver {
 
   #changeOf(key: FlowKey, state: FlowState): ObservedChange | undefined {
     const own = this.#privateOf(key.address);
-    const generation = own && this.#vantage.owned.get(own)?.generation;
+    const generation = own && this.#flowScope.owned.get(own)?.generation;
     return generation === undefined ? undefined : { key, state, generation, forgotten: false };
   }
 
@@ -306,7 +306,7 @@ export class FlowObserver {
 
   async #publishShard(shard: number): Promise<void> {
     try {
-      for (const [own, { address }] of this.#vantage.owned)
+      for (const [own, { address }] of this.#flowScope.owned)
         if (this.#shardsOf(address).includes(shard)) await this.#relist(own, address);
       if (this.#listedAddresses().some((address) => this.#shardsOf(address).includes(shard)))
         await this.refreshListed();
@@ -355,7 +355,7 @@ export class FlowObserver {
   /** Makes the table equal to the kernel's connections, by a listing that starts after this call. */
   #relist(own: IpAddress, address: IpAddress): Promise<void> {
     return this.#turns.take(address, async () => {
-      if (this.#vantage.owned.get(own)?.address === address) await this.#list(own, address);
+      if (this.#flowScope.owned.get(own)?.address === address) await this.#list(own, address);
     });
   }
 
@@ -370,7 +370,7 @@ export class FlowObserver {
   /** Without a private address, all flows of the address end. */
   async #list(own: IpAddress | undefined, address: IpAddress): Promise<void> {
     using reconciliation = this.#table.reconcile(address);
-    const observer = new ListingObserver(this.#vantage);
+    const observer = new ListingObserver(this.#flowScope);
     const note = (change: ObservedChange | undefined) => change && reconciliation.note(change);
     if (own !== undefined)
       await this.#parts.listings.walk(own, {
@@ -393,7 +393,7 @@ export class FlowObserver {
   }
 
   #privateOf(address: IpAddress): IpAddress | undefined {
-    for (const [own, entry] of this.#vantage.owned) if (entry.address === address) return own;
+    for (const [own, entry] of this.#flowScope.owned) if (entry.address === address) return own;
     return undefined;
   }
 
@@ -402,7 +402,7 @@ export class FlowObserver {
   }
 
   #ownShards(): ReadonlySet<number> {
-    const mapped = [...this.#vantage.owned.values()].map(({ address }) => address);
+    const mapped = [...this.#flowScope.owned.values()].map(({ address }) => address);
     return new Set([...mapped, ...this.#listedAddresses()].flatMap((address) => this.#shardsOf(address)));
   }
 

@@ -1,6 +1,6 @@
 /** Lists this host's tracking entries, TCP sockets and listeners on demand, and adds or removes single ones. */
 import type { IpAddress } from "../../core/flow/address.ts";
-import { type ConntrackRecord, createVantage, isEndedConnection } from "../../core/flow/observe.ts";
+import { type ConntrackRecord, createFlowScope, isEndedConnection } from "../../core/flow/observe.ts";
 import { entryOfSocket } from "../../core/flow/socket-entries.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import {
@@ -66,7 +66,7 @@ export class HostListings implements Listings, Disposable {
 
   /** Adds tracking entries for the open TCP connections of the state's addresses. Existing entries stay as they are. */
   enterOpen({ addresses, fabric }: AgentState): Promise<void> {
-    const vantage = createVantage(
+    const flowScope = createFlowScope(
       new Map(
         addresses.map((address) => [address.private, { address: address.address, generation: address.generation }]),
       ),
@@ -78,7 +78,7 @@ export class HostListings implements Listings, Disposable {
       connections: () => undefined,
       sockets: (sockets) => {
         for (const socket of sockets) {
-          const entry = entryOfSocket(socket, vantage, listenerPorts);
+          const entry = entryOfSocket(socket, flowScope, listenerPorts);
           if (entry !== undefined) createConntrack(this.#conntrack, { ...entry, mark: 0, timeoutSeconds });
         }
       },

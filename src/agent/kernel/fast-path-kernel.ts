@@ -19,14 +19,14 @@ import {
 } from "../../host/dataplane/nft/table-update.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import type { Nftables } from "../../host/kernel/nftables/nftables.ts";
+import { readEgressRoute } from "../../host/kernel/routing/egress-route.ts";
 import { RoutingEvents } from "../../host/kernel/routing/routing-events.ts";
-import { readWayOut } from "../../host/kernel/routing/way-out.ts";
 
 export interface FastPathUpdate {
   /** Commands for the transaction that also writes baton's other tables. */
   readonly text: string;
   readonly objects: TableObjects | undefined;
-  readonly waysOut: FastPathHost["waysOut"];
+  readonly egressRoutes: FastPathHost["egressRoutes"];
   readonly obstacles: ReadonlyMap<LinkId, string>;
 }
 
@@ -36,8 +36,8 @@ export class FastPathKernel implements Disposable {
   readonly #routes: NetlinkSocket;
   /** Undefined if the kernel has no such table. */
   #objects: TableObjects | undefined;
-  #waysOut: FastPathHost["waysOut"] = new Map();
-  /** No change of the routes was noticed since {@link #waysOut} was read. */
+  #egressRoutes: FastPathHost["egressRoutes"] = new Map();
+  /** No change of the routes was noticed since {@link #egressRoutes} was read. */
   #isCurrent = false;
   #obstacles: ReadonlyMap<LinkId, string> = new Map();
 
@@ -60,25 +60,25 @@ export class FastPathKernel implements Disposable {
    * that a switch does not wait for the listings.
    */
   update(scope: RuleScope): FastPathUpdate {
-    const host = this.#host(scope, this.#isCurrent ? this.#waysOut : new Map());
+    const host = this.#host(scope, this.#isCurrent ? this.#egressRoutes : new Map());
     const content = fastPathTable(scope, host);
-    const { waysOut } = host;
+    const { egressRoutes } = host;
     const obstacles = fastPathObstacles(scope, host);
     if (content !== undefined)
       return {
         text: renderUpdate(fastTableName, content, this.#objects ?? noObjects),
         objects: objectsOf(content),
-        waysOut,
+        egressRoutes,
         obstacles,
       };
-    return { text: this.isPresent ? removeTable(fastTableName) : "", objects: undefined, waysOut, obstacles };
+    return { text: this.isPresent ? removeTable(fastTableName) : "", objects: undefined, egressRoutes, obstacles };
   }
 
-  written({ objects, waysOut, obstacles }: FastPathUpdate): void {
+  written({ objects, egressRoutes, obstacles }: FastPathUpdate): void {
     this.#obstacles = obstacles;
     this.#objects = objects;
-    this.#waysOut = waysOut;
-    this.#isCurrent = [...waysOut.values()].every((way) => typeof way !== "string");
+    this.#egressRoutes = egressRoutes;
+    this.#isCurrent = [...egressRoutes.values()].every((route) => typeof route !== "string");
   }
 
   /** Called when another program has changed the kernel's tables. */
@@ -87,7 +87,7 @@ export class FastPathKernel implements Disposable {
     this.#isCurrent = false;
   }
 
-  /** Called when the kernel has refused the table's rules. All packets take the normal way from then on. */
+  /** Called when the kernel has refused the table's rules. All packets take the normal path from then on. */
   giveUp(): void {
     this.#use = "unsupported";
   }
@@ -98,9 +98,9 @@ export class FastPathKernel implements Disposable {
    */
   isOutdated(scope: RuleScope, depth: "notified" | "everything"): boolean {
     if (!this.isPresent) return false;
-    const notified = this.#events.take() && [...this.#waysOut.values()].some((way) => typeof way !== "string");
+    const notified = this.#events.take() && [...this.#egressRoutes.values()].some((route) => typeof route !== "string");
     if (!notified && depth !== "everything") return false;
-    if (isDeepStrictEqual(this.#host(scope, new Map()).waysOut, this.#waysOut)) return false;
+    if (isDeepStrictEqual(this.#host(scope, new Map()).egressRoutes, this.#egressRoutes)) return false;
     this.#isCurrent = false;
     return true;
   }
@@ -109,17 +109,19 @@ export class FastPathKernel implements Disposable {
     this.#events[Symbol.dispose]();
   }
 
-  /** Why the packets of a link take the normal way; "" if they take the fast path, undefined if none are followed. */
+  /** Why the packets of a link take the normal path; "" if they take the fast path, undefined if none are followed. */
   obstacle(link: LinkId): string | undefined {
     return this.#obstacles.get(link);
   }
 
   /** Reads only the routes that the state needs, so a host that follows nobody reads none. */
-  #host({ state }: RuleScope, known: FastPathHost["waysOut"]): FastPathHost {
+  #host({ state }: RuleScope, known: FastPathHost["egressRoutes"]): FastPathHost {
     const links = this.#use === "on" ? fastPathLinks(state) : [];
     const families = [...new Set(links.map(({ localPrivate }) => familyOf(localPrivate)))];
-    const ways = families.map((family) => [family, known.get(family) ?? readWayOut(this.#routes, family)] as const);
-    return { use: this.#use, waysOut: new Map(ways) };
+    const routes = families.map(
+      (family) => [family, known.get(family) ?? readEgressRoute(this.#routes, family)] as const,
+    );
+    return { use: this.#use, egressRoutes: new Map(routes) };
   }
 }
 

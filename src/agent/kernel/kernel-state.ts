@@ -167,7 +167,7 @@ export class KernelState implements Disposable {
     return !this.#fastPath.isPresent || hasTable(this.#nftables, fastTableName);
   }
 
-  /** Why the packets of a link take the normal way; "" if they take the fast path, undefined if none are followed. */
+  /** Why the packets of a link take the normal path; "" if they take the fast path, undefined if none are followed. */
   fastPathObstacle(link: LinkId): string | undefined {
     return this.#fastPath.obstacle(link);
   }

@@ -2,7 +2,7 @@
  * Takes into the store what nodes prove to be newer, after a power cut or the restore of a backup (SPEC F12).
  *
  * Nodes that are ahead of the store are held back and asked for their receipts. When the gateways and the instances
- * concerned are heard, or have had their time, the leader stores what is newer and resigns. The next leader goes on from the
+ * concerned are answered, or have had their time, the leader stores what is newer and resigns. The next leader goes on from the
  * store as after any takeover, finds nothing new in the receipts, and lets the nodes go. Every step can be repeated.
  */
 import type { IpAddress } from "../../core/flow/address.ts";
@@ -12,7 +12,7 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Term } from "../election/election.ts";
 import type { TermHistory } from "../election/term-history.ts";
-import { type Mark, newestMarks } from "../election/write-position.ts";
+import { newestPositions, type WritePosition } from "../election/write-position.ts";
 import type { FencedNode, NodeSession } from "../nodes/fenced-node.ts";
 import { arrivalMs } from "../nodes/node-pace.ts";
 import type { Reconciler } from "../reconciler.ts";
@@ -21,7 +21,7 @@ import type { LeaderStore } from "../store/store.ts";
 import type { History } from "../store/stored.ts";
 import { type Finding, findingOf, type NamedNode, nodesOf, storeFindings, summaryOf } from "./findings.ts";
 import { newerRecords } from "./merge.ts";
-import { type OpenedReceipt, openCover, openReceipt, recordsOf } from "./receipt.ts";
+import { type OpenedReceipt, openReceipt, openWatermark, recordsOf } from "./receipt.ts";
 import type { Seal } from "./seal.ts";
 
 export interface AdoptionOptions {
@@ -37,7 +37,7 @@ export interface AdoptionOptions {
   readonly log: Logger;
 }
 
-interface Hearing {
+interface ReceiptRequest {
   readonly session: NodeSession;
   readonly askedMs: number;
   /** The receipts that have something which the store has not. */
@@ -47,11 +47,11 @@ interface Hearing {
 }
 
 /** A node that has sent all its receipts waits this long at most for those that are still sending. */
-const hearingMs = 30_000;
+const receiptWaitMs = 30_000;
 
 export class Adoption {
   readonly #options: AdoptionOptions;
-  readonly #hearings = new Map<FencedNode, Hearing>();
+  readonly #requests = new Map<FencedNode, ReceiptRequest>();
   #stored: History;
 
   constructor(options: AdoptionOptions) {
@@ -63,19 +63,19 @@ export class Adoption {
   async advance(): Promise<void> {
     const { cluster, reconciler, seal, clock } = this.#options;
     if (reconciler.stopped) return;
-    for (const [node, { session }] of this.#hearings)
-      if (node.session !== session || !node.awaitsHearing) this.#hearings.delete(node);
-    for (const node of cluster.unexplained()) if (node.awaitsHearing && !this.#hearings.has(node)) this.#ask(node);
-    const heard = new Map([...this.#hearings].filter(([, { isComplete }]) => isComplete));
-    const [first] = heard.values();
+    for (const [node, { session }] of this.#requests)
+      if (node.session !== session || !node.awaitsReceipts) this.#requests.delete(node);
+    for (const node of cluster.unexplained()) if (node.awaitsReceipts && !this.#requests.has(node)) this.#ask(node);
+    const answered = new Map([...this.#requests].filter(([, { isComplete }]) => isComplete));
+    const [first] = answered.values();
     if (first === undefined || this.#awaits(cluster.world.gateways.keys())) return;
-    if (heard.size < this.#hearings.size && clock.monotonicMs() - first.askedMs < hearingMs) return;
-    const findings = this.#findings(heard);
-    const covers = [...heard.keys()].flatMap(({ hello }) => (hello && openCover(hello, seal)) ?? []);
-    const nodes = nodesOf(findings, covers);
+    if (answered.size < this.#requests.size && clock.monotonicMs() - first.askedMs < receiptWaitMs) return;
+    const findings = this.#findings(answered);
+    const watermarks = [...answered.keys()].flatMap(({ hello }) => (hello && openWatermark(hello, seal)) ?? []);
+    const nodes = nodesOf(findings, watermarks);
     if (this.#awaits(nodes.map(({ name }) => name))) return;
-    if (findings.some(({ changesOrders }) => changesOrders)) await this.#adopt(findings, nodes, heard);
-    else await this.#release(findings, heard);
+    if (findings.some(({ changesOrders }) => changesOrders)) await this.#adopt(findings, nodes, answered);
+    else await this.#release(findings, answered);
   }
 
   #ask(node: FencedNode): void {
@@ -83,22 +83,22 @@ export class Adoption {
     if (session === undefined) return;
     const { clock, log } = this.#options;
     const askedMs = clock.monotonicMs();
-    const hearing: Hearing = { session, askedMs, news: new Map(), isComplete: false, isUsable: true };
-    this.#hearings.set(node, hearing);
+    const request: ReceiptRequest = { session, askedMs, news: new Map(), isComplete: false, isUsable: true };
+    this.#requests.set(node, request);
     log.warn({ node: node.name }, "a node knows of writes that the store lacks; asking for its receipts");
-    session.askReceipts?.((part) => this.#take(hearing, part));
+    session.askReceipts?.((part) => this.#take(request, part));
   }
 
-  #take(hearing: Hearing, { receipts, more }: Receipts): void {
+  #take(request: ReceiptRequest, { receipts, more }: Receipts): void {
     const { cluster, seal } = this.#options;
-    if (hearing.isComplete) return;
+    if (request.isComplete) return;
     for (const receipt of receipts) {
       const [address, opened] = [receipt.address as IpAddress, openReceipt(receipt, seal)];
       const newer = opened && newerRecords(recordsOf(cluster, address), [opened], 0);
-      if (opened === undefined) hearing.isUsable = false;
-      else if (newer?.entry !== undefined || newer?.remaps.length) hearing.news.set(address, opened);
+      if (opened === undefined) request.isUsable = false;
+      else if (newer?.entry !== undefined || newer?.remaps.length) request.news.set(address, opened);
     }
-    hearing.isComplete = !more;
+    request.isComplete = !more;
   }
 
   /** One of these nodes has not connected to this leader, and still has time to. */
@@ -108,10 +108,10 @@ export class Adoption {
     return [...names].some((name) => cluster.nodes.get(name)?.hello === undefined);
   }
 
-  #findings(heard: ReadonlyMap<FencedNode, Hearing>): readonly Finding[] {
+  #findings(answered: ReadonlyMap<FencedNode, ReceiptRequest>): readonly Finding[] {
     const { cluster, clock } = this.#options;
     const byAddress = new Map<IpAddress, OpenedReceipt[]>();
-    for (const { news } of heard.values())
+    for (const { news } of answered.values())
       for (const [address, receipt] of news) byAddress.set(address, [...(byAddress.get(address) ?? []), receipt]);
     const nowMs = clock.nowMs();
     return Array.from(byAddress, ([address, receipts]) =>
@@ -122,12 +122,12 @@ export class Adoption {
   async #adopt(
     findings: readonly Finding[],
     nodes: readonly NamedNode[],
-    heard: ReadonlyMap<FencedNode, Hearing>,
+    answered: ReadonlyMap<FencedNode, ReceiptRequest>,
   ): Promise<void> {
     const { cluster, reconciler, store, term, clock, log } = this.#options;
     const changed = findings.filter(({ changesOrders }) => changesOrders);
-    const entry = { addresses: changed.length, nodes: heard.size, changes: summaryOf(changed) };
-    const history = this.#withMarks(coversOfGateways(heard));
+    const entry = { addresses: changed.length, nodes: answered.size, changes: summaryOf(changed) };
+    const history = this.#withPositions(watermarksOfGateways(answered));
     // No order may follow from the old records any more.
     reconciler.stop();
     log.warn(entry, "the store has lost writes; adopting what the nodes prove to be newer");
@@ -142,35 +142,37 @@ export class Adoption {
   }
 
   /** The receipts change no orders. They may have the ends of remaps that the store never knew. */
-  async #release(findings: readonly Finding[], heard: ReadonlyMap<FencedNode, Hearing>): Promise<void> {
+  async #release(findings: readonly Finding[], answered: ReadonlyMap<FencedNode, ReceiptRequest>): Promise<void> {
     const { cluster, reconciler, store, term, history, log } = this.#options;
     const ended = findings.flatMap(({ newer }) => newer.remaps);
-    const covers = coversOfGateways(heard).filter((cover) => !history.explains(cover));
-    const next = this.#withMarks(covers);
+    const watermarks = watermarksOfGateways(answered).filter((watermark) => !history.explains(watermark));
+    const next = this.#withPositions(watermarks);
     const written = await reconciler.write(async () => {
       for (const record of ended) await store.putRemap(record);
-      if (covers.length > 0) await store.putHistory(term.term, next);
+      if (watermarks.length > 0) await store.putHistory(term.term, next);
     });
     if (!written.ok || !term.held()) return;
     this.#stored = next;
     for (const record of ended) cluster.putRemap(takeUp(record, true));
-    for (const cover of covers) history.add(cover);
-    for (const [node, { session, isUsable }] of heard)
-      if (node.session === session) node.noteHeard(isUsable ? "stored" : "unusable");
+    for (const watermark of watermarks) history.add(watermark);
+    for (const [node, { session, isUsable }] of answered)
+      if (node.session === session) node.noteReceipts(isUsable ? "stored" : "unusable");
     const released = cluster.reconsider();
     log.info({ nodes: released.length }, "the store has everything that these nodes know; they get orders again");
-    for (const { name, unexplained, awaitsHearing } of heard.keys())
-      if (unexplained !== undefined && !awaitsHearing)
+    for (const { name, unexplained, awaitsReceipts } of answered.keys())
+      if (unexplained !== undefined && !awaitsReceipts)
         log.error({ node: name }, `a node is held back and gets no new state: ${unexplained}`);
     reconciler.observeAll();
   }
 
-  #withMarks(covers: readonly Mark[]): History {
-    return { ...this.#stored, marks: newestMarks([...this.#stored.marks, ...covers]) };
+  #withPositions(watermarks: readonly WritePosition[]): History {
+    return { ...this.#stored, marks: newestPositions([...this.#stored.marks, ...watermarks]) };
   }
 }
 
-/** A gateway has the receipts of all addresses. So its cover also explains the states of nodes that keep none. */
-function coversOfGateways(heard: ReadonlyMap<FencedNode, Hearing>): readonly Mark[] {
-  return [...heard].flatMap(([{ kind, cover }, { isUsable }]) => (kind === "gateway" && isUsable && cover) || []);
+/** A gateway has the receipts of all addresses. So its watermark also explains the states of nodes that keep none. */
+function watermarksOfGateways(answered: ReadonlyMap<FencedNode, ReceiptRequest>): readonly WritePosition[] {
+  return [...answered].flatMap(
+    ([{ kind, watermark }, { isUsable }]) => (kind === "gateway" && isUsable && watermark) || [],
+  );
 }

@@ -3,9 +3,9 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import type { Inventory, NodeRecord } from "../../core/inventory/inventory.ts";
 import { hasEnded, isFlipped } from "../../core/remap/phase.ts";
 import type { RemapStore } from "../dependencies.ts";
-import { isBefore, newestMarks } from "../election/write-position.ts";
+import { isBefore, newestPositions } from "../election/write-position.ts";
 import { type AddressRecords, changesOrders, newerRecords } from "./merge.ts";
-import type { Cover, OpenedReceipt } from "./receipt.ts";
+import type { OpenedReceipt, Watermark } from "./receipt.ts";
 
 export interface Finding {
   readonly address: IpAddress;
@@ -30,11 +30,13 @@ export function findingOf(
   return { address, newer, changesOrders: changesOrders(stored, newer) };
 }
 
-/** The instances that have a part in the new records. If these change orders, also the gateways in the newest covers. */
-export function nodesOf(findings: readonly Finding[], covers: readonly Cover[]): readonly NamedNode[] {
-  const newest = newestMarks(covers.map(({ mark }) => mark)).at(-1);
+/** The instances that have a part in the new records. If these change orders, also the gateways in the newest watermarks. */
+export function nodesOf(findings: readonly Finding[], watermarks: readonly Watermark[]): readonly NamedNode[] {
+  const newest = newestPositions(watermarks.map(({ position }) => position)).at(-1);
   const isNeeded = newest !== undefined && findings.some(({ changesOrders }) => changesOrders);
-  const gateways = isNeeded ? covers.flatMap(({ mark, gateways }) => (isBefore(mark, newest) ? [] : gateways)) : [];
+  const gateways = isNeeded
+    ? watermarks.flatMap(({ position, gateways }) => (isBefore(position, newest) ? [] : gateways))
+    : [];
   return [
     ...Array.from(new Set(findings.flatMap(instancesOf)), (name) => ({ name, kind: "agent" as const })),
     ...Array.from(new Set(gateways), (name) => ({ name, kind: "gateway" as const })),

@@ -1,4 +1,4 @@
-/** What receipts and their covers contain. A receipt has everything from which the nodes' orders for an address follow. */
+/** What receipts and their watermarks contain. A receipt has everything from which the nodes' orders for an address follow. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { InventoryEntry } from "../../core/inventory/inventory.ts";
 import type { Receipt } from "../../core/node/receipts.ts";
@@ -6,7 +6,7 @@ import type { NodeHello, NodeKind } from "../../core/node/status.ts";
 import { hasEnded, isFlipped, isSourceLost } from "../../core/remap/phase.ts";
 import type { RemapRecord } from "../../core/remap/record.ts";
 import { withRetirementAsStage } from "../../core/remap/retirement.ts";
-import type { Mark } from "../election/write-position.ts";
+import type { WritePosition } from "../election/write-position.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import { decodeAddressRecords, encode, StoredValueError } from "../store/stored.ts";
 import { type AddressEntry, type AddressRecords, byGeneration, generationOf } from "./merge.ts";
@@ -16,8 +16,9 @@ export interface OpenedReceipt extends AddressRecords {
   readonly entry: AddressEntry;
 }
 
-export interface Cover {
-  readonly mark: Mark;
+/** The write position up to which a node's receipts are complete. */
+export interface Watermark {
+  readonly position: WritePosition;
   /** The gateways that the leader knew. Remaps wait for all of them. */
   readonly gateways: readonly string[];
 }
@@ -52,17 +53,23 @@ export function openReceipt({ address, data }: Receipt, seal: Seal): OpenedRecei
   }
 }
 
-/** A cover is valid only for the node that got it: that of a gateway speaks for all addresses. */
-export function sealCover({ mark, gateways }: Cover, { kind, name }: NodeHello, seal: Seal): Uint8Array {
-  return seal.close(`cover ${kind} ${name}`, Buffer.from([mark.term, mark.lease, mark.writes, ...gateways].join(" ")));
+/**
+ * The seal names the node, so that an agent's watermark can't pass for a gateway's, which applies to all addresses. Nodes have
+ * stored watermarks that were sealed with the label "cover", so the label must not change.
+ */
+export function sealWatermark({ position, gateways }: Watermark, { kind, name }: NodeHello, seal: Seal): Uint8Array {
+  return seal.close(
+    `cover ${kind} ${name}`,
+    Buffer.from([position.term, position.lease, position.writes, ...gateways].join(" ")),
+  );
 }
 
-export function openCover({ kind, name, receiptCover }: NodeHello, seal: Seal): Cover | undefined {
+export function openWatermark({ kind, name, receiptCover }: NodeHello, seal: Seal): Watermark | undefined {
   const content = receiptCover && seal.open(`cover ${kind} ${name}`, receiptCover);
   const words = /^(\d+) (\w+) (\d+)(.*)/.exec(Buffer.from(content ?? []).toString());
   if (words === null) return undefined;
   const [, term = "", lease = "", writes, rest = ""] = words;
-  return { mark: { term: BigInt(term), lease, writes: Number(writes) }, gateways: rest.split(" ").slice(1) };
+  return { position: { term: BigInt(term), lease, writes: Number(writes) }, gateways: rest.split(" ").slice(1) };
 }
 
 /**

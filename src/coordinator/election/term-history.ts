@@ -6,7 +6,7 @@
  * A state computed from it would take these addresses from the node. Therefore the leader sends such a node nothing (SPEC F7).
  */
 import type { Fence } from "../../core/node/fence.ts";
-import { leaseInDigest, type Mark, markKey, writesInDigest } from "./write-position.ts";
+import { leaseInDigest, leaseKeyOf, type WritePosition, writesInDigest } from "./write-position.ts";
 
 /** A term as the store records it. */
 export interface KnownTerm {
@@ -42,31 +42,32 @@ export class TermHistory {
   readonly #terms: ReadonlyMap<bigint, KnownTerm>;
   /** States of terms up to this one are accepted; 0: none. */
   #accepted: bigint;
-  readonly #marks = new Map<string, Mark>();
+  readonly #positions = new Map<string, WritePosition>();
 
-  /** `marks`: the newest write of each earlier lease whose effect the store has. */
-  constructor(terms: ReadonlyMap<bigint, KnownTerm>, accepted: bigint, marks: readonly Mark[] = []) {
+  /** `positions`: the newest write of each earlier lease whose effect the store has. */
+  constructor(terms: ReadonlyMap<bigint, KnownTerm>, accepted: bigint, positions: readonly WritePosition[] = []) {
     this.#terms = terms;
     this.#accepted = accepted;
-    for (const mark of marks) this.add(mark);
+    for (const position of positions) this.add(position);
   }
 
-  /** The store has the effect of all writes up to this mark. */
-  add(mark: Mark): void {
-    if (mark.writes > (this.#marks.get(markKey(mark))?.writes ?? -1)) this.#marks.set(markKey(mark), mark);
+  /** The store has the effect of all writes up to this position. */
+  add(position: WritePosition): void {
+    if (position.writes > (this.#positions.get(leaseKeyOf(position))?.writes ?? -1))
+      this.#positions.set(leaseKeyOf(position), position);
   }
 
   /** Whether the store has the lease itself, and not only what was adopted of it. */
-  hasLease({ term, lease }: Pick<Mark, "term" | "lease">): boolean {
+  hasLease({ term, lease }: Pick<WritePosition, "term" | "lease">): boolean {
     return this.#terms.get(term)?.lease === lease;
   }
 
-  /** Whether the store has the effect of all writes up to this mark of an earlier leader, or an operator has done without. */
-  explains(mark: Mark): boolean {
-    const hasLease = this.hasLease(mark);
+  /** Whether the store has the effect of all writes up to this position of an earlier leader, or an operator has done without. */
+  explains(position: WritePosition): boolean {
+    const hasLease = this.hasLease(position);
     // The leader that stored an acceptance may have written more afterwards.
-    if (mark.term < this.#accepted || (mark.term === this.#accepted && !hasLease)) return true;
-    return mark.writes <= (this.#marks.get(markKey(mark))?.writes ?? (hasLease ? 0 : -1));
+    if (position.term < this.#accepted || (position.term === this.#accepted && !hasLease)) return true;
+    return position.writes <= (this.#positions.get(leaseKeyOf(position))?.writes ?? (hasLease ? 0 : -1));
   }
 
   get accepted(): bigint {

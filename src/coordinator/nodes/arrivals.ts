@@ -84,7 +84,7 @@ export function nodesOfEvacuation({ source, to }: EvacuationQuery): AwaitedNodes
 }
 
 /** Nodes that know of newer mappings than the store. */
-export const nodesBeingHeard: AwaitedNodes = {
+export const nodesWithPendingReceipts: AwaitedNodes = {
   names: (cluster) => cluster.unexplained().map(({ name }) => name),
 };
 
@@ -105,7 +105,7 @@ export function reasonToWait(
   const { world, nodes } = cluster;
   const { ledMs } = reconciler;
   const early = ledMs < Math.min(graceMaxMs, arrivalMs(nodes.size)) ? [...names(cluster)] : [];
-  const unheard = early.find((name) => isUnheard(world, name) || nodes.get(name)?.awaitsHearing);
+  const unheard = early.find((name) => isUnheard(world, name) || nodes.get(name)?.awaitsReceipts);
   if (unheard !== undefined)
     return `this coordinator began to lead ${Math.round(ledMs / 1_000)} s ago, and ${unheard} has not connected yet`;
   const graceMs = Math.min(graceMaxMs, returnMs(nodes.size));

@@ -22,7 +22,7 @@ import type { AgentState, GatewayState, WatchOrder } from "../../core/node/state
 import { emptyStatus, type NodeHello, type NodeKind, type NodeStatus } from "../../core/node/status.ts";
 import type { NodeFacts } from "../../core/remap/world.ts";
 import type { FenceOrigin, OwnTerm, TermHistory } from "../election/term-history.ts";
-import { covers, isSameContent, type Mark, markedDigest } from "../election/write-position.ts";
+import { digestWithPosition, includesState, isSameContent, type WritePosition } from "../election/write-position.ts";
 import { describeHost, isSameHost } from "./same-host.ts";
 
 /** The coordinator's end of a node's stream. */
@@ -38,9 +38,9 @@ export interface NodeSession {
 /** Gives nodes their receipts. */
 export interface ReceiptSource {
   /** The newest write of this leader. */
-  readonly mark: Mark;
+  readonly position: WritePosition;
   /** Undefined if the node has no receipts of this cluster. */
-  coverOf(hello: NodeHello): Mark | undefined;
+  watermarkOf(hello: NodeHello): WritePosition | undefined;
   /** Sends the node the receipts that it lacks. */
   supply(node: FencedNode): void;
 }
@@ -56,7 +56,7 @@ export interface Leadership extends OwnTerm {
  */
 const rememberedStatesMax = 64;
 
-const beingHeard = {
+const receiptsPending = {
   kind: "unexplained",
   reason: "its state is newer than the store, and the leader is adopting it: wait a few seconds",
   acceptable: true,
@@ -83,9 +83,9 @@ export class FencedNode {
   #unexplained: Extract<FenceOrigin, { kind: "unexplained" }> | undefined;
   #lastSeenMs: number | undefined;
   /** How far the node's receipts went when it connected. */
-  #cover: Mark | undefined;
+  #watermark: WritePosition | undefined;
   /** What has become of these receipts. */
-  #hearing: "due" | "stored" | "unusable" = "due";
+  #receiptRequest: "due" | "stored" | "unusable" = "due";
 
   constructor(name: string, kind: NodeKind, leadership: Leadership) {
     this.name = name;
@@ -114,18 +114,18 @@ export class FencedNode {
     return this.#session;
   }
 
-  get cover(): Mark | undefined {
-    return this.#cover;
+  get watermark(): WritePosition | undefined {
+    return this.#watermark;
   }
 
   /** The node is held back until the leader has compared its receipts with the store. */
-  get awaitsHearing(): boolean {
-    return this.#session !== undefined && this.#unexplained === beingHeard;
+  get awaitsReceipts(): boolean {
+    return this.#session !== undefined && this.#unexplained === receiptsPending;
   }
 
   /** Call {@link reconsider} afterwards. `stored`: the store has everything that the node's receipts say. */
-  noteHeard(result: "stored" | "unusable"): void {
-    this.#hearing = result;
+  noteReceipts(result: "stored" | "unusable"): void {
+    this.#receiptRequest = result;
   }
 
   /** Whether an operator can accept the node's state, so that the leader may replace it. */
@@ -155,8 +155,8 @@ export class FencedNode {
     this.#greeting = hello;
     this.#hello = hello;
     this.#held = hello.held;
-    this.#cover = this.#leadership.receipts?.coverOf(hello);
-    this.#hearing = "due";
+    this.#watermark = this.#leadership.receipts?.watermarkOf(hello);
+    this.#receiptRequest = "due";
     this.#status = emptyStatus;
     this.#applied = undefined;
     this.#lastSeenMs = nowMs;
@@ -224,7 +224,7 @@ export class FencedNode {
     const same = held !== undefined && isSameContent(held.digest, plain) && held.generation > last;
     const generation = same ? held.generation : base + 1n;
     const { term, name: leader, lease, receipts } = this.#leadership;
-    const digest = same ? held.digest : receipts === undefined ? plain : markedDigest(plain, receipts.mark);
+    const digest = same ? held.digest : receipts === undefined ? plain : digestWithPosition(plain, receipts.position);
     this.#desired = { fence: { term, leader, lease, generation, digest }, content };
     this.#remember(generation, content);
     this.#resume();
@@ -261,13 +261,17 @@ export class FencedNode {
   /** Receipts may explain a state that the store does not, and may be newer than a state that it does. */
   #withReceipts(origin: FenceOrigin): FenceOrigin {
     const { history, lease } = this.#leadership;
-    const [cover, held] = [this.#cover, this.#held];
-    if (cover === undefined || origin.kind === "newer") return origin;
+    const [watermark, held] = [this.#watermark, this.#held];
+    if (watermark === undefined || origin.kind === "newer") return origin;
     if (origin.kind === "known")
-      return this.#hearing !== "due" || cover.lease === lease || history.explains(cover) ? origin : beingHeard;
+      return this.#receiptRequest !== "due" || watermark.lease === lease || history.explains(watermark)
+        ? origin
+        : receiptsPending;
     if (!origin.acceptable) return origin;
-    if (this.#hearing === "due") return beingHeard;
-    return this.#hearing === "stored" && held !== undefined && covers(cover, held) ? { kind: "known" } : origin;
+    if (this.#receiptRequest === "due") return receiptsPending;
+    return this.#receiptRequest === "stored" && held !== undefined && includesState(watermark, held)
+      ? { kind: "known" }
+      : origin;
   }
 
   #isNewer(fence: Fence): boolean {

@@ -115,8 +115,8 @@ export class NodeStreams {
       node.end({ code: "NOT_LEADER", message: "this coordinator no longer leads: connect again" });
   }
 
-  #noteHeldBack({ name, unexplained, awaitsHearing }: FencedNode, before: string | undefined): void {
-    if (unexplained !== undefined && unexplained !== before && !awaitsHearing)
+  #noteHeldBack({ name, unexplained, awaitsReceipts }: FencedNode, before: string | undefined): void {
+    if (unexplained !== undefined && unexplained !== before && !awaitsReceipts)
       this.#options.log.error({ node: name }, `a node is held back and gets no new state: ${unexplained}`);
   }
 

@@ -37,7 +37,7 @@ import {
   StoredValueError,
   termOfWriter,
 } from "./stored.ts";
-import { type RecoveredMarks, StoredMarks } from "./stored-marks.ts";
+import { type RecoveredPositions, StoredPositions } from "./stored-positions.ts";
 import { endedEvacuationsMax, endedRemapsMax, type StoredStep, StoredSteps } from "./stored-steps.ts";
 
 /** Number of newest leases that are kept. If a node's state is from an older term, the store can't explain it. */
@@ -53,7 +53,7 @@ const prunedAtOnce = 1_000;
 const recordsPerPrune = 100;
 
 /** Everything that a new leader needs. */
-export interface Recovered extends RecoveredMarks, FirstRecords {
+export interface Recovered extends RecoveredPositions, FirstRecords {
   readonly inventory: Inventory;
   /** Oldest first. */
   readonly remaps: readonly RemapRecord[];
@@ -84,7 +84,7 @@ export class StoredCluster {
     (key) => this.#discard(key),
     ({ id }) => this.#isKeptForAudit(id),
   );
-  readonly #marks = new StoredMarks((key) => this.#discard(key));
+  readonly #positions = new StoredPositions((key) => this.#discard(key));
   readonly #faults = new Map<string, StoredValueError>();
   readonly #obsolete = new Set<string>();
   /** By the key of their record, oldest first. */
@@ -112,7 +112,7 @@ export class StoredCluster {
 
   /** When a leader last adopted records from the nodes; undefined: never. */
   get lastAdoption(): History["adopted"] {
-    return this.#marks.lastAdoption;
+    return this.#positions.lastAdoption;
   }
 
   /** Number of nodes that were ever seen and not removed. */
@@ -182,12 +182,12 @@ export class StoredCluster {
     if (term > this.#writerTerm) this.#writerTerm = term;
     if (audit !== undefined) this.#putAudit(key, audit);
     if (kind === "accepted") this.#putAccepted(BigInt(name));
-    if (kind === "history") this.#marks.putHistory(key, BigInt(name), Number(step), decodeHistory(key, value));
+    if (kind === "history") this.#positions.putHistory(key, BigInt(name), Number(step), decodeHistory(key, value));
     if (kind === "inventory") {
       const entry = decodeInventoryEntry(key, value);
       this.#putEntry(Number(name), entry);
-      if (entry.kind === "address-set") this.#marks.putWrite(entry.record.address, writer, write);
-      if (entry.kind === "address-removed") this.#marks.putWrite(entry.address, writer, write);
+      if (entry.kind === "address-set") this.#positions.putWrite(entry.record.address, writer, write);
+      if (entry.kind === "address-removed") this.#positions.putWrite(entry.address, writer, write);
     }
     // A copy: the value is a part of everything that was received with it.
     const stepped = () => ({ key, id: name, step: Number(step), data: Uint8Array.from(data) });
@@ -199,7 +199,7 @@ export class StoredCluster {
       const outline = outlineOfRemap(value);
       const late = isLate && Number(step) === 1 && ({ late: true } as const);
       this.#remaps.put({ ...stepped(), ...outline, ...(group && { group }), ...late });
-      this.#marks.putWrite(outline.subject, writer, write);
+      this.#positions.putWrite(outline.subject, writer, write);
       if (this.#complete && ++this.#records % recordsPerPrune === 0) this.#remaps.prune(prunedAtOnce);
     }
     return writer;
@@ -230,8 +230,8 @@ export class StoredCluster {
     evacuations.sort((a, b) => a.startedAtMs - b.startedAtMs);
     const terms = new Map([...this.#leases].map(([term, lease]) => [term, knownTerm(lease)] as const));
     const [lastEntry, acceptedTerm] = [this.#lastEntry, this.#acceptedTerm];
-    const marks = this.#marks.recover(terms);
-    return { inventory: this.#inventory, remaps, ...first, evacuations, lastEntry, terms, acceptedTerm, ...marks };
+    const positions = this.#positions.recover(terms);
+    return { inventory: this.#inventory, remaps, ...first, evacuations, lastEntry, terms, acceptedTerm, ...positions };
   }
 
   /**

@@ -40,9 +40,9 @@ const channelKind = z.enum(channelKindWords);
 const endOutcome = z.enum(["completed", "cut", "source-lost", "target-lost"]);
 const error = z.strictObject({ code: z.enum(errorCodes), message: text });
 
-const mark = z.exactOptional(z.literal(true));
+const trueOrAbsent = z.exactOptional(z.literal(true));
 const edge = z.exactOptional(
-  z.strictObject({ name: text, onHost: z.boolean(), tunnel: mark, packetSize: z.exactOptional(count) }),
+  z.strictObject({ name: text, onHost: z.boolean(), tunnel: trueOrAbsent, packetSize: z.exactOptional(count) }),
 );
 
 const phase = z.discriminatedUnion("kind", [
@@ -52,14 +52,14 @@ const phase = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("draining"),
     cut: z.boolean(),
-    retiring: mark,
-    released: mark,
+    retiring: trueOrAbsent,
+    released: trueOrAbsent,
   }),
   z.strictObject({
     kind: z.literal("finalizing"),
     outcome: endOutcome,
-    released: mark,
-    offline: mark,
+    released: trueOrAbsent,
+    offline: trueOrAbsent,
   }),
   z.strictObject({ kind: z.literal("completed"), outcome: endOutcome }),
   z.strictObject({ kind: z.literal("aborting"), why: error }),
@@ -98,8 +98,8 @@ const remapRecord: z.ZodType<RemapRecord> = z.strictObject({
   generation: big,
   relay: z.exactOptional(z.strictObject({ ...place, generation: big })),
   edge,
-  adopts: mark,
-  callsAnswered: mark,
+  adopts: trueOrAbsent,
+  callsAnswered: trueOrAbsent,
   requestedBy: text,
   policy: storedPolicy,
   owners: z.array(ownerLink),
@@ -129,12 +129,12 @@ const remapRecord: z.ZodType<RemapRecord> = z.strictObject({
         client: z.exactOptional(text),
         ports: z.exactOptional(z.array(storedPort)),
         overMs: count,
-        done: mark,
+        done: trueOrAbsent,
       }),
     ),
   ),
   companions: z.exactOptional(z.array(text)),
-  failover: z.exactOptional(z.strictObject({ reason: text, unattended: mark })),
+  failover: z.exactOptional(z.strictObject({ reason: text, unattended: trueOrAbsent })),
 }) as unknown as z.ZodType<RemapRecord>;
 
 /** Fields of later versions are dropped. */
@@ -160,7 +160,7 @@ const evacuationRecord: z.ZodType<EvacuationRecord> = z.object({
     }),
   ),
   stopReason: z.exactOptional(z.string()),
-  undo: mark,
+  undo: trueOrAbsent,
 });
 
 const inventoryEntry: z.ZodType<InventoryEntry> = z.discriminatedUnion("kind", [
@@ -213,7 +213,7 @@ export type Lease = z.infer<typeof lease>;
 const history = z.object({
   /** Random id of the store. A backup keeps it, and an emptied store gets a new one. */
   store: text,
-  /** The newest write of each earlier lease whose effect the store has; see ../election/mark.ts. */
+  /** The newest write of each earlier lease whose effect the store has; see ../election/write-position.ts. */
   marks: z.array(z.object({ term: big, lease: text, writes: count })).readonly(),
   /** When a leader last adopted records from the nodes, and for how many addresses. */
   adopted: z.exactOptional(z.object({ atMs: z.number(), addresses: count })),
@@ -305,7 +305,7 @@ const envelopeForm = z
     /** Number of the write among those about addresses and remaps in its term. Versions up to 0.2.0 leave it out. */
     write: z.exactOptional(count),
     warnings: z.exactOptional(z.array(text)),
-    sourceRetiring: mark,
+    sourceRetiring: trueOrAbsent,
   })
   .transform(({ whole, ...envelope }) => ({ ...envelope, value: whole ?? envelope.value }));
 

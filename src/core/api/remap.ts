@@ -110,7 +110,7 @@ export interface Remap {
   /** Who keeps the source busy. */
   readonly busy?: FlowGroups;
   readonly estimate?: DrainEstimate;
-  /** The course of the drain, oldest first. Lists and the JSON form leave it out. */
+  /** The progress of the drain, oldest first. Lists and the JSON form leave it out. */
   readonly samples?: readonly DrainSample[];
   /** Ids of the remaps that move the other addresses of the group. */
   readonly companions?: readonly string[];

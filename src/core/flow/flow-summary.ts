@@ -18,7 +18,7 @@ const ageGroups = [
   { name: "over 1d", belowMs: Number.POSITIVE_INFINITY },
 ] as const;
 
-export class Census {
+export class FlowSummary {
   readonly #nowMs: number;
   readonly #ports = new Map<string, number>();
   readonly #networks = new Map<string, number>();

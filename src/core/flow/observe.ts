@@ -116,7 +116,7 @@ export interface PublicAddress {
 }
 
 /** Addresses that determine which connections are flows of this instance. */
-export interface Vantage {
+export interface FlowScope {
   /** Public addresses of this instance, by private address. */
   readonly owned: ReadonlyMap<IpAddress, PublicAddress>;
   readonly internal: PrefixSet;
@@ -138,11 +138,11 @@ const neverExternal = [
 ].flatMap((text) => parsePrefix(text) ?? []);
 
 /** `tests`: the sources of baton's test packets. */
-export function createVantage(
+export function createFlowScope(
   owned: ReadonlyMap<IpAddress, PublicAddress>,
   fabric: readonly Prefix[],
   tests: readonly Prefix[] = [],
-): Vantage {
+): FlowScope {
   const never = [...tests, ...neverExternal];
   return { owned, internal: new PrefixSet([...fabric, ...never]), neverClients: new PrefixSet(never) };
 }
@@ -151,27 +151,27 @@ export function createVantage(
  * Returns the flow change that a conntrack event reports; undefined if the connection is not a flow of this instance or
  * the event does not contain its state.
  */
-export function observeConntrack(record: ConntrackRecord, vantage: Vantage): ObservedChange | undefined {
+export function observeConntrack(record: ConntrackRecord, flowScope: FlowScope): ObservedChange | undefined {
   const state = flowStateOfConntrack(record);
   if (state === undefined) return undefined;
   const forgotten = record.event === "destroy" && !endedBefore(record);
   const { protocol, original, reply } = record;
   // The wire shows the original tuple of an inbound connection, and the reversed reply tuple of an outbound one.
-  const inbound = vantage.owned.get(original.destination);
+  const inbound = flowScope.owned.get(original.destination);
   if (inbound !== undefined) {
     if (isOpenedSince(record, inbound) || isRelayed(record, inbound)) return undefined;
     const { destinationPort: port, source: peer, sourcePort: peerPort } = original;
-    if (!isExternal(peer, inbound, vantage) || !isSelected(inbound.ports, protocol, port)) return undefined;
+    if (!isExternal(peer, inbound, flowScope) || !isSelected(inbound.ports, protocol, port)) return undefined;
     const key = { address: inbound.address, protocol, peer, peerPort, port };
     const change = { key, state, direction: "in", generation: inbound.generation, forgotten } as const;
     return isPickedUp(record) ? { ...change, unproven: true } : change;
   }
-  const outbound = vantage.owned.get(reply.destination);
+  const outbound = flowScope.owned.get(reply.destination);
   if (outbound === undefined || isOpenedSince(record, outbound)) return undefined;
   // The host has masqueraded a connection to another of its addresses on the way to a backend.
-  if (!isExternal(original.destination, outbound, vantage)) return undefined;
+  if (!isExternal(original.destination, outbound, flowScope)) return undefined;
   const { destinationPort: port, source: peer, sourcePort: peerPort } = reply;
-  if (!isExternal(peer, outbound, vantage) || !isSelected(outbound.ports, protocol, port)) return undefined;
+  if (!isExternal(peer, outbound, flowScope) || !isSelected(outbound.ports, protocol, port)) return undefined;
   const key = { address: outbound.address, protocol, peer, peerPort, port };
   return { key, state, direction: "out", generation: outbound.generation, forgotten };
 }
@@ -198,10 +198,10 @@ function isPickedUp(record: ConntrackRecord): boolean {
  * Returns the flow change that a TCP socket shows; undefined for listeners and for sockets that are not flows of this
  * instance.
  */
-export function observeSocket(socket: SocketSighting, vantage: Vantage): ObservedChange | undefined {
+export function observeSocket(socket: SocketSighting, flowScope: FlowScope): ObservedChange | undefined {
   const state = flowStateOfSocket(socket.state);
-  const ours = vantage.owned.get(socket.local);
-  if (state === undefined || ours === undefined || !isExternal(socket.remote, ours, vantage)) return undefined;
+  const ours = flowScope.owned.get(socket.local);
+  if (state === undefined || ours === undefined || !isExternal(socket.remote, ours, flowScope)) return undefined;
   const { localPort: port, remote: peer, remotePort: peerPort } = socket;
   if (!isSelected(ours.ports, "tcp", port)) return undefined;
   const key: FlowKey = { address: ours.address, protocol: "tcp", peer, peerPort, port };
@@ -220,18 +220,18 @@ export function observeSocket(socket: SocketSighting, vantage: Vantage): Observe
  * socket of this host, for example behind a redirected port. The ends of this socket differ from those on the wire.
  */
 export class ListingObserver {
-  readonly #vantage: Vantage;
+  readonly #flowScope: FlowScope;
   readonly #outerForms = new PartedMap<ObservedChange>();
   readonly #openedSince = new Set<string>();
 
-  constructor(vantage: Vantage) {
-    this.#vantage = vantage;
+  constructor(flowScope: FlowScope) {
+    this.#flowScope = flowScope;
   }
 
   connection(record: ConntrackRecord): ObservedChange | undefined {
-    const change = observeConntrack(record, this.#vantage);
+    const change = observeConntrack(record, this.#flowScope);
     if (change === undefined) {
-      const owner = this.#vantage.owned.get(record.reply.destination);
+      const owner = this.#flowScope.owned.get(record.reply.destination);
       if (owner !== undefined && isOpenedSince(record, owner)) this.#openedSince.add(openerEnds(record));
       return undefined;
     }
@@ -243,7 +243,7 @@ export class ListingObserver {
   socket(socket: SocketSighting): ObservedChange | undefined {
     if (this.#openedSince.size > 0 && this.#openedSince.has(socketEnds(socket))) return undefined;
     const outer = this.#outerForms.size === 0 ? undefined : this.#outerForms.get(socketEnds(socket));
-    if (outer === undefined) return observeSocket(socket, this.#vantage);
+    if (outer === undefined) return observeSocket(socket, this.#flowScope);
     const state = flowStateOfSocket(socket.state);
     return state && { ...outer, state };
   }
@@ -292,9 +292,13 @@ export function reversed({ source, sourcePort, destination, destinationPort }: T
   return { source: destination, sourcePort: destinationPort, destination: source, destinationPort: sourcePort };
 }
 
-export function isExternal(peer: IpAddress, { address }: Pick<PublicAddress, "address">, vantage: Vantage): boolean {
-  const isOnHost = vantage.owned.has(address);
-  return !vantage.owned.has(peer) && !(isOnHost ? vantage.neverClients : vantage.internal).contains(peer);
+export function isExternal(
+  peer: IpAddress,
+  { address }: Pick<PublicAddress, "address">,
+  flowScope: FlowScope,
+): boolean {
+  const isOnHost = flowScope.owned.has(address);
+  return !flowScope.owned.has(peer) && !(isOnHost ? flowScope.neverClients : flowScope.internal).contains(peer);
 }
 
 function flowStateOfConntrack(record: ConntrackRecord): FlowState | undefined {

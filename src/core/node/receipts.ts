@@ -12,8 +12,8 @@ export interface Receipt {
 export interface Receipts {
   readonly receipts: readonly Receipt[];
   /** Says up to which write of the store the node's receipts are complete. Empty: as before. */
-  readonly cover: Uint8Array;
-  /** The node forgets all earlier receipts, and their cover. */
+  readonly watermark: Uint8Array;
+  /** The node forgets all earlier receipts, and their watermark. */
   readonly reset: boolean;
   /** Further messages follow. */
   readonly more: boolean;
@@ -23,11 +23,11 @@ export interface Receipts {
 export interface DueReceipts {
   readonly addresses: Iterable<string>;
   readonly read: (address: string) => Uint8Array;
-  readonly cover: Uint8Array;
+  readonly watermark: Uint8Array;
   readonly reset: boolean;
 }
 
-export const noCover: Uint8Array = new Uint8Array();
+export const noWatermark: Uint8Array = new Uint8Array();
 export const partReceiptsMax = 500;
 const partBytesMax = 1_048_576;
 /** Receipts of addresses that were removed or have left stay until there are this many. */
@@ -49,15 +49,15 @@ export function takeReceipts(addresses: Set<string>, read: (address: string) => 
 /** The newest receipt of each address that a node was sent. */
 export class ReceiptBook {
   readonly #receipts = new Map<string, Uint8Array>();
-  #cover = noCover;
+  #watermark = noWatermark;
 
-  get cover(): Uint8Array {
-    return this.#cover;
+  get watermark(): Uint8Array {
+    return this.#watermark;
   }
 
-  add({ receipts, cover, reset }: Receipts): void {
+  add({ receipts, watermark, reset }: Receipts): void {
     if (reset) this.#receipts.clear();
-    if (reset || cover.length > 0) this.#cover = Uint8Array.from(cover);
+    if (reset || watermark.length > 0) this.#watermark = Uint8Array.from(watermark);
     for (const { address, data } of receipts) {
       this.#receipts.delete(address);
       // A copy: the data is a part of everything that was received with it.
@@ -70,22 +70,22 @@ export class ReceiptBook {
     }
   }
 
-  /** The present receipts of these addresses, by default of all. The last message has the cover. */
+  /** The present receipts of these addresses, by default of all. The last message has the watermark. */
   parts(of: Iterable<string> = this.#receipts.keys()): Generator<Receipts> {
     const present = new Map<string, Uint8Array>();
     for (const address of of) {
       const data = this.#receipts.get(address);
       if (data !== undefined) present.set(address, data);
     }
-    return partsOf(present, this.#cover);
+    return partsOf(present, this.#watermark);
   }
 }
 
-function* partsOf(all: ReadonlyMap<string, Uint8Array>, cover: Uint8Array): Generator<Receipts> {
+function* partsOf(all: ReadonlyMap<string, Uint8Array>, watermark: Uint8Array): Generator<Receipts> {
   const left = new Set(all.keys());
   do {
     const receipts = takeReceipts(left, (address) => all.get(address) as Uint8Array);
     const more = left.size > 0;
-    yield { receipts, cover: more ? noCover : cover, reset: false, more };
+    yield { receipts, watermark: more ? noWatermark : watermark, reset: false, more };
   } while (left.size > 0);
 }

@@ -94,7 +94,7 @@ export interface NodeStatus {
   readonly checks?: readonly CheckReport[];
   /** Absent: not known. */
   readonly listeners?: readonly Listener[];
-  readonly censuses?: readonly CensusReport[];
+  readonly censuses?: readonly FlowSummaryReport[];
   readonly sides?: readonly SideReport[];
   /** The watched hosts that have answered at least once. */
   readonly hosts?: readonly HostReport[];
@@ -126,7 +126,7 @@ export interface Listener {
 /** Maximum number of listeners that an agent reports. A host with more reports none. */
 export const listenersMax = 512;
 
-export interface CensusReport extends FlowGroups {
+export interface FlowSummaryReport extends FlowGroups {
   readonly address: IpAddress;
 }
 

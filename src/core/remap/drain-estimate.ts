@@ -1,4 +1,4 @@
-/** The course of a drain: who keeps the source busy, how the number of its flows has fallen, and when it may reach zero. */
+/** The progress of a drain: who keeps the source busy, how the number of its flows has fallen, and when it may reach zero. */
 import { type DrainEstimate, type DrainSample, samplesMax } from "../api/drain.ts";
 import type { RemapState } from "./record.ts";
 import { amend, type Context } from "./transition.ts";
@@ -11,15 +11,15 @@ const linearRatio = 0.8;
 /** An estimate stays until the next one differs by this share of the time that is left. */
 const tolerance = 0.1;
 
-export function noteCourse<S extends RemapState>(state: S, { view, now }: Context): S {
+export function noteDrainProgress<S extends RemapState>(state: S, { view, now }: Context): S {
   const { record, live } = state;
   const { atSwitch, remaining, newAtTarget } = live.flows;
   const first = { atMs: record.phaseAtMs.draining ?? now.wallMs, remaining: atSwitch, newAtTarget: 0 };
   const samples = withSample(live.samples ?? [first], { atMs: now.wallMs, remaining, newAtTarget });
   const source = view.world.agents.get(record.source);
-  const census = source?.status.censuses?.find(({ address }) => address === record.address);
+  const summary = source?.status.censuses?.find(({ address }) => address === record.address);
   const busy =
-    remaining > 0 && census ? { ports: census.ports, networks: census.networks, ages: census.ages } : undefined;
+    remaining > 0 && summary ? { ports: summary.ports, networks: summary.networks, ages: summary.ages } : undefined;
   const next = remaining > 0 && source?.connected === true ? estimateEnd(samples, now.wallMs) : undefined;
   return amend(state, { samples, busy, estimate: isClose(live.estimate, next, now.wallMs) ? live.estimate : next });
 }

@@ -14,7 +14,7 @@ import { stayingAt } from "./address-remaps.ts";
 import { edgeWaits, trackerNode } from "./checklist.ts";
 import { checkWaits, noteChecks } from "./checks.ts";
 import { beginCut, isCutGradually, isCutOrdered, noteCutsDone } from "./cuts.ts";
-import { noteCourse } from "./drain-estimate.ts";
+import { noteDrainProgress } from "./drain-estimate.ts";
 import { drainReportOf, followingLink, linkReportOf, measure, ownerReportOf, withClosed } from "./figures.ts";
 import { noteListeners } from "./listeners.ts";
 import type { RemapState, Wait } from "./record.ts";
@@ -84,10 +84,10 @@ function remapBackWaits({ view: { later, remaps } }: Context): readonly Wait[] {
   return back?.phase.kind === "arming" ? [{ node: back.target, what: "to take the address over", kind: "node" }] : [];
 }
 
-/** Reads the checks and the course, and makes the steps that follow from the policy. A deadline cuts nothing while a check fails. */
+/** Reads the checks and the progress, and makes the steps that follow from the policy. A deadline cuts nothing while a check fails. */
 function steer(before: Draining, context: Context): Step {
   const { view } = context;
-  const state = noteCourse(noteSides(noteListeners(noteChecks(before, view), view), view), context);
+  const state = noteDrainProgress(noteSides(noteListeners(noteChecks(before, view), view), view), context);
   const cuts = isDue(state, context) && state.record.policy.onDeadline === "cut" && !isCutOrdered(state.record);
   if (cuts && checkWaits(state).length === 0) return beginCut(state, context);
   return noteCutsDone(state, context) ?? advanceRamp(state, context);

@@ -23,10 +23,10 @@ export function listenerWarnings(route: Route, clientPorts: readonly string[], w
 /** A port stays in the warnings after its last client has left, because the next one will find no server. */
 export function noteListeners<S extends RemapState>(state: S, { world, later }: View): S {
   const { record, live } = state;
-  const census = world.agents.get(record.source)?.status.censuses?.find(({ address }) => address === record.address);
+  const summary = world.agents.get(record.source)?.status.censuses?.find(({ address }) => address === record.address);
   const checked = new Set(live.checks?.flatMap(({ check, passing }) => (passing ? portOfCheck(check) : [])));
   const known = live.unserved ?? [];
-  const ports = [...known.map(({ port }) => port), ...(census?.ports.map(({ name }) => name) ?? [])];
+  const ports = [...known.map(({ port }) => port), ...(summary?.ports.map(({ name }) => name) ?? [])];
   if (ports.length === 0) return state;
   const open = later.exists ? [] : [...new Set(ports)].filter((port) => !checked.has(port));
   const unserved = unservedOf(record, open, known, world);

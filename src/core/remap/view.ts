@@ -50,13 +50,13 @@ export function remapOf(state: RemapState): Remap {
     ...(error !== undefined && { error }),
     ...(record.offline !== undefined && { offline: record.offline }),
     ...(record.remarks !== undefined && { remarks: record.remarks }),
-    ...courseOf(state),
+    ...drainProgressOf(state),
     ...(record.companions && { companions: record.companions }),
     ...(record.failover && { failover: record.failover.reason }),
   };
 }
 
-function courseOf({ record, live }: RemapState): Partial<Remap> {
+function drainProgressOf({ record, live }: RemapState): Partial<Remap> {
   const { checks, sides, samples, warnings = record.warnings } = live;
   const { busy, estimate } = record.phase.kind === "draining" ? live : {};
   return {

@@ -2,10 +2,10 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import {
   type ConntrackRecord,
+  type FlowScope,
   isTranslated,
   observeConntrack,
   observeSocket,
-  type Vantage,
 } from "../../core/flow/observe.ts";
 import type { SocketProgress, TranslatedEntry } from "../../core/flow/progress.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
@@ -22,14 +22,18 @@ const entryStepsMax = 80;
 const sliceMs = 4;
 const socketsPerLook = 32;
 
-export async function sampleSockets(own: IpAddress, vantage: Vantage, signal: AbortSignal): Promise<SocketProgress[]> {
+export async function sampleSockets(
+  own: IpAddress,
+  flowScope: FlowScope,
+  signal: AbortSignal,
+): Promise<SocketProgress[]> {
   using netlink = openSockDiag();
   const found: SocketProgress[] = [];
   const sockets = abandonable(
     streamTcpProgress(netlink, own),
     (read) => found.length >= sampledMax || read >= socketsReadMax,
   );
-  await eachInSlices(sockets, (socket) => observeSocket(socket, vantage) && found.push(socket), {
+  await eachInSlices(sockets, (socket) => observeSocket(socket, flowScope) && found.push(socket), {
     sliceMs,
     itemsPerLook: socketsPerLook,
     signal,
@@ -37,12 +41,16 @@ export async function sampleSockets(own: IpAddress, vantage: Vantage, signal: Ab
   return found;
 }
 
-export async function sampleEntries(own: IpAddress, vantage: Vantage, signal: AbortSignal): Promise<TranslatedEntry[]> {
+export async function sampleEntries(
+  own: IpAddress,
+  flowScope: FlowScope,
+  signal: AbortSignal,
+): Promise<TranslatedEntry[]> {
   using netlink = openConntrack();
   const found: TranslatedEntry[] = [];
   const take = (records: Iterable<ConntrackRecord>) => {
     for (const record of records) {
-      const flow = record.tcpState === "ESTABLISHED" && isTranslated(record) && observeConntrack(record, vantage);
+      const flow = record.tcpState === "ESTABLISHED" && isTranslated(record) && observeConntrack(record, flowScope);
       if (flow) found.push({ record, peer: flow.direction === "in" ? "original" : "reply" });
     }
   };

@@ -3,6 +3,7 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import {
   type ConntrackRecord,
+  type FlowScope,
   innerEnds,
   isEndedConnection,
   isExternal,
@@ -12,7 +13,6 @@ import {
   observeSocket,
   openerEnds,
   socketEnds,
-  type Vantage,
 } from "../../core/flow/observe.ts";
 import type { SilenceSample } from "../../core/flow/silence.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
@@ -21,7 +21,7 @@ import { conntrackUsage, dumpConntrack, openConntrack, streamConntrack } from ".
 import type { NetlinkSocket } from "../kernel/netlink/netlink.ts";
 import { listTcpSockets, openSockDiag, streamTcpSockets } from "../kernel/sockets/sock-diag.ts";
 import type { TcpActivity, TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
-import { publicAddressOf, type ServedAddress, vantageOf } from "./served-address.ts";
+import { flowScopeOf, publicAddressOf, type ServedAddress } from "./served-address.ts";
 
 /** The TCP connections of one address. */
 export interface TcpConnections {
@@ -59,7 +59,7 @@ export class KernelConnections implements OpenConnections, Disposable {
   }
 
   async sockets(address: ServedAddress): Promise<readonly TcpSocket[]> {
-    const sockets = await this.#list(address.private, vantageOf(address));
+    const sockets = await this.#list(address.private, flowScopeOf(address));
     return address.hasMoved ? await this.#withoutOpened(sockets, address) : sockets;
   }
 
@@ -90,12 +90,12 @@ export class KernelConnections implements OpenConnections, Disposable {
   }
 
   async translated(address: ServedAddress, sockets: readonly TcpSocket[]): Promise<readonly ConntrackRecord[]> {
-    const vantage = vantageOf(address, this.#marks);
+    const flowScope = flowScopeOf(address, this.#marks);
     const live: ConntrackRecord[] = [];
     const isCounted = endsAtOneOf(sockets, address.private);
     const take = (records: Iterable<ConntrackRecord>) => {
       for (const record of records) {
-        if (isOpenTranslation(record) && observeConntrack(record, vantage) && !isCounted(record)) live.push(record);
+        if (isOpenTranslation(record) && observeConntrack(record, flowScope) && !isCounted(record)) live.push(record);
       }
     };
     const tables = streamConntrack(this.#conntrack, { protocol: "tcp", localAddress: address.private });
@@ -108,12 +108,12 @@ export class KernelConnections implements OpenConnections, Disposable {
     this.#resources.dispose();
   }
 
-  async #list(own: IpAddress, vantage: Vantage): Promise<readonly TcpSocket[]> {
+  async #list(own: IpAddress, flowScope: FlowScope): Promise<readonly TcpSocket[]> {
     const { signal } = this.#closed;
     signal.throwIfAborted();
     const open: TcpSocket[] = [];
     const take = (socket: TcpSocket | undefined) => {
-      if (socket !== undefined && isOpen(socket, vantage)) open.push(socket);
+      if (socket !== undefined && isOpen(socket, flowScope)) open.push(socket);
     };
     const sockets = streamTcpSockets(this.#sockets, { localAddress: own });
     await eachInSlices(sockets, take, { sliceMs, itemsPerLook: socketsPerLook, signal });
@@ -150,17 +150,17 @@ export function listConnections(
 
 /** Idle times of the connections with an external peer. */
 export function externalActivity(activities: readonly TcpActivity[], address: ServedAddress): readonly SilenceSample[] {
-  const vantage = vantageOf(address);
+  const flowScope = flowScopeOf(address);
   return activities.flatMap(({ cookie, remote, idleMs }) =>
-    isExternal(remote, address, vantage) ? [{ flow: cookie, idleMs }] : [],
+    isExternal(remote, address, flowScope) ? [{ flow: cookie, idleMs }] : [],
   );
 }
 
-export function isOpen(socket: TcpSocket, vantage: Vantage): boolean {
+export function isOpen(socket: TcpSocket, flowScope: FlowScope): boolean {
   // No flow, but it ends when the host gives up an address that it has itself.
-  if (socket.remote === socket.local && vantage.owned.get(socket.local)?.address === socket.local)
+  if (socket.remote === socket.local && flowScope.owned.get(socket.local)?.address === socket.local)
     return socket.state === "ESTABLISHED";
-  return !hasEnded(socket) && socket.state !== "SYN_SENT" && observeSocket(socket, vantage) !== undefined;
+  return !hasEnded(socket) && socket.state !== "SYN_SENT" && observeSocket(socket, flowScope) !== undefined;
 }
 
 /** In FIN_WAIT2 the peer has acknowledged everything. If the process has closed the socket, it takes no more data either. */

@@ -3,7 +3,7 @@
  * judges these numbers together with the counters of both ends of the channel.
  */
 import type { IpAddress } from "../../core/flow/address.ts";
-import type { Vantage } from "../../core/flow/observe.ts";
+import type { FlowScope } from "../../core/flow/observe.ts";
 import {
   type EntryTimeouts,
   type ProgressCounts,
@@ -14,11 +14,11 @@ import {
 import type { ProgressReport } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { type ServedAddress, vantageOf } from "./served-address.ts";
+import { flowScopeOf, type ServedAddress } from "./served-address.ts";
 
 export interface ProgressWatchParts {
-  sockets(own: IpAddress, vantage: Vantage, signal: AbortSignal): Promise<readonly SocketProgress[]>;
-  entries(own: IpAddress, vantage: Vantage, signal: AbortSignal): Promise<readonly TranslatedEntry[]>;
+  sockets(own: IpAddress, flowScope: FlowScope, signal: AbortSignal): Promise<readonly SocketProgress[]>;
+  entries(own: IpAddress, flowScope: FlowScope, signal: AbortSignal): Promise<readonly TranslatedEntry[]>;
   entryTimeouts(): EntryTimeouts;
   /** Whether the last listing of the address had translated connections. */
   translates(address: IpAddress): boolean;
@@ -99,7 +99,7 @@ export class ProgressWatch implements Disposable {
   async #sample(address: ServedAddress): Promise<void> {
     const parts = this.#parts;
     const watch = this.#watchOf(address);
-    const from = [address.private, vantageOf(address), this.#closed.signal] as const;
+    const from = [address.private, flowScopeOf(address), this.#closed.signal] as const;
     const sockets = await parts.sockets(...from);
     const entries = parts.translates(address.address) ? await parts.entries(...from) : [];
     watch.counts = watch.meter.note(sockets, entries, parts.entryTimeouts(), parts.clock.monotonicMs());

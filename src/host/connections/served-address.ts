@@ -1,6 +1,6 @@
 /** Describes an address whose connections this host lists, counts, cuts or watches. */
 import type { IpAddress, Prefix } from "../../core/flow/address.ts";
-import { createVantage, type PublicAddress, type Vantage } from "../../core/flow/observe.ts";
+import { createFlowScope, type FlowScope, type PublicAddress } from "../../core/flow/observe.ts";
 import type { PortSelection } from "../../core/flow/port.ts";
 import { connectionMark, type MarkLayout } from "../dataplane/nft/mark.ts";
 
@@ -22,11 +22,11 @@ export interface ServedAddress {
 }
 
 /** Sees the connections of the part of the address that moves. */
-export function vantageOf(address: ServedAddress, marks?: MarkLayout): Vantage {
+export function flowScopeOf(address: ServedAddress, marks?: MarkLayout): FlowScope {
   const { moving, fabric = [], probeSource } = address;
   const part = { ...publicAddressOf(address, marks), ...(moving && { ports: moving }) };
   const tests = probeSource === undefined ? [] : [{ address: probeSource, length: 32 }];
-  return createVantage(new Map([[address.private, part]]), fabric, tests);
+  return createFlowScope(new Map([[address.private, part]]), fabric, tests);
 }
 
 /** `marks`: leave out connections that the instance has opened since the address moved away. */

@@ -90,9 +90,9 @@ export class Stream {
         if (isFirst) this.#watchSilence();
       }),
     watch: (order) => this.#toNode(() => this.#node.watch(order)),
-    sendReceipts: ({ addresses, read, cover, reset }) => {
+    sendReceipts: ({ addresses, read, watermark, reset }) => {
       const receipts = Array.from(addresses, (address) => ({ address, data: read(address) }));
-      this.#toNode(() => this.#node.receipts?.add({ receipts, cover, reset, more: false }));
+      this.#toNode(() => this.#node.receipts?.add({ receipts, watermark, reset, more: false }));
     },
     askReceipts: (onPart) =>
       this.#toNode(() => {

@@ -6,7 +6,7 @@ import type { FlowState } from "../../../src/core/flow/flow.ts";
 import { FlowTable } from "../../../src/core/flow/flow-table.ts";
 import {
   type ConntrackRecord,
-  createVantage,
+  createFlowScope,
   type ObservedChange,
   observeConntrack,
 } from "../../../src/core/flow/observe.ts";
@@ -27,7 +27,7 @@ export const publicAddress = "203.0.113.10" as IpAddress;
 const datagramScript = fileURLToPath(new URL("datagrams.script.ts", import.meta.url));
 
 const netlink = openConntrack();
-const vantage = createVantage(new Map([[privateAddress, { address: publicAddress, generation: 3n }]]), []);
+const flowScope = createFlowScope(new Map([[privateAddress, { address: publicAddress, generation: 3n }]]), []);
 const table = new FlowTable("vm-a");
 const changes: ObservedChange[] = [];
 const flowStates = new Map<number, FlowState[]>();
@@ -39,7 +39,7 @@ const failures: string[] = [];
 
 function take(record: ConntrackRecord): void {
   if (record.protocol === "udp" && record.event === "new") udpEvents++;
-  const change = observeConntrack(record, vantage);
+  const change = observeConntrack(record, flowScope);
   if (change === undefined) return;
   changes.push(change);
   const applied = table.apply(change, Date.now());

@@ -11,7 +11,7 @@ import type { FlowKey } from "../../../src/core/flow/flow.ts";
 import type { TcpSocketState } from "../../../src/core/flow/observe.ts";
 import type { AgentState } from "../../../src/core/node/state.ts";
 import { isOpen } from "../../../src/host/connections/open-connections.ts";
-import { vantageOf } from "../../../src/host/connections/served-address.ts";
+import { flowScopeOf } from "../../../src/host/connections/served-address.ts";
 import { KernelError } from "../../../src/host/kernel/kernel-error.ts";
 import type { TcpSocket } from "../../../src/host/kernel/sockets/sock-diag-codec.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
@@ -116,8 +116,8 @@ describe("the drain watch", () => {
   });
 
   test("counts half-closed and half-open connections, but no ended, outgoing half-open or internal ones", () => {
-    const vantage = vantageOf(servedAddress(drained, draining));
-    const open = (state: TcpSocketState, remote?: string) => isOpen(socket(1, state, remote), vantage);
+    const flowScope = flowScopeOf(servedAddress(drained, draining));
+    const open = (state: TcpSocketState, remote?: string) => isOpen(socket(1, state, remote), flowScope);
     const live = ["ESTABLISHED", "CLOSE_WAIT", "FIN_WAIT1", "FIN_WAIT2", "LAST_ACK", "SYN_RECV"] as const;
     expect(live.filter((state) => !open(state))).toEqual([]);
     expect([open("TIME_WAIT"), open("SYN_SENT"), open("ESTABLISHED", "10.77.0.12")]).toEqual([false, false, false]);

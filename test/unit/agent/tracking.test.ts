@@ -2,7 +2,7 @@
 import { pino } from "pino";
 import { describe, expect, it } from "vitest";
 import { pauseMs, Tracking } from "../../../src/agent/flows/tracking.ts";
-import { createVantage } from "../../../src/core/flow/observe.ts";
+import { createFlowScope } from "../../../src/core/flow/observe.ts";
 import type { Port } from "../../../src/core/flow/port.ts";
 import { entryOfSocket } from "../../../src/core/flow/socket-entries.ts";
 import { type AgentState, isAtRest } from "../../../src/core/node/state.ts";
@@ -102,17 +102,17 @@ describe("continuous tracking (D41)", () => {
 
 describe("the entry of a socket", () => {
   const [local, remote] = [ip("10.77.0.11"), ip("198.51.100.2")];
-  const vantage = createVantage(new Map([[local, { address: ip("203.0.113.10"), generation: 1n }]]), []);
+  const flowScope = createFlowScope(new Map([[local, { address: ip("203.0.113.10"), generation: 1n }]]), []);
   const socket = { local, localPort: 443, remote, remotePort: 40_000, state: "ESTABLISHED" } as const;
 
   it("begins at the peer if the port has a listener, and otherwise at this host", () => {
     const fromPeer = { source: remote, sourcePort: 40_000, destination: local, destinationPort: 443 };
-    expect(entryOfSocket(socket, vantage, new Set([443]))?.original).toEqual(fromPeer);
-    expect(entryOfSocket(socket, vantage, new Set())?.reply).toEqual(fromPeer);
+    expect(entryOfSocket(socket, flowScope, new Set([443]))?.original).toEqual(fromPeer);
+    expect(entryOfSocket(socket, flowScope, new Set())?.reply).toEqual(fromPeer);
   });
 
   it("exists only for open flows", () => {
     for (const change of [{ state: "TIME_WAIT" as const }, { remote: ip("127.0.0.1") }, { local: ip("10.77.0.12") }])
-      expect(entryOfSocket({ ...socket, ...change }, vantage, new Set())).toBeUndefined();
+      expect(entryOfSocket({ ...socket, ...change }, flowScope, new Set())).toBeUndefined();
   });
 });

@@ -41,7 +41,7 @@ export function AddressLink({ address }: { readonly address: string }): JSX.Elem
   );
 }
 
-export function Way({ remap }: { readonly remap: Pick<RemapRow, "source" | "target"> }): JSX.Element {
+export function SourceToTarget({ remap }: { readonly remap: Pick<RemapRow, "source" | "target"> }): JSX.Element {
   return (
     <>
       <InstanceLink name={remap.source} /> <span class="dim">to</span> <InstanceLink name={remap.target} />

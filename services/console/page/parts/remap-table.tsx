@@ -8,7 +8,7 @@ import { outlookOf } from "../../model/outlook.ts";
 import type { RemapRow } from "../../model/tables.ts";
 import { useCluster } from "../cluster.ts";
 import { Meter } from "./layout.tsx";
-import { PhaseBadge, RemapTags, Way } from "./names.tsx";
+import { PhaseBadge, RemapTags, SourceToTarget } from "./names.tsx";
 import { type Column, Table } from "./table.tsx";
 import { Relative, roughly } from "./time.tsx";
 
@@ -61,7 +61,7 @@ const columns: readonly Column<RemapRow>[] = [
       </a>
     ),
   },
-  { name: "Move", cell: (remap) => <Way remap={remap} /> },
+  { name: "Move", cell: (remap) => <SourceToTarget remap={remap} /> },
   {
     name: "Phase",
     cell: (remap) => (

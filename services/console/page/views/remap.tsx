@@ -5,7 +5,7 @@ import { isEnded, type RemapEvent } from "../../model/curve.ts";
 import type { RemapRow } from "../../model/tables.ts";
 import { RemapActions } from "../dialogs/orders.tsx";
 import { Card, Empty, FaultNotice, Heading, Loading, Notice, sentence, Warnings } from "../parts/layout.tsx";
-import { AddressLink, PhaseBadge, RemapTags, Way } from "../parts/names.tsx";
+import { AddressLink, PhaseBadge, RemapTags, SourceToTarget } from "../parts/names.tsx";
 import { Relative } from "../parts/time.tsx";
 import { Busy } from "../remap/busy.tsx";
 import { Chart } from "../remap/chart.tsx";
@@ -92,8 +92,8 @@ export function RemapView({ name: id }: { readonly name: string }): JSX.Element 
 function About({ remap }: { readonly remap: RemapRow }): JSX.Element {
   return (
     <>
-      <AddressLink address={remap.address} /> {remap.policy.ports?.join(",")} from <Way remap={remap} />, started{" "}
-      <Relative atMs={remap.phaseAtMs.preparing ?? 0} /> by {remap.requestedBy}
+      <AddressLink address={remap.address} /> {remap.policy.ports?.join(",")} from <SourceToTarget remap={remap} />,
+      started <Relative atMs={remap.phaseAtMs.preparing ?? 0} /> by {remap.requestedBy}
     </>
   );
 }

@@ -214,7 +214,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
   }
 
   #hello(): NodeHello {
-    const receiptCover = this.#options.receipts?.cover;
+    const receiptCover = this.#options.receipts?.watermark;
     const hello = { ...this.#options.hello(), features: nodeFeatures, ...(receiptCover && { receiptCover }) };
     return hello.kind === "gateway" ? { ...hello, takesChanges: true } : hello;
   }

@@ -1,4 +1,4 @@
-/** Converts what steers a drain, and what shows its course, to and from protobuf messages. The readers throw a FieldFault. */
+/** Converts what steers a drain, and what shows its progress, to and from protobuf messages. The readers throw a FieldFault. */
 import { checksMax } from "../../../core/api/check.ts";
 import {
   type FlowGroup,

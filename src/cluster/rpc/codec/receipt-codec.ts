@@ -6,9 +6,9 @@ import { decode, readAddress, readList } from "./fields.ts";
 
 const view = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.from(buffer, byteOffset, length);
 
-export function receiptsToProto({ receipts, cover, reset, more }: Receipts): ReceiptsMessage {
+export function receiptsToProto({ receipts, watermark, reset, more }: Receipts): ReceiptsMessage {
   const all = receipts.map(({ address, data }) => ({ address, data: view(data) }));
-  return { receipts: all, cover: view(cover), reset, more };
+  return { receipts: all, cover: view(watermark), reset, more };
 }
 
 export function receiptsFromProto({ receipts, cover, reset, more }: ReceiptsMessage): Result<Receipts, string> {
@@ -17,7 +17,7 @@ export function receiptsFromProto({ receipts, cover, reset, more }: ReceiptsMess
       address: readAddress(`${field}.address`, address),
       data,
     })),
-    ...{ cover, reset, more },
+    ...{ watermark: cover, reset, more },
   }));
 }
 
@@ -27,5 +27,6 @@ export function encodeReceipts(receipts: Receipts): Uint8Array {
 
 /** For bytes that {@link encodeReceipts} has made. */
 export function decodeReceipts(bytes: Uint8Array): Receipts {
-  return ReceiptsMessage.decode(bytes);
+  const { cover, ...rest } = ReceiptsMessage.decode(bytes);
+  return { ...rest, watermark: cover };
 }

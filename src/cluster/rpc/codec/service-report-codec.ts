@@ -15,7 +15,7 @@ export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus
   return {
     checks: checks.map(({ address, ...result }) => ({ address, result })),
     listeners: listeners && { listeners: [...listeners] },
-    censuses: censuses.map((census) => ({ address: census.address, groups: groupsToProto(census) })),
+    censuses: censuses.map((summary) => ({ address: summary.address, groups: groupsToProto(summary) })),
     sides: sides.map((side) => ({ address: side.address, counts: sideToProto(side) })),
     hosts: [...hosts],
   };

@@ -6,7 +6,7 @@
  * changes within {@link paceMs} together. Receipts that are due go before the next state.
  */
 
-import { type DueReceipts, noCover, takeReceipts } from "../../../core/node/receipts.ts";
+import { type DueReceipts, noWatermark, takeReceipts } from "../../../core/node/receipts.ts";
 import { NodeDirective } from "../../gen/baton/v1/node.ts";
 import { agentDirectiveBytes } from "../codec/agent-state-bytes.ts";
 import { type DesiredGateway, gatewayChangeParts } from "../codec/gateway-change-codec.ts";
@@ -106,7 +106,7 @@ export class StateSender implements Disposable {
     if (due === undefined) return true;
     const receipts = takeReceipts(due.addresses, due.read);
     const more = due.addresses.size > 0;
-    const value = receiptsToProto({ receipts, cover: more ? noCover : due.cover, reset: due.reset, more });
+    const value = receiptsToProto({ receipts, watermark: more ? noWatermark : due.watermark, reset: due.reset, more });
     this.#receipts = more ? { ...due, reset: false } : undefined;
     this.#stream.write(directiveBytes({ $case: "receipts", value }));
     if (more) this.#flushSoon();

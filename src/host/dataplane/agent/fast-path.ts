@@ -3,8 +3,8 @@
  * and before every other hook. It is faster, and no firewall or routing rule of the host can drop or divert these
  * packets.
  *
- * It takes only packets of flows that the trackers know. All others take the way of holder-rules.ts: handshakes, unknown
- * packets, fragments, and packets with IP options or extension headers. Both ways translate, count and decide the same.
+ * It takes only packets of flows that the trackers know. All others take the path of holder-rules.ts: handshakes, unknown
+ * packets, fragments, and packets with IP options or extension headers. Both paths translate, count and decide the same.
  * The packets leave by the device on which they arrived, so they fit. The kernel resolves the neighbour and lowers the
  * time to live.
  */
@@ -31,7 +31,7 @@ export const fastTableName = "netdev baton";
 export const exceptionsMax = 64;
 
 /** How this host's main routing table leads to the outside. */
-export interface WayOut {
+export interface EgressRoute {
   /** Device and next hops of the default route. */
   readonly device: string;
   readonly gateways: readonly IpAddress[];
@@ -39,20 +39,20 @@ export interface WayOut {
   readonly exceptions: readonly Prefix[];
 }
 
-const noWayOutTexts = {
+const noEgressRouteTexts = {
   "no gateway": "the target has no default route through gateways on one device",
   "small MTU": "the target's default route has a smaller MTU than its device",
   "own rules": "the target has routing rules of its own",
   "many routes": `the target has more than ${exceptionsMax} routes beside its default route`,
 } as const;
 
-export type NoWayOut = keyof typeof noWayOutTexts;
+export type NoEgressRoute = keyof typeof noEgressRouteTexts;
 
 export interface FastPathHost {
   /** `off`: the agent's configuration says so. `unsupported`: the kernel refuses its rules. */
   readonly use: "on" | "off" | "unsupported";
-  /** For each family in use: the way, or why the fast path can't take it. */
-  readonly waysOut: ReadonlyMap<AddressFamily, WayOut | NoWayOut>;
+  /** For each family in use: the route, or why the fast path can't take it. */
+  readonly egressRoutes: ReadonlyMap<AddressFamily, EgressRoute | NoEgressRoute>;
 }
 
 const priority = -300;
@@ -62,7 +62,7 @@ const priority = -300;
  */
 const flowSet = ({ addressType }: FamilyWords): string => `type ${addressType} . inet_service . inet_service`;
 
-/** `isSimple` matches packets for which `fwd` does everything that the normal way does. */
+/** `isSimple` matches packets for which `fwd` does everything that the normal path does. */
 const families = {
   4: { carries: "ip protocol", isSimple: "ip hdrlength 5 ip frag-off & 0x3fff == 0 ip ttl > 1" },
   6: { carries: "ip6 nexthdr", isSimple: "ip6 hoplimit > 1" },
@@ -91,18 +91,18 @@ function obstacleOf(scope: RuleScope, link: Link, host: FastPathHost): string {
   if (scope.isOnFilteringBridge(link.localPrivate))
     return "the target's bridge passes packets to the firewall first (module br_netfilter)";
   if (link.pathMtu !== undefined) return `the channel carries only ${link.pathMtu} bytes now`;
-  const way = wayOutOf(scope, link, host);
-  return typeof way === "string" && link.returnPath !== "direct" ? way : "";
+  const route = egressRouteOf(scope, link, host);
+  return typeof route === "string" && link.returnPath !== "direct" ? route : "";
 }
 
-/** The way of the owner's replies, or a text that says why there is none. */
-function wayOutOf(scope: RuleScope, { localPrivate }: Link, { waysOut }: FastPathHost): WayOut | string {
-  const way = waysOut.get(familyOf(localPrivate)) ?? "no gateway";
-  if (typeof way === "string") return noWayOutTexts[way];
+/** The route of the owner's replies, or a text that says why there is none. */
+function egressRouteOf(scope: RuleScope, { localPrivate }: Link, { egressRoutes }: FastPathHost): EgressRoute | string {
+  const route = egressRoutes.get(familyOf(localPrivate)) ?? "no gateway";
+  if (typeof route === "string") return noEgressRouteTexts[route];
   const device = scope.deviceOf(localPrivate);
-  return way.device === device
-    ? way
-    : `the target's default route uses ${way.device}, but its private address is on ${device}`;
+  return route.device === device
+    ? route
+    : `the target's default route uses ${route.device}, but its private address is on ${device}`;
 }
 
 /**
@@ -147,14 +147,14 @@ function keepStaying({ state }: RuleScope, link: Link): string[] {
 
 /** With direct return only the owner's datagrams come back through the channel. */
 function rulesOf(scope: RuleScope, link: Link, host: FastPathHost): string[] {
-  const way = wayOutOf(scope, link, host);
+  const route = egressRouteOf(scope, link, host);
   const ports = followedPorts(scope, link.id);
-  const hasWay = typeof way !== "string";
+  const hasRoute = typeof route !== "string";
   return [
     toOwner(scope, link, "tcp", ""),
-    ...(hasWay && link.returnPath !== "direct" ? [fromOwner(scope, link, "tcp", way)] : []),
+    ...(hasRoute && link.returnPath !== "direct" ? [fromOwner(scope, link, "tcp", route)] : []),
     ...(ports === undefined ? [] : [toOwner(scope, link, "udp", ports)]),
-    ...(hasWay ? [fromOwner(scope, link, "udp", way)] : []),
+    ...(hasRoute ? [fromOwner(scope, link, "udp", route)] : []),
   ];
 }
 
@@ -172,7 +172,12 @@ function toOwner(scope: RuleScope, link: Link, protocol: Protocol, ports: string
 }
 
 /** The cheapest comparisons come first, because all other packets of the host pass this rule, too. */
-function fromOwner(scope: RuleScope, link: Link, protocol: Protocol, { device, gateways, exceptions }: WayOut): string {
+function fromOwner(
+  scope: RuleScope,
+  link: Link,
+  protocol: Protocol,
+  { device, gateways, exceptions }: EgressRoute,
+): string {
   const { id, localPrivate } = link;
   const words = wordsOf(localPrivate);
   const { family, ip, saddr, daddr } = words;

@@ -11,10 +11,10 @@ import { portTranslations } from "../nft/port-rules.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
 import type { Chain } from "../nft/table-update.ts";
 import { type AddressRange, formatRanges, rangesContain, united } from "./address-ranges.ts";
-import { type HostRouting, routesMax, type Side, type Way, type Ways, waysOf } from "./fast-ways.ts";
 import { type GatewayNetwork, translatedFamilies } from "./gateway-ruleset.ts";
+import { type HostRouting, type NextHop, type NextHops, nextHopsOf, routesMax, type Side } from "./next-hops.ts";
 
-/** Why a family's packets take the normal way. The keys are labels of a metric. */
+/** Why a family's packets take the normal path. The keys are labels of a metric. */
 export const obstacleTexts = {
   off: "fastPath is false in the gateway's configuration",
   refused: "the kernel refused it; it needs the module nft_fwd_netdev",
@@ -38,7 +38,7 @@ export type FastPathHost = Readonly<Record<AddressFamily, HostRouting | Obstacle
 export interface FastPathPlan {
   /** Empty if no family can take the fast path. */
   readonly chains: readonly Chain[];
-  /** For each family that takes it, the private addresses to which it has a way. */
+  /** For each family that takes it, the private addresses to which it has a next hop. */
   readonly reach: ReadonlyMap<AddressFamily, readonly AddressRange[]>;
   /** Private addresses that don't answer on the link. */
   readonly silent: readonly IpAddress[];
@@ -82,7 +82,7 @@ const matches = {
 interface Served {
   readonly words: FamilyWords;
   readonly routing: HostRouting;
-  readonly ways: Ways;
+  readonly hops: NextHops;
 }
 
 export function planFastPath(host: FastPathHost, network: GatewayNetwork): FastPathPlan {
@@ -94,14 +94,14 @@ export function planFastPath(host: FastPathHost, network: GatewayNetwork): FastP
       obstacles.set(family, routing);
       continue;
     }
-    const ways = waysOf(family, routing, network);
-    const hasWays = ways.toClients.length > 0 && ways.toInstances.length > 0;
-    obstacles.set(family, hasWays ? undefined : { kind: "no_route" });
-    if (hasWays) served.push({ words: familyWords[family], routing, ways });
+    const hops = nextHopsOf(family, routing, network);
+    const hasNextHops = hops.toClients.length > 0 && hops.toInstances.length > 0;
+    obstacles.set(family, hasNextHops ? undefined : { kind: "no_route" });
+    if (hasNextHops) served.push({ words: familyWords[family], routing, hops });
   }
   return {
     chains: chainsOf(served, network),
-    reach: new Map(served.map(({ words, ways }) => [words.family, destinationsOf(ways.toInstances)])),
+    reach: new Map(served.map(({ words, hops }) => [words.family, destinationsOf(hops.toInstances)])),
     silent: served.flatMap(({ routing }) => routing.fabric.silent),
     deviceIndexes: served.flatMap(({ routing }) => [routing.public.index, routing.fabric.index]),
     obstacles,
@@ -123,46 +123,46 @@ function chainsOf(served: readonly Served[], network: GatewayNetwork): Chain[] {
   ];
 }
 
-function fromPublic({ words, routing, ways }: Served, { accepts }: GatewayNetwork): string[] {
+function fromPublic({ words, routing, hops }: Served, { accepts }: GatewayNetwork): string[] {
   const { family, saddr, daddr, named } = words;
   const withPorts = [...new Set(portTranslations(family, accepts).map(({ address }) => address))];
-  const [only, ...others] = ways.toInstances;
+  const [only, ...others] = hops.toInstances;
   const send = only && others.length === 0 ? forward(words, only, routing.fabric) : `goto ${named("to_fabric")}`;
-  const mtu = Math.min(...ways.toInstances.map((way) => way.mtu));
+  const mtu = Math.min(...hops.toInstances.map((hop) => hop.mtu));
   const translate = [
     ...(withPorts.length === 0 ? [] : [`${daddr} != { ${withPorts.join(", ")} }`]),
-    `${saddr} ${formatRanges(destinationsOf(ways.toClients))}`,
+    `${saddr} ${formatRanges(destinationsOf(hops.toClients))}`,
     `${daddr} set ${daddr} map @${named("to_private")} counter name ${fastCounters.in} ${send}`,
   ].join(" ");
   return fitting(family, routing.public, mtu).map((match) => `${match} ${translate}`);
 }
 
-/** The map has only addresses with a way, so the last way needs no comparison. */
-function toFabric({ words, routing, ways: { toInstances } }: Served): string[] {
+/** The map has only addresses with a next hop, so the last next hop needs no comparison. */
+function toFabric({ words, routing, hops: { toInstances } }: Served): string[] {
   if (toInstances.length === 1) return [];
-  return toInstances.map((way, index) => {
-    const match = index === toInstances.length - 1 ? "" : `${words.daddr} ${formatRanges(way.destinations)} `;
-    return `${match}${forward(words, way, routing.fabric)}`;
+  return toInstances.map((hop, index) => {
+    const match = index === toInstances.length - 1 ? "" : `${words.daddr} ${formatRanges(hop.destinations)} `;
+    return `${match}${forward(words, hop, routing.fabric)}`;
   });
 }
 
-function fromFabric({ words, routing, ways }: Served): string[] {
+function fromFabric({ words, routing, hops }: Served): string[] {
   const { family, saddr, daddr, named } = words;
-  return ways.toClients.flatMap((way) =>
-    fitting(family, routing.fabric, way.mtu).map(
+  return hops.toClients.flatMap((hop) =>
+    fitting(family, routing.fabric, hop.mtu).map(
       (match) =>
-        `${match} ${daddr} ${formatRanges(way.destinations)} ${saddr} set ${saddr} map @${named("to_public")} ` +
-        `counter name ${fastCounters.out} ${forward(words, way, routing.public)}`,
+        `${match} ${daddr} ${formatRanges(hop.destinations)} ${saddr} set ${saddr} map @${named("to_public")} ` +
+        `counter name ${fastCounters.out} ${forward(words, hop, routing.public)}`,
     ),
   );
 }
 
 /**
- * Matches for the packets that may leave by a way with this MTU.
+ * Matches for the packets that may leave by a next hop with this MTU.
  *
  * The kernel merges TCP segments into longer packets (GRO), and nftables can't read the length of the segments. So merged
  * packets pass only if the MTU of the receiving device fits. Some devices accept frames beyond their MTU; a sender of such
- * frames gets its ICMP error from the normal way when it repeats a single segment.
+ * frames gets its ICMP error from the normal path when it repeats a single segment.
  */
 function fitting(family: AddressFamily, from: Side, mtu: number): string[] {
   const { isSimple, isData, isTcp } = matches[family];
@@ -176,12 +176,12 @@ function fitting(family: AddressFamily, from: Side, mtu: number): string[] {
 }
 
 /** With several routers, each pair of addresses stays with one of them, as with the kernel's own routing. */
-function forward({ ip, saddr, daddr }: FamilyWords, { routers }: Way, { name }: Side): string {
+function forward({ ip, saddr, daddr }: FamilyWords, { routers }: NextHop, { name }: Side): string {
   const choices = routers.map((router, index) => `${index} : ${router}`).join(", ");
   const hashed = `jhash ${saddr} . ${daddr} mod ${routers.length} seed 0x1 map { ${choices} }`;
   return `fwd ${ip} to ${routers.length > 1 ? hashed : (routers[0] ?? daddr)} device "${name}"`;
 }
 
-function destinationsOf(ways: readonly Way[]): readonly AddressRange[] {
-  return united(ways.flatMap(({ destinations }) => destinations));
+function destinationsOf(hops: readonly NextHop[]): readonly AddressRange[] {
+  return united(hops.flatMap(({ destinations }) => destinations));
 }

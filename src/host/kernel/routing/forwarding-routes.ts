@@ -1,10 +1,10 @@
 /** Reads the routes by which a host forwards packets, for a gateway's fast path. */
 
 import type { AddressFamily, IpAddress, Prefix } from "../../../core/flow/address.ts";
-import { type HostRoute, type RouteExit, routesMax } from "../../dataplane/gateway/fast-ways.ts";
+import { type HostRoute, type RouteExit, routesMax } from "../../dataplane/gateway/next-hops.ts";
 import { KernelError } from "../kernel-error.ts";
+import { type DumpedRoute, tableRoutes } from "./egress-route.ts";
 import { openRouteSocket, routeTables } from "./rtnetlink.ts";
-import { type DumpedRoute, tableRoutes } from "./way-out.ts";
 
 /** Offsets in struct rtmsg. */
 const offsetOf = { sourceLength: 2, typeOfService: 3, kind: 7, flags: 8 } as const;

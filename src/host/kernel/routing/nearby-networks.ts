@@ -1,7 +1,7 @@
 /** Reads the networks that the main routing table reaches in another way than its default route. */
 import { addressFamilies, isLinkScoped, type Prefix } from "../../../core/flow/address.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
-import { type MainRoute, mainRoutes } from "./way-out.ts";
+import { type MainRoute, mainRoutes } from "./egress-route.ts";
 
 /** For each family. A cluster of pods has one route for each machine, and one for each pod of this machine. */
 const routesMax = 2_048;

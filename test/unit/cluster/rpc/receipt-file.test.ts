@@ -9,7 +9,7 @@ import { ReceiptFile, receiptFileIn } from "../../../../src/cluster/rpc/client/r
 import { desiredStateCodec } from "../../../../src/cluster/rpc/codec/desired-state.ts";
 import { type NodeStream, nodeService } from "../../../../src/cluster/rpc/server/node-stream.ts";
 import { serveGrpc } from "../../../../src/cluster/rpc/server/server.ts";
-import { noCover, ReceiptBook, type Receipts } from "../../../../src/core/node/receipts.ts";
+import { noWatermark, ReceiptBook, type Receipts } from "../../../../src/core/node/receipts.ts";
 import { projection } from "../../../support/fake-cluster.ts";
 import { FakeNode } from "../../../support/fake-node.ts";
 
@@ -21,15 +21,15 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-function part(cover: string, texts: Readonly<Record<string, string>>, reset = false): Receipts {
+function part(watermark: string, texts: Readonly<Record<string, string>>, reset = false): Receipts {
   const receipts = Object.entries(texts).map(([address, text]) => ({ address, data: Buffer.from(text) }));
-  return { receipts, cover: Buffer.from(cover), reset, more: false };
+  return { receipts, watermark: Buffer.from(watermark), reset, more: false };
 }
 
 function contentOf(book: ReceiptBook): readonly [string, Readonly<Record<string, string>>] {
   const receipts = [...book.parts()].flatMap((each) => each.receipts);
   const texts = Object.fromEntries(receipts.map(({ address, data }) => [address, Buffer.from(data).toString()]));
-  return [Buffer.from(book.cover).toString(), texts];
+  return [Buffer.from(book.watermark).toString(), texts];
 }
 
 async function write(file: ReceiptFile, ...parts: readonly Receipts[]): Promise<void> {
@@ -49,7 +49,7 @@ describe("the file of receipts", () => {
     expect(stored()).toEqual(["4", { d: "d" }]);
   });
 
-  it("has the earlier cover if its last write was torn, and goes on from there", async () => {
+  it("has the earlier watermark if its last write was torn, and goes on from there", async () => {
     await write(new ReceiptFile(directory, log), part("1", { a: "old" }), part("2", { a: "new" }));
     truncateSync(receiptFileIn(directory), statSync(receiptFileIn(directory)).size - 1);
     expect(stored()).toEqual(["1", { a: "old" }]);
@@ -88,17 +88,17 @@ it("the receipts of 10,000 addresses reach a gateway before its state, and come 
   stream.sendReceipts({
     addresses,
     read: (address) => Buffer.from(address.repeat(12)),
-    cover: Buffer.from("all"),
+    watermark: Buffer.from("all"),
     reset: true,
   });
   const fence = { term: 1n, leader: "c1", generation: 1n, digest: "ab".repeat(32) };
   stream.send({ kind: "gateway", fence, state: { ...projection, mappings: [], accepts: [], proofs: [] } });
   await client.states(end.signal).next();
-  const [cover, texts] = contentOf(receipts);
-  expect([cover, Object.keys(texts)]).toEqual(["all", addresses]);
+  const [watermark, texts] = contentOf(receipts);
+  expect([watermark, Object.keys(texts)]).toEqual(["all", addresses]);
 
   const back = new ReceiptBook();
   stream.askReceipts((each) => back.add(each));
-  await vi.waitFor(() => expect(back.cover).not.toBe(noCover), 30_000);
-  expect(contentOf(back)).toEqual([cover, texts]);
+  await vi.waitFor(() => expect(back.watermark).not.toBe(noWatermark), 30_000);
+  expect(contentOf(back)).toEqual([watermark, texts]);
 });

@@ -430,7 +430,7 @@ describe("receipts", () => {
     expect([...(site.state?.world.gateways.keys() ?? [])].sort()).toEqual(["gw1", "gw2"]);
   });
 
-  it("are sent to a gateway that connects only if they have changed since its cover", async () => {
+  it("are sent to a gateway that connects only if they have changed since its watermark", async () => {
     const site = await Site.open();
     await site.add(publicB, "vm-b");
     await site.complete(await site.move("vm-c"), "vm-a");

@@ -3,7 +3,7 @@ import { type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../../
 import {
   type ConntrackRecord,
   type ConntrackTcpState,
-  createVantage,
+  createFlowScope,
   ListingObserver,
   observeConntrack,
   observeSocket,
@@ -16,7 +16,7 @@ const ip = (text: string) => parseIpAddress(text) as IpAddress;
 const publicAddress = ip("203.0.113.10");
 const privateAddress = ip("10.77.0.11");
 const client = ip("198.51.100.2");
-const vantage = createVantage(new Map([[privateAddress, { address: publicAddress, generation: 7n }]]), [
+const flowScope = createFlowScope(new Map([[privateAddress, { address: publicAddress, generation: 7n }]]), [
   parsePrefix("10.77.0.0/24") as Prefix,
   parsePrefix("fd77::/64") as Prefix,
 ]);
@@ -42,7 +42,7 @@ const seenReply = 2;
 
 describe("observeConntrack", () => {
   it("identifies an inbound flow by the public address and the port that the client connected to", () => {
-    expect(observeConntrack(record(inbound), vantage)).toEqual({
+    expect(observeConntrack(record(inbound), flowScope)).toEqual({
       key: inboundKey,
       state: "open",
       direction: "in",
@@ -52,7 +52,7 @@ describe("observeConntrack", () => {
   });
 
   it("identifies an outbound flow by the public address and the local port", () => {
-    const change = observeConntrack(record(outbound), vantage);
+    const change = observeConntrack(record(outbound), flowScope);
     expect(change).toMatchObject({
       direction: "out",
       key: { address: publicAddress, port: 50_000, peer: client, peerPort: 25 },
@@ -63,7 +63,7 @@ describe("observeConntrack", () => {
     const fromContainer = record(tuple("172.17.0.2", 33_333, "198.51.100.2", 80), {
       reply: tuple("198.51.100.2", 80, "10.77.0.11", 61_000),
     });
-    const change = observeConntrack(fromContainer, vantage);
+    const change = observeConntrack(fromContainer, flowScope);
     expect(change).toMatchObject({ direction: "out", key: { address: publicAddress, port: 61_000, peerPort: 80 } });
   });
 
@@ -71,7 +71,7 @@ describe("observeConntrack", () => {
     const toContainer = record(tuple("198.51.100.2", 40_000, "10.77.0.11", 8080), {
       reply: tuple("172.17.0.2", 80, "198.51.100.2", 40_000),
     });
-    expect(observeConntrack(toContainer, vantage)).toMatchObject({
+    expect(observeConntrack(toContainer, flowScope)).toMatchObject({
       direction: "in",
       key: { port: 8080, peer: client },
     });
@@ -86,11 +86,11 @@ describe("observeConntrack", () => {
     ["two foreign ends", tuple("192.0.2.1", 40_000, "192.0.2.2", 443)],
     ["an untranslated container address", tuple("172.17.0.2", 40_000, "198.51.100.2", 443)],
   ])("ignores a connection with %s", (_what, original) => {
-    expect(observeConntrack(record(original), vantage)).toBeUndefined();
+    expect(observeConntrack(record(original), flowScope)).toBeUndefined();
   });
 
   it("treats the instance's own addresses as internal even if the fabric does not contain them", () => {
-    const outside = createVantage(
+    const outside = createFlowScope(
       new Map([
         [privateAddress, { address: publicAddress, generation: 1n }],
         [ip("192.0.2.5"), { address: ip("203.0.113.11"), generation: 1n }],
@@ -112,17 +112,17 @@ describe("observeConntrack", () => {
     ["TIME_WAIT", "closed"],
     ["CLOSE", "closed"],
   ])("converts TCP state %s to %s", (tcpState, state) => {
-    expect(observeConntrack(record(inbound, { tcpState }), vantage)?.state).toBe(state);
+    expect(observeConntrack(record(inbound, { tcpState }), flowScope)?.state).toBe(state);
   });
 
   it("ignores an update without a TCP state", () => {
     const { tcpState: _, ...stateless } = record(inbound);
-    expect(observeConntrack(stateless, vantage)).toBeUndefined();
+    expect(observeConntrack(stateless, flowScope)).toBeUndefined();
   });
 
   it("reports a flow as closed when its entry is destroyed, and as forgotten unless its TCP state was final", () => {
     const ends = (["TIME_WAIT", "CLOSE", "ESTABLISHED", "CLOSE_WAIT"] as const).map((tcpState) => {
-      const change = observeConntrack(record(inbound, { event: "destroy", tcpState }), vantage);
+      const change = observeConntrack(record(inbound, { event: "destroy", tcpState }), flowScope);
       return [change?.state, change?.forgotten];
     });
     expect(ends).toEqual([
@@ -135,10 +135,10 @@ describe("observeConntrack", () => {
 
   it("reports a UDP flow as open from its first answer until its entry is destroyed", () => {
     const { tcpState: _, ...udp } = record(inbound, { protocol: "udp", event: "new" });
-    expect(observeConntrack(udp, vantage)).toBeUndefined();
+    expect(observeConntrack(udp, flowScope)).toBeUndefined();
     const answered = { ...udp, event: "update", status: seenReply } as const;
-    expect(observeConntrack(answered, vantage)).toMatchObject({ state: "open", key: { protocol: "udp" } });
-    expect(observeConntrack({ ...udp, event: "destroy" }, vantage)).toMatchObject({
+    expect(observeConntrack(answered, flowScope)).toMatchObject({ state: "open", key: { protocol: "udp" } });
+    expect(observeConntrack({ ...udp, event: "destroy" }, flowScope)).toMatchObject({
       state: "closed",
       forgotten: false,
     });
@@ -156,8 +156,8 @@ const socket = (more: Partial<SocketSighting> = {}): SocketSighting => ({
 
 describe("observeSocket", () => {
   it("uses the same key as the conntrack entry of the connection", () => {
-    const change = observeSocket(socket(), vantage);
-    expect(change?.key).toEqual(observeConntrack(record(inbound), vantage)?.key);
+    const change = observeSocket(socket(), flowScope);
+    expect(change?.key).toEqual(observeConntrack(record(inbound), flowScope)?.key);
     expect(change).toMatchObject({ state: "open", generation: 7n });
   });
 
@@ -174,19 +174,19 @@ describe("observeSocket", () => {
     ["CLOSE", "closed", undefined],
     ["LISTEN", undefined, undefined],
   ])("converts state %s to %s with direction %s", (state, flowState, direction) => {
-    const change = observeSocket(socket({ state }), vantage);
+    const change = observeSocket(socket({ state }), flowScope);
     expect([change?.state, change?.direction]).toEqual([flowState, direction]);
   });
 
   it("ignores sockets to the fabric and sockets of other addresses", () => {
-    expect(observeSocket(socket({ remote: ip("10.77.0.12") }), vantage)).toBeUndefined();
-    expect(observeSocket(socket({ local: ip("10.77.0.99") }), vantage)).toBeUndefined();
+    expect(observeSocket(socket({ remote: ip("10.77.0.12") }), flowScope)).toBeUndefined();
+    expect(observeSocket(socket({ local: ip("10.77.0.99") }), flowScope)).toBeUndefined();
   });
 });
 
 describe("ListingObserver", () => {
   const changesOf = (sockets: SocketSighting[], records: ConntrackRecord[]) => {
-    const observer = new ListingObserver(vantage);
+    const observer = new ListingObserver(flowScope);
     const changes = records.map((one) => observer.connection(one));
     return [...changes, ...sockets.map((one) => observer.socket(one))].filter((change) => change !== undefined);
   };

@@ -2,20 +2,20 @@ import { describe, expect, test } from "vitest";
 import { parsePrefix } from "../../../../src/core/flow/address.ts";
 import type { AgentState } from "../../../../src/core/node/state.ts";
 import {
+  type EgressRoute,
   type FastPathHost,
   fastPathObstacles,
   fastPathTable,
-  type NoWayOut,
-  type WayOut,
+  type NoEgressRoute,
 } from "../../../../src/host/dataplane/agent/fast-path.ts";
 import { RuleScope } from "../../../../src/host/dataplane/agent/rule-scope.ts";
 import { noObjects, renderUpdate } from "../../../../src/host/dataplane/nft/table-update.ts";
 import { host, ip, states, targetLink } from "./agent-states.ts";
 
 const routes = (...texts: string[]) => texts.flatMap((text) => parsePrefix(text) ?? []);
-const wayOut = { device: "eth0", gateways: [ip("10.77.0.1")], exceptions: routes("10.77.0.0/24") };
-const by = (way: WayOut | NoWayOut): FastPathHost => ({ use: "on", waysOut: new Map([[4, way]]) });
-const usual = by(wayOut);
+const egressRoute = { device: "eth0", gateways: [ip("10.77.0.1")], exceptions: routes("10.77.0.0/24") };
+const by = (way: EgressRoute | NoEgressRoute): FastPathHost => ({ use: "on", egressRoutes: new Map([[4, way]]) });
+const usual = by(egressRoute);
 
 function render(state: AgentState, fastPath: FastPathHost): string | undefined {
   const content = fastPathTable(new RuleScope(state, host), fastPath);
@@ -48,7 +48,7 @@ describe("the fast path", () => {
     ["a tunnel", states.targetArmedByVxlan, {}, "vxlan"],
     ["no default route", states.targetDraining, by("no gateway"), "no default route"],
     ["rules of the host", states.targetDraining, by("own rules"), "routing rules of its own"],
-    ["a way out by another device", states.targetDraining, by({ ...wayOut, device: "eth1" }), "uses eth1"],
+    ["a way out by another device", states.targetDraining, by({ ...egressRoute, device: "eth1" }), "uses eth1"],
   ])("is not used because of %s, and the reason is known", (_what, state, change, reason) => {
     const fastPath = { ...usual, ...change };
     expect(fastPathObstacles(new RuleScope(state, host), fastPath).get(5)).toContain(reason);

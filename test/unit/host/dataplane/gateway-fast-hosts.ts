@@ -1,6 +1,6 @@
 /** Hosts on which a gateway can use its fast path. */
 import type { FastPathHost } from "../../../../src/host/dataplane/gateway/fast-path.ts";
-import type { HostRoute, HostRouting, Side } from "../../../../src/host/dataplane/gateway/fast-ways.ts";
+import type { HostRoute, HostRouting, Side } from "../../../../src/host/dataplane/gateway/next-hops.ts";
 import { ip, prefix } from "./gateway-states.ts";
 
 export const publicSide: Side = { name: "eth0", index: 2, linkMtu: 1500, mtu: 1500, silent: [] };

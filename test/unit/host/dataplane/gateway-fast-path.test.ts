@@ -10,8 +10,8 @@ import {
   renderFastChange,
   renderFastTable,
 } from "../../../../src/host/dataplane/gateway/fast-table.ts";
-import { type HostRouting, waysOf } from "../../../../src/host/dataplane/gateway/fast-ways.ts";
 import { gatewayTable } from "../../../../src/host/dataplane/gateway/gateway-ruleset.ts";
+import { type HostRouting, nextHopsOf } from "../../../../src/host/dataplane/gateway/next-hops.ts";
 import { fabricSide, fastHost, ipv4Routing, ipv6Routing, publicSide, route } from "./gateway-fast-hosts.ts";
 import { after, before, devices, ip, prefix, retiring } from "./gateway-states.ts";
 
@@ -83,7 +83,7 @@ describe("the table of a gateway's fast path", () => {
 });
 
 describe("the ways of a gateway's fast path", () => {
-  const waysWith = (change: Partial<HostRouting>) => waysOf(4, { ...ipv4Routing, ...change }, before);
+  const waysWith = (change: Partial<HostRouting>) => nextHopsOf(4, { ...ipv4Routing, ...change }, before);
   const clients = (change: Partial<HostRouting>) =>
     waysWith(change).toClients.map(({ destinations }) => formatRanges(destinations));
 

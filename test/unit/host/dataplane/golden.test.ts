@@ -51,9 +51,9 @@ describe("the agent's ruleset equals its golden file", () => {
 
 describe("the other tables equal their golden files", () => {
   test("the fast path in IPv6", async () => {
-    const wayOut = { device: "eth0", gateways: [ip("fd77::1"), ip("fd77::2")], exceptions: [prefix("fd00::/64")] };
+    const egressRoute = { device: "eth0", gateways: [ip("fd77::1"), ip("fd77::2")], exceptions: [prefix("fd00::/64")] };
     const scope = new RuleScope(ipv6States.targetDraining, ipv6Host);
-    const content = fastPathTable(scope, { use: "on", waysOut: new Map([[6, wayOut]]) });
+    const content = fastPathTable(scope, { use: "on", egressRoutes: new Map([[6, egressRoute]]) });
     await golden(content && renderUpdate("netdev baton", content, noObjects), "targetDraining.ipv6.fast-path");
   });
 

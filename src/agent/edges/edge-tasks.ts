@@ -14,7 +14,7 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { Announcer } from "./announcer.ts";
 
-export interface EdgeDutiesParts {
+export interface EdgeTasksParts {
   readonly instance: string;
   readonly kernel: { readonly marks: MarkLayout; devices(): readonly NetworkDevice[] };
   readonly onProven: () => void;
@@ -23,15 +23,15 @@ export interface EdgeDutiesParts {
   readonly log: Logger;
 }
 
-export class EdgeDuties implements AsyncDisposable {
-  readonly #parts: EdgeDutiesParts;
+export class EdgeTasks implements AsyncDisposable {
+  readonly #parts: EdgeTasksParts;
   readonly #resources = new AsyncDisposableStack();
   readonly #announcer: Announcer;
   readonly #prover: Prover;
   /** Begins with the first proof. */
   #subscription: Promise<unknown> | undefined;
 
-  constructor(parts: EdgeDutiesParts) {
+  constructor(parts: EdgeTasksParts) {
     const { instance, kernel, clock, log } = parts;
     this.#parts = parts;
     const raw = this.#resources.use(new RawIpSocket());

@@ -7,7 +7,7 @@ import {
   type Prefix,
   parsePrefix,
 } from "../../../core/flow/address.ts";
-import { exceptionsMax, type NoWayOut, type WayOut } from "../../dataplane/agent/fast-path.ts";
+import { type EgressRoute, exceptionsMax, type NoEgressRoute } from "../../dataplane/agent/fast-path.ts";
 import { listBareDevices } from "../devices/device.ts";
 import {
   type Attributes,
@@ -47,7 +47,7 @@ export interface MainRoute {
   readonly hops: readonly Hop[];
 }
 
-export function readWayOut(socket: NetlinkSocket, family: AddressFamily): WayOut | NoWayOut {
+export function readEgressRoute(socket: NetlinkSocket, family: AddressFamily): EgressRoute | NoEgressRoute {
   // Such a rule may send replies by another table. Rules with a mark don't match them.
   const diverts = listRules(socket, family).some(
     ({ protocol, mark, table }) => protocol !== batonProtocol && mark === undefined && !usualTables.includes(table),

@@ -14,10 +14,10 @@ import { probeSourceOf } from "../packets/probe-source.ts";
 import { type AddressRange, addressCount, divide, overlap, rangeOf } from "./address-ranges.ts";
 import type { GatewayNetwork } from "./gateway-ruleset.ts";
 
-/** Routes of one family in the tables main and local. A host with more takes the normal way. */
+/** Routes of one family in the tables main and local. A host with more takes the normal path. */
 export const routesMax = 512;
-/** Ways on each side. A packet may pass a rule for each, so the ways with the fewest addresses are left out. */
-const waysMax = 8;
+/** Next hops on each side. A packet may pass a rule for each, so the next hops with the fewest addresses are left out. */
+const nextHopsMax = 8;
 
 export interface HostRoute {
   readonly destination: Prefix;
@@ -40,7 +40,7 @@ export interface Side {
   readonly linkMtu: number;
   /** Largest packet that the host sends there. IPv6 has a setting of its own. */
   readonly mtu: number;
-  /** Neighbours whose link-layer address the kernel has asked for in vain. Only the normal way tells senders so. */
+  /** Neighbours whose link-layer address the kernel has asked for in vain. Only the normal path tells senders so. */
   readonly silent: readonly IpAddress[];
 }
 
@@ -51,16 +51,16 @@ export interface HostRouting {
   readonly routes: readonly HostRoute[];
 }
 
-export interface Way {
+export interface NextHop {
   readonly destinations: readonly AddressRange[];
   readonly routers: readonly IpAddress[];
   readonly mtu: number;
 }
 
-/** The way with the most addresses comes first. */
-export interface Ways {
-  readonly toClients: readonly Way[];
-  readonly toInstances: readonly Way[];
+/** The next hop with the most addresses comes first. */
+export interface NextHops {
+  readonly toClients: readonly NextHop[];
+  readonly toInstances: readonly NextHop[];
 }
 
 /** Routing refuses these as sources, as destinations, or as both. */
@@ -72,45 +72,45 @@ const unroutable = ["0.0.0.0/8", "127.0.0.0/8", "224.0.0.0/3", "::/8", "fe80::/1
  * Packets also take the fast path only if they come from these addresses on their side. So they would pass every kind of
  * reverse-path filter.
  */
-export function waysOf(family: AddressFamily, routing: HostRouting, network: GatewayNetwork): Ways {
+export function nextHopsOf(family: AddressFamily, routing: HostRouting, network: GatewayNetwork): NextHops {
   const ranges = (prefixes: readonly Prefix[]): AddressRange[] => prefixesOf(family, prefixes).map(rangeOf);
   const probe = probeSourceOf(family, network.probeSource);
   const special = [...unroutable, ...network.publicPrefixes, ...(probe === undefined ? [] : [hostPrefix(probe)])];
   const noClients = ranges([...special, ...network.fabric, ...routing.public.silent.map(hostPrefix)]);
   const fabric = ranges(network.fabric);
   return {
-    toClients: waysThrough(routing.public, routing.routes, noClients, (range) => [range]),
-    toInstances: waysThrough(routing.fabric, routing.routes, ranges(special), (range) =>
+    toClients: nextHopsThrough(routing.public, routing.routes, noClients, (range) => [range]),
+    toInstances: nextHopsThrough(routing.fabric, routing.routes, ranges(special), (range) =>
       fabric.flatMap((part) => overlap(range, part)),
     ),
   };
 }
 
-function waysThrough(
+function nextHopsThrough(
   side: Side,
   routes: readonly HostRoute[],
   excluded: readonly AddressRange[],
   clip: (range: AddressRange) => readonly AddressRange[],
-): readonly Way[] {
-  const known = new Map<string, Omit<Way, "destinations">>();
-  const wayOf = (exit: RouteExit | undefined): Omit<Way, "destinations"> | undefined => {
+): readonly NextHop[] {
+  const known = new Map<string, Omit<NextHop, "destinations">>();
+  const hopOf = (exit: RouteExit | undefined): Omit<NextHop, "destinations"> | undefined => {
     if (exit?.deviceIndex !== side.index || exit.routers.some((router) => side.silent.includes(router)))
       return undefined;
-    const way = { routers: exit.routers, mtu: Math.min(exit.mtu ?? side.mtu, side.mtu) };
-    const key = JSON.stringify(way);
-    if (!known.has(key)) known.set(key, way);
+    const hop = { routers: exit.routers, mtu: Math.min(exit.mtu ?? side.mtu, side.mtu) };
+    const key = JSON.stringify(hop);
+    if (!known.has(key)) known.set(key, hop);
     return known.get(key);
   };
   const divided = divide([
     ...excluded.map((range) => [range, undefined] as const),
     ...routes.flatMap(({ destination, exit }) =>
-      clip(rangeOf(destination)).map((part) => [part, wayOf(exit)] as const),
+      clip(rangeOf(destination)).map((part) => [part, hopOf(exit)] as const),
     ),
   ]);
   return [...divided]
-    .map(([way, destinations]) => ({ ...way, destinations }))
+    .map(([hop, destinations]) => ({ ...hop, destinations }))
     .sort((left, right) => Number(addressCount(right.destinations) - addressCount(left.destinations)))
-    .slice(0, waysMax);
+    .slice(0, nextHopsMax);
 }
 
 function hostPrefix(address: IpAddress): Prefix {

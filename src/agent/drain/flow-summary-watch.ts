@@ -1,15 +1,15 @@
 /** Groups the flows of the addresses that are leaving this host. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Flow } from "../../core/flow/flow.ts";
-import { Census } from "../../core/flow/flow-summary.ts";
+import { FlowSummary } from "../../core/flow/flow-summary.ts";
 import { isSelected } from "../../core/flow/port.ts";
 import type { AgentAddress, AgentState } from "../../core/node/state.ts";
-import type { CensusReport } from "../../core/node/status.ts";
+import type { FlowSummaryReport } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
 
-export interface CensusWatchParts {
+export interface FlowSummaryWatchParts {
   flowsOf(address: IpAddress): Iterable<Flow>;
   readonly onChange: () => void;
   readonly clock: Clock;
@@ -19,14 +19,14 @@ const intervalMs = 1_000;
 /** Largest share of the time that counting may take. */
 const countingShare = 0.02;
 
-export class CensusWatch implements Disposable {
-  readonly #parts: CensusWatchParts;
+export class FlowSummaryWatch implements Disposable {
+  readonly #parts: FlowSummaryWatchParts;
   readonly #closed = new AbortController();
   readonly #cost = new WorkCost();
-  #reports: readonly CensusReport[] = [];
+  #reports: readonly FlowSummaryReport[] = [];
   #dueMs = 0;
 
-  constructor(parts: CensusWatchParts) {
+  constructor(parts: FlowSummaryWatchParts) {
     this.#parts = parts;
   }
 
@@ -47,7 +47,7 @@ export class CensusWatch implements Disposable {
       });
   }
 
-  reports(): readonly CensusReport[] {
+  reports(): readonly FlowSummaryReport[] {
     return this.#reports;
   }
 
@@ -56,18 +56,18 @@ export class CensusWatch implements Disposable {
   }
 
   async #countAll(leaving: readonly AgentAddress[]): Promise<void> {
-    const reports: CensusReport[] = [];
+    const reports: FlowSummaryReport[] = [];
     for (const { address, moving } of leaving) {
-      const census = new Census(this.#parts.clock.nowMs());
+      const summary = new FlowSummary(this.#parts.clock.nowMs());
       const take = (flow: Flow): void => {
-        if (isSelected(moving, flow.key.protocol, flow.key.port)) census.add(flow);
+        if (isSelected(moving, flow.key.protocol, flow.key.port)) summary.add(flow);
       };
       await eachInSlices(this.#parts.flowsOf(address), take, {
         sliceMs: 2,
         itemsPerLook: 64,
         signal: this.#closed.signal,
       });
-      reports.push({ address, ...census.groups() });
+      reports.push({ address, ...summary.groups() });
     }
     if (JSON.stringify(reports) === JSON.stringify(this.#reports)) return;
     this.#reports = reports;

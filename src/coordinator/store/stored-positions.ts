@@ -1,12 +1,12 @@
 /** How far each leader's writes go in the store, and when each address was last written. Pure. */
 
 import type { KnownTerm } from "../election/term-history.ts";
-import { isBefore, type Mark, newestMarks } from "../election/write-position.ts";
+import { isBefore, newestPositions, type WritePosition } from "../election/write-position.ts";
 import { type History, termOfWriter } from "./stored.ts";
 
-export type Written = Omit<Mark, "lease">;
+export type Written = Omit<WritePosition, "lease">;
 
-export interface RecoveredMarks {
+export interface RecoveredPositions {
   /** `store` is absent until a leader of version 0.3.0 or later has led. */
   readonly history: Omit<History, "store"> & { readonly store?: string };
   /** The newest write about each address. */
@@ -15,7 +15,7 @@ export interface RecoveredMarks {
 
 const unknownWrites = Number.MAX_SAFE_INTEGER;
 
-export class StoredMarks {
+export class StoredPositions {
   readonly #discard: (key: string) => void;
   readonly #changed = new Map<string, Written>();
   /** By term, since the newest history. */
@@ -51,7 +51,7 @@ export class StoredMarks {
     for (const earlier of this.#writes.keys()) if (earlier < newer.term) this.#writes.delete(earlier);
   }
 
-  recover(terms: ReadonlyMap<bigint, KnownTerm>): RecoveredMarks {
+  recover(terms: ReadonlyMap<bigint, KnownTerm>): RecoveredPositions {
     const { term: since = 0n, history } = this.#newest ?? {};
     const later = [...terms].flatMap(([term, { lease }]) => {
       if (term < since) return [];
@@ -59,7 +59,7 @@ export class StoredMarks {
       const writes = since > 0n && term < this.#unnumberedTerm ? unknownWrites : this.#writes.get(term);
       return writes === undefined ? [] : [{ term, lease, writes }];
     });
-    const marks = newestMarks([...(history?.marks ?? []), ...later]);
-    return { history: { ...history, marks }, changed: new Map(this.#changed) };
+    const positions = newestPositions([...(history?.marks ?? []), ...later]);
+    return { history: { ...history, marks: positions }, changed: new Map(this.#changed) };
   }
 }
