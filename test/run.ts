@@ -1,6 +1,6 @@
 /**
- * `npm test`: runs every suite that this machine supports, and lists what was skipped. No test gets a second attempt. With
- * CI=true, a skipped test is a failure.
+ * `npm test`, and with the argument `further`, `npm run test:further`. Runs the suites that this machine supports, and lists
+ * what was skipped. No test gets a second attempt. With CI=true, a skipped test is a failure.
  */
 import { spawnSync } from "node:child_process";
 import { repositoryRoot } from "./check/files.ts";
@@ -8,7 +8,7 @@ import { runScript, runVitest } from "./run/suites.ts";
 import { exitCode, lastLine, sum, type Tally } from "./run/tally.ts";
 
 /** Catches a suite that hangs, also on a busy machine. */
-const limit = { limitMinutes: 25 };
+const limit = { limitMinutes: 40 };
 const checkSystem = ["bin/setup", "check"];
 const checkContainers = ["test/containers/engine/check"];
 
@@ -32,17 +32,28 @@ async function runComputations(): Promise<Tally> {
   return sum([checks, await runVitest(["unit"], ["test/simulation/", "test/property/"], limit)]);
 }
 
-const total = sum([
-  await stage("checks, simulations and system tests with traffic", runComputations, () =>
-    runIfSupported("system-traffic", checkSystem),
-  ),
-  await stage(
-    "unit tests and container tests",
-    () => runVitest(["unit"], ["test/unit/"], limit),
-    () => runIfSupported("containers", checkContainers),
-  ),
-  await stage("other system tests", () => runIfSupported("system", checkSystem)),
-]);
+async function runBasic(): Promise<Tally> {
+  return sum([
+    await stage("checks, simulations and system tests with traffic", runComputations, () =>
+      runIfSupported("system-traffic", checkSystem),
+    ),
+    await stage(
+      "unit tests and container tests",
+      () => runVitest(["unit"], ["test/unit/"], limit),
+      () => runIfSupported("containers", checkContainers),
+    ),
+    await stage("other system tests", () => runIfSupported("system", checkSystem)),
+  ]);
+}
+
+async function runFurther(): Promise<Tally> {
+  return sum([
+    await stage("further system tests with traffic", () => runIfSupported("system-further-traffic", checkSystem)),
+    await stage("further system tests", () => runIfSupported("system-further", checkSystem)),
+  ]);
+}
+
+const total = await (process.argv[2] === "further" ? runFurther() : runBasic());
 if (total.leftOut.length > 0)
   process.stdout.write(`\n== skipped\n${total.leftOut.map((line) => `  ${line}\n`).join("")}`);
 process.exitCode = exitCode(total, process.env["CI"] === "true");

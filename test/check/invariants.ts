@@ -15,23 +15,56 @@ export interface InvariantReport {
   readonly page: string;
   /** Citations of numbers that SPEC.md does not have: path and number. */
   readonly unknown: readonly string[];
+  /** A message for each invariant that has neither a test in CI nor an exception, and for each needless exception. */
+  readonly gaps: readonly string[];
 }
+
+/** By the number of an invariant: what CI's machine lacks to test it, such as "a kernel with IPVS". */
+type Exceptions = Readonly<Record<string, string>>;
+
+const ciExceptions: Exceptions = {};
+
+const runsInCi = (path: string): boolean =>
+  /^test\/(?:(?:unit|property|simulation|system)\/|containers\/[^/]+$)/.test(path);
+
+/** The tests of this check contain citations only as examples. */
+const isTest = ({ path }: SourceFile): boolean => path.endsWith(".test.ts") && !path.startsWith("test/unit/check/");
 
 const id = "[A-Z]\\d{1,2}";
 const citation = new RegExp(`(?:\\(|SPEC(?:\\.md)? |invariants? )(${id}(?:(?:, and |, | and | to )${id})*)\\b`, "g");
 
-export function reportInvariants(spec: string, files: readonly SourceFile[]): InvariantReport {
+export function reportInvariants(
+  spec: string,
+  files: readonly SourceFile[],
+  exceptions: Exceptions = ciExceptions,
+): InvariantReport {
   const sections = sectionsOf(spec);
   const ids = new Set(sections.flatMap((section) => section.ids));
   const letters = new Set([...ids].map((name) => name.charAt(0)));
   const tests = new Map([...ids].map((name) => [name, new Set<string>()]));
   const unknown = new Set<string>();
-  for (const { path, text } of files.filter((file) => file.path.endsWith(".test.ts")))
+  for (const { path, text } of files.filter(isTest))
     for (const cited of citationsIn(text)) {
       if (ids.has(cited)) tests.get(cited)?.add(path);
       else if (letters.has(cited.charAt(0))) unknown.add(`${path}: ${cited}`);
     }
-  return { page: pageOf(sections, tests), unknown: [...unknown] };
+  return { page: pageOf(sections, tests), unknown: [...unknown], gaps: gapsOf(tests, exceptions) };
+}
+
+function gapsOf(tests: ReadonlyMap<string, ReadonlySet<string>>, exceptions: Exceptions): string[] {
+  const outsideCi = [...tests].filter(([, paths]) => ![...paths].some(runsInCi)).map(([name]) => name);
+  const table = "ciExceptions in test/check/invariants.ts";
+  return [
+    ...outsideCi
+      .filter((name) => !exceptions[name] || tests.get(name)?.size === 0)
+      .map(
+        (name) =>
+          `CI runs no test for ${name}: add one, or test it in the soak and add what the machine lacks to ${table}`,
+      ),
+    ...Object.keys(exceptions)
+      .filter((name) => !outsideCi.includes(name))
+      .map((name) => `${name} needs no exception: remove it from ${table}`),
+  ];
 }
 
 function sectionsOf(spec: string): Section[] {

@@ -162,10 +162,11 @@ function importFault(from: string, specifier: string): string | undefined {
       : `${specifier}: only ${usersOfGenerated.join(" and ")} may import generated code`;
   if (target.startsWith("test/")) return `${specifier}: only tests may import tests`;
   const [fromFolder, targetFolder] = [folderOf(from), folderOf(target)];
-  if (fromFolder === undefined) return undefined;
+  if (fromFolder === undefined) return `${specifier}: the folder of ${from} is missing in layers.ts`;
   if (targetFolder === undefined) return `${specifier}: the folder of ${target} is missing in layers.ts`;
   if (folderOrder.indexOf(targetFolder) > folderOrder.indexOf(fromFolder))
     return `${specifier}: ${fromFolder} must not depend on ${targetFolder}`;
+  if (isPure(from) && !isPure(target)) return `${specifier}: ${fromFolder} is pure and may import only pure folders`;
   if (targetFolder === "services" && serviceOf(from) !== serviceOf(target) && !startsServices(from))
     return `${specifier}: a service must not import another; move what both need to src`;
   return undefined;

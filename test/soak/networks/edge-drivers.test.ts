@@ -2,7 +2,6 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import type { RemapJson } from "../../../services/lab/demo/baton.ts";
 import { serviceOf, untilReady } from "../../../services/lab/lab.ts";
 import { batonProgram } from "../../../services/lab/program-kind.ts";
 import { killService, startService } from "../../../services/lab/services.ts";
@@ -126,26 +125,6 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
     expect((await provider(fixture)).requests.length).toBe(before + 2);
     await expectAgreement();
     await traffic.end();
-  });
-
-  it("names a flip that never comes, and puts it right if it comes after the abort (X6)", async () => {
-    const { instance: source } = await stored();
-    const target = await prepare();
-    const before = (await provider(fixture, { flip: "never" })).requests.length;
-    const id = await traffic.begin(target);
-    await until("the call", waiting.timeout, async () => (await provider(fixture)).requests.length > before);
-    const { targetPrivate } = await fixture.follow(id, ({ waitingFor }) =>
-      waitingFor.some(({ node }) => node === "aws"),
-    );
-    const back = (await fixture.baton("remaps", "abort", id, "--yes")).json.at(-1) as RemapJson;
-    await fixture.follow(back.id, ({ phase }) => phase === "draining" || phase === "completed", waiting.timeout);
-    await traffic.expectAlive();
-    await traffic.end();
-
-    await provider(fixture, { ...usualKnobs, move: elastic, to: targetPrivate });
-    await expect.poll(() => holderAt(fixture, elastic), waiting).toBe(targetPrivate);
-    await expect.poll(() => holderAt(fixture, elastic), waiting).toBe((await stored()).private);
-    expect((await stored()).instance).toBe(source);
   });
 
   it("adopts a move in the provider's console with its TCP connections, and reports one to nowhere (X7)", async () => {

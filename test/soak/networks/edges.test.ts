@@ -1,13 +1,8 @@
-/** Remaps on networks without gateways that agents flip: a LAN, BIRD, and OVN with port security. */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { text } from "node:stream/consumers";
+/** Chains of remaps on a LAN, behind BIRD and behind OVN. test/system/edges/edges.test.ts has single remaps. */
 import { describe, expect, it } from "vitest";
-import { labAddresses } from "../../../services/lab/foreign/addresses.ts";
-import { batonProgram } from "../../../services/lab/program-kind.ts";
 import { LiveTraffic, runLiveSuite } from "../../system/edges/live-suite.ts";
 import { kernelState } from "../../system/kernel-state.ts";
-import { LabFixture, until } from "../../system/lab-fixture.ts";
+import { LabFixture } from "../../system/lab-fixture.ts";
 
 const families = ["ipv4", "ipv6"] as const;
 
@@ -28,67 +23,6 @@ describe("edge lan", { timeout: 900_000 }, () => {
       await ofInstances.end();
     },
   );
-
-  it("needs no default route, evacuates several addresses, and refuses options of the gateways", async () => {
-    await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
-    for (const host of ["vm-a", "vm-b"]) await fixture.exec(host, "ip", "route", "del", "default");
-    const addresses = [fixture.publicAddress, "10.77.0.102"];
-    await fixture.baton("addresses", "add", "10.77.0.102", "--instance", "vm-a", "--edge", "lan", "--tunnel");
-    for (const option of ["--port=tcp/80", "--steer=source", "--return=direct"]) {
-      const refused = await fixture.baton("remap", fixture.publicAddress, "--to", "vm-b", "--dry-run", option);
-      expect(`${refused.code} ${JSON.stringify(refused.json)}`, option).toMatch(/^3 .*edge lan /);
-    }
-    const all = addresses.map((address) => new LiveTraffic(fixture, { address, clients: ["neighbour1"] }));
-    for (const traffic of all) await traffic.open("vm-a");
-    const options = ["--yes", "--linger", "200ms", "--udp-idle", "8s", "--wait", "draining"];
-    expect(await fixture.baton("evacuate", "vm-a", ...options)).toMatchObject({ code: 0 });
-    for (const traffic of all) {
-      await traffic.expectVisitsAt("vm-b");
-      await traffic.expectAlive();
-    }
-    await Promise.all(all.map((traffic) => traffic.end()));
-    for (const { address } of [...labAddresses(fixture.lab.plan), { address: "10.77.0.102" }])
-      expect(await fixture.baton("addresses", "rm", address)).toMatchObject({ code: 0 });
-    const left = () => fixture.exec("vm-b", "sh", "-c", "ip -o address; ip -o link; ip rule");
-    await expect.poll(left).not.toMatch(/10\.77\.0\.10\d|baton-(copies|routed)|baton\d|proto/);
-  });
-
-  it("serves a neighbour that misses the announcement, and drains until it has noticed (X3)", async () => {
-    await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
-    const { publicAddress } = fixture;
-    const entry = ["10.77.0.100", "dev", "eth0"];
-    await fixture.exec("neighbour1", "ip", "neighbour", "replace", ...entry, "lladdr", "02:ba:0a:4d:00:0b");
-    const client = fixture.client("neighbour1");
-    await client.visit(publicAddress, 100);
-    const { id } = await fixture.remap("vm-b", "draining", "--linger", "2s");
-    const seen = (await client.report()).visits.length;
-    await until(
-      "visits for three times the linger",
-      60_000,
-      async () => (await client.report()).visits.length > seen + 60,
-    );
-    expect(await fixture.show(id)).toMatchObject({ phase: "draining" });
-    await fixture.exec("neighbour1", "ip", "neighbour", "del", ...entry);
-    await fixture.follow(id, ({ phase }) => phase === "completed", 120_000);
-    const visits = await client.rest();
-    expect(visits.filter(({ failure }) => failure !== undefined)).toEqual([]);
-    expect(visits.at(-1)?.server).toBe("vm-b");
-  });
-
-  it("is judged by baton rehearse", async () => {
-    await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
-    const rehearse = async (target: string, ...options: string[]) => {
-      const [program = "", ...args] = [...fixture.inside("client1"), batonProgram];
-      const child = spawn(program, [...args, "rehearse", fixture.publicAddress, "--hold", "2s", "--json"]);
-      const ended = Promise.all([once(child, "exit"), text(child.stdout)]);
-      expect(String((await once(child.stderr, "data"))[0])).toContain("Holding connections");
-      await fixture.remap(target, "no", ...options);
-      const [[code], output] = await ended;
-      return { code, ...JSON.parse(output) };
-    };
-    expect(await rehearse("vm-b")).toMatchObject({ code: 0, kept: true, source: "vm-a", target: "vm-b" });
-    expect(await rehearse("vm-a", "--no-follow")).toMatchObject({ code: 1, kept: false });
-  });
 });
 
 describe("edge routed", { timeout: 900_000 }, () => {

@@ -49,7 +49,7 @@ export const parts: readonly Part[] = [
   folder("gossip", "members, invalid datagrams and removed rules"),
   folder("store", "backups, power cuts and control hosts"),
   folder("security", "certificates and their replacement"),
-  folder("packages", "installation, alerts and the upgrade of a fleet"),
+  folder("packages", "installation, upgrades and alerts"),
   folder("docs", "documented commands and the console's demo"),
   folder("debian", "the kernels and systemd of Debian, in QEMU"),
   {

@@ -12,7 +12,6 @@ import { runSeed } from "../../simulation/control-plane/run.ts";
 
 interface KnownFault {
   readonly fault: string;
-  /** In src. */
   readonly file: string;
   readonly from: string;
   readonly to: string;
@@ -23,56 +22,56 @@ interface KnownFault {
 const knownFaults: readonly KnownFault[] = [
   {
     fault: "the deadlock of two remaps at a takeover",
-    file: "remap/switching.ts",
+    file: "src/core/remap/switching.ts",
     from: "if (later.exists && holdsBack(state))",
     to: "if (false)",
     shows: /^liveness: .* is switching/,
   },
   {
     fault: "a wait without end for a stalled watch",
-    file: "coordinator/store/mirror.ts",
+    file: "src/coordinator/store/mirror.ts",
     from: "if (silentIntervals === 2)",
     to: "if (false)",
     shows: /^liveness: .* 0 coordinators lead/,
   },
   {
     fault: "an old lease in an emptied store",
-    file: "coordinator/election/lease-writer.ts",
+    file: "src/coordinator/election/lease-writer.ts",
     from: "if (this.#stored === own || (await isIn(bucket, own)))",
     to: "if (true)",
     shows: /^(F7|D1)/,
   },
   {
     fault: "orders from a store that has lost writes in a power cut",
-    file: "coordinator/election/term-history.ts",
+    file: "src/coordinator/election/term-history.ts",
     from: "return mark.writes <= (this.#marks.get(markKey(mark))?.writes ?? (hasLease ? 0 : -1));",
     to: "return hasLease || this.#marks.has(markKey(mark));",
     shows: /^(F7|D1)/,
   },
   {
     fault: "a source that replies through the channel before the flip, not after it",
-    file: "remap/roles.ts",
+    file: "src/core/remap/roles.ts",
     from: 'egress: { kind: "armed", link: own.link } };',
     to: 'egress: { kind: "channel", link: own.link } };',
     shows: /^D1/,
   },
   {
     fault: "a flip before the target follows the source, not after it",
-    file: "remap/before-flip.ts",
+    file: "src/core/remap/before-flip.ts",
     from: 'return enter(waiting, { kind: "arming" }, context,',
     to: 'return enter(waiting, { kind: "switching", stage: "flip" }, context,',
     shows: /^D1/,
   },
   {
     fault: "a node without a fence",
-    file: "node/fence.ts",
+    file: "src/core/node/fence.ts",
     from: 'if (held === undefined) return { kind: "apply" };',
     to: 'return { kind: "apply" };',
     shows: /^(F1|D1)/,
   },
   {
     fault: "an order before its record",
-    file: "coordinator/remaps/remap-steps.ts",
+    file: "src/coordinator/remaps/remap-steps.ts",
     from: "if (!(await this.#writes.write(state.record, places, audit))) return false;",
     to: "const written = this.#writes.write(state.record, places, audit); this.#commit(state); if (!(await written)) return false;",
     shows: /^R2/,
@@ -97,7 +96,7 @@ describe("the simulation of the control plane", () => {
   it.each(knownFaults)(
     "finds $fault",
     async ({ fault, file, from, to, shows }) => {
-      const path = join(copy, "src", file);
+      const path = join(copy, file);
       const source = readFileSync(path, "utf8");
       expect(source.split(from)).toHaveLength(2);
       writeFileSync(path, source.split(from).join(to));

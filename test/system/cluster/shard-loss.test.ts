@@ -1,7 +1,4 @@
-/**
- * Both copies of every shard are lost, and the event stream no longer has the old events: the instances publish all
- * flows again.
- */
+/** Shards lose one copy, or both. With both, the event stream no longer has the old events either. */
 import { expect, test } from "vitest";
 import { connectBus, type NatsBus } from "../../../src/cluster/bus/nats.ts";
 import { TrackerClient } from "../../../src/cluster/rpc/client/tracker-client.ts";
@@ -20,7 +17,7 @@ const shards = 4;
 const eventsPerSecond = 1_000;
 const names = ["tracker1", "tracker2"] as const;
 const keysAsked = 50;
-const timeoutMs = 120_000;
+const timeoutMs = 300_000;
 
 const signal = AbortSignal.timeout(timeoutMs - 10_000);
 const until = (condition: () => boolean | Promise<boolean>, what: string): Promise<true> =>
@@ -42,18 +39,23 @@ async function forgetStream(bus: NatsBus): Promise<void> {
   await manager.streams.purge("BATON_FLOWS", { seq: state.last_seq });
 }
 
-test("shards without any copy are published again, and count as complete only when every instance has published all flows (L5)", {
-  timeout: timeoutMs,
-}, async () => {
-  await using nats = await startNatsServer();
-  await using directory = await temporaryDirectory();
-  await using cleanUp = new AsyncDisposableStack();
+async function startTrackers(cleanUp: AsyncDisposableStack) {
+  const nats = cleanUp.use(await startNatsServer());
+  const directory = cleanUp.use(await temporaryDirectory());
   const options = { servers: nats.servers, shards, listed: names };
   const trackers = await Promise.all(names.map((name) => trackerProcess(directory, name, options)));
   for (const tracker of trackers) cleanUp.use(tracker);
   await Promise.all(trackers.map((tracker) => tracker.start()));
-  await using bus = connectBus({ servers: nats.servers, name: "test" });
-  using client = new TrackerClient(trackers.map(({ endpoint }) => endpoint));
+  const bus = cleanUp.use(connectBus({ servers: nats.servers, name: "test" }));
+  const client = cleanUp.use(new TrackerClient(trackers.map(({ endpoint }) => endpoint)));
+  return { trackers, bus, client };
+}
+
+test("shards without any copy are published again, and count as complete only when every instance has published all flows (L5)", {
+  timeout: timeoutMs,
+}, async () => {
+  await using cleanUp = new AsyncDisposableStack();
+  const { trackers, bus, client } = await startTrackers(cleanUp);
   const common = { bus, shards, eventsPerSecond };
   const [ofTalker, ofSilent] = [addressInEachShard(1), addressInEachShard(101)];
   await using talker = new Traffic({ ...common, instance: "vm-a", addresses: ofTalker });
@@ -99,4 +101,17 @@ test("shards without any copy are published again, and count as complete only wh
   }
   const addresses = [...ofTalker, ...ofSilent];
   expect(await compareWithTrackers(together([talker, silent]), addresses, client, signal)).toEqual([]);
+});
+
+test.each(names)("the standbys answer for every flow while %s is offline (H8)", async (name) => {
+  await using cleanUp = new AsyncDisposableStack();
+  const { trackers, bus, client } = await startTrackers(cleanUp);
+  const addresses = addressInEachShard(1);
+  await using traffic = new Traffic({ bus, shards, eventsPerSecond, instance: "vm-a", addresses });
+  const stop = new AbortController();
+  const running = traffic.run(stop.signal);
+  await until(() => traffic.events > 500, "events").finally(() => stop.abort());
+  await running;
+  await trackers[names.indexOf(name)]?.end("SIGKILL");
+  expect(await compareWithTrackers(traffic, addresses, client, signal)).toEqual([]);
 });

@@ -141,6 +141,14 @@ async function expectAnswers(client: Client, group: string, server: string, alia
   expect(await read()).toMatchObject({ foreign: aliased ? before.foreign : 0, servers: { [server]: flows } });
 }
 
+/** One remap under traffic, until its drain has ended. */
+export async function moveOnce(traffic: LiveTraffic, [source, target] = ["vm-a", "vm-b"]): Promise<RemapJson> {
+  await traffic.open(source);
+  const remap = await traffic.move(target);
+  await traffic.end();
+  return remap;
+}
+
 /** To and fro, and a chain of three instances. Each has connections of its own from the time when it held the address. */
 export async function runLiveSuite(traffic: LiveTraffic, [a, b, c] = ["vm-a", "vm-b", "vm-c"]): Promise<RemapJson> {
   await traffic.open(a);

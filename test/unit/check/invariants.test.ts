@@ -45,3 +45,33 @@ describe("the table of invariants", () => {
     expect(report("(R9, X1)").unknown).toEqual(["test/unit/a.test.ts: R9"]);
   });
 });
+
+describe("the check that CI tests each invariant", () => {
+  const exception = { G1: "a kernel with IPVS" };
+  const missing = [expect.stringContaining("CI runs no test for G1")];
+  function gaps(path: string, exceptions = {}): readonly string[] {
+    const others = { path: "test/unit/b.test.ts", text: "(R1, R2)" };
+    return reportInvariants(spec, [others, { path: `test/${path}`, text: "(G1)" }], exceptions).gaps;
+  }
+
+  it.each(["unit/cli/slow", "system/remap/alone", "containers"])(
+    "accepts a test in %s, and then no exception",
+    (folder) => {
+      expect(gaps(`${folder}/a.test.ts`)).toEqual([]);
+      expect(gaps(`${folder}/a.test.ts`, exception)).toEqual([expect.stringContaining("G1 needs no exception")]);
+    },
+  );
+
+  it.each(["soak/debian", "containers/long"])(
+    "accepts a test in %s only with an exception and its reason",
+    (folder) => {
+      expect(gaps(`${folder}/a.test.ts`)).toEqual(missing);
+      expect(gaps(`${folder}/a.test.ts`, { G1: "" })).toEqual(missing);
+      expect(gaps(`${folder}/a.test.ts`, exception)).toEqual([]);
+    },
+  );
+
+  it("accepts no exception in place of a test", () => {
+    expect(gaps("support/a.ts", exception)).toEqual(missing);
+  });
+});

@@ -1,4 +1,7 @@
+import { existsSync } from "node:fs";
+import { join, relative } from "node:path";
 import { describe, expect, it } from "vitest";
+import { repositoryRoot } from "../../check/files.ts";
 import { findViolations } from "../../check/layers.ts";
 
 function faults(path: string, text: string): readonly string[] {
@@ -15,7 +18,7 @@ describe("the check of imports", () => {
     ["a type of a package", 'import type { Logger } from "pino";'],
     ["something that it exports again", 'export { readFileSync } from "node:fs";'],
   ])("forbids a pure folder to import %s", (_, text) => {
-    expect(faults("src/core/remap/machine.ts", text)).toHaveLength(1);
+    expect(faults("src/core/remap/machine.ts", text)).toEqual([expect.stringContaining("is pure and must not import")]);
   });
 
   it.each([
@@ -24,7 +27,9 @@ describe("the check of imports", () => {
     ['import type { IpAddress } from "../flow/address.ts";', 0],
   ])("forbids src/core/api to load a module of Node.js through another file: %s", (text, count) => {
     const address = { path: "src/core/flow/address.ts", text: 'import { isIPv4 } from "node:net";' };
-    expect(findViolations([{ path: "src/core/api/views.ts", text }, address])).toHaveLength(count);
+    expect(findViolations([{ path: "src/core/api/views.ts", text }, address])).toMatchObject(
+      Array(count).fill({ message: expect.stringContaining("so a browser must be able to") }),
+    );
   });
 
   it("reports the line of a violation", () => {
@@ -34,33 +39,18 @@ describe("the check of imports", () => {
     ]);
   });
 
-  it.each(["../kernel/nft.ts", "../runtime/log.ts", "../../services/agent/main.ts"])(
-    "forbids a pure folder to import %s",
-    (specifier) => {
-      expect(faults("src/host/dataplane/ruleset.ts", `import { a } from "${specifier}";`)).toHaveLength(1);
-    },
-  );
-
   it.each(["Date.now()", "Math.random()", "performance.now()", "process.env", "setTimeout(f, 1)", "new Date()"])(
     "forbids a pure folder to use %s",
     (code) => {
-      expect(faults("src/core/remap/machine.ts", `export const a = ${code};`)).toHaveLength(1);
+      expect(faults("src/core/remap/machine.ts", `export const a = ${code};`)).toEqual([
+        expect.stringContaining("is pure: pass time"),
+      ]);
     },
   );
 
   it("ignores comments and strings", () => {
     const text = '/* Date.now() */ export const a = "Math.random"; // setTimeout\n';
     expect(faults("src/core/remap/machine.ts", text)).toEqual([]);
-  });
-
-  it("allows a pure folder to import an earlier folder", () => {
-    expect(faults("src/core/remap/machine.ts", 'import { a } from "../flow/flow.ts";')).toEqual([]);
-  });
-
-  it("forbids an import against the order of the folders", () => {
-    expect(faults("src/core/flow/flow.ts", 'import { a } from "../remap/machine.ts";')).toHaveLength(1);
-    expect(faults("src/cluster/rpc/codec/enums.ts", 'import { a } from "../client/client.ts";')).toHaveLength(1);
-    expect(faults("src/cluster/rpc/client/client.ts", 'import { a } from "../codec/enums.ts";')).toEqual([]);
   });
 
   it("reports an import cycle once, also if it contains only type imports", () => {
@@ -77,36 +67,63 @@ describe("the check of imports", () => {
     ]);
   });
 
-  it("forbids src to import services, and services to import each other", () => {
-    expect(faults("src/host/kernel/nft.ts", 'import { a } from "../../src/agent/config.ts";')).toHaveLength(1);
-    expect(faults("services/agent/main.ts", 'import { a } from "../gateway/main.ts";')).toHaveLength(1);
-    expect(faults("services/agent/main.ts", 'import { a } from "../../src/host/kernel/nft.ts";')).toEqual([]);
-    expect(faults("services/cli/main.ts", 'import { a } from "../agent/main.ts";')).toEqual([]);
+  it("lets only the edges read the gateways", () => {
+    expect(faults("src/core/remap/machine.ts", "world.gateways;")).toEqual([
+      "1: world.gateways: ask the remap's edge instead (src/core/remap/edge.ts)",
+    ]);
+    expect(faults("src/core/remap/edges/edges.ts", "world.gateways;")).toEqual([]);
+  });
+});
+
+describe("an import between folders", () => {
+  /** Both folders must exist, so that no case outlives a move of its folder. */
+  function messages(from: string, to: string): readonly string[] {
+    expect([from, to].filter((folder) => !existsSync(join(repositoryRoot, folder)))).toEqual([]);
+    const specifier = `./${relative(from, `${to}/b.ts`)}`;
+    return faults(`${from}/a.ts`, `import { b } from "${specifier}";`).map((text) =>
+      text.replace(`1: ${specifier}: `, ""),
+    );
+  }
+
+  it.each([
+    ["src/host/kernel", "src/cluster/bus", "src/host must not depend on src/cluster"],
+    ["src/cluster/bus", "src/host/kernel", "src/cluster must not depend on src/host"],
+    ["src/floating", "src/cluster/rpc", "src/floating must not depend on src/cluster"],
+    ["src/cluster/rpc", "src/floating", "src/cluster must not depend on src/floating"],
+    ["src/host/dataplane", "src/runtime", "src/host/dataplane is pure and may import only pure folders"],
+    ["src/cluster/gossip", "src/runtime", "src/cluster/gossip is pure and may import only pure folders"],
+    ["src/core/flow", "src/core/remap", "src/core/flow must not depend on src/core/remap"],
+    ["src/floating", "src/agent", "src/floating must not depend on src/agent"],
+    [
+      "src/cluster/rpc/codec",
+      "src/cluster/rpc/client",
+      "src/cluster/rpc/codec must not depend on src/cluster/rpc/client",
+    ],
+    ["src/agent", "services/agent", "src/agent must not depend on services"],
+    ["services/agent", "services/gateway", "a service must not import another; move what both need to src"],
+    ["src/tracker", "src/cluster/gen", "only src/cluster/rpc and src/tracker/server may import generated code"],
+    ["services/agent", "src/cluster/gen", "only src/cluster/rpc and src/tracker/server may import generated code"],
+    ["services/lab", "test/check", "only tests may import tests"],
+    ["services/lab/traffic", "src/core/flow", "traffic generators must not import baton"],
+    ["src/agent", "src/host", "the folder of src/host/b.ts is missing in layers.ts"],
+    ["src/host", "src/agent", "the folder of src/host/a.ts is missing in layers.ts"],
+  ])("is refused from %s to %s", (from, to, message) => {
+    expect(messages(from, to)).toEqual([message]);
   });
 
-  it("allows only src/cluster/rpc to import generated code", () => {
-    const text = 'import { Remap } from "../gen/baton/v1/remap.ts";';
-    expect(faults("src/cluster/rpc/remap-codec.ts", text)).toEqual([]);
-    expect(faults("src/cluster/bus/publisher.ts", text)).toHaveLength(1);
-    expect(
-      faults("services/agent/main.ts", 'import { Remap } from "../../src/cluster/gen/baton/v1/remap.ts";'),
-    ).toHaveLength(1);
-  });
-
-  it("forbids imports from test in all other folders", () => {
-    expect(faults("services/lab/main.ts", 'import { a } from "../../test/check/files.ts";')).toHaveLength(1);
-  });
-
-  it("forbids the measuring client to import anything else of baton", () => {
-    expect(
-      faults("services/lab/traffic/client.ts", 'import { a } from "../../../src/core/flow/flow.ts";'),
-    ).toHaveLength(1);
-    expect(faults("services/lab/traffic/client.ts", 'import { a } from "./protocol.ts";')).toEqual([]);
-    expect(faults("services/lab/demo/main.ts", 'import { a } from "../traffic/driver.ts";')).toEqual([]);
-  });
-
-  it("reports an import from an unknown folder", () => {
-    expect(faults("src/cluster/rpc/server.ts", 'import { a } from "../nowhere/a.ts";')).toHaveLength(1);
+  it.each([
+    ["src/host/dataplane", "src/core/flow"],
+    ["src/cluster/gossip/io", "src/runtime"],
+    ["src/floating", "src/host/connections"],
+    ["src/cluster/rpc/client", "src/cluster/rpc/codec"],
+    ["src/cluster/rpc/codec", "src/cluster/gen"],
+    ["src/tracker/server", "src/cluster/gen"],
+    ["services/agent", "src/host/kernel"],
+    ["services/cli", "services/agent"],
+    ["services/lab/traffic", "services/lab/traffic"],
+    ["services/lab/demo", "services/lab/traffic"],
+  ])("is allowed from %s to %s", (from, to) => {
+    expect(messages(from, to)).toEqual([]);
   });
 });
 
@@ -129,7 +146,7 @@ describe("the check of time", () => {
     'import { sleep as pause } from "../runtime/retry.ts";',
     'import { scheduler } from "node:timers/promises";',
   ])("forbids the coordinator to use %s", (code) => {
-    expect(faults("src/coordinator/leader.ts", code)).toHaveLength(1);
+    expect(faults("src/coordinator/leader.ts", code)).toEqual([expect.stringMatching(/use (?:the )?Clock/)]);
   });
 
   it.each([
@@ -149,7 +166,7 @@ describe("the check of time", () => {
   it("allows AbortSignal.timeout only in tests", () => {
     const code = "AbortSignal.timeout(1);";
     expect(faults("src/tracker/tracker.ts", code)).toHaveLength(1);
-    expect(faults("services/cli/main.ts", code)).toHaveLength(1);
+    expect(faults("services/cli/main.ts", code)).toEqual([expect.stringContaining("use Clock.timeout")]);
     expect(faults("test/support/tracker.ts", code)).toEqual([]);
   });
 });

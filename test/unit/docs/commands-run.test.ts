@@ -21,16 +21,16 @@ const [twoMachines, drivers] = [
 
 /** Commands outside the walkthroughs: the file that runs each, and the code that does so. */
 const elsewhere: readonly (readonly [command: string, file: string, code: string])[] = [
-  ["npm test", ".ci/run", " npm test >"],
+  ["npm test", ".ci/run", " npm test\n"],
   ["npm run demo", ".ci/run", " npm run demo;"],
   ["baton demo", "package.json", '"demo": "sh bin/setup lab && bin/baton demo"'],
   ["baton demo floating", "test/system/operations/lab-pair.test.ts", '["demo", "floating"]'],
   ["baton demo --console", "test/support/console-demo.ts", '["demo", "--console"]'],
   ["npm run demo -- --console", "test/soak/docs/console-demo.test.ts", "startConsoleDemo()"],
-  ["baton console", "test/soak/packages/deb.script.sh", "exec baton console"],
+  ["baton console", "test/system/operations/alone/deb.script.sh", "exec baton console"],
   [
     "baton console --listen 0.0.0.0:7480 --read-only",
-    "test/soak/packages/deb.script.sh",
+    "test/system/operations/alone/deb.script.sh",
     "baton console --listen 0.0.0.0:7480 --read-only",
   ],
   ["systemctl stop keepalived", "test/soak/debian/debian-floating.test.ts", 'run("systemctl stop keepalived")'],
@@ -47,7 +47,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton remap 10.0.1.100 --to vm-b --wait completed", twoMachines, '"remap", address, "--to", "vm-b"'],
   [
     "baton addresses add 10.0.1.100 --instance vm-a --edge lan --tunnel",
-    "test/soak/networks/edges.test.ts",
+    "test/system/edges/edges.test.ts",
     '"lan", "--tunnel"',
   ],
   [
@@ -67,7 +67,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton edges run <name> <verb>", "src/coordinator/edges/config.ts", '"edges", "run", name'],
   ["baton addresses --json", drivers, 'fixture.baton("addresses")'],
   ["sh bin/setup edges", "package.json", "sh bin/setup soak"],
-  ["baton rehearse 203.0.113.11", "test/soak/networks/edges.test.ts", '"rehearse", fixture.publicAddress'],
+  ["baton rehearse 203.0.113.11", "test/system/edges/edges.test.ts", '"rehearse", fixture.publicAddress'],
   ["npm run test:containers", "test/soak/packages/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];

@@ -5,9 +5,9 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
 import { ports } from "../../../services/lab/traffic/protocol.ts";
-import { forgetFollowed } from "../../system/kernel-state.ts";
-import { LabFixture, publicAddress, until } from "../../system/lab-fixture.ts";
-import { expectWhole } from "../../system/live-remap.ts";
+import { forgetFollowed } from "../kernel-state.ts";
+import { LabFixture, publicAddress, until } from "../lab-fixture.ts";
+import { expectWhole } from "../live-remap.ts";
 
 const count = 20;
 const withinMs = 60_000;

@@ -1,8 +1,8 @@
 /** The devices of two hosts change while one has old connections of a floating address, and the other holds it. */
 import { afterAll, beforeAll, describe, it } from "vitest";
-import { Lan } from "../../system/floating/lan.ts";
-import { Traffic } from "../../system/floating/traffic.ts";
-import { bridgeFiltering, intoBridge, newLinkAddress } from "../../system/link-changes.ts";
+import { bridgeFiltering, intoBridge, newLinkAddress } from "../link-changes.ts";
+import { Lan } from "./lan.ts";
+import { Traffic } from "./traffic.ts";
 
 describe.each([4, 6] as const)("old connections of a floating IPv%i address", { timeout: 120_000 }, (family) => {
   let lan: Lan;

@@ -3,7 +3,7 @@
  * processor time, which do not depend on how busy the machine is.
  */
 import { expect, test } from "vitest";
-import { benchScale } from "../../../bench/scale.ts";
+import { benchScale } from "../../bench/scale.ts";
 
 const signal = AbortSignal.timeout(110_000);
 /** Several times what it takes, because this short run ends before the runtime has optimised the code. */

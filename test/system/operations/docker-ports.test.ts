@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { protocols } from "../../../src/core/flow/flow.ts";
 import { defaultMarkMask, formatMark } from "../../../src/host/dataplane/nft/mark.ts";
-import { DualLab, instances } from "../../system/dual-lab.ts";
+import { publishPort } from "../docker/published-port.ts";
+import { DualLab, instances } from "../dual-lab.ts";
 import {
   Conversations,
   cutAll,
@@ -11,8 +12,7 @@ import {
   expectServerReset,
   startEnds,
   untilUdpSettled,
-} from "../../system/translated/conversations.ts";
-import { publishPort } from "../docker/published-port.ts";
+} from "../translated/conversations.ts";
 
 const [hostPort, containerPort] = [6_001, 80];
 const setUpMs = 240_000;
