@@ -50,6 +50,18 @@ export function enter(namespace: string): void {
   }
 }
 
+/** Runs `work` in the namespace, and returns to the thread's own. */
+export function within<T>(namespace: string, work: () => T): T {
+  const own = openSync("/proc/thread-self/ns/net", "r");
+  try {
+    enter(namespace);
+    return work();
+  } finally {
+    setns(own, networkNamespace);
+    closeSync(own);
+  }
+}
+
 /** Pins the thread to the last processor that it may use. */
 export function pin(): void {
   const last = Number(/^Cpus_allowed_list:.*?(\d+)$/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1]);

@@ -1,0 +1,105 @@
+/** Decides whether clients were worse off in an event with baton than in the control, which has no baton. Pure. */
+
+/** A pooled connection is idle during an event, and in use afterwards. */
+export type ClientKind = "tcp" | "pooled" | "udp" | "new-tcp" | "new-udp" | "session" | "writer";
+
+/** What happened to one client in one event. */
+export interface Figures {
+  /** The longest time from a request to the next useful answer, on any connection. */
+  readonly waitMs: number;
+  readonly breaks: number;
+  readonly earlierBreaks: number;
+  /** New flows that got no answer. */
+  readonly failures: number;
+  /** When the event began, the client still had a connection at the old holder. */
+  readonly isKept: boolean;
+}
+
+export interface GroupFigures {
+  readonly name: string;
+  readonly kind: ClientKind;
+  /** The set-up allows baton to end these connections in a planned move. */
+  readonly mayLetGo: boolean;
+  readonly control: readonly Figures[];
+  readonly subject: readonly Figures[];
+}
+
+/** What an event demands and allows. */
+export interface Terms {
+  readonly moves?: true;
+  /** The connections that must survive. */
+  readonly keeps?: "all" | "tcp";
+  /** For how long baton may wait for the old holder. */
+  readonly silenceMs?: number;
+}
+
+export interface Finding {
+  readonly rule: "waited" | "broke" | "not-kept" | "new-flows" | "event-failed";
+  readonly about: string;
+  readonly text: string;
+}
+
+export const laterMsMax = 4_000;
+/** The two pairs don't see an event at exactly the same time. Three new flows are 600 ms. */
+const moreFailuresMax = 3;
+const firstRetransmissionMs = 210;
+
+/** TCP doubles its timeout, so a client notices the end of a silence only at its next retransmission. */
+export function retransmissionAfterMs(silenceMs: number): number {
+  return firstRetransmissionMs * (2 ** Math.ceil(Math.log2(silenceMs / firstRetransmissionMs + 1)) - 1);
+}
+
+const most = (clients: readonly Figures[], figure: (client: Figures) => number): number =>
+  Math.max(0, ...clients.map(figure));
+const allBreaks = ({ breaks, earlierBreaks }: Figures): number => breaks + earlierBreaks;
+
+/** Returns what is wrong for this client, or false. Chance decides which client of a group fares worst, so that one is the measure. */
+type Rule = (client: Figures, group: GroupFigures, terms: Terms) => string | false;
+
+const waited: Rule = (client, { control, kind }, { silenceMs = 0 }) => {
+  const controlMs = most(control, ({ waitMs }) => waitMs);
+  const forOldHolderMs = kind === "udp" ? silenceMs : retransmissionAfterMs(silenceMs);
+  const limitMs = Math.max(controlMs, client.isKept ? forOldHolderMs : 0) + laterMsMax;
+  return client.waitMs > limitMs && `waited at least ${client.waitMs} ms, and ${controlMs} ms in the control`;
+};
+
+/** A connection that the control lost in an earlier event, or that hangs there, may break. */
+const broke: Rule = (client, { control }) =>
+  client.breaks > 0 &&
+  control.every(({ breaks, waitMs }) => breaks === 0 && waitMs <= laterMsMax) &&
+  allBreaks(client) > most(control, allBreaks) &&
+  "lost a connection that survived in the control";
+
+const notKept: Rule = (client, { kind, mayLetGo }, { keeps, silenceMs = 0 }) =>
+  !mayLetGo &&
+  (keeps === "all" || (keeps === "tcp" && kind !== "udp")) &&
+  !kind.startsWith("new-") &&
+  (client.breaks > 0 || client.waitMs > retransmissionAfterMs(silenceMs) + 2 * laterMsMax) &&
+  "lost a connection that baton must keep";
+
+/** While the address moves, the limit is the 20 new flows of 4 s. */
+const newFlows: Rule = (client, { control }, { moves }) => {
+  const inControl = most(control, ({ failures }) => failures);
+  return (
+    client.failures > inControl + (moves ? 20 : moreFailuresMax) &&
+    `lost ${client.failures} new flows, and ${inControl} in the control`
+  );
+};
+
+const rules = [
+  ["waited", waited],
+  ["broke", broke],
+  ["not-kept", notKept],
+  ["new-flows", newFlows],
+] as const;
+
+export function judge(groups: readonly GroupFigures[], terms: Terms): readonly Finding[] {
+  return groups.flatMap((group) =>
+    rules.flatMap(([rule, test]) => {
+      const faults = group.subject.flatMap((client) => test(client, group, terms) || []);
+      return faults.length === 0
+        ? []
+        : [{ rule, about: group.name, text: `${faults.length} of ${group.subject.length} ${faults[0]}` }];
+    }),
+  );
+}

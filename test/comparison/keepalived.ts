@@ -1,0 +1,63 @@
+/** The files that an operator writes for keepalived. They know nothing of baton. Pure. */
+import { ports } from "./layout.ts";
+import type { Scenario } from "./scenario.ts";
+import type { Place, Texts, Trait } from "./trait.ts";
+import { traits } from "./traits.ts";
+
+export const has = (scenario: Scenario, property: keyof Trait): boolean =>
+  scenario.traits.some((name) => traits[name][property] !== undefined);
+export const textOf = (scenario: Scenario, part: keyof Texts, place: Place): string =>
+  scenario.traits.flatMap((name) => traits[name][part]?.(place) ?? []).join("\n");
+
+export function keepalivedFiles(scenario: Scenario, place: Place, priority: number): Readonly<Record<string, string>> {
+  const { file, at, address, prefixLength, host } = place;
+  const isInner = has(scenario, "innerPeers");
+  const addresses = [
+    // VRRP version 3 needs an address, so a routed pair gets one that no client uses.
+    `${has(scenario, "routed") ? at("outer", "floating") : address}/${prefixLength}${isInner ? " dev eth0" : ""}`,
+    ...(has(scenario, "innerGateway") ? [`${at("inner", "floating")}/${prefixLength} dev eth1`] : []),
+  ];
+  // A master that resumes does not announce the address again by itself.
+  const refresh = scenario.events.includes("pause-holder") ? "garp_master_refresh 1" : "";
+  return {
+    check: `#!/bin/bash
+ask() { exec 3<>/dev/tcp/$1/${ports.server} && echo name >&3 && read -t 0.9 <&3 || exit 1; }
+ask ${place.loopback}
+${textOf(scenario, "check", place)}
+`,
+    notify: `#!/bin/sh
+exec >>${file("notify.log")} 2>&1 9>${file("run/notify.lock")}
+flock 9
+${textOf(scenario, "notify", place)}
+`,
+    "keepalived.conf": `global_defs {
+  router_id ${host}
+  script_user root
+  vrrp_version 3
+  vrrp_priority -15
+}
+vrrp_script check {
+  script "/bin/bash ${file("check")}"
+  interval 1
+  timeout 1
+  fall 3
+  rise 1
+}
+vrrp_instance pair {
+  interface ${isInner ? "eth1" : "eth0"}
+  virtual_router_id 51
+  priority ${priority}
+  advert_int 0.5
+  ${refresh}
+  ${textOf(scenario, "vrrp", place)}
+  virtual_ipaddress {
+    ${addresses.join("\n    ")}
+  }
+  track_script {
+    check
+  }
+  ${has(scenario, "notify") ? `notify "/bin/sh ${file("notify")}"` : ""}
+}
+`,
+  };
+}

@@ -1,0 +1,183 @@
+/** Two hosts with keepalived, their servers and a scenario's traits, with or without baton. */
+import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setSessionNice } from "../../services/lab/process.ts";
+import { Baton } from "./baton.ts";
+import { has, keepalivedFiles, textOf } from "./keepalived.ts";
+import { type Host, hosts, layoutOf, other, ports } from "./layout.ts";
+import { Machines } from "./machines.ts";
+import type { Scenario } from "./scenario.ts";
+import { isListening } from "./sockets.ts";
+import type { Place, Server } from "./trait.ts";
+import { traits } from "./traits.ts";
+
+const serverScript = join(import.meta.dirname, "server.script.ts");
+const stateWithinMs = 20_000;
+
+/** Like Promise.all, but no work continues after a failure, when the namespaces are removed. */
+export async function together(work: readonly Promise<unknown>[]): Promise<void> {
+  await Promise.allSettled(work);
+  await Promise.all(work);
+}
+
+export class Pair implements AsyncDisposable {
+  readonly machines: Machines;
+  readonly baton: Baton | undefined;
+  readonly scenario: Scenario;
+  holder: Host = "a";
+  readonly #priorities = { a: 200, b: 200 };
+
+  constructor(scenario: Scenario, program: string | undefined, directory: string, signal: AbortSignal) {
+    this.scenario = scenario;
+    this.machines = new Machines(layoutOf(scenario.family), directory, signal);
+    this.baton = program === undefined ? undefined : new Baton(program, this.machines);
+  }
+
+  get standby(): Host {
+    return other(this.holder);
+  }
+
+  place(host: Host): Place {
+    const layout = layoutOf(this.scenario.family);
+    return {
+      ...layout,
+      host,
+      address: layout.at(has(this.scenario, "routed") ? "provider" : "outer", "floating"),
+      file: (name) => this.machines.file(host, name),
+      namespace: (machine) => this.machines.namespace(machine),
+      server: (name, address, port) => `'${process.execPath}' '${serverScript}' ${name} ${address} ${port}`,
+    };
+  }
+
+  /** baton comes last, as on a pair that is in use. */
+  async start(): Promise<void> {
+    const { scenario, machines } = this;
+    await machines.build();
+    if (has(scenario, "atFar")) await machines.sh("far", textOf(scenario, "atFar", this.place("a")));
+    await together([
+      this.#serve(scenario.traits.flatMap((name) => traits[name].otherServers?.(this.place("a")) ?? [])),
+      ...hosts.map((host) => this.#boot(host, true)),
+    ]);
+    await this.startKeepalived("a", "higher");
+    await this.startKeepalived("b", "lower");
+    await this.untilHeldBy("a");
+    await together(hosts.map((host) => this.#install(host)));
+    await this.#untilAgentsReady();
+  }
+
+  async bootAgain(host: Host): Promise<void> {
+    await this.#boot(host, false);
+    await this.baton?.start(this.place(host));
+    await this.#untilAgentsReady();
+    await this.startKeepalived(host, "lower");
+  }
+
+  async loadRules(host: Host): Promise<void> {
+    await this.machines.sh(host, `nft -f ${this.place(host).file("nftables.conf")}`);
+  }
+
+  /** `priority` is relative to that of the other host. */
+  async startKeepalived(host: Host, priority: "higher" | "lower"): Promise<void> {
+    const place = this.place(host);
+    const { file } = place;
+    this.#priorities[host] = this.#priorities[other(host)] + (priority === "higher" ? 2 : -2);
+    for (const [name, text] of Object.entries(keepalivedFiles(this.scenario, place, this.#priorities[host])))
+      writeFileSync(file(name), text);
+    appendFileSync(file("keepalived.log"), "Entering INIT STATE\n");
+    const files = `-f ${file("keepalived.conf")} -p ${file("run/keepalived.pid")} -r ${file("run/vrrp.pid")}`;
+    // On a busy machine, late adverts would move the address in only one of the two pairs.
+    setSessionNice(
+      this.machines.start(host, "keepalived", `keepalived --dont-fork --log-console --no-syslog --vrrp ${files}`),
+      -15,
+    );
+    await this.untilState(host, "BACKUP", "MASTER");
+  }
+
+  async untilState(host: Host, ...states: string[]): Promise<void> {
+    const log = this.machines.file(host, "keepalived.log");
+    const state = (): string =>
+      readFileSync(log, "utf8")
+        .match(/(?<=Entering )\w+(?= STATE)/g)
+        ?.at(-1) ?? "";
+    await this.machines.until(
+      `keepalived at ${host} to be ${states.join(" or ")}`,
+      () => states.includes(state()),
+      stateWithinMs,
+    );
+  }
+
+  async untilHeldBy(host: Host): Promise<void> {
+    await this.untilState(host, "MASTER");
+    this.holder = host;
+  }
+
+  /** Writes each host's state beside its logs. */
+  async record(): Promise<void> {
+    const ip = `ip -${this.scenario.family}`;
+    for (const place of hosts.map((host) => this.place(host))) {
+      const state = {
+        "ruleset.nft": this.machines.sh(place.host, "nft list ruleset").catch(String),
+        "network.txt": this.machines
+          .sh(place.host, `${ip} address; ${ip} rule; ${ip} route show table all; ${ip} neighbour; ss -tuan`)
+          .catch(String),
+        "floating.json": this.baton?.floating(place, "list --json").catch(String),
+      };
+      mkdirSync(place.file(""), { recursive: true });
+      for (const [name, text] of Object.entries(state))
+        if (text !== undefined) writeFileSync(place.file(name), await text);
+    }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.machines[Symbol.asyncDispose]();
+  }
+
+  async #boot(host: Host, isFirst: boolean): Promise<void> {
+    const { scenario, machines } = this;
+    const place = this.place(host);
+    await machines.powerOn(host, has(scenario, "container"));
+    rmSync(place.file("run"), { recursive: true, force: true });
+    mkdirSync(place.file("run"));
+    if (isFirst) writeFileSync(place.file("nftables.conf"), `flush ruleset\n${textOf(scenario, "rules", place)}`);
+    await machines.sh(
+      host,
+      `sysctl -qw net.ipv${scenario.family}.ip_nonlocal_bind=1\n${textOf(scenario, "boot", place)}`,
+    );
+    await this.loadRules(host);
+    if (!isFirst) await this.baton?.loadGate(place);
+    await machines.connect(host, true);
+    await this.#serve([
+      { machine: host, port: ports.server, command: place.server(host, place.address, ports.server) },
+      ...scenario.traits.flatMap((name) => traits[name].servers?.(place) ?? []),
+    ]);
+  }
+
+  async #serve(servers: readonly Server[]): Promise<void> {
+    for (const { machine, command, port } of servers) {
+      this.machines.start(machine, "server", command);
+      const target = {
+        namespace: this.machines.namespace(machine),
+        address: layoutOf(this.scenario.family).loopback,
+        port,
+      };
+      await this.machines.until(`port ${port} at ${machine}`, () => isListening(target));
+    }
+  }
+
+  async #install(host: Host): Promise<void> {
+    const place = this.place(host);
+    const entries = [
+      { address: place.address, peer: place.at(has(this.scenario, "innerPeers") ? "inner" : "outer", other(host)) },
+    ];
+    if (has(this.scenario, "innerGateway"))
+      entries.push({ address: place.at("inner", "floating"), peer: place.at("inner", other(host)) });
+    await this.baton?.add(place, entries, this.scenario.events.includes("wait"));
+    await this.baton?.start(place);
+  }
+
+  async #untilAgentsReady(): Promise<void> {
+    await together(
+      hosts.map(async (host) => await this.baton?.untilReady(this.place(host), has(this.scenario, "mayLetGo"))),
+    );
+  }
+}

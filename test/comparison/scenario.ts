@@ -1,0 +1,67 @@
+/** Draws a scenario from a seed, and says which scenarios are possible. Pure. */
+import { createHash } from "node:crypto";
+import { type EventName, events, type Standby } from "./events.ts";
+import type { Family } from "./layout.ts";
+import { type TraitName, traits } from "./traits.ts";
+
+export interface Scenario {
+  readonly family: Family;
+  readonly traits: readonly TraitName[];
+  readonly events: readonly EventName[];
+}
+
+export const traitNames = Object.keys(traits) as readonly TraitName[];
+export const eventNames = Object.keys(events) as readonly EventName[];
+const traitChance = 0.17;
+/** Most faults need connections at the old holder. */
+const firstMoveChance = 0.6;
+const eventCount = 3;
+
+/** Says why the scenario can't run, if so. */
+export function objectionTo(scenario: Scenario): string | undefined {
+  for (const name of scenario.traits) {
+    const { group, excludes, family = scenario.family } = traits[name];
+    if (family !== scenario.family) return `${name} exists only in IPv${family}`;
+    const conflict =
+      scenario.traits.find((second) => second !== name && traits[second].group === group) ??
+      [...scenario.traits, ...scenario.events].find((second) => excludes?.includes(second));
+    if (conflict !== undefined) return `${name} does not work with ${conflict}`;
+  }
+  let standby: Standby = "healthy";
+  for (const [index, name] of scenario.events.entries()) {
+    const { needs = ["healthy"], leaves, isLast } = events[name];
+    if (!needs.includes(standby)) return `${name} can't happen while the standby is ${standby}`;
+    if (isLast && index < scenario.events.length - 1) return `${name} must be the last event`;
+    standby = leaves ?? standby;
+  }
+  return undefined;
+}
+
+/** Each row has its own random number, so a new row changes only the scenarios that draw it. */
+export function draw(seed: number): Scenario {
+  const random = (key: string): number =>
+    createHash("sha256").update(`${seed} ${key}`).digest().readUInt32BE() / 2 ** 32;
+  const shuffled = <T extends string>(names: readonly T[], round: number): T[] =>
+    names.toSorted((one, two) => random(`${round} ${one}`) - random(`${round} ${two}`));
+  let scenario: Scenario = {
+    family: random("family") < 0.5 ? 4 : 6,
+    traits: [],
+    events: random("first move") < firstMoveChance ? ["move"] : [],
+  };
+  const firstPossible = (candidates: readonly Scenario[]): Scenario =>
+    candidates.find((candidate) => objectionTo(candidate) === undefined) ?? scenario;
+  for (const name of shuffled(traitNames, 0))
+    if (random(name) < traitChance) scenario = firstPossible([{ ...scenario, traits: [...scenario.traits, name] }]);
+  const drawn = eventNames.filter((name) => !events[name].isLast);
+  for (let round = scenario.events.length; round < eventCount; round++)
+    scenario = firstPossible(
+      shuffled(drawn, round).map((name) => ({ ...scenario, events: [...scenario.events, name] })),
+    );
+  return scenario;
+}
+
+/** The options of `npm run compare` that repeat the scenario. */
+export function optionsOf(scenario: Scenario): string {
+  const named = scenario.traits.length === 0 ? "" : ` --traits ${scenario.traits.join(",")}`;
+  return `--family ${scenario.family}${named} --events ${scenario.events.join(",")}`;
+}

@@ -1,0 +1,22 @@
+/** The comparison run, for the known kinds of harm and a few seeds. A failure prints the options that repeat it. */
+import { describe, test } from "vitest";
+import { compare, thisBaton } from "../../comparison/compare.ts";
+import { kinds } from "../../comparison/kinds.ts";
+import { reportOf } from "../../comparison/report.ts";
+import { draw } from "../../comparison/scenario.ts";
+
+const cases = [
+  ...[1, 2, 3].map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
+  ...Object.entries(kinds)
+    .flatMap(([kind, rest]) => ([4, 6] as const).map((family) => ({ name: `in IPv${family} when ${kind}`, scenario: { family, ...rest } })))
+    // Long scenarios begin first.
+    .toSorted((one, two) => two.scenario.events.length - one.scenario.events.length),
+];
+
+describe.concurrent("no client is worse off with baton", () => {
+  for (const { name, scenario } of cases)
+    test(name, async ({ expect, signal }) => {
+      const outcome = await compare(scenario, thisBaton, signal);
+      expect(outcome.verdict, reportOf(outcome)).toBe("ok");
+    });
+});
