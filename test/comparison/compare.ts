@@ -58,16 +58,17 @@ async function runEvent(name: EventName, control: Side, subject: Side, hasMoved:
     traffic.isPoolIdle = false;
   });
   if (event.isLast) return { ...step, findings: failures };
+  const terms = { ...event, lagMs: event.moves ? subject.pair.movedAtMs - control.pair.movedAtMs : 0 };
   const watchedMs = performance.now() + watchMs;
   const endMs = watchedMs + hangMs + retransmissionAfterMs(event.silenceMs ?? 0);
   const isDecided = (): boolean =>
     subject.traffic.unanswered(watchedMs).length === 0 ||
     performance.now() > endMs ||
-    judge(figuresOf(control, subject), event).some(({ rule }) => rule === "waited");
+    judge(figuresOf(control, subject), terms).some(({ rule }) => rule === "waited");
   if (failures.length === 0)
     await subject.pair.machines.until("the clients", () => performance.now() > watchedMs && isDecided());
   const groups = figuresOf(control, subject);
-  return { ...step, groups, findings: [...failures, ...judge(groups, event)] };
+  return { ...step, groups, findings: [...failures, ...judge(groups, terms)] };
 }
 
 async function* stepsOf(control: Pair, subject: Pair): AsyncGenerator<Step> {

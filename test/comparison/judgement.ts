@@ -31,6 +31,8 @@ export interface Terms {
   readonly keeps?: "all" | "tcp";
   /** For how long baton may wait for the old holder. */
   readonly silenceMs?: number;
+  /** How much later keepalived moved the address in the subject than in the control. */
+  readonly lagMs?: number;
 }
 
 export interface Finding {
@@ -42,6 +44,10 @@ export interface Finding {
 export const laterMsMax = 4_000;
 /** The two pairs don't see an event at exactly the same time. Three new flows are 600 ms. */
 const moreFailuresMax = 3;
+/** The new flows of 4 s. */
+const moreFailuresInMoveMax = 20;
+/** The pairs run their track scripts once a second, but not at the same moment. A longer lag counts against baton. */
+const lagMsMax = 1_000;
 const firstRetransmissionMs = 210;
 
 /** TCP doubles its timeout, so a client notices the end of a silence only at its next retransmission. */
@@ -56,10 +62,11 @@ const allBreaks = ({ breaks, earlierBreaks }: Figures): number => breaks + earli
 /** Returns what is wrong for this client, or false. Chance decides which client of a group fares worst, so that one is the measure. */
 type Rule = (client: Figures, group: GroupFigures, terms: Terms) => string | false;
 
-const waited: Rule = (client, { control, kind }, { silenceMs = 0 }) => {
+const waited: Rule = (client, { control, kind }, { silenceMs = 0, lagMs = 0 }) => {
   const controlMs = most(control, ({ waitMs }) => waitMs);
   const forOldHolderMs = kind === "udp" ? silenceMs : retransmissionAfterMs(silenceMs);
-  const limitMs = Math.max(controlMs, client.isKept ? forOldHolderMs : 0) + laterMsMax;
+  const byChanceMs = kind === "pooled" ? 0 : Math.min(Math.max(lagMs, 0), lagMsMax);
+  const limitMs = Math.max(controlMs + byChanceMs, client.isKept ? forOldHolderMs : 0) + laterMsMax;
   return client.waitMs > limitMs && `waited at least ${client.waitMs} ms, and ${controlMs} ms in the control`;
 };
 
@@ -77,11 +84,10 @@ const notKept: Rule = (client, { kind, mayLetGo }, { keeps, silenceMs = 0 }) =>
   (client.breaks > 0 || client.waitMs > retransmissionAfterMs(silenceMs) + 2 * laterMsMax) &&
   "lost a connection that baton must keep";
 
-/** While the address moves, the limit is the 20 new flows of 4 s. */
 const newFlows: Rule = (client, { control }, { moves }) => {
   const inControl = most(control, ({ failures }) => failures);
   return (
-    client.failures > inControl + (moves ? 20 : moreFailuresMax) &&
+    client.failures > inControl + (moves ? moreFailuresInMoveMax : moreFailuresMax) &&
     `lost ${client.failures} new flows, and ${inControl} in the control`
   );
 };

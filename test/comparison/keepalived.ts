@@ -1,15 +1,14 @@
 /** The files that an operator writes for keepalived. They know nothing of baton. Pure. */
 import { ports } from "./layout.ts";
-import type { Scenario } from "./scenario.ts";
 import type { Place, Texts, Trait } from "./trait.ts";
-import { traits } from "./traits.ts";
+import { type PairPlan, traits } from "./traits.ts";
 
-export const has = (scenario: Scenario, property: keyof Trait): boolean =>
+export const has = (scenario: PairPlan, property: keyof Trait): boolean =>
   scenario.traits.some((name) => traits[name][property] !== undefined);
-export const textOf = (scenario: Scenario, part: keyof Texts, place: Place): string =>
+export const textOf = (scenario: PairPlan, part: keyof Texts, place: Place): string =>
   scenario.traits.flatMap((name) => traits[name][part]?.(place) ?? []).join("\n");
 
-export function keepalivedFiles(scenario: Scenario, place: Place, priority: number): Readonly<Record<string, string>> {
+export function keepalivedFiles(scenario: PairPlan, place: Place, priority: number): Readonly<Record<string, string>> {
   const { file, at, address, prefixLength, host } = place;
   const isInner = has(scenario, "innerPeers");
   const addresses = [

@@ -3,7 +3,10 @@ import type { Scenario } from "./scenario.ts";
 
 export const kinds: Readonly<Record<string, Omit<Scenario, "family">>> = {
   "a track script searches the host's addresses": { traits: ["check-searches-address"], events: ["server-stops"] },
-  "a saved ruleset is loaded again, also at boot": { traits: ["drop-invalid"], events: ["move", "reload-saved", "reboot-standby"] },
+  "a saved ruleset is loaded again, also at boot": {
+    traits: ["drop-invalid"],
+    events: ["move", "reload-saved", "reboot-standby"],
+  },
   "another program overwrites the packet mark": { traits: ["unmasked-restore"], events: ["move"] },
   "a database has one writer": { traits: ["redis-demoted"], events: ["move"] },
   "a server hangs": { traits: [], events: ["server-hangs"] },
@@ -12,8 +15,14 @@ export const kinds: Readonly<Record<string, Omit<Scenario, "family">>> = {
   "the hosts are NAT routers": { traits: ["nat-router"], events: ["move"] },
   "the hosts are transparent proxies": { traits: ["transparent-proxy"], events: ["move"] },
   "the default route leaves with the address": { traits: ["route-leaves"], events: ["move"] },
-  "a reverse-path filter drops what the peer passes on": { traits: ["peer-on-other-device", "fib-filter"], events: ["move"] },
+  "a reverse-path filter drops what the peer passes on": {
+    traits: ["peer-on-other-device", "fib-filter"],
+    events: ["move"],
+  },
   "a firewall lets only the test packets out": { traits: ["deny-output"], events: ["move"] },
   "the old holder pauses, and then dies": { traits: [], events: ["move", "pause-standby", "crash-standby"] },
-  "both hosts have the address, and clients begin with a time to live of 255": { traits: ["address-on-both", "ttl-255"], events: ["move", "wait"] },
+  "both hosts have the address, and clients begin with a time to live of 255": {
+    traits: ["address-on-both", "ttl-255"],
+    events: ["move", "wait"],
+  },
 };

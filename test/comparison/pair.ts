@@ -6,10 +6,9 @@ import { Baton } from "./baton.ts";
 import { has, keepalivedFiles, textOf } from "./keepalived.ts";
 import { type Host, hosts, layoutOf, other, ports } from "./layout.ts";
 import { Machines } from "./machines.ts";
-import type { Scenario } from "./scenario.ts";
 import { isListening } from "./sockets.ts";
 import type { Place, Server } from "./trait.ts";
-import { traits } from "./traits.ts";
+import { type PairPlan, traits } from "./traits.ts";
 
 const serverScript = join(import.meta.dirname, "server.script.ts");
 const stateWithinMs = 20_000;
@@ -23,11 +22,12 @@ export async function together(work: readonly Promise<unknown>[]): Promise<void>
 export class Pair implements AsyncDisposable {
   readonly machines: Machines;
   readonly baton: Baton | undefined;
-  readonly scenario: Scenario;
+  readonly scenario: PairPlan;
   holder: Host = "a";
+  movedAtMs = 0;
   readonly #priorities = { a: 200, b: 200 };
 
-  constructor(scenario: Scenario, program: string | undefined, directory: string, signal: AbortSignal) {
+  constructor(scenario: PairPlan, program: string | undefined, directory: string, signal: AbortSignal) {
     this.scenario = scenario;
     this.machines = new Machines(layoutOf(scenario.family), directory, signal);
     this.baton = program === undefined ? undefined : new Baton(program, this.machines);
@@ -109,6 +109,7 @@ export class Pair implements AsyncDisposable {
   async untilHeldBy(host: Host): Promise<void> {
     await this.untilState(host, "MASTER");
     this.holder = host;
+    this.movedAtMs = performance.now();
   }
 
   /** Writes each host's state beside its logs. */

@@ -1,12 +1,9 @@
 /** Draws a scenario from a seed, and says which scenarios are possible. Pure. */
 import { createHash } from "node:crypto";
 import { type EventName, events, type Standby } from "./events.ts";
-import type { Family } from "./layout.ts";
-import { type TraitName, traits } from "./traits.ts";
+import { type PairPlan, type TraitName, traits } from "./traits.ts";
 
-export interface Scenario {
-  readonly family: Family;
-  readonly traits: readonly TraitName[];
+export interface Scenario extends PairPlan {
   readonly events: readonly EventName[];
 }
 

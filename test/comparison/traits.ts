@@ -1,5 +1,5 @@
 /** The table of traits: ways in which real pairs differ. Pure. */
-import { dataPorts, other, ports } from "./layout.ts";
+import { dataPorts, type Family, other, ports } from "./layout.ts";
 import type { ClientGroup, Machine, Place, Server, Trait } from "./trait.ts";
 
 function chain(table: string, hook: string, priority: number, rules: readonly string[], type = "filter"): string {
@@ -20,11 +20,19 @@ const forwarding = "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwardin
 const ipLines = ({ family }: Place, ...lines: string[]): string =>
   `ip -${family} -batch - <<END\n${lines.join("\n")}\nEND`;
 
-const published = ({ ip, address }: Place, to: string): string =>
-  chain("nat", "prerouting", -100, [`${ip} daddr ${address} th dport ${ports.published} dnat ${ip} to ${to}`], "nat");
+const published = ({ ip, address, family }: Place, to: string): string =>
+  chain(
+    "nat",
+    "prerouting",
+    -100,
+    [
+      `${ip} daddr ${address} meta l4proto { tcp, udp } th dport ${ports.published} dnat ${ip} to ${family === 4 ? to : `[${to}]`}:${ports.behind}`,
+    ],
+    "nat",
+  );
 
 function serverAt(place: Place, machine: Machine, address: string, name: string = machine): Server {
-  return { machine, port: ports.published, command: place.server(name, address, ports.published) };
+  return { machine, port: ports.behind, command: place.server(name, address, ports.behind) };
 }
 const backServer = (place: Place): Server => serverAt(place, "back", place.at("inner", "neighbour"));
 
@@ -79,7 +87,7 @@ const table = {
       chain("firewall", "output", 0, [
         ...stateful,
         "oif lo accept",
-        `tcp dport { 9, ${ports.redis}, ${ports.published} } accept`,
+        `tcp dport { 9, ${ports.redis}, ${ports.behind} } accept`,
       ]),
   },
   "unmasked-restore": { group: "marks", rules: () => chain("uplinks", "prerouting", -150, ["meta mark set ct mark"]) },
@@ -138,16 +146,16 @@ const table = {
         published(place, back),
         chain("nat", "postrouting", 100, [`${ip} saddr ${back} oifname != eth1 snat ${ip} to ${address}`], "nat"),
         chain("nat", "input", 0, [
-          `${ip} daddr ${address} th sport ${ports.published} drop`,
+          `${ip} daddr ${address} th sport ${ports.behind} drop`,
           `th dport ${ports.published} drop`,
         ]),
-        chain("nat", "forward", 0, ["ct state invalid drop"]),
+        chain("nat", "forward", 0, ["ct state invalid drop", `ct state new th dport != ${ports.behind} drop`]),
       ].join("");
     },
     otherServers: (place) => [backServer(place), serverAt(place, "far", place.at("far", "neighbour"))],
     clients: ({ at }) => [
       ...tcpAndUdp("inward", { port: ports.published }),
-      ...tcpAndUdp("outward", { from: "back", address: at("far", "neighbour"), port: ports.published }),
+      ...tcpAndUdp("outward", { from: "back", address: at("far", "neighbour"), port: ports.behind }),
     ],
   },
   "transparent-proxy": {
@@ -167,7 +175,7 @@ listen application
   bind :::${ports.proxy} v6only
   bind 0.0.0.0:${ports.proxy}
   source ${place.family === 4 ? "0.0.0.0" : ":::0"} usesrc clientip
-  server back ${place.at("inner", "neighbour")}:${ports.published}
+  server back ${place.at("inner", "neighbour")}:${ports.behind}
 END`,
     rules: () => chain("proxy", "prerouting", -149, ["meta l4proto tcp socket transparent 1 meta mark set 1"]),
     servers: ({ host, file }) => [
@@ -219,3 +227,10 @@ END`,
 
 export type TraitName = keyof typeof table;
 export const traits: Readonly<Record<TraitName, Trait>> = table;
+
+/** What a pair must know of its scenario. */
+export interface PairPlan {
+  readonly family: Family;
+  readonly traits: readonly TraitName[];
+  readonly events: readonly string[];
+}

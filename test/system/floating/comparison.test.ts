@@ -8,7 +8,9 @@ import { draw } from "../../comparison/scenario.ts";
 const cases = [
   ...[1, 2, 3].map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
   ...Object.entries(kinds)
-    .flatMap(([kind, rest]) => ([4, 6] as const).map((family) => ({ name: `in IPv${family} when ${kind}`, scenario: { family, ...rest } })))
+    .flatMap(([kind, rest]) =>
+      ([4, 6] as const).map((family) => ({ name: `in IPv${family} when ${kind}`, scenario: { family, ...rest } })),
+    )
     // Long scenarios begin first.
     .toSorted((one, two) => two.scenario.events.length - one.scenario.events.length),
 ];

@@ -4,7 +4,12 @@ import { type Figures, type GroupFigures, judge, type Terms } from "../../compar
 const well: Figures = { waitMs: 5, breaks: 0, earlierBreaks: 0, failures: 0, isKept: false };
 
 /** Each pair has a second client, which is well. */
-function broken(control: Partial<Figures>, subject: Partial<Figures>, terms: Terms = {}, more: Partial<GroupFigures> = {}): string[] {
+function broken(
+  control: Partial<Figures>,
+  subject: Partial<Figures>,
+  terms: Terms = {},
+  more: Partial<GroupFigures> = {},
+): string[] {
   const clients = { control: [{ ...well, ...control }, well], subject: [well, { ...well, ...subject }] };
   return judge([{ name: "web", kind: "tcp", mayLetGo: false, ...clients, ...more }], terms).map(({ rule }) => rule);
 }
@@ -12,6 +17,12 @@ function broken(control: Partial<Figures>, subject: Partial<Figures>, terms: Ter
 test("a client may wait 4 s longer than in the control, and no more", () => {
   expect(broken({ waitMs: 1_000 }, { waitMs: 5_000 })).toEqual([]);
   expect(broken({ waitMs: 1_000 }, { waitMs: 5_001 })).toEqual(["waited"]);
+});
+
+test("a later move by keepalived excuses at most 1 s", () => {
+  expect(broken({}, { waitMs: 4_500 }, { lagMs: 600 })).toEqual([]);
+  expect(broken({}, { waitMs: 5_100 }, { lagMs: 9_000 })).toEqual(["waited"]);
+  expect(broken({}, { waitMs: 4_500 }, { lagMs: 600 }, { kind: "pooled" })).toEqual(["waited"]);
 });
 
 test("only a kept connection may wait for a silent old holder, and only TCP for a retransmission", () => {
@@ -27,7 +38,8 @@ test("only a kept connection may wait for a silent old holder, and only TCP for 
 test("a connection may break only if the control's breaks, hangs or has broken before", () => {
   expect(broken({}, { breaks: 1 })).toEqual(["broke"]);
   expect(broken({ earlierBreaks: 1 }, { breaks: 1, earlierBreaks: 1 })).toEqual(["broke"]);
-  for (const control of [{ breaks: 1 }, { waitMs: 5_000 }, { earlierBreaks: 1 }]) expect(broken(control, { breaks: 1 })).toEqual([]);
+  for (const control of [{ breaks: 1 }, { waitMs: 5_000 }, { earlierBreaks: 1 }])
+    expect(broken(control, { breaks: 1 })).toEqual([]);
 });
 
 test("a baton that does nothing fails a planned move, unless the set-up lets it", () => {

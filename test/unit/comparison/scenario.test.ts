@@ -10,8 +10,12 @@ test("a seed always draws the same scenario", () => {
 });
 
 test.for([4, 6] as const)("100 seeds draw every trait and event in IPv%i", (family) => {
-  const seen = drawn.filter((scenario) => scenario.family === family).flatMap((scenario) => [...scenario.traits, ...scenario.events]);
-  expect([...traitNames, ...eventNames].filter((name) => !seen.includes(name))).toEqual(family === 4 ? ["wait"] : ["rp-filter", "wait"]);
+  const seen = drawn
+    .filter((scenario) => scenario.family === family)
+    .flatMap((scenario) => [...scenario.traits, ...scenario.events]);
+  expect([...traitNames, ...eventNames].filter((name) => !seen.includes(name))).toEqual(
+    family === 4 ? ["wait"] : ["rp-filter", "wait"],
+  );
 });
 
 test("drawn and named scenarios are possible", () => {
@@ -20,7 +24,9 @@ test("drawn and named scenarios are possible", () => {
 });
 
 test("traits exclude only traits and events that exist", () => {
-  expect([...traitNames, ...eventNames]).toEqual(expect.arrayContaining(Object.values(traits).flatMap(({ excludes = [] }) => excludes)));
+  expect([...traitNames, ...eventNames]).toEqual(
+    expect.arrayContaining(Object.values(traits).flatMap(({ excludes = [] }) => excludes)),
+  );
 });
 
 test.for<[string, Partial<Scenario>]>([
