@@ -1,6 +1,6 @@
 /** Tests the comparison run itself: it finds the known faults of version 0.3.0, and no difference between two controls. */
-import { join } from "node:path";
 import { rmSync } from "node:fs";
+import { join } from "node:path";
 import { afterAll, beforeAll, test } from "vitest";
 import { compare } from "../comparison/compare.ts";
 import { reportOf } from "../comparison/report.ts";
@@ -27,12 +27,17 @@ const faults = [
 
 test.concurrent.for(faults)("seed %i finds %s in 0.3.0", async ([seed, , expected], { expect, signal }) => {
   const outcome = await compare(draw(seed), join(released.root, "bin/baton"), signal);
-  const found = outcome.steps.flatMap(({ name, findings }) => findings.map(({ about, rule }) => `${name} ${about} ${rule}`));
+  const found = outcome.steps.flatMap(({ name, findings }) =>
+    findings.map(({ about, rule }) => `${name} ${about} ${rule}`),
+  );
   expect(found, reportOf(outcome)).toContain(expected);
   if (outcome.directory !== undefined) rmSync(outcome.directory, { recursive: true });
 });
 
-test.concurrent.for([3, 9, 10, 24, 35])("seed %i finds no difference between two controls", async (seed, { expect, signal }) => {
-  const outcome = await compare(draw(seed), undefined, signal);
-  expect(outcome.verdict, reportOf(outcome)).toBe("ok");
-});
+test.concurrent.for([3, 9, 10, 24, 35])(
+  "seed %i finds no difference between two controls",
+  async (seed, { expect, signal }) => {
+    const outcome = await compare(draw(seed), undefined, signal);
+    expect(outcome.verdict, reportOf(outcome)).toBe("ok");
+  },
+);
