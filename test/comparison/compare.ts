@@ -71,13 +71,13 @@ async function runEvent(name: EventName, control: Side, subject: Side, hasMoved:
   return { ...step, groups, findings: [...failures, ...judge(groups, terms)] };
 }
 
-async function* stepsOf(control: Pair, subject: Pair): AsyncGenerator<Step> {
+async function* stepsOf(scenario: Scenario, control: Pair, subject: Pair): AsyncGenerator<Step> {
   const startedAt = new Date().toISOString();
   yield { name: "start", startedAt, groups: [], findings: await onBoth(control, subject, (pair) => pair.start()) };
   using inControl = new Traffic(control);
   using inSubject = new Traffic(subject);
   let hasMoved = false;
-  for (const name of subject.scenario.events) {
+  for (const name of scenario.events) {
     yield await runEvent(name, { pair: control, traffic: inControl }, { pair: subject, traffic: inSubject }, hasMoved);
     hasMoved ||= events[name].moves === true;
   }
@@ -93,7 +93,7 @@ export async function compare(scenario: Scenario, program: string | undefined, s
     await using subject = new Pair(scenario, program, join(directory, "subject"), signal);
     const record = (): Promise<void> => together([control.record(), subject.record()]);
     try {
-      for await (const step of stepsOf(control, subject)) {
+      for await (const step of stepsOf(scenario, control, subject)) {
         steps.push(step);
         if (step.findings.length === 0) continue;
         outcome = { ...outcome, verdict: "worse", directory };
