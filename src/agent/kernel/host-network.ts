@@ -11,9 +11,9 @@ import type { FilteringBridge } from "../../host/dataplane/agent/rule-scope.ts";
 import { isChannelDevice } from "../../host/dataplane/nft/names.ts";
 import { listDevices, type NetworkDevice } from "../../host/kernel/devices/device.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { isOwn } from "../../host/kernel/routing/ownership.ts";
 import { sourceTowards } from "../../host/kernel/routing/route.ts";
 import { RoutingEvents } from "../../host/kernel/routing/routing-events.ts";
-import { batonProtocol } from "../../host/kernel/routing/rtnetlink.ts";
 import { listAllRules } from "../../host/kernel/routing/rule.ts";
 import { readBridges } from "./bridges.ts";
 
@@ -69,7 +69,7 @@ export class HostNetwork implements Disposable {
     );
     const bridges = readBridges(this.#routes, devices);
     const rules = listAllRules(this.#routes)
-      .filter(({ protocol }) => protocol !== batonProtocol)
+      .filter((rule) => !isOwn(rule))
       .map(({ preference, table, from, to, mark, incomingDevice, selective }): HostRule => {
         const bySource = [to, mark, incomingDevice, selective].every((selector) => selector === undefined);
         return { preference, table, ...(bySource && from !== undefined && { source: from }) };

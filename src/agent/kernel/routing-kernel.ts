@@ -17,8 +17,8 @@ import { KernelError } from "../../host/kernel/kernel-error.ts";
 import { isInstalled, isLoaded } from "../../host/kernel/kernel-module.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { hasNeighbour, replaceNeighbour } from "../../host/kernel/routing/neighbour.ts";
+import { isOwn } from "../../host/kernel/routing/ownership.ts";
 import { missingRoutes, reconcileRoutes, replaceRoute } from "../../host/kernel/routing/route.ts";
-import { batonProtocol } from "../../host/kernel/routing/rtnetlink.ts";
 import { addRule, listAllRules, listRules, missingRules, reconcileRules } from "../../host/kernel/routing/rule.ts";
 import { bindingUdpPort } from "../../host/kernel/sockets/taken-port.ts";
 import { addHosted, missingHosted, removeHosted } from "./hosted-addresses.ts";
@@ -48,7 +48,7 @@ export function addRouting({ routes: socket, wireguard }: RoutingSockets, routin
   for (const route of routing.routes) replaceRoute(socket, route);
   // Rules of version 0.1.0 have another preference. removeRouting replaces them after the nftables rules were written, which
   // clear the marks of a tunnel's own packets.
-  const present = listAllRules(socket).filter(({ protocol }) => protocol === batonProtocol);
+  const present = listAllRules(socket).filter(isOwn);
   for (const rule of routing.rules)
     if (!present.some((each) => (["family", "mark", "mask", "table"] as const).every((key) => each[key] === rule[key])))
       addRule(socket, rule);
@@ -96,7 +96,7 @@ export function removeRouting(
   if (listAllRules(socket).some(({ table }) => table === localTable) || wanted.hosted.length > 0)
     removeHosted(socket, wanted.hosted);
   for (const family of addressFamilies) {
-    const own = listRules(socket, family).filter((rule) => rule.protocol === batonProtocol && isAgentTable(rule.table));
+    const own = listRules(socket, family).filter((rule) => isOwn(rule) && isAgentTable(rule.table));
     for (const table of new Set(own.map((rule) => rule.table))) {
       const routes = wanted.routes.filter((route) => route.table === table && route.family === family);
       reconcileRoutes(socket, table, routes, family);

@@ -7,7 +7,7 @@ import { formatMark, freeMask, markBitsOfRule } from "../dataplane/nft/mark.ts";
 import { tableName } from "../dataplane/nft/names.ts";
 import type { NetlinkSocket } from "./netlink/netlink.ts";
 import type { Nftables } from "./nftables/nftables.ts";
-import { batonProtocol } from "./routing/rtnetlink.ts";
+import { isOwn } from "./routing/ownership.ts";
 import { listRules } from "./routing/rule.ts";
 import { listTcpSockets } from "./sockets/sock-diag.ts";
 
@@ -54,7 +54,7 @@ export function findMarkConflict(mask: number, sources: MarkSources): MarkConfli
 function marksInUse({ nftables, routes, sockets }: MarkSources): readonly MarkUse[] {
   const rules = ([4, 6] as const)
     .flatMap((family) => listRules(routes, family))
-    .filter(({ protocol, mark }) => protocol !== batonProtocol && mark !== undefined)
+    .filter((rule) => !isOwn(rule) && rule.mark !== undefined)
     .map(({ preference, mask = 0xffff_ffff }) => ({ bits: mask >>> 0, where: `routing rule ${preference}` }));
   const marked = sockets === undefined ? [] : listTcpSockets(sockets).map(({ mark = 0 }) => mark);
   const ofSockets = marked.reduce((bits, mark) => bits | mark, 0) >>> 0;

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Device, NetworkDevice } from "../../../src/host/kernel/devices/device.ts";
+import { isOwn } from "../../../src/host/kernel/routing/ownership.ts";
 import type { ListedRoute } from "../../../src/host/kernel/routing/route.ts";
-import { batonProtocol } from "../../../src/host/kernel/routing/rtnetlink.ts";
 import type { ListedRule } from "../../../src/host/kernel/routing/rule.ts";
 import { Namespace } from "./namespace.ts";
 
@@ -42,7 +42,8 @@ interface Observed {
   };
 }
 
-const protocol = String(batonProtocol);
+const protocol = "kernel";
+const kernelProtocol = 2;
 let namespace: Namespace;
 let peer: Namespace;
 let observed: Observed;
@@ -109,7 +110,7 @@ describe("devices", () => {
 });
 
 describe("routes", () => {
-  it("can be set twice, and carry baton's protocol number", () => {
+  it("can be set twice, and carry the kernel's protocol number", () => {
     expect(observed.routes.empty).toEqual([]);
     expect(observed.routes.seen).toMatchObject([
       { dst: "default", gateway: "192.0.2.200", dev: "eth0", protocol, flags: ["onlink"], metrics: [{ mtu: 1400 }] },
@@ -133,17 +134,17 @@ describe("routes", () => {
       via: "192.0.2.200",
       mtu: 1400,
       mtuLocked: true,
-      protocol: batonProtocol,
+      protocol: kernelProtocol,
     });
     expect(listed).toContainEqual({
       table,
       destination: "10.77.0.0/24",
       family: 4,
       kind: "throw",
-      protocol: batonProtocol,
+      protocol: kernelProtocol,
     });
     expect(listed6).toEqual([
-      { table, destination: "fd99::/64", family: 6, kind: "unicast", device: "eth0", protocol: batonProtocol },
+      { table, destination: "fd99::/64", family: 6, kind: "unicast", device: "eth0", protocol: kernelProtocol },
     ]);
   });
 
@@ -181,11 +182,11 @@ describe("rules", () => {
 
   it("are listed as they were added", () => {
     const marked = { preference: 7000, mark: 0x10000, mask: 0xfff0000, incomingDevice: "lo", table: 254 };
-    expect(observed.rules.listed).toContainEqual({ family: 4, ...marked, protocol: batonProtocol });
+    expect(observed.rules.listed).toContainEqual({ family: 4, ...marked, protocol: kernelProtocol });
   });
 
   it("become exactly the wanted ones", () => {
-    const ours = observed.rules.reconciled.filter((rule) => rule.protocol === batonProtocol);
+    const ours = observed.rules.reconciled.filter(isOwn);
     expect(ours.map(({ preference, table }) => [preference, table])).toEqual([
       [7000, 7009],
       [7002, 7008],

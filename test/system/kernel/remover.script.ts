@@ -12,8 +12,9 @@ import { addressFamilies, parseIpAddress } from "../../../src/core/flow/address.
 import { deleteDevice, listDevices, setDeviceUp } from "../../../src/host/kernel/devices/device.ts";
 import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
 import { findNeighbour } from "../../../src/host/kernel/routing/neighbour.ts";
+import { isOwn } from "../../../src/host/kernel/routing/ownership.ts";
 import { deleteRoute, listRoutes } from "../../../src/host/kernel/routing/route.ts";
-import { batonProtocol, openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
+import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
 import { deleteRule, listAllRules } from "../../../src/host/kernel/routing/rule.ts";
 import { readSysctl, writeSysctl } from "../../../src/host/kernel/sysctl.ts";
 
@@ -47,13 +48,13 @@ function ip(...args: string[]): string {
 }
 
 function ownRules() {
-  return listAllRules(routes).filter(({ protocol }) => protocol === batonProtocol);
+  return listAllRules(routes).filter(isOwn);
 }
 
 function ownRoutes() {
   return [...new Set(ownRules().map((rule) => rule.table))]
     .flatMap((number) => addressFamilies.flatMap((family) => listRoutes(routes, number, family)))
-    .filter(({ protocol }) => protocol === batonProtocol);
+    .filter(isOwn);
 }
 
 function tunnels() {

@@ -149,7 +149,7 @@ function rules() {
   const high: Rule = { preference: 7002, mark: 0x80000000, mask: 0xf0000000, table: 7008 };
   const added = [addRule(socket, marked), addRule(socket, marked), addRule(socket, ends), addRule(socket, high)];
   execFileSync("ip", "rule add pref 7050 fwmark 1 table 99".split(" "));
-  const seen = ip("rule show");
+  const seen = ip("-details rule show");
   const listed = listRules(socket);
   const next: Rule = { ...marked, table: 7009 };
   reconcileRules(socket, [next, high]);

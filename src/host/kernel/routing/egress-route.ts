@@ -19,7 +19,8 @@ import {
 } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { resolveNeighbour } from "./neighbour.ts";
-import { addressFromRaw, batonProtocol, familyNumber } from "./rtnetlink.ts";
+import { isOwn } from "./ownership.ts";
+import { addressFromRaw, familyNumber } from "./rtnetlink.ts";
 import { listRules } from "./rule.ts";
 
 const getRoute = 26;
@@ -50,7 +51,7 @@ export interface MainRoute {
 export function readEgressRoute(socket: NetlinkSocket, family: AddressFamily): EgressRoute | NoEgressRoute {
   // Such a rule may send replies by another table. Rules with a mark don't match them.
   const diverts = listRules(socket, family).some(
-    ({ protocol, mark, table }) => protocol !== batonProtocol && mark === undefined && !usualTables.includes(table),
+    (rule) => !isOwn(rule) && rule.mark === undefined && !usualTables.includes(rule.table),
   );
   if (diverts) return "own rules";
   const defaults: MainRoute[] = [];

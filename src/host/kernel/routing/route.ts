@@ -1,7 +1,7 @@
 /**
  * Routes in baton's own routing tables.
  *
- * Every call names a table. Only routes with {@link batonProtocol} are changed, except by {@link deleteLocalRoute}.
+ * Every call names a table. Only baton's routes are changed (ownership.ts), except by {@link deleteLocalRoute}.
  */
 import { type AddressFamily, familyOf, type IpAddress, type Prefix, parsePrefix } from "../../../core/flow/address.ts";
 import { listBareDevices, requireDevice } from "../devices/device.ts";
@@ -14,7 +14,8 @@ import {
   viewOf,
 } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
-import { addressFromRaw, batonProtocol, familyNumber, familyOfNumber, rawAddress } from "./rtnetlink.ts";
+import { isCurrent, isOwn, protocolFor } from "./ownership.ts";
+import { addressFromRaw, familyNumber, familyOfNumber, rawAddress } from "./rtnetlink.ts";
 
 /** "throw" ends the look-up in this table and continues with the next rule. */
 export type RouteKind = "unicast" | "local" | "blackhole" | "unreachable" | "throw";
@@ -63,10 +64,11 @@ export function replaceRoute(socket: NetlinkSocket, route: Route): void {
 export function deleteRoute(
   socket: NetlinkSocket,
   route: Pick<Route, "table" | "destination" | "family" | "via">,
+  protocol = protocolFor(route),
 ): boolean {
   const target = targetOf(route);
   const payload = concatBytes([
-    routeHeader({ target, kind: 0, scope: scope.nowhere, flags: 0 }),
+    routeHeader({ target, protocol, kind: 0, scope: scope.nowhere, flags: 0 }),
     u32Attribute(field.table, route.table),
     ...destinationAttribute(target.prefix),
   ]);
@@ -110,10 +112,10 @@ export function reconcileRoutes(
   family: AddressFamily = 4,
 ): void {
   const found = ownRoutes(socket, table, family);
-  const foundKeys = new Set(found.map(routeKey));
+  const foundKeys = new Set(found.filter(isCurrent).map(routeKey));
   for (const route of wanted) if (!foundKeys.has(routeKey(route))) replaceRoute(socket, route);
   const destinations = new Set(wanted.map(destinationKey));
-  for (const route of found) if (!destinations.has(destinationKey(route))) deleteRoute(socket, route);
+  for (const route of found) if (!destinations.has(destinationKey(route))) deleteRoute(socket, route, route.protocol);
 }
 
 /** How a socket that names no source reaches a destination. */
@@ -171,7 +173,7 @@ function routeTowards(socket: NetlinkSocket, destination: IpAddress): Uint8Array
 }
 
 function ownRoutes(socket: NetlinkSocket, table: number, family: AddressFamily): readonly ListedRoute[] {
-  return listRoutes(socket, table, family).filter((route) => route.protocol === batonProtocol);
+  return listRoutes(socket, table, family).filter(isOwn);
 }
 
 interface Target {
@@ -201,6 +203,7 @@ function encodeRoute(socket: NetlinkSocket, route: Route): Uint8Array {
   }
   const header = routeHeader({
     target,
+    protocol: protocolFor(route),
     kind: kindNumber[route.kind],
     scope: route.kind === "local" ? scope.host : linkScope ? scope.link : scope.universe,
     flags: route.via !== undefined && route.device !== undefined ? onLinkFlag : 0,
@@ -213,10 +216,16 @@ function destinationAttribute(prefix: Prefix | undefined): readonly Uint8Array[]
 }
 
 /** Encodes struct rtmsg. Its table field has only 8 bits, so an attribute contains the table. */
-function routeHeader(header: { target: Target; kind: number; scope: number; flags: number }): Uint8Array {
+function routeHeader(header: {
+  target: Target;
+  protocol: number;
+  kind: number;
+  scope: number;
+  flags: number;
+}): Uint8Array {
   const { target, kind, flags } = header;
   const bytes = new Uint8Array(routeHeaderBytes);
-  bytes.set([familyNumber[target.family], target.prefix?.length ?? 0, 0, 0, 0, batonProtocol, header.scope, kind]);
+  bytes.set([familyNumber[target.family], target.prefix?.length ?? 0, 0, 0, 0, header.protocol, header.scope, kind]);
   viewOf(bytes).setUint32(8, flags, true);
   return bytes;
 }

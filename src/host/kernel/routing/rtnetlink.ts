@@ -9,8 +9,8 @@ import {
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 
 /**
- * Protocol number of routes, rules and neighbours that baton has created. No routing daemon uses it (rt_protos of
- * iproute2).
+ * Protocol number of baton's neighbours, and of some routes and rules (ownership.ts). No routing daemon uses it (rt_protos
+ * of iproute2).
  */
 export const batonProtocol = 0xb7;
 

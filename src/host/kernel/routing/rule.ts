@@ -1,7 +1,7 @@
 /**
  * Routing rules, which select the routing table for a packet.
  *
- * Rules that are created here have {@link batonProtocol}. No others are changed or removed.
+ * Only baton's rules are changed or removed (ownership.ts).
  */
 import {
   type AddressFamily,
@@ -22,15 +22,8 @@ import {
   viewOf,
 } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
-import {
-  addressFromRaw,
-  batonProtocol,
-  familyNumber,
-  familyOfNumber,
-  rawAddress,
-  routeTables,
-  sourceRouteGroup,
-} from "./rtnetlink.ts";
+import { isCurrent, isOwn, protocolFor } from "./ownership.ts";
+import { addressFromRaw, familyNumber, familyOfNumber, rawAddress, routeTables, sourceRouteGroup } from "./rtnetlink.ts";
 
 export interface Rule {
   /** IPv4 by default. Ignored if `from` or `to` is set. */
@@ -85,8 +78,8 @@ export function addRule(socket: NetlinkSocket, rule: Rule): boolean {
 }
 
 /** Returns false if baton has no such rule. */
-export function deleteRule(socket: NetlinkSocket, rule: Rule): boolean {
-  const outcome = socket.tryRequest(message.remove, 0, encodeRule(rule), `delete ${describe(rule)}`);
+export function deleteRule(socket: NetlinkSocket, rule: Rule, protocol = protocolFor(rule)): boolean {
+  const outcome = socket.tryRequest(message.remove, 0, encodeRule(rule, protocol), `delete ${describe(rule)}`);
   if (outcome.ok) return true;
   if (outcome.error.errno === "ENOENT") return false;
   throw outcome.error;
@@ -134,7 +127,7 @@ export function listAllRules(socket: NetlinkSocket): readonly ListedRule[] {
 
 /** Returns those of baton's wanted rules that are not among `listed`. */
 export function missingRules(listed: readonly ListedRule[], wanted: readonly Rule[]): readonly Rule[] {
-  const found = new Set(listed.filter((rule) => rule.protocol === batonProtocol).map(ruleKey));
+  const found = new Set(listed.filter(isOwn).map(ruleKey));
   return wanted.filter((rule) => !found.has(ruleKey(rule)));
 }
 
@@ -150,19 +143,19 @@ export function reconcileRules(
 ): void {
   const listed = listRules(socket, family).filter(({ table }) => covers(table));
   const wantedKeys = new Set(wanted.map(ruleKey));
-  for (const rule of missingRules(listed, wanted)) addRule(socket, rule);
+  for (const rule of missingRules(listed.filter(isCurrent), wanted)) addRule(socket, rule);
   for (const rule of listed)
-    if (rule.protocol === batonProtocol && !wantedKeys.has(ruleKey(rule))) deleteRule(socket, rule);
+    if (isOwn(rule) && !(isCurrent(rule) && wantedKeys.has(ruleKey(rule)))) deleteRule(socket, rule, rule.protocol);
 }
 
-function encodeRule(rule: Rule): Uint8Array {
+function encodeRule(rule: Rule, protocol = protocolFor(rule)): Uint8Array {
   const header = new Uint8Array(ruleHeaderBytes);
   header.set([familyNumber[ruleFamily(rule)], rule.to?.length ?? 0, rule.from?.length ?? 0]);
   header[7] = lookUpTable;
   const attributes = [
     u32Attribute(field.preference, rule.preference),
     u32Attribute(field.table, rule.table),
-    u8Attribute(field.protocol, batonProtocol),
+    u8Attribute(field.protocol, protocol),
   ];
   if (rule.to !== undefined) attributes.push(attribute(field.to, rawAddress(rule.to.address)));
   if (rule.from !== undefined) attributes.push(attribute(field.from, rawAddress(rule.from.address)));
