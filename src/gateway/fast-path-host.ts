@@ -6,6 +6,7 @@ import type { GatewayDevices } from "../host/dataplane/gateway/gateway-ruleset.t
 import type { HostRouting, Side } from "../host/dataplane/gateway/next-hops.ts";
 import { guardTableName } from "../host/dataplane/nft/guard-table.ts";
 import { tableName } from "../host/dataplane/nft/names.ts";
+import { padded } from "../host/dataplane/nft/saved-copies.ts";
 import { type Device, findDevice } from "../host/kernel/devices/device.ts";
 import { KernelError } from "../host/kernel/kernel-error.ts";
 import { NetlinkSocket, netlinkFamily } from "../host/kernel/netlink/netlink.ts";
@@ -82,7 +83,7 @@ export class FastPathHostWatch implements Disposable {
     if (generation === this.#generation) return false;
     const before = this.#chains;
     this.#chains = addressFamilies.map((family) =>
-      findFilterChain(this.#netfilter, family, [tableName, guardTableName]),
+      findFilterChain(this.#netfilter, family, [tableName, guardTableName, padded(guardTableName)]),
     );
     this.#generation = generation;
     return !isDeepStrictEqual(before, this.#chains);

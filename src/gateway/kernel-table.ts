@@ -120,7 +120,7 @@ export class KernelTable implements Disposable {
 
   /** Replaces the guard, which protects connections while the table is damaged. Returns why the kernel refused it. */
   guard(ruleset: string | undefined): string | undefined {
-    return this.#guard.has(ruleset) ? undefined : this.#watch.during(() => this.#guard.set(ruleset));
+    return this.#guard.set(ruleset);
   }
 
   /** Packets counted for each retiring translation; undefined if the kernel can't list them. */

@@ -390,8 +390,7 @@ export class KernelState implements Disposable {
   /** The guard only covers the time in which other programs have damaged the rules, so the state holds without it. */
   #guardFollowed(state: AgentState): void {
     const guard = agentGuard(state, this.#options.marks);
-    if (this.#guard.has(guard)) return;
-    const refusal = this.#tableWatch.during(() => this.#guard.set(guard));
+    const refusal = this.#guard.set(guard);
     if (refusal !== undefined) this.#options.onUnguarded(refusal);
   }
 

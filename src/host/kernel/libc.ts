@@ -37,6 +37,7 @@ export const socketOption = {
   receiveBuffer: 8,
   attachFilter: 26,
   receiveTimeout: 20,
+  sendBufferForce: 32,
   receiveBufferForce: 33,
   mark: 36,
   networkCookie: 71,

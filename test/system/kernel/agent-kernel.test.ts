@@ -59,7 +59,8 @@ describe("an agent's changes to the kernel", () => {
 
   function rules(): string {
     // Each transaction moves the table of the fence to the end, so the tables are listed by name.
-    const tables = "for t in baton baton_fence baton_guard; do nft -s list table inet $t 2>/dev/null; done";
+    const tables =
+      'for t in baton baton_fence baton_guard; do nft -s list ruleset | sed -n "/^table inet $t /,/^}/p"; done';
     return host.exec("sh", "-c", `${tables}; ip rule; ip route show table all; ip -o link`);
   }
 

@@ -72,9 +72,11 @@ describe("a reboot without a coordinator", () => {
     it("applies the saved state, which replaces the boot gate", async () => {
       start("agent-vm-b");
       await until("the gate to be removed", timeoutMs, async () => !(await tables("vm-b")).includes("baton_gate"));
-      await until("the guard to be added", timeoutMs, async () => (await tables("vm-b")).includes("baton_guard"));
+      await until("the guard to be added", timeoutMs, async () =>
+        /^(?!.*_draft).*baton_guard/s.test(await tables("vm-b")),
+      );
       const own = [...flowTables, "inet baton_fence", "inet baton_guard"].map((name) => `table ${name}`).sort();
-      expect((await tables("vm-b")).trim().split("\n").sort()).toEqual(own);
+      expect((await tables("vm-b")).trim().split(/ ?\n/).sort()).toEqual(own);
       await expectProgress();
       await nothingBroken();
     });

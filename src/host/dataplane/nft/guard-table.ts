@@ -21,9 +21,6 @@ import { type FamilyWords, familyWords } from "./rule-family.ts";
 
 export const guardTableName = "inet baton_guard";
 
-/** Commands that remove the guard. They also succeed if there is none. */
-export const removeGuard = `add table ${guardTableName} { flags owner; }\ndelete table ${guardTableName}\n`;
-
 /**
  * Renders the guard of a holder; undefined if it follows nobody.
  *
@@ -92,5 +89,5 @@ function render(families: readonly AddressFamily[], chains: readonly GuardChain[
     return rules.length === 0 ? [] : [`add chain ${guardTableName} ${chain}`, ...rules];
   });
   if (lines.length === 0) return undefined;
-  return `${removeGuard}add table ${guardTableName} { flags owner; }\n${lines.join("\n")}\n`;
+  return `add table ${guardTableName} { flags owner; }\n${lines.join("\n")}\n`;
 }

@@ -202,6 +202,11 @@ export class NetlinkSocket implements Disposable {
     this.#socket.attachFilter(instructions);
   }
 
+  /** A batch must fit into the buffer. Without CAP_NET_ADMIN on the host, the size stays as it is. */
+  setSendBuffer(bytes: number): void {
+    this.#socket.trySetOption(optionLevel.socket, socketOption.sendBufferForce, bytes);
+  }
+
   /** Returns the size that the kernel has granted: without CAP_NET_ADMIN it is limited by net.core.rmem_max. */
   setReceiveBuffer(bytes: number): number {
     if (this.#socket.trySetOption(optionLevel.socket, socketOption.receiveBufferForce, bytes) !== undefined)

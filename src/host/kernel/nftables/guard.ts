@@ -1,10 +1,8 @@
 /** Writes the guard table of this process. src/host/dataplane/nft/guard-table.ts describes it. */
-import { removeGuard } from "../../dataplane/nft/guard-table.ts";
-import { Nftables } from "./nftables.ts";
+import { OwnedTables } from "./owned-tables.ts";
 
 export class Guard implements Disposable {
-  /** The table belongs to the socket of this context, so only the guard may use it. */
-  readonly #nftables = new Nftables();
+  readonly #tables = new OwnedTables();
   #written: string | undefined;
 
   has(ruleset: string | undefined): boolean {
@@ -17,13 +15,12 @@ export class Guard implements Disposable {
    */
   set(ruleset: string | undefined): string | undefined {
     if (this.has(ruleset)) return undefined;
-    const outcome = this.#nftables.run(ruleset ?? removeGuard);
-    if (!outcome.ok) return outcome.message;
-    this.#written = ruleset;
-    return undefined;
+    const refusal = this.#tables.replace(ruleset ?? "");
+    if (refusal === undefined) this.#written = ruleset;
+    return refusal;
   }
 
   [Symbol.dispose](): void {
-    this.#nftables[Symbol.dispose]();
+    this.#tables[Symbol.dispose]();
   }
 }

@@ -8,7 +8,7 @@
 import type { TableObjects } from "../../dataplane/nft/table-update.ts";
 import { type Attributes, decodeAttributes, viewOf } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
-import { aboutTable, nftHeaderBytes, nftMessage, tableField } from "./nft-message.ts";
+import { aboutTable, nameOfTable, nftHeaderBytes, nftMessage, tableField } from "./nft-message.ts";
 
 const chainField = { name: 3 } as const;
 const setField = { name: 2, flags: 3 } as const;
@@ -25,7 +25,7 @@ export interface Counter {
 
 /** The attributes of each object that a message of this type lists. */
 export function dumpTable(netlink: NetlinkSocket, type: number, table: string): Attributes[] {
-  const [, name] = table.split(" ");
+  const name = nameOfTable(table);
   const outcome = netlink.tryDump(type, aboutTable(table), `list the table ${table}`);
   if (!outcome.ok && outcome.error.errno !== "ENOENT") throw outcome.error;
   return (outcome.ok ? outcome.messages : [])

@@ -62,9 +62,9 @@ export function* transactionsOf<T extends FlowTuple>(
 }
 
 /** @throws SetFull, or KernelError ENOENT if a set is missing */
-export function commit(netlink: NetlinkSocket, transaction: Transaction): void {
+export function commit(netlink: NetlinkSocket, transaction: Transaction, operation = "change the sets of flows"): void {
   try {
-    netlink.batch([beginBatch, ...transaction, endBatch], "change the sets of flows");
+    netlink.batch([beginBatch, ...transaction, endBatch], operation);
   } catch (error) {
     if (error instanceof KernelError && error.errno === "ENFILE") throw new SetFull("a set of flows is full");
     throw error;

@@ -74,14 +74,24 @@ export class TableWatch implements Disposable {
 
   /** Runs a function with one transaction of this process. All of them must go through this method or {@link run}. */
   during<T>(transaction: () => T): T {
-    const before = this.#read();
+    return TableWatch.own(transaction);
+  }
+
+  /** {@link during} for code that has no watch. Calls may be nested, with one transaction in each inner call. */
+  static own<T>(transaction: () => T): T {
+    TableWatch.#advance(0);
     const outcome = transaction();
-    const after = this.#read();
-    for (const watch of TableWatch.#all) {
-      if (before !== watch.#generation || after - before > 1) watch.#disturbed = true;
-      watch.#generation = after;
-    }
+    TableWatch.#advance(1);
     return outcome;
+  }
+
+  static #advance(ownTransactions: number): void {
+    let generation: number | undefined;
+    for (const watch of TableWatch.#all) {
+      generation ??= watch.#read();
+      if ((generation - watch.#generation) >>> 0 > ownTransactions) watch.#disturbed = true;
+      watch.#generation = generation;
+    }
   }
 
   /** Call it after a transaction that has changed more than the elements of sets. */
