@@ -37,7 +37,7 @@ const keysSchema = z.strictObject({
   plainAccepted: z.boolean(),
 });
 
-/** Undefined: this coordinator is no authority. Throws a ServiceError if the authority's file can't be used. */
+/** Undefined if this coordinator issues no certificates. Throws a ServiceError if the authority's file can't be used. */
 export async function openAuthority(parts: ControlParts): Promise<OpenAuthority | undefined> {
   const { config, bus, audit, log } = parts;
   const { authority: section } = config;

@@ -22,7 +22,7 @@ export function movedEndpoint(text: string, { from, to }: HostMove): string {
 
 export function moveEndpoints(document: Document, move: HostMove): void {
   replaceTexts(document, (text) => movedEndpoint(text, move));
-  // A NATS server may lack its port. Elsewhere, such a text is no endpoint.
+  // A NATS server may lack its port. All other endpoints need one.
   const servers = document.getIn(["nats", "servers"]);
   for (const server of isSeq(servers) ? servers.items : []) {
     if (!isScalar(server)) continue;

@@ -1,4 +1,4 @@
-/** `baton backup`, `baton restore` and `baton reconnect`: the way back from the loss of all control hosts. */
+/** `baton backup`, `baton restore` and `baton reconnect`: recovery from the loss of all control hosts. */
 import type { Command } from "commander";
 import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type CommandText, type Host } from "../command.ts";

@@ -1,4 +1,4 @@
-/** `baton nodes rotate-authority`: replaces the cluster's authority, and shows whom that waits for. */
+/** `baton nodes rotate-authority`: replaces the cluster's authority, and shows which members the rotation waits for. */
 import { type Command, Option } from "commander";
 import { ownIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import type { AuthorityClient, RotationProgress } from "../../../src/cluster/rpc/client/authority-client.ts";

@@ -1,4 +1,4 @@
-/** Repeats the checks that remaps and failovers ask for. One odd result changes no report. */
+/** Repeats the checks that remaps and failovers ask for. A single deviating result does not change the report. */
 import type { CheckRequest } from "../../core/node/state.ts";
 import type { CheckReport } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";

@@ -17,7 +17,7 @@ export interface AnnouncerParts {
 
 /** Pauses after the first announcements. The source may still answer a neighbour's question during the first ones. */
 const firstPausesMs = [250, 500, 1_000, 2_000];
-/** Later ones win back neighbours that have missed these, or that a returning host has misled. */
+/** Later announcements update neighbours that missed the first ones, or that have learnt a former holder's link-layer address. */
 const refreshMs = 10_000;
 /** A former holder that still has connections may return at any moment. */
 const followingMs = 1_000;

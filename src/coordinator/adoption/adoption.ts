@@ -1,9 +1,9 @@
 /**
- * Takes into the store what nodes prove to be newer, after a power cut or the restore of a backup (SPEC F12).
+ * Recovers lost writes from the nodes' receipts, after a power cut or the restore of a backup (SPEC F12).
  *
  * Nodes that are ahead of the store are held back and asked for their receipts. When the gateways and the instances
- * concerned are answered, or have had their time, the leader stores what is newer and resigns. The next leader goes on from the
- * store as after any takeover, finds nothing new in the receipts, and lets the nodes go. Every step can be repeated.
+ * concerned have answered or timed out, the leader stores what is newer and resigns. The next leader continues from the
+ * store as after any takeover, finds nothing new in the receipts, and sends the nodes orders. Every step can be repeated.
  */
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Receipts } from "../../core/node/receipts.ts";
@@ -40,7 +40,7 @@ export interface AdoptionOptions {
 interface ReceiptRequest {
   readonly session: NodeSession;
   readonly askedMs: number;
-  /** The receipts that have something which the store has not. */
+  /** The receipts with records that the store lacks. */
   readonly news: Map<IpAddress, OpenedReceipt>;
   isComplete: boolean;
   isUsable: boolean;

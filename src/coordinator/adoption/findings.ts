@@ -1,4 +1,4 @@
-/** What the receipts of an address have that the store has not, and the order in which it is stored. */
+/** Finds the records in an address's receipts that the store lacks, and decides in which order to store them. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Inventory, NodeRecord } from "../../core/inventory/inventory.ts";
 import { hasEnded, isFlipped } from "../../core/remap/phase.ts";
@@ -57,7 +57,7 @@ export async function storeFindings(
   store: RemapStore,
   nowMs: number,
 ): Promise<void> {
-  // A remap takes a node that the inventory lacks for one that an operator has removed, and does not wait for it.
+  // If the inventory lacks a node, a remap assumes that an operator has removed it, and does not wait for it.
   for (const node of nodes.filter(({ name }) => !inventory.nodes.has(name)))
     await store.putInventory({
       kind: "node-set",

@@ -48,7 +48,7 @@ export function newerRecords(
   return { remaps, ...(entry !== stored.entry && entry !== undefined && { entry }) };
 }
 
-/** Whether the records change what nodes are ordered. If not, they only complete the list of ended remaps. */
+/** Whether the records change any node's orders. If not, they only complete the list of ended remaps. */
 export function changesOrders(stored: AddressRecords, { entry, remaps }: AddressRecords): boolean {
   const isOpen = (id: string): boolean => stored.remaps.some((record) => record.id === id && !hasEnded(record));
   return entry !== undefined || remaps.some((record) => !hasEnded(record) || isOpen(record.id));
@@ -74,7 +74,7 @@ function newestEntry(all: readonly AddressRecords[], remaps: readonly RemapRecor
   return newest;
 }
 
-/** The records are from after the remap began, and don't have it. So it has ended. */
+/** The remap has ended if records that are newer than its start don't list it. */
 function outlived({ entry, remaps }: AddressRecords, record: RemapRecord): boolean {
   if (remaps.some(({ id }) => id === record.id)) return false;
   if (generationOf(entry) >= record.generation) return true;

@@ -29,7 +29,7 @@ export interface ReceiptIssuerOptions {
 
 export class ReceiptIssuer implements ReceiptSource {
   readonly #options: ReceiptIssuerOptions;
-  /** Addresses whose receipts are due, for each stream that has had its first ones. */
+  /** Addresses whose receipts are due, for each stream that has received its initial receipts. */
   readonly #due = new WeakMap<NodeSession, Set<string>>();
   readonly #behind = new Set<FencedNode>();
 
@@ -46,7 +46,7 @@ export class ReceiptIssuer implements ReceiptSource {
     return openWatermark(hello, this.#options.seal)?.position;
   }
 
-  /** Also nodes whose states stay the same get the receipt, so that more than the gateways know of a flip. */
+  /** A node gets the receipt even if its state is unchanged, so that the gateways don't hold the only record of a flip. */
   noteChange(address: IpAddress, instances: readonly string[]): void {
     const { nodes, world } = this.#options.cluster();
     this.#options.changed.set(address, this.position);

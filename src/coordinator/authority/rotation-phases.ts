@@ -1,5 +1,5 @@
 /**
- * The phases in which the cluster's authority is replaced, and whom each waits for. Pure.
+ * The phases in which the cluster's authority is replaced, and the members that each waits for. Pure.
  *
  * - `trusting`: all nodes learn the new authority. The old one signs all certificates.
  * - `renewing`: everybody except the coordinators gets a certificate of the new one.

@@ -1,4 +1,4 @@
-/** Makes the host on which the cluster began a control host of a plan, when a second one is invited. */
+/** Converts the cluster's first host into a control host that follows a plan. Runs when a second control host is invited. */
 
 import { greetingOf } from "../../cluster/bus/nats-greeting.ts";
 import { natsProgram, natsUpgradeAdvice } from "../../cluster/bus/nats-program.ts";

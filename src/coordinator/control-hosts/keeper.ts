@@ -72,7 +72,7 @@ export class ControlKeeper {
     return plan === undefined || this.#move.isRestoring(plan) ? undefined : plan;
   }
 
-  /** Whether this was a control host and is none any more. */
+  /** Whether this host has been removed from the control hosts. */
   get hasLeft(): boolean {
     const { plans } = this.#options;
     const keys = this.#keys;

@@ -1,4 +1,4 @@
-/** Each way from one plan of the control plane to the next, and why a request for one is refused. Pure. */
+/** The transitions between plans of the control plane, and why a request for one is refused. Pure. */
 
 import { clusterCopies } from "../../cluster/bus/stream-copies.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
@@ -78,7 +78,7 @@ export function withLeaving(plan: ControlPlan, name: string, silent: readonly st
   return accept(next(plan, { hosts }));
 }
 
-/** Waiting servers may have counted the host as a voter, so they begin anew. */
+/** Waiting servers may have counted the host as a voter, so they form a new generation. */
 export function withoutHost(plan: ControlPlan, name: string): ControlPlan {
   const hosts = plan.hosts.filter((host) => host.name !== name);
   if (!isClustered(plan)) return next(plan, { hosts, nextGeneration: plan.nextGeneration + 1 });
@@ -112,7 +112,7 @@ export function afterCancelledMove(plan: ControlPlan, text: string, atMs: number
   return next(plan, { hosts, fault: { text, atMs } });
 }
 
-/** The cluster has not taken the saved store, so the host that has it takes it alone. */
+/** Restoring the store into the NATS cluster has failed. The host that saved it restores it into its own server instead. */
 export function afterFailedRestore(plan: ControlPlan, host: string, text: string, atMs: number): ControlPlan {
   const { nextGeneration: generation } = plan;
   return next(plan, { store: { generation, host }, nextGeneration: generation + 1, fault: { text, atMs } });

@@ -23,7 +23,7 @@ export const hostSchema = z.object({
   coordinator: text,
   tracker: text.optional(),
   endpoints: z.object({ coordinator: text, tracker: text.optional(), nats: text, seeds: z.array(text).max(4) }),
-  /** PEM. It also tells this host from an earlier one of the same name. */
+  /** PEM. It also distinguishes this host from an earlier one of the same name. */
   routeCertificate: text,
   /** Public keys for NATS: one for the streams while the store is closed, one for the system account. */
   storeKey: text,

@@ -1,6 +1,6 @@
 /**
  * Decides whether the store can explain the state that a node holds: the store has the lease of the leader that sent
- * it and the writes on which it rests, or a leader has adopted these, or an operator has accepted the state. Pure.
+ * it and the writes that it was computed from, or a leader has adopted them, or an operator has accepted the state. Pure.
  *
  * A store that was emptied, restored from a backup or set back by a power cut does not know which addresses the nodes serve.
  * A state computed from it would take these addresses from the node. Therefore the leader sends such a node nothing (SPEC F7).
@@ -62,7 +62,7 @@ export class TermHistory {
     return this.#terms.get(term)?.lease === lease;
   }
 
-  /** Whether the store has the effect of all writes up to this position of an earlier leader, or an operator has done without. */
+  /** Whether the store has the effect of all writes up to this position of an earlier leader, or an operator has accepted their loss. */
   explains(position: WritePosition): boolean {
     const hasLease = this.hasLease(position);
     // The leader that stored an acceptance may have written more afterwards.

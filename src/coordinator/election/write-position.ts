@@ -1,6 +1,6 @@
 /**
- * A position says how far a leader had written: its term, its lease, and the number of its newest write about an address or a
- * remap. A node with a position that the store does not reach shows that the store has lost writes. Pure.
+ * A write position says how far a leader had written: its term, its lease, and the number of its newest write about an address or a
+ * remap. If a node reports a later position than the store has, the store has lost writes. Pure.
  *
  * The position of a state is at the end of its digest, because nodes of all versions keep and report the digest.
  */
@@ -38,7 +38,7 @@ export function leaseKeyOf({ term, lease }: WritePosition): string {
   return `${term} ${leasePart(lease)}`;
 }
 
-/** Whether receipts that are complete up to `watermark` have everything on which the state rests. */
+/** Whether receipts that are complete up to `watermark` include all writes from which the state was computed. */
 export function includesState(watermark: WritePosition, held: Fence): boolean {
   if (watermark.term !== held.term) return watermark.term > held.term;
   return watermark.lease === held.lease && watermark.writes >= writesInDigest(held.digest, watermark.lease);

@@ -12,7 +12,7 @@ import { type AwaitedNodes, nodesOfEvacuation } from "../nodes/arrivals.ts";
 export interface LeaderAccess {
   leader(): Leader | undefined;
   notLeader(): DetailedError;
-  /** Does the work as the leader, once these nodes have connected or have had their time. */
+  /** Does the work as the leader, once these nodes have connected or timed out. */
   ledWith<T>(nodes: AwaitedNodes, work: (leader: Leader) => Promise<Result<T>>): Promise<Result<T>>;
   clock(): Clock;
 }

@@ -113,7 +113,7 @@ export function reasonToWait(
   return returning && `${returning} has just disconnected, and may connect again`;
 }
 
-/** Undefined once all these nodes have connected, or have had their time. Otherwise the caller should retry. */
+/** Undefined once all these nodes have connected or timed out. Otherwise the caller should retry. */
 export async function arrivalsOf(
   nodes: AwaitedNodes,
   { cluster, reconciler }: Leading,

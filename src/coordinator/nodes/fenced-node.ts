@@ -6,7 +6,7 @@
  *   any other state that the node has reported, so a store that lost writes can't make it go back.
  * - A state is sent again only if its term or content is new to the node.
  * - While the node holds a state that the store can't explain, nothing is sent to it and its reports are ignored (SPEC
- *   F7). The same holds while it has receipts that are newer than the store, until the leader has heard them (SPEC F12).
+ *   F7). The same holds while it has receipts that are newer than the store, until the leader has read them (SPEC F12).
  */
 
 import { isDeepStrictEqual } from "node:util";

@@ -20,7 +20,7 @@ export class Brake {
     this.#leftAtMs.set(holder, nowMs);
   }
 
-  /** The holders because of which nothing may move, sorted; empty if failovers may go on. `failing`: those that fail now. */
+  /** The failed holders that block all failovers, sorted; empty if failovers are allowed. `failing`: those that fail now. */
   heldBy(failing: readonly string[], nowMs: number): readonly string[] {
     const { hostsMax, withinMs } = this.#limits;
     for (const [holder, atMs] of this.#leftAtMs) if (nowMs - atMs >= withinMs) this.#leftAtMs.delete(holder);

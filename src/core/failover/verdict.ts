@@ -29,7 +29,7 @@ export function failureOf(guarded: Guarded, facts: FailoverFacts): Failover | un
   // Every gateway carries clients. A standby that is down says nothing about the holder.
   const witnesses = hasGateways ? all : all.filter((name) => isHeard(name, facts));
   const isSilent = witnesses.length > 0 && witnesses.every((name) => answers(name, holder.private, facts) === false);
-  // The way from a standby is not that of the clients, so the coordinator is the second witness.
+  // A standby reaches the holder by another path than clients do. So the coordinator must have lost contact too.
   if (isSilent && (hasGateways || facts.silentMs(holder.instance) >= unheardMs))
     return { reason: `${holder.instance} does not answer ${witnesses.join(", ")}`, unattended: true };
   if (!isHeard(holder.instance, facts)) return undefined;

@@ -75,7 +75,7 @@ export interface SocketSighting {
   readonly state: TcpSocketState;
 }
 
-/** IPS_SEEN_REPLY: there were packets in both directions. A UDP entry without it is no flow. */
+/** IPS_SEEN_REPLY: there were packets in both directions. A UDP entry without it does not count as a flow. */
 const seenReply = 2;
 /** IPS_DST_NAT */
 const destinationNat = 0x20;
@@ -120,7 +120,7 @@ export interface FlowScope {
   /** Public addresses of this instance, by private address. */
   readonly owned: ReadonlyMap<IpAddress, PublicAddress>;
   readonly internal: PrefixSet;
-  /** The same for an address that the instance has itself. Its clients may be within the fabric. */
+  /** Replaces `internal` if the public address is configured on the instance, because its clients may be within the fabric. */
   readonly neverClients: PrefixSet;
 }
 

@@ -54,7 +54,7 @@ export interface NodeHello {
   readonly resetsConnections?: boolean;
   readonly takesChanges?: boolean;
   readonly features?: readonly NodeFeature[];
-  /** Absent if the node keeps no receipts; see receipts.ts. */
+  /** The sealed watermark of the node's receipts. Absent if it keeps none; see receipts.ts. */
   readonly receiptCover?: Uint8Array;
   /** Names of the check commands in the agent's configuration. */
   readonly checks?: readonly string[];

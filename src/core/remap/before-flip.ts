@@ -57,7 +57,7 @@ export function observePreparing(before: StateIn<"preparing">, _event: EventOf<"
   return enter(waiting, { kind: "arming" }, context, { owners, provenMtu });
 }
 
-/** After a takeover, the time limit begins when the awaited nodes have connected, or have had their time. */
+/** After a takeover, the time limit begins when the awaited nodes have connected or timed out. */
 function awaitingNodes(state: RemapState, waits: readonly Wait[], context: Context): RemapState {
   const { view, now, nodesArriving } = context;
   const isEarly = nodesArriving === true && waits.some(({ node }) => isUnheard(view.world, node));

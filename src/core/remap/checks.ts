@@ -46,7 +46,7 @@ export function checkWaits({ record: { policy, target }, live: { checks } }: Rem
   return open.length === 0 ? [] : [{ node: target, what: `to pass the check ${open.join(", ")}`, kind: "check" }];
 }
 
-/** The check because of which the address must go back now; undefined if there is none. */
+/** The failed check that requires the address to return to the source now; undefined if there is none. */
 export function reasonToReturn({ record: { policy, phase }, live }: RemapState): CheckResult | undefined {
   const isOpen = phase.kind === "draining" || (phase.kind === "finalizing" && phase.offline !== true);
   return isOpen && policy.onFailure === "return" ? live.checks?.find(({ passing }) => !passing) : undefined;

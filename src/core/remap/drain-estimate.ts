@@ -4,7 +4,7 @@ import type { RemapState } from "./record.ts";
 import { amend, type Context } from "./transition.ts";
 
 const sampleMinMs = 1_000;
-/** No estimate rests on a shorter time, and none on samples older than the longer one. */
+/** An estimate needs samples that span at least `min`. It ignores samples older than `max`. */
 const windowMs = { min: 6_000, max: 3_600_000 } as const;
 /** A fall that keeps this much of its speed counts as linear. */
 const linearRatio = 0.8;

@@ -20,15 +20,26 @@ export interface Edge {
    */
   readonly entry: "target" | "same";
   /**
-   * The stage after the flip is stored before agents get its orders. Otherwise a new leader holds the agents back until the
-   * edge has confirmed the flip, which is possible only if they have no part in it.
+   * Whether the leader stores stage `return`, which follows the flip, before it sends that stage's orders to the agents.
+   * False for gateways: that saves a write, but a new leader must send the agents nothing until the gateways have confirmed
+   * the flip again. True on a LAN: the target's agent makes the flip, so a new leader can't withhold its orders.
    */
   readonly storesReturn: boolean;
-  /** Before the flip, the target must open no connection from its private address (invariant D10). */
+  /**
+   * Whether the target drops the SYNs that it sends from its private address before the flip (invariant D10). True for
+   * gateways, which would deliver the answers to the source. False on a LAN, where nothing translates that address.
+   */
   readonly holdsOpens: boolean;
-  /** Clients need nothing of step `retire`, and the edge keeps its orders while a record has `sourceRetiring`. */
+  /**
+   * Whether the drain may begin before step `retire` has ended. The edge must then keep that step's orders while the record
+   * has `sourceRetiring`. True for gateways: they stop translating the source's replies, and no client waits for that.
+   * False on a LAN, where the source must first stop announcing the address.
+   */
   readonly retiresInDrain: boolean;
-  /** The network checks source addresses, so `auto` does not try a direct channel. */
+  /**
+   * Whether the channel kind `auto` chooses a tunnel without trying a direct channel. True in a cloud network that checks
+   * source addresses, because it would drop a client's packet that an instance forwards. False for gateways.
+   */
   readonly needsTunnel: boolean;
   /** Why this edge can't carry out the request. */
   refusals(proposal: Proposal): BatonError[];
@@ -80,5 +91,5 @@ export type Flip = FlipProgress & { readonly noted?: Pick<RemapRecord, "callsAns
 type FlipProgress =
   /** The flip is complete when no wait is left. It may take any time. `effects` ask an edge outside the cluster to flip. */
   | { readonly waits: readonly Wait[]; readonly effects?: readonly Effect[] }
-  /** The edge has changed nothing and will change nothing, so the remap aborts. A timeout is no refusal. */
+  /** The edge has changed nothing and will change nothing, so the remap aborts. A timeout does not count as a refusal. */
   | { readonly refusal: BatonError };

@@ -229,7 +229,7 @@ export interface RemapLive {
   readonly checks?: readonly CheckResult[] | undefined;
   readonly unserved?: readonly UnservedPort[];
   readonly warnings?: readonly string[] | undefined;
-  /** When the ramp made its last step, monotonic milliseconds; absent while it stands still. */
+  /** When the ramp made its last step, monotonic milliseconds; absent while it pauses. */
   readonly rampedMs?: number | undefined;
   readonly sides?: RemapSides;
   readonly busy?: FlowGroups | undefined;

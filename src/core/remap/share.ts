@@ -58,7 +58,7 @@ export function orderShare(state: StateIn<"draining">, event: EventOf<"share">, 
   return store(amend({ ...state, record }, { rampedMs: undefined, waits }), towards(record.policy, percent, rampMs));
 }
 
-/** A rising share stands still while a check does not pass, and every ramp does while nobody can apply it. */
+/** A rising ramp pauses while a check does not pass. Any ramp pauses while no agent can apply the share. */
 export function advanceRamp(state: RemapState, { view, now }: Context): Step {
   const { ramp, ...record } = state.record;
   if (ramp === undefined) return stay(state);

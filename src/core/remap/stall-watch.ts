@@ -9,7 +9,7 @@ import { places } from "./stall-places.ts";
 import type { Context } from "./transition.ts";
 
 /**
- * Judges again when both agents have reported anew. So an agent that hangs does not look like a host that drops packets.
+ * Decides again only after new reports from both agents. So an agent that hangs does not look like a host that drops packets.
  * There is no verdict while the source's agent is disconnected, or is too old to report the figures.
  */
 export function watchStall<S extends RemapState>(state: S, context: Context): S {

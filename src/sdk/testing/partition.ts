@@ -8,7 +8,7 @@ import type { Partition } from "./types.ts";
 const priority = -10_000;
 
 /**
- * Each host drops the frames of the other group when they arrive. It tells them by their Ethernet source, because packets in
+ * Each host drops the frames of the other group when they arrive. It recognises them by their Ethernet source, because packets in
  * a channel or from the gateway have the addresses of clients.
  */
 export async function cutBetween(one: readonly HostContainer[], other: readonly HostContainer[]): Promise<Partition> {

@@ -33,7 +33,7 @@ export interface OwnIdentityOptions {
 }
 
 /**
- * Makes the identity in the file that of this process. Throws a ServiceError if the file can't be used. Warns if the service
+ * Loads the file as the identity of this process. Throws a ServiceError if the file can't be used. Warns if the service
  * can be reached by other hosts without authentication.
  */
 export function adoptIdentity({ file, listen, log }: OwnIdentityOptions): Identity | undefined {

@@ -1,7 +1,7 @@
 /**
  * Sends desired states to one node, at the node's pace.
  *
- * A state says everything, so of those for which a node has no room only the newest is kept: a node that stands still
+ * Each state is complete, so only the newest one is kept while the stream is full. A node that stops reading
  * costs what the stream buffers, and one state. Gateways get the differences from what they were sent last, and what
  * changes within {@link paceMs} together. Receipts that are due go before the next state.
  */

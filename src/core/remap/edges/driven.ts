@@ -35,7 +35,7 @@ export function drivenEdge(edge: AddressEdge): Edge {
   };
 }
 
-/** A target that still replies through a channel is guarded too, because its replies change their way as well. */
+/** A target that still replies through a channel is guarded too, because the path of its replies changes as well. */
 function aroundFlip(name: string, remaps: AddressRemaps, address: AgentAddress): AgentAddress {
   const flipping = [remaps.pending, remaps.flipped[0]].flatMap((state) =>
     state?.record.phase.kind === "arming" || state?.record.phase.kind === "switching" ? [state.record] : [],

@@ -1,5 +1,5 @@
 /**
- * What a host needs for addresses that it has itself. Only the host that announces an address has it on a device. The others
+ * Routing for public addresses that no edge translates. Only the host that announces an address has it on a device. The others
  * don't answer ARP for it, and take its packets by a route that only marked packets find.
  */
 import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from "../../../core/flow/address.ts";

@@ -38,7 +38,7 @@ export type FastPathHost = Readonly<Record<AddressFamily, HostRouting | Obstacle
 export interface FastPathPlan {
   /** Empty if no family can take the fast path. */
   readonly chains: readonly Chain[];
-  /** For each family that takes it, the private addresses to which it has a next hop. */
+  /** For each family that uses the fast path, the private addresses that it can reach. */
   readonly reach: ReadonlyMap<AddressFamily, readonly AddressRange[]>;
   /** Private addresses that don't answer on the link. */
   readonly silent: readonly IpAddress[];

@@ -40,7 +40,7 @@ export interface Side {
   readonly linkMtu: number;
   /** Largest packet that the host sends there. IPv6 has a setting of its own. */
   readonly mtu: number;
-  /** Neighbours whose link-layer address the kernel has asked for in vain. Only the normal path tells senders so. */
+  /** Neighbours that have not answered ARP or neighbour discovery. Only the normal path sends ICMP errors for them. */
   readonly silent: readonly IpAddress[];
 }
 

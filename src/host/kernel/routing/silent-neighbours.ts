@@ -1,4 +1,4 @@
-/** Knows the neighbours on a device whose link-layer address the kernel has asked for in vain. */
+/** Knows the neighbours on a device that have not answered ARP or neighbour discovery. */
 import type { IpAddress } from "../../../core/flow/address.ts";
 import type { Device } from "../devices/device.ts";
 import { messageFlag } from "../libc.ts";
