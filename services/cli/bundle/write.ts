@@ -1,24 +1,14 @@
 /**
- * For packaging/build: makes one script of `baton remap` and the packages that it uses, and a launcher for it. Node.js
+ * For packaging/build: makes one script of `baton remap` and the packages that it uses. Node.js
  * needs longer to find and compile some hundred modules than a cluster needs to move an address.
  */
-import { createHash } from "node:crypto";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type BuildOptions, build, type Plugin, stop } from "esbuild";
+import { build, type Plugin, stop } from "esbuild";
 import { installationDirectory } from "../../../src/runtime/installation.ts";
 
 /** As deep in dist as installation.js, which finds the installation by its own path. */
 const folder = join(installationDirectory, "dist/services/cli");
-
-const common = {
-  absWorkingDir: installationDirectory,
-  bundle: true,
-  platform: "node",
-  format: "cjs",
-  target: "node20",
-  logLevel: "warning",
-} as const satisfies BuildOptions;
 
 /**
  * Lets esbuild leave out unused code: the parts of zod, such as its languages, if `z` is the module itself; and the messages
@@ -38,24 +28,24 @@ const unusedCode: Plugin = {
 
 export async function writeRemapBundle(): Promise<void> {
   try {
-    const script = join(folder, "remap-bundle.cjs");
     const { metafile } = await build({
-      ...common,
-      entryPoints: [join(folder, "run-remap.js")],
-      outfile: script,
+      absWorkingDir: installationDirectory,
+      bundle: true,
+      platform: "node",
+      format: "cjs",
+      target: "node20",
+      logLevel: "warning",
+      stdin: { contents: 'import { run } from "./run-remap.js"; run(process.argv.slice(2));', resolveDir: folder },
+      outfile: join(folder, "remap.cjs"),
       // Only the message about a missing endpoint needs the first, and only gRPC's servers need the second.
       external: ["yaml", "@grpc/proto-loader"],
       define: { "import.meta.url": "scriptUrl" },
-      // A script from the code cache can't call `import()`.
-      supported: { "dynamic-import": false },
+      banner: { js: '"use strict"; const scriptUrl = require("node:url").pathToFileURL(__filename).href;' },
       minifyWhitespace: true,
       lineLimit: 200,
       metafile: true,
       plugins: [unusedCode],
     });
-    const digest = createHash("sha256").update(readFileSync(script)).digest("hex");
-    const contents = `import { launch } from "./bundle/launch.js"; launch(__dirname + "/remap-bundle.cjs", "${digest}", require);`;
-    await build({ ...common, stdin: { contents, resolveDir: folder }, outfile: join(folder, "remap.cjs") });
     writeFileSync(join(folder, "remap-bundle.LICENSES"), licencesOf(Object.keys(metafile.inputs)));
   } finally {
     await stop();
