@@ -1,6 +1,6 @@
 /**
- * Adds the functions of ECMAScript 2024 and later that baton uses and Node 20 or 22 lacks. Every entry point imports
- * this module first. It replaces nothing that exists.
+ * Adds the functions of ECMAScript 2024 and later that baton uses and Node 20 or 22 lacks. Every program imports
+ * this module first. It replaces nothing that exists. `baton/client` and `baton/events` neither import nor need it.
  */
 
 type Dispose = () => void | PromiseLike<void>;

@@ -33,7 +33,7 @@ export interface Edge {
   /**
    * Whether the drain may begin before step `retire` has ended. The edge must then keep that step's orders while the record
    * has `sourceRetiring`. True for gateways: they stop translating the source's replies, and no client waits for that.
-   * False on a LAN, where the source must first stop announcing the address.
+   * False on a LAN, where that step waits for nothing at the edge.
    */
   readonly retiresInDrain: boolean;
   /**

@@ -1,5 +1,4 @@
 /** What the npm package exports as `baton/client`. */
-import "../../runtime/standard-library.ts";
 
 export type { ClientOptions } from "../../cluster/rpc/client/baton-client.ts";
 // biome-ignore lint/performance/noBarrelFile: an entry point of the package

@@ -1,5 +1,4 @@
 /** What the npm package exports as `baton/events`. */
-import "../../runtime/standard-library.ts";
 
 export type { AuditMessage, ClusterMessage, MemberMessage } from "../../cluster/bus/messages.ts";
 // biome-ignore lint/performance/noBarrelFile: an entry point of the package

@@ -1,6 +1,6 @@
 /** The npm package runs a cluster, and programs that use its types control and follow that cluster. */
 import { spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -12,6 +12,12 @@ import { PackedPackage } from "../../support/packed-package.ts";
 const name = "baton-t-package";
 const patientMs = 180_000;
 const address = "203.0.113.10";
+/** The host's own Node.js, which may be as old as version 20. The tests themselves run on the checkout's. */
+const systemNode =
+  (process.env["PATH"] ?? "")
+    .split(":")
+    .map((directory) => join(directory, "node"))
+    .find((path) => !path.includes("node_modules") && existsSync(path)) ?? process.execPath;
 
 describe("the npm package", () => {
   let installed: PackedPackage;
@@ -63,18 +69,29 @@ describe("the npm package", () => {
     expect(installed.files).toEqual(expect.arrayContaining(linked));
   });
 
+  it("changes no built-in object of a program that imports baton/client and baton/events", async () => {
+    const script = readFileSync(join(repositoryRoot, "test/support/changed-globals.mjs"), "utf8");
+    const changedBy = async (...modules: string[]): Promise<unknown> =>
+      JSON.parse((await installed.run(systemNode, ["--input-type=module", "-e", script, ...modules])).stdout);
+    expect(await changedBy("baton/client", "baton/events")).toEqual([
+      "globalThis.__zod_globalConfig",
+      "globalThis.__zod_globalRegistry",
+    ]);
+    expect(await changedBy("data:text/javascript,Set.prototype.added = 1")).toEqual(["Set.prototype.added"]);
+  });
+
   it("moves an address for a program that uses baton/client, and reports that to one with baton/events", {
     timeout: patientMs,
   }, async () => {
     const [mover, follower] = [await installed.compile("move-address.ts"), await installed.compile("follow-remaps.ts")];
     const env = { BATON_ENDPOINT: /BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] };
-    const moved = await installed.run(process.execPath, [mover, address, "vm-b"], env);
+    const moved = await installed.run(systemNode, [mover, address, "vm-b"], env);
     expect(moved).toMatchObject({ code: 0, stderr: "" });
     expect(moved.stdout).toMatch(/^(?:.+\n)+completed 0\n$/);
-    const refused = await installed.run(process.execPath, [mover, address, "vm-b"], env);
+    const refused = await installed.run(systemNode, [mover, address, "vm-b"], env);
     expect(refused).toMatchObject({ code: 1, stderr: expect.stringMatching(/^SOURCE_IS_TARGET: /) });
 
-    const script = `BATON_NATS_SERVERS=10.77.0.21:4222 timeout 30 "${process.execPath}" "${follower}" | head -n 1`;
+    const script = `BATON_NATS_SERVERS=10.77.0.21:4222 timeout 30 "${systemNode}" "${follower}" | head -n 1`;
     const followed = await lab("exec", "nats1", "--", "sh", "-c", script);
     expect(followed).toMatch(/^\d+ \S+ 203\.0\.113\.10 completed\n$/);
   });

@@ -5,6 +5,7 @@
 import { connect as connectSocket, type Socket } from "node:net";
 import { connect as connectTls, type PeerCertificate } from "node:tls";
 import { type CallCredentials, ChannelCredentials, credentials } from "@grpc/grpc-js";
+import { withResolvers } from "../../../runtime/with-resolvers.ts";
 import { mayServe, needsTls } from "../../authority/call-access.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
@@ -80,7 +81,7 @@ async function secured(socket: Socket, identity: Identity, service: string): Pro
 }
 
 async function handshake(socket: Socket, identity: Identity, service: string): Promise<Socket> {
-  const { promise, resolve, reject } = Promise.withResolvers<Socket>();
+  const { promise, resolve, reject } = withResolvers<Socket>();
   const checkServerIdentity = (_: string, certificate: PeerCertificate): Error | undefined => {
     return serverFault(certificate, identity, service);
   };
