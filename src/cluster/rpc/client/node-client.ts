@@ -29,7 +29,7 @@ import type { DesiredStateCodec, DesiredStateOf } from "../codec/desired-state.t
 import { fromServiceError } from "../codec/errors.ts";
 import { GatewayChangeReader } from "../codec/gateway-change-codec.ts";
 import { fenceFromProto } from "../codec/node-codec.ts";
-import { receiptsToProto } from "../codec/receipt-codec.ts";
+import { receiptsToProto, uncheckedReceipts } from "../codec/receipt-codec.ts";
 import { helloToProto, statusToProto } from "../codec/report-codec.ts";
 import { dial } from "./client.ts";
 import { type ConnectionEnd, EndpointChoice } from "./endpoint-choice.ts";
@@ -171,7 +171,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
       if (this.#stream !== stream || directive === undefined) return;
       if (directive.$case === "pace") silence.pace = directive.value;
       else if (directive.$case === "watch") this.#watch(watchFromProto(directive.value), endpoint);
-      else if (directive.$case === "receipts") this.#options.receipts?.add(directive.value);
+      else if (directive.$case === "receipts") this.#options.receipts?.add(uncheckedReceipts(directive.value));
       else if (directive.$case === "showReceipts") this.#show(this.#options.receipts?.parts());
       else if (directive.$case === "state") this.#receive(directive.value, endpoint, changes);
       else if (!this.#change(directive.value, endpoint, changes)) {

@@ -27,6 +27,10 @@ export function encodeReceipts(receipts: Receipts): Uint8Array {
 
 /** For bytes that {@link encodeReceipts} has made. */
 export function decodeReceipts(bytes: Uint8Array): Receipts {
-  const { cover, ...rest } = ReceiptsMessage.decode(bytes);
+  return uncheckedReceipts(ReceiptsMessage.decode(bytes));
+}
+
+/** For nodes, which keep a coordinator's receipts without reading them. */
+export function uncheckedReceipts({ cover, ...rest }: ReceiptsMessage): Receipts {
   return { ...rest, watermark: cover };
 }
