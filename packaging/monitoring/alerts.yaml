@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} returns no test packets for {{ $labels.address }}"
           description: "The next move may break connections. Run baton floating on {{ $labels.instance }}, which names the cause."
+      - alert: BatonFloatingDatabaseFollowed
+        expr: baton_floating_database_followed == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Clients of {{ $labels.server }} at port {{ $labels.port }} of {{ $labels.address }} would stay at the old primary"
+          description: "After the next move their writes fail or are lost. Run baton floating on {{ $labels.instance }}, which prints the remedy."
       - alert: BatonNoLeader
         expr: sum(baton_leading) == 0 or (absent(baton_leading) unless on () baton_floating_holder)
         for: 1m

@@ -37,6 +37,12 @@ export function floatingMetrics(agent: FloatingAgent, registry: Registry = new R
       peers.map((peer): [string[], number] => [[address, peer.address], Number(peer.trouble === undefined)]),
     ),
   );
+  gauge(
+    "database_followed",
+    "1 for a database whose clients would stay at the old primary",
+    ["address", "port", "server"],
+    () => agent.databases.current.map(({ address, port, server }) => [[address, String(port), server], 1]),
+  );
   new Counter({
     name: "baton_floating_handed_packets_total",
     help: "Packets that this host has handed to its peers",

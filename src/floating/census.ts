@@ -3,6 +3,7 @@
 import type { AddressFamily, IpAddress } from "../core/flow/address.ts";
 import { listConnections, type TcpConnections } from "../host/connections/open-connections.ts";
 import { type FloatingAddress, familiesOf, floatingTable, udpSet } from "../host/dataplane/floating/layout.ts";
+import { isFollowed } from "../host/dataplane/floating/ports.ts";
 import { openConntrack } from "../host/kernel/conntrack/conntrack.ts";
 import { KernelError } from "../host/kernel/kernel-error.ts";
 import { streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
@@ -25,6 +26,16 @@ export interface Connections extends TcpConnections {
 export const countOf = ({ sockets, translated, udp }: Connections): number =>
   sockets.length + translated.length + udp.length;
 
+function followedOf(entry: FloatingAddress, { sockets, translated, udp }: Connections): Connections {
+  return {
+    sockets: sockets.filter(({ localPort }) => isFollowed(entry, "tcp", localPort)),
+    translated: translated.filter(({ original, reply }) =>
+      isFollowed(entry, "tcp", (original.destination === entry.address ? original : reply).destinationPort),
+    ),
+    udp: udp.filter(({ port }) => isFollowed(entry, "udp", port)),
+  };
+}
+
 const isMissing = (error: unknown): boolean => error instanceof KernelError && error.errno === "ENOENT";
 
 export class Census implements Disposable {
@@ -37,7 +48,7 @@ export class Census implements Disposable {
     return isLocal(this.routes, address);
   }
 
-  /** Reads each of the kernel's tables once, however many addresses there are. */
+  /** Omits the ports that are left out. Reads each of the kernel's tables once, however many addresses there are. */
   connections(addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, Connections> {
     const tcp = listConnections(
       this,
@@ -47,7 +58,12 @@ export class Census implements Disposable {
       familiesOf(addresses).flatMap((family) => [...this.udpFlows(family)]),
       ({ address }) => address,
     );
-    return new Map([...tcp].map(([address, own]) => [address, { ...own, udp: udp.get(address) ?? [] }]));
+    return new Map(
+      addresses.map((entry) => {
+        const own = { sockets: [], translated: [], ...tcp.get(entry.address), udp: udp.get(entry.address) ?? [] };
+        return [entry.address, followedOf(entry, own)];
+      }),
+    );
   }
 
   /** None if the kernel lacks the set. Use nothing else of this census until the generator ends. */

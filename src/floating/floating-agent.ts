@@ -16,6 +16,7 @@ import { AddressStateFiles } from "./address-state.ts";
 import { busyPeers } from "./busy-peers.ts";
 import { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
+import { DatabaseWarnings } from "./databases.ts";
 import { hasNewLinkAddress, preparePeers } from "./peers.ts";
 import { removeFloating, sysctlFile } from "./removal.ts";
 import { Reporter } from "./reporter.ts";
@@ -49,6 +50,7 @@ export class FloatingAgent implements Disposable {
   readonly #log: Logger;
   readonly #list: AddressList;
   readonly roles: Roles;
+  readonly databases: DatabaseWarnings;
   /** What the rules in the kernel were rendered from. */
   #layout: FloatingLayout | undefined;
   #ticks = 0;
@@ -65,6 +67,7 @@ export class FloatingAgent implements Disposable {
     this.#log = log;
     this.#tables = this.#resources.use(new FloatingTables(this.census.netfilter, config.leavesGate !== true));
     this.#list = new AddressList(config.floating, new AddressStateFiles(config), this.census, log);
+    this.databases = new DatabaseWarnings(this.census, log);
     this.roles = new Roles(this.census, () => this.addresses);
     this.#reconcile(true);
     this.#updateRoles(true);
@@ -126,6 +129,7 @@ export class FloatingAgent implements Disposable {
       if (ticks % every.count === 0) this.#updateFastPath();
     });
     if (ticks % every.report === 0) this.#changeList(() => this.#list.checkDrains(this.roles));
+    if (isCheck) this.databases.update(this.addresses);
     if (isCheck) this.#attempt(() => this.#logTroubles());
   }
 

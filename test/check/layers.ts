@@ -30,6 +30,7 @@ export const folderOrder = [
   "src/host/dataplane",
   "src/host/kernel",
   "src/host/connections",
+  "src/host/databases",
   "src/host/proof",
   "src/host/rehearsal",
   "src/floating",

@@ -7,10 +7,11 @@ import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type CommandText, durationArgument, type Host, removeAliases } from "../command.ts";
 import type { RemoveOptions } from "../floating/edit.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
+import { type PortOptions, portOptions } from "../floating/port-options.ts";
 import type { WaitOptions } from "../floating/wait.ts";
 import { choice } from "../policy-options.ts";
 
-type AddOptions = FloatingOptions & ChannelSettings & { readonly peer: readonly IpAddress[] };
+type AddOptions = FloatingOptions & ChannelSettings & PortOptions & { readonly peer: readonly IpAddress[] };
 
 export function registerFloating(program: Command, host: Host): void {
   const { shell } = host;
@@ -39,7 +40,7 @@ export function registerFloating(program: Command, host: Host): void {
     action(host, async (options: FloatingOptions) => (await import("../floating/list.ts")).list(shell, options)),
   );
 
-  withPeerOptions(
+  withAddOptions(
     command({
       usage: "add",
       summary: "add a floating address, or replace its peers, and start the agent",
@@ -93,8 +94,8 @@ export function registerFloating(program: Command, host: Host): void {
     );
 }
 
-function withPeerOptions(command: Command): Command {
-  return command
+function withAddOptions(command: Command): Command {
+  command
     .requiredOption(
       "--peer <addresses>",
       "own address of each other host that may hold it, separated by commas",
@@ -118,6 +119,8 @@ function withPeerOptions(command: Command): Command {
       "the address by which the peers know this host (default: by the route)",
       floatingArgument,
     );
+  for (const option of portOptions()) command.addOption(option);
+  return command;
 }
 
 function directoryOption(): Option {

@@ -1,6 +1,7 @@
 /** The checks of `baton doctor` for an agent with floating addresses. */
 import { Census } from "../../../src/floating/census.ts";
 import { floatingConfigSchema } from "../../../src/floating/config.ts";
+import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
@@ -18,8 +19,12 @@ export function checkPeers(addresses: readonly FloatingAddress[]): CheckResult[]
   try {
     using census = new Census();
     const troubles = troublesOf(surveyPeers(census, addresses));
-    if (troubles.length === 0) return [{ name, state: "ok", found: "all return test packets of full size" }];
-    return troubles.map((trouble) => ({ name, state: "failed", ...trouble }));
+    const databases = findDatabaseWarnings(census, addresses).map(
+      ({ found, next }): CheckResult => ({ name: "floating databases", state: "failed", found, next }),
+    );
+    if (troubles.length === 0)
+      return [{ name, state: "ok", found: "all return test packets of full size" }, ...databases];
+    return [...troubles.map((trouble): CheckResult => ({ name, state: "failed", ...trouble })), ...databases];
   } catch (error) {
     const found = error instanceof Error ? error.message : String(error);
     return [{ name, state: "unknown", found, next: "run baton doctor as root" }];

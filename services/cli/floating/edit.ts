@@ -13,10 +13,10 @@ import { pathToPeer, settingsOf } from "../../../src/floating/peer-paths.ts";
 import { readHostNetwork } from "../../../src/floating/peers.ts";
 import { removeFloating } from "../../../src/floating/removal.ts";
 import { surveyPeers } from "../../../src/floating/survey.ts";
+import { searchDatabases } from "../../../src/host/databases/search.ts";
 import type { ChannelSettings, FloatingAddress, PeerPath } from "../../../src/host/dataplane/floating/layout.ts";
 import { tunnelTraffic } from "../../../src/host/dataplane/floating/tunnel.ts";
 import { claimHost } from "../../../src/host/kernel/host-claim.ts";
-import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
 import { decodeConfigText } from "../../../src/runtime/config-text.ts";
 import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
@@ -33,20 +33,28 @@ import {
   requireFloating,
   schemaOf,
 } from "./host-config.ts";
+import type { PortOptions } from "./port-options.ts";
+import { choosePorts, portArguments } from "./ports.ts";
 import { untilApplied } from "./running-agent.ts";
 
-export async function add(shell: Shell, wanted: FloatingAddress, options: FloatingOptions): Promise<ExitCode> {
+export async function add(
+  shell: Shell,
+  wanted: FloatingAddress,
+  options: FloatingOptions & PortOptions,
+): Promise<ExitCode> {
   const keyFile = join(hostFiles(options.directory).configuration, "floating.key");
   const config = await readFloating(options);
   const earlier = config && entryOf(wanted.address, [...config.floating, ...config.served]);
   // Options that are not given keep their values.
   const given = Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined));
-  const entry: FloatingAddress = {
+  const merged: FloatingAddress = {
     ...wanted,
     ...(wanted.channel === "wireguard" && { keyFile }),
     ...earlier,
     ...given,
   };
+  using census = new Census();
+  const { entry, notes } = choosePorts(merged, options, searchDatabases(census));
   if (entry.peers.includes(entry.address))
     throw new CommandFailed(
       exitCodes.wrongUsage,
@@ -59,8 +67,7 @@ export async function add(shell: Shell, wanted: FloatingAddress, options: Floati
   if (!document.has("floating")) document.set("floating", document.createNode([]));
   document.addIn(["floating"], document.createNode(entry, { flow: true }));
   const text = await validText(document, options);
-  using routes = openRouteSocket();
-  const [host, addresses] = [readHostNetwork(routes), [...others, entry]];
+  const [host, addresses] = [readHostNetwork(census.routes), [...others, entry]];
   const ways = entry.peers.map((peer) => {
     const way = pathToPeer(peer, addresses, host);
     if (!way.ok) throw new CommandFailed(exitCodes.refused, way.error.found, way.error.next);
@@ -70,10 +77,12 @@ export async function add(shell: Shell, wanted: FloatingAddress, options: Floati
   const hasNewKey = entry.keyFile === keyFile && !existsSync(keyFile);
   if (hasNewKey) writeFileSync(keyFile, `${randomBytes(32).toString("base64")}\n`, { mode: 0o600 });
   if (config !== undefined) new AddressStateFiles(config).clearForced(entry.address);
+  if (options.json) for (const note of notes) shell.terminal.note(note);
   return apply(shell, text, options, { added: entry.address }, [
+    ...notes,
     ...dropped.map((peer) => `${peer} is no longer a peer. To keep it, list all peers with --peer.`),
     ...(hasNewKey ? [`Wrote the secret ${keyFile}. Copy it to each peer before you run the command there.`] : []),
-    ...ways.flatMap((way) => stepsAtPeer(way, entry, settingsOf(way.address, addresses))),
+    ...ways.flatMap((way) => stepsAtPeer(way, entry, settingsOf(way.address, addresses), options)),
   ]);
 }
 
@@ -81,12 +90,14 @@ function stepsAtPeer(
   { address: peer, local, tunnel }: PeerPath,
   entry: FloatingAddress,
   settings: ChannelSettings,
+  given: PortOptions,
 ): string[] {
   const options = [
     `--peer ${[local, ...entry.peers.filter((other) => other !== peer)].join(",")}`,
     ...(settings.channel === undefined ? [] : [`--channel ${settings.channel}`]),
     ...(settings.return === undefined ? [] : [`--return ${settings.return}`]),
     ...(tunnel === undefined ? [] : [`--local ${peer}`]),
+    ...portArguments(entry, given),
   ];
   const open =
     tunnel &&

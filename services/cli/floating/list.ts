@@ -1,5 +1,6 @@
 /** `baton floating list` */
 import { Census, countOf } from "../../../src/floating/census.ts";
+import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -12,6 +13,7 @@ export async function list({ terminal }: Shell, options: FloatingOptions): Promi
   const { floating: wanted = [], served: addresses = [] } = (await readFloating(options)) ?? {};
   using census = new Census();
   const surveyed = surveyPeers(census, addresses);
+  const databases = findDatabaseWarnings(census, wanted);
   const views = [...census.connections(addresses)].map(([address, connections]) => {
     const peers = surveyed.get(address) ?? [];
     const holders = peers.filter(({ role }) => role === "holder").map((peer) => peer.address);
@@ -22,6 +24,7 @@ export async function list({ terminal }: Shell, options: FloatingOptions): Promi
       holdsHere: census.holds(address),
       holders,
       connectionsHere: countOf(connections),
+      databaseWarnings: databases.filter((warning) => warning.address === address),
       peers: peers.map(({ trouble, ...peer }) => ({
         ...peer,
         ...(kept?.includes(peer.address) === false && { removed: true }),
@@ -39,7 +42,11 @@ export async function list({ terminal }: Shell, options: FloatingOptions): Promi
       String(connectionsHere),
       peers.map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}`).join(", "),
     ]);
-    const troubles = troublesOf(surveyed).flatMap(({ found, next }) => [[], [paint(found, "red")], [`next: ${next}`]]);
+    const troubles = [...troublesOf(surveyed), ...databases].flatMap(({ found, next }) => [
+      [],
+      [paint(found, "red")],
+      [`next: ${next}`],
+    ]);
     terminal.lines([
       ...table(["ADDRESS", "HOLDER", "CONNECTIONS HERE", "PEERS"], rows, ["CONNECTIONS HERE"]),
       ...describeDrains(wanted, addresses).map((sentence) => [sentence]),

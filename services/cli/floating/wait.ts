@@ -4,6 +4,7 @@ import { counted } from "../../../src/core/api/units.ts";
 import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
 import { Census, type Connections, countOf } from "../../../src/floating/census.ts";
 import { cutConnections } from "../../../src/floating/cut.ts";
+import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type FloatingAddress, straySet } from "../../../src/host/dataplane/floating/layout.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -32,6 +33,8 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
   const endMs = clock.monotonicMs() + (options.deadline ?? Number.POSITIVE_INFINITY);
   using census = new Census();
   warnOfPeers(shell, census, addresses);
+  for (const { found, next } of findDatabaseWarnings(census, addresses))
+    terminal.note(`warning: ${found}\nnext: ${next}`);
   let shown = "";
   for (;;) {
     const connections = census.connections(addresses);

@@ -57,7 +57,7 @@ const udpProtocol = 17;
 const requestBytes = 56;
 /** struct inet_diag_msg */
 export const answerBytes = 72;
-const attributeNumber = { tcpInfo: 2, ipv6Only: 11, mark: 15 } as const;
+const attributeNumber = { tcpInfo: 2, ipv6Only: 11, mark: 15, cgroup: 21 } as const;
 /** Offsets in struct tcp_info (linux/tcp.h): milliseconds since data and since an acknowledgement last arrived. */
 const tcpInfoField = { lastDataSent: 44, lastDataReceived: 52, lastAckReceived: 56, end: 60 } as const;
 const progressField = { bytesAcked: 120, bytesReceived: 128, segments: 140, dataSegments: 152, end: 156 } as const;
@@ -175,6 +175,12 @@ export function decodeSocket(payload: Uint8Array): TcpSocket | undefined {
     ipv6Only: attributes.u8(attributeNumber.ipv6Only) === 1,
     ...(unanswered > 0 && { unanswered }),
   };
+}
+
+/** The id of the cgroup (version 2) in which the socket was created. Undefined before Linux 5.8. */
+export function decodeCgroup(payload: Uint8Array): bigint | undefined {
+  const id = decodeAttributes(payload.subarray(answerBytes))?.bytes(attributeNumber.cgroup);
+  return id?.length === 8 ? viewOf(id).getBigUint64(0, true) : undefined;
 }
 
 /** Decodes an answer to {@link activityRequest}. Undefined if it is malformed or has no tcp_info. */

@@ -10,6 +10,7 @@ import type { NetlinkMessage } from "../netlink/attributes.ts";
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import {
   answerBytes,
+  decodeCgroup,
   decodeSocket,
   destroyRequest,
   listRequest,
@@ -52,6 +53,7 @@ export interface TcpListener {
   readonly families: readonly AddressFamily[];
   readonly inode: number;
   readonly uid: number;
+  readonly cgroup?: bigint | undefined;
 }
 
 export type DestroyOutcome =
@@ -138,7 +140,8 @@ function listenersOf(messages: Iterable<NetlinkMessage>): TcpListener[] {
     if (socket === undefined) continue;
     const { local, localPort, inode, uid } = socket;
     const isWildcard = local === "0.0.0.0" || local === "::";
-    listeners.push({ local, localPort, isWildcard, families: familiesOf(socket), inode, uid });
+    const cgroup = decodeCgroup(message.payload);
+    listeners.push({ local, localPort, isWildcard, families: familiesOf(socket), inode, uid, cgroup });
   }
   return listeners;
 }

@@ -1,0 +1,38 @@
+/** The options of `baton floating add` that say which connections stay at the old host. */
+import { InvalidArgumentError, Option } from "commander";
+import { type PortRange, parsePortRange, portRangeForms } from "../../../src/core/flow/port-range.ts";
+import { choice } from "../policy-options.ts";
+
+export interface PortOptions {
+  readonly ports?: readonly PortRange[];
+  readonly except?: readonly PortRange[];
+  readonly affinity?: "client" | "none";
+}
+
+export const allPorts: PortRange = "1-65535";
+
+export function portOptions(): Option[] {
+  return [
+    new Option("--ports <ports>", "keep only connections to these, like 443,udp/5000-5100 (default: all)").argParser(
+      rangesArgument("all", [allPorts]),
+    ),
+    new Option("--except <ports>", "keep no connections to these, or none (default: the ports of databases)").argParser(
+      rangesArgument("none", []),
+    ),
+    choice("--affinity <kind>", "a client's new connections join its old ones (client), or not (none, the default)", [
+      "client",
+      "none",
+    ]),
+  ];
+}
+
+function rangesArgument(word: string, meaning: readonly PortRange[]) {
+  const read = (text: string): PortRange | readonly PortRange[] => {
+    const range = text.trim() === word ? meaning : parsePortRange(text);
+    if (range === undefined) throw new InvalidArgumentError(`"${text}" is neither ${word} nor ${portRangeForms}.`);
+    return range;
+  };
+  return (text: string, earlier: readonly PortRange[] = []): readonly PortRange[] => [
+    ...new Set([...earlier, ...text.split(",").flatMap(read)]),
+  ];
+}

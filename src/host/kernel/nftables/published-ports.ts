@@ -1,0 +1,109 @@
+/** Reads the DNAT rules of nftables and iptables-nft that pass one TCP port to one address, as those of Docker do. */
+import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
+import { type Attributes, decodeAttributes, viewOf, walkAttributes } from "../netlink/attributes.ts";
+import type { NetlinkSocket } from "../netlink/netlink.ts";
+import { addressFromRaw } from "../routing/rtnetlink.ts";
+import { nftHeaderBytes, nftMessage, tableField } from "./nft-message.ts";
+
+export interface PublishedPort {
+  readonly family: AddressFamily;
+  /** Undefined for every address of the host. */
+  readonly address: IpAddress | undefined;
+  readonly port: number;
+  readonly target: IpAddress;
+  readonly targetPort: number;
+}
+
+/** What the expressions of a rule have said so far. */
+interface Rule {
+  readonly addressBytes: number;
+  /** The field of the packet that the next comparison is about. */
+  loaded?: "address" | "port" | "protocol" | undefined;
+  readonly compared: Map<Rule["loaded"], Uint8Array | undefined>;
+  readonly registers: Map<number | undefined, Uint8Array | undefined>;
+  target?: Uint8Array | undefined;
+  targetPort?: Uint8Array | undefined;
+}
+
+/** Attributes and constants of linux/netfilter/nf_tables.h and nf_tables_compat.h. */
+const field = {
+  rule: { expressions: 4 },
+  expression: { name: 1, data: 2 },
+  data: { value: 1 },
+  meta: { key: 2 },
+  payload: { base: 2, offset: 3, length: 4 },
+  cmp: { operator: 2, data: 3 },
+  immediate: { register: 1, data: 2 },
+  nat: { type: 1, address: 3, port: 5 },
+  xtables: { name: 1, revision: 2, info: 3 },
+} as const;
+const constant = { equal: 0, dnat: 1, l4proto: 16, tcp: 6, ipv6: 10 } as const;
+/** By base, offset and length. */
+const packetFields: Readonly<Record<string, Rule["loaded"]>> = {
+  "1,16,4": "address",
+  "1,24,16": "address",
+  "1,9,1": "protocol",
+  "2,2,2": "port",
+};
+/** Offsets in struct xt_tcp and struct nf_nat_range. */
+const offset = { destinationPort: 4, natAddress: 4, natPort: 36 } as const;
+
+const readers: Readonly<Record<string, (data: Attributes, rule: Rule) => void>> = {
+  meta(data, rule) {
+    rule.loaded = data.be32(field.meta.key) === constant.l4proto ? "protocol" : undefined;
+  },
+  payload(data, rule) {
+    rule.loaded = packetFields[String(Object.values(field.payload).map((each) => data.be32(each)))];
+  },
+  cmp(data, rule) {
+    if (data.be32(field.cmp.operator) === constant.equal)
+      rule.compared.set(rule.loaded, data.nested(field.cmp.data)?.bytes(field.data.value));
+  },
+  immediate(data, rule) {
+    rule.registers.set(data.be32(field.immediate.register), data.nested(field.immediate.data)?.bytes(field.data.value));
+  },
+  nat(data, rule) {
+    if (data.be32(field.nat.type) !== constant.dnat) return;
+    rule.target = rule.registers.get(data.be32(field.nat.address));
+    rule.targetPort = rule.registers.get(data.be32(field.nat.port));
+  },
+  match(data, rule) {
+    if (data.text(field.xtables.name) === "tcp")
+      rule.compared.set("port", infoAt(data, offset.destinationPort, 2)?.toReversed());
+  },
+  target(data, rule) {
+    if (data.text(field.xtables.name) !== "DNAT" || data.be32(field.xtables.revision) === 0) return;
+    rule.target = infoAt(data, offset.natAddress, rule.addressBytes);
+    rule.targetPort = infoAt(data, offset.natPort, 2);
+  },
+};
+
+/** @param socket of the family netfilter */
+export function readPublishedPorts(socket: NetlinkSocket): PublishedPort[] {
+  const rules = socket.dump(nftMessage.getRule, new Uint8Array(nftHeaderBytes), "list the rules of nftables");
+  return rules.flatMap(({ payload }) => {
+    const rule = decodeAttributes(payload.subarray(nftHeaderBytes));
+    const expressions = rule?.bytes(field.rule.expressions);
+    if (expressions === undefined || rule?.text(tableField)?.startsWith("baton")) return [];
+    return publishedBy(expressions, payload[0] === constant.ipv6 ? 16 : 4) ?? [];
+  });
+}
+
+function publishedBy(expressions: Uint8Array, addressBytes: number): PublishedPort | undefined {
+  const rule: Rule = { addressBytes, compared: new Map(), registers: new Map() };
+  walkAttributes(expressions, 0, expressions.length, (_type, start, end) => {
+    const expression = decodeAttributes(expressions.subarray(start, end));
+    const [name = "", data] = [expression?.text(field.expression.name), expression?.nested(field.expression.data)];
+    if (name !== "cmp") rule.loaded = undefined;
+    if (data !== undefined) readers[name]?.(data, rule);
+  });
+  const [address, target] = [rule.compared.get("address"), rule.target].map((raw) => raw && addressFromRaw(raw));
+  const [port, targetPort] = [rule.compared.get("port"), rule.targetPort].map((raw) => raw && viewOf(raw).getUint16(0));
+  const protocol = rule.compared.get("protocol")?.[0] ?? constant.tcp;
+  if (target === undefined || !port || protocol !== constant.tcp) return undefined;
+  return { family: familyOf(target), address, port, target, targetPort: targetPort || port };
+}
+
+function infoAt(data: Attributes, start: number, length: number): Uint8Array | undefined {
+  return data.bytes(field.xtables.info)?.subarray(start, start + length);
+}

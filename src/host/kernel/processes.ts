@@ -1,0 +1,99 @@
+/** What /proc tells about other processes. Any of them may end meanwhile. Only {@link socketInodesOf} needs privileges. */
+import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
+import { type IpAddress, ipAddressFromBytes, parseIpAddress } from "../../core/flow/address.ts";
+import { addressFromRaw } from "./routing/rtnetlink.ts";
+import type { TcpListener } from "./sockets/sock-diag.ts";
+
+export interface Process {
+  readonly pid: number;
+  readonly parent: number;
+  /** At most 15 characters. */
+  readonly program: string;
+}
+
+/** The first path is that of a host with both versions of cgroups. */
+const cgroupRoots = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"];
+const listenState = "0A";
+
+export function listProcesses(): Process[] {
+  return readdirSync("/proc")
+    .map(Number)
+    .filter(Number.isInteger)
+    .flatMap((pid) => {
+      const [, program, parent] = /\((.*)\) [^Z] (\d+)/s.exec(read(pid, "stat")) ?? [];
+      return program === undefined ? [] : [{ pid, parent: Number(parent), program }];
+    });
+}
+
+export function commandLineOf(pid: number): string {
+  return read(pid, "cmdline").replaceAll("\0", " ");
+}
+
+/** The user that owns the process's new sockets; NaN if it has ended. */
+export function uidOf(pid: number): number {
+  return Number(/^Uid:.*\t(\d+)$/m.exec(read(pid, "status"))?.[1]);
+}
+
+/** The id of its cgroup of version 2. */
+export function cgroupOf(pid: number): bigint | undefined {
+  const path = /^0::(.*)$/m.exec(read(pid, "cgroup"))?.[1];
+  const root = cgroupRoots.find((each) => inodeOf(`${each}/cgroup.controllers`) !== undefined);
+  return path === undefined || root === undefined || path.startsWith("/..") ? undefined : inodeOf(root + path);
+}
+
+/** Equal for the processes of one network namespace. /proc/PID/ns/net would need CAP_SYS_PTRACE. */
+export function networkIdOf(pid: number | "self"): bigint | undefined {
+  return inodeOf(`/proc/${pid}/net/tcp`);
+}
+
+/** Undefined if this process may not see the other's files. */
+export function socketInodesOf(pid: number): ReadonlySet<number> | undefined {
+  if (orUndefined(() => readlinkSync(`/proc/${pid}/exe`)) === undefined) return undefined;
+  const targets = orUndefined(() => readdirSync(`/proc/${pid}/fd`))?.map(
+    (file) => orUndefined(() => readlinkSync(`/proc/${pid}/fd/${file}`)) ?? "",
+  );
+  return targets && new Set(targets.flatMap((target) => /^socket:\[(\d+)\]$/.exec(target)?.[1] ?? []).map(Number));
+}
+
+/** The listeners in the process's network namespace. /proc does not say whether one on "::" refuses IPv4. */
+export function listenersBeside(pid: number): TcpListener[] {
+  return (read(pid, "net/tcp") + read(pid, "net/tcp6"))
+    .split("\n")
+    .filter((line) => line.includes(` ${listenState} `))
+    .flatMap((line): TcpListener[] => {
+      const [, end = "", , , , , , uid, , inode] = line.trim().split(/\s+/);
+      const [words = "", port = ""] = end.split(":");
+      const local = addressFromRaw(Buffer.from(words, "hex").swap32());
+      if (local === undefined) return [];
+      const isWildcard = /^0+$/.test(words);
+      const owner = { uid: Number(uid), inode: Number(inode) };
+      const localPort = Number.parseInt(port, 16);
+      return [{ local, localPort, isWildcard, families: words.length === 8 ? [4] : [4, 6], ...owner }];
+    });
+}
+
+/** The addresses in the process's network namespace, without those of loopback. */
+export function addressesBeside(pid: number): IpAddress[] {
+  const ipv4 = read(pid, "net/fib_trie").match(/[\d.]+(?=\n\s+\/32 host LOCAL)/g) ?? [];
+  const ipv6 = read(pid, "net/if_inet6").match(/^[0-9a-f]{32}/gm) ?? [];
+  return [
+    ...ipv4.flatMap((text) => parseIpAddress(text) ?? []),
+    ...ipv6.map((digits) => ipAddressFromBytes(Buffer.from(digits, "hex"))),
+  ].filter((address) => address !== "::1" && !address.startsWith("127."));
+}
+
+function read(pid: number, file: string): string {
+  return orUndefined(() => readFileSync(`/proc/${pid}/${file}`, "utf8")) ?? "";
+}
+
+function inodeOf(path: string): bigint | undefined {
+  return orUndefined(() => statSync(path, { bigint: true }).ino);
+}
+
+function orUndefined<Value>(access: () => Value): Value | undefined {
+  try {
+    return access();
+  } catch {
+    return undefined;
+  }
+}
