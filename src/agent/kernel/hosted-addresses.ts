@@ -7,29 +7,40 @@ import {
   localTable,
   routedDevice,
 } from "../../host/dataplane/agent/on-host-routing.ts";
-import { emptyBridge, keepCopies } from "../../host/kernel/devices/address-copies.ts";
 import { deleteDevice, listDevices, type NetworkDevice } from "../../host/kernel/devices/device.ts";
 import { addServedAddress, deleteAddress } from "../../host/kernel/devices/device-address.ts";
-import { ensureTunnel } from "../../host/kernel/devices/tunnel.ts";
+import { ensureTunnel, type TunnelType } from "../../host/kernel/devices/tunnel.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { listRoutes } from "../../host/kernel/routing/route.ts";
+import { keepSourceRoutes } from "../../host/kernel/routing/source-routes.ts";
+
+/** A device that only has addresses. Not every kernel has the kind `dummy`. */
+const emptyBridge: TunnelType = { kind: "bridge", data: [], matches: () => true };
 
 /** Call it after the routes were added, by which {@link removeHosted} finds the addresses again. */
 export function addHosted(socket: NetlinkSocket, hosted: readonly HostedAddress[]): void {
   if (hosted.length === 0) return;
-  keepCopies(socket, copiesDevice, addressesOf(hosted));
   if (hosted.some(({ device }) => device === routedDevice)) ensureTunnel(socket, { name: routedDevice }, emptyBridge);
   const devices = listDevices(socket);
   for (const { address, device } of hosted)
     if (device !== undefined && !has(devices, device, address)) addServedAddress(socket, device, address);
+  renewHosted(socket, hosted);
 }
 
 export function missingHosted(devices: readonly NetworkDevice[], hosted: readonly HostedAddress[]): string[] {
-  return hosted.flatMap(({ address, device }) =>
-    [...(familyOf(address) === 4 ? [copiesDevice] : []), ...(device === undefined ? [] : [device])]
-      .filter((name) => !has(devices, name, address))
-      .map((name) => `address ${address} of device ${name}`),
-  );
+  const lacksDevice =
+    hosted.some(({ address }) => familyOf(address) === 4) && !devices.some(({ name }) => name === copiesDevice);
+  return [
+    ...(lacksDevice ? [`device ${copiesDevice}`] : []),
+    ...hosted
+      .filter(({ address, device }) => device !== undefined && !has(devices, device, address))
+      .map(({ address, device }) => `address ${address} of device ${device}`),
+  ];
+}
+
+/** Call it when the host's routing has changed, and every few seconds. */
+export function renewHosted(socket: NetlinkSocket, hosted: readonly HostedAddress[]): void {
+  if (hosted.length > 0) keepSourceRoutes(socket, copiesDevice, addressesOf(hosted));
 }
 
 /** Call it before the routes are removed. */
@@ -41,7 +52,7 @@ export function removeHosted(socket: NetlinkSocket, hosted: readonly HostedAddre
     for (const { address, prefixLength } of name === copiesDevice ? [] : addresses)
       if (known.has(address) && wanted.get(address) !== name) deleteAddress(socket, name, address, prefixLength);
   if (!hosted.some(({ device }) => device === routedDevice)) deleteDevice(socket, routedDevice);
-  keepCopies(socket, copiesDevice, addressesOf(hosted));
+  keepSourceRoutes(socket, copiesDevice, addressesOf(hosted));
 }
 
 function addressesOf(hosted: readonly HostedAddress[]): HostedAddress["address"][] {

@@ -13,6 +13,7 @@ import { RoutingEvents } from "../../host/kernel/routing/routing-events.ts";
 import { PortTaken } from "../../host/kernel/sockets/taken-port.ts";
 import { readSysctl, type SavedSysctls, type Sysctl } from "../../host/kernel/sysctl.ts";
 import type { HostNetwork, NetworkListing } from "./host-network.ts";
+import { renewHosted } from "./hosted-addresses.ts";
 import { addRouting, missingRouting, type RoutingSockets, removeRouting } from "./routing-kernel.ts";
 
 /**
@@ -179,6 +180,7 @@ export class RoutingState implements Disposable {
       return [];
     }
     const missing = missingRouting(this.#parts.sockets, routing);
+    renewHosted(this.#parts.sockets.routes, routing.hosted);
     this.#completeIn = missing.length === 0 ? network : undefined;
     return missing;
   }

@@ -1,6 +1,7 @@
 /** Two machines on a LAN, with only the commands of docs/lan.md. */
 import { expect, it } from "vitest";
 import { runCommand } from "../../../services/lab/command.ts";
+import { expectHidden } from "../edges/hidden-address.ts";
 import { type Initialized, TypedCluster, waitMs } from "../secure/typed-cluster.ts";
 
 const address = "10.77.0.100";
@@ -23,7 +24,7 @@ it("two machines on a LAN go from nothing to a remap under live connections (X1,
   await cluster.connect("new", address);
   await cluster.expectAlive("old", "vm-a");
   await cluster.expectAlive("new", "vm-b");
-  expect(await addressesAt("vm-a")).not.toContain(address);
+  await expectHidden("baton-t-two-vm-a", "baton-t-two-vm-b", address);
   expect(await addressesAt("vm-b")).toContain(`${address}/32`);
 
   await cluster.client.close("old");

@@ -6,6 +6,7 @@ import { describe, expect, it } from "vitest";
 import { labAddresses } from "../../../services/lab/foreign/addresses.ts";
 import { batonProgram } from "../../../services/lab/program-kind.ts";
 import { LabFixture, until } from "../lab-fixture.ts";
+import { expectHidden } from "./hidden-address.ts";
 import { LiveTraffic, moveOnce } from "./live-suite.ts";
 
 describe("edge lan", () => {
@@ -25,12 +26,15 @@ describe("edge lan", () => {
     for (const traffic of all) {
       await traffic.expectVisitsAt("vm-b");
       await traffic.expectAlive();
+      await expectHidden(fixture.namespace("vm-a"), fixture.namespace("vm-b"), traffic.address);
     }
     await Promise.all(all.map((traffic) => traffic.end()));
     for (const { address } of [...labAddresses(fixture.lab.plan), { address: "10.77.0.102" }])
       expect(await fixture.baton("addresses", "rm", address)).toMatchObject({ code: 0 });
     const left = () => fixture.exec("vm-b", "sh", "-c", "ip -o address; ip -o link; ip rule");
-    await expect.poll(left, { timeout: 60_000 }).not.toMatch(/10\.77\.0\.10\d|baton-(copies|routed)|baton\d|proto/);
+    await expect
+      .poll(left, { timeout: 60_000 })
+      .not.toMatch(/10\.77\.0\.10\d|baton-(copies|routed)|baton\d|proto|suppress/);
   });
 
   it("serves a neighbour that misses the announcement, and drains until it has noticed (X3)", async () => {

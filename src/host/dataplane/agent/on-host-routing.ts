@@ -11,7 +11,7 @@ import type { AgentHost } from "./rule-scope.ts";
 
 /** A routing daemon announces the addresses of this device. */
 export const routedDevice = "baton-routed";
-/** Has the copies that let the host send from IPv4 addresses that it does not announce. */
+/** Has the source routes that let the host send from IPv4 addresses that it does not announce. */
 export const copiesDevice = "baton-copies";
 
 /** Directly after the tables of the links. It also lists the addresses that baton must take from their devices. */

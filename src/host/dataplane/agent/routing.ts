@@ -124,7 +124,7 @@ export function renderRouting(state: AgentState, host: RoutingHost): Routing {
     neighbours,
     routes: [...state.links.flatMap((link) => linkRoute(link, host) ?? []), ...onHost.routes],
     rules: [...state.links.flatMap((link) => linkRules(link, host)), ...onHost.rules],
-    sysctls: [...sysctls(state, host, forwarding), ...ipv6.sysctls],
+    sysctls: [...sysctls(state, forwarding), ...ipv6.sysctls],
     forwarding,
     guardedIpv6: ipv6.guarded,
   };
@@ -242,10 +242,10 @@ const udpTimeouts = [
  * - `nf_conntrack_udp_timeout` and `…_stream`: the owner's kernel must not forget a UDP flow before its idle time is over.
  * - `ip_nonlocal_bind` 1: a UDP server may name an address as its source that no device has any more.
  * - `fwmark_reflect` 1: see `smallerPaths` in icmp-errors.ts.
- * - `arp_announce` 2: see `askAsHost` in on-host-rules.ts.
+ * - `arp_announce` 2: see `askAsHost` in on-host-rules.ts, and `sourceRouteSysctls` in source-routes.ts.
  * - `rp_filter` 2 on a tunnel: the route to the inner source uses another device.
  */
-function sysctls(state: AgentState, host: RoutingHost, forwarding: readonly string[]): Sysctl[] {
+function sysctls(state: AgentState, forwarding: readonly string[]): Sysctl[] {
   const wanted: Sysctl[] = [];
   const perDevice = (device: string, key: string, value: string) =>
     wanted.push({ path: `net/ipv4/conf/${device}/${key}`, value });
@@ -257,10 +257,8 @@ function sysctls(state: AgentState, host: RoutingHost, forwarding: readonly stri
     perDevice(device, "send_redirects", "0");
     perDevice(device, "forwarding", "1");
   }
-  const announced = state.addresses.flatMap(({ address, onHost }) =>
-    onHost?.announce === "lan" && familyOf(address) === 4 ? (host.deviceOf.get(onHost.hostAddress) ?? []) : [],
-  );
-  for (const device of new Set(announced)) perDevice(device, "arp_announce", "2");
+  if (state.addresses.some(({ address, onHost }) => onHost && familyOf(address) === 4))
+    perDevice("all", "arp_announce", "2");
   const relays = state.addresses.some(({ egress }) => egress.kind === "relay");
   if (state.addresses.some(({ address, onHost }) => onHost && !onHost.announce && familyOf(address) === 6))
     wanted.push({ path: "net/ipv6/ip_nonlocal_bind", value: "1" });
