@@ -1,6 +1,7 @@
 /** Makes the IPv4 rule `lookup local` ignore the routes on devices of {@link sourceRouteGroup}, and restores it. */
 import { attribute, concatBytes, u8Attribute, u32Attribute, viewOf, walkAttributes } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
+import { kernelProtocol } from "./ownership.ts";
 import { familyNumber, routeTables, sourceRouteGroup } from "./rtnetlink.ts";
 
 const message = { create: 32, remove: 33, get: 34 } as const;
@@ -9,8 +10,6 @@ const localHeader = Uint8Array.of(familyNumber[4], 0, 0, 0, routeTables.local, 0
 const offsetOf = { table: 4, flags: 8 } as const;
 const invertFlag = 2;
 const unset = 0xffffffff;
-/** systemd-networkd removes the rules of other protocols. */
-const kernelProtocol = 2;
 
 export type LocalRuleForm = "plain" | "suppressing";
 

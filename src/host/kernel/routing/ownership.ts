@@ -9,7 +9,7 @@ import { isFloatingTable } from "../../dataplane/floating/layout.ts";
 import { markLayout } from "../../dataplane/nft/mark.ts";
 import { batonProtocol } from "./rtnetlink.ts";
 
-const kernelProtocol = 2;
+export const kernelProtocol = 2;
 
 interface RouteOrRule {
   readonly table: number;

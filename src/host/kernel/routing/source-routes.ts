@@ -32,16 +32,18 @@ import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
 import { dropArpProbes, probeFilterSeconds } from "../nftables/arp-probes.ts";
 import { deviceSysctlPath, type Sysctl } from "../sysctl.ts";
 import { hasLocalRule, setLocalRules } from "./local-rule.ts";
-import { addressFromRaw, batonProtocol, familyNumber, rawAddress, routeTables, sourceRouteGroup } from "./rtnetlink.ts";
+import { kernelProtocol } from "./ownership.ts";
+import { addressFromRaw, familyNumber, rawAddress, routeTables, sourceRouteGroup } from "./rtnetlink.ts";
 
 /** Otherwise the host's ARP requests name the source of the waiting packet as their sender, and neighbours learn it. */
 export const sourceRouteSysctls: readonly Sysctl[] = [{ path: deviceSysctlPath(4, "all", "arp_announce"), value: "2" }];
 
 const message = { create: 24, remove: 25, get: 26 } as const;
 const field = { destination: 1, device: 4, metric: 6, source: 7 } as const;
-const offsetOf = { length: 1, table: 4, protocol: 5, kind: 7, flags: 8, attributes: 12 } as const;
+const offsetOf = { length: 1, table: 4, kind: 7, flags: 8, attributes: 12 } as const;
 const localKind = 2;
 const hostScope = 254;
+/** It identifies source routes, which have the kernel's protocol number (ownership.ts). */
 const metric = 2_000_000_000;
 const renewalMs = (probeFilterSeconds * 1_000) / 3;
 
@@ -159,7 +161,7 @@ function* readTable(socket: NetlinkSocket, table: number): Generator<TableRoute>
     yield {
       prefix: { address, length: payload[offsetOf.length] ?? 0 },
       local: payload[offsetOf.kind] === localKind,
-      own: payload[offsetOf.protocol] === batonProtocol,
+      own: attributes.u32(field.metric) === metric,
       device: attributes.u32(field.device),
       source: addressFromRaw(attributes.bytes(field.source)),
       deletion: () =>
@@ -175,7 +177,7 @@ function* readTable(socket: NetlinkSocket, table: number): Generator<TableRoute>
 
 function encode(address: IpAddress, { index }: Device): Uint8Array {
   return concatBytes([
-    Uint8Array.of(familyNumber[4], 32, 0, 0, routeTables.local, batonProtocol, hostScope, localKind, 0, 0, 0, 0),
+    Uint8Array.of(familyNumber[4], 32, 0, 0, routeTables.local, kernelProtocol, hostScope, localKind, 0, 0, 0, 0),
     attribute(field.destination, rawAddress(address)),
     u32Attribute(field.device, index),
     u32Attribute(field.metric, metric),
