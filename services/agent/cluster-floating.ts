@@ -21,6 +21,7 @@ import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { systemClock as clock } from "../../src/runtime/clock.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { sleep } from "../../src/runtime/retry.ts";
+import { WorkCost } from "../../src/runtime/work-cost.ts";
 import { awaitPeers } from "./floating-start.ts";
 
 /** The parts of the cluster's agent that the floating addresses use. */
@@ -31,9 +32,9 @@ export interface ClusterLinks {
   report(): void;
 }
 
-/** The pause after a listing of the flows is at least this long, and this many times as long as the listing took. */
+/** The shortest pause after a listing of the flows, and the largest share of the time that listings may take. */
 const listingPauseMs = 1_000;
-const listingPauseFactor = 10;
+const listingShare = 0.1;
 /** Time between two ticks of an agent without floating addresses. */
 const idleTickMs = 250;
 
@@ -105,13 +106,14 @@ export class ClusterFloating implements Disposable {
   }
 
   async #publishFlows({ observer }: FlowEvents, signal: AbortSignal): Promise<never> {
+    const cost = new WorkCost();
     for (;;) {
       const beganMs = clock.monotonicMs();
       await observer.refreshListed().catch((error: unknown) => {
         signal.throwIfAborted();
         this.#log.warn({ error }, "could not list the flows of the floating addresses: trying again");
       });
-      await sleep(Math.max(listingPauseMs, listingPauseFactor * (clock.monotonicMs() - beganMs)), signal);
+      await sleep(cost.periodMs(clock.monotonicMs() - beganMs, listingShare, listingPauseMs), signal);
     }
   }
 }

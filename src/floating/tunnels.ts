@@ -3,13 +3,12 @@ import { createHmac } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import { type PeerPath, tunnelTable } from "../host/dataplane/floating/layout.ts";
-import { isTunnelDevice, type Tunnel, type TunnelKind, tunnelLinkAddress } from "../host/dataplane/floating/tunnel.ts";
+import { isTunnelDevice, type Tunnel, tunnelLinkAddress } from "../host/dataplane/floating/tunnel.ts";
 import { deleteDevice, type NetworkDevice } from "../host/kernel/devices/device.ts";
 import { ensureHostAddress } from "../host/kernel/devices/device-address.ts";
-import { greType, ipipType } from "../host/kernel/devices/ip-tunnel.ts";
-import { ensureTunnel, hasTunnel, type TunnelType } from "../host/kernel/devices/tunnel.ts";
-import { vxlanType } from "../host/kernel/devices/vxlan.ts";
-import { Wireguard, type WireguardKeys, wireguardKeysOf, wireguardType } from "../host/kernel/devices/wireguard.ts";
+import { hasTunnel } from "../host/kernel/devices/tunnel.ts";
+import { setUpTunnel, tunnelTypeOf } from "../host/kernel/devices/tunnel-kinds.ts";
+import { Wireguard, type WireguardKeys, wireguardKeysOf } from "../host/kernel/devices/wireguard.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { hasNeighbour, replaceNeighbour } from "../host/kernel/routing/neighbour.ts";
 import { missingRoutes, type Route, replaceRoute } from "../host/kernel/routing/route.ts";
@@ -22,14 +21,6 @@ const mainTable = 254;
 export const secretCharactersMin = 32;
 /** Each source port takes an entry in a host's connection tracking. */
 const sourcePorts = { from: 61_000, to: 61_064 } as const;
-
-const types: Readonly<Record<TunnelKind, (path: TunnelPath) => TunnelType>> = {
-  vxlan: ({ device, local, address, tunnel }) =>
-    vxlanType({ name: device, local, remote: address, vni: tunnel.id, port: tunnel.port, sourcePorts }),
-  gre: ({ local, address, tunnel }) => greType({ local, remote: address, key: tunnel.id }),
-  ipip: ({ local, address }) => ipipType({ local, remote: address }),
-  wireguard: () => wireguardType,
-};
 
 /**
  * Changes nothing if the tunnel is complete.
@@ -44,9 +35,17 @@ export function keepTunnel(
 ): void {
   const { device, tunnel, mtu, index } = path;
   const family = familyOf(path.address);
-  const type = types[tunnel.kind](path);
   const isEthernet = tunnel.kind === "vxlan";
-  const wanted = { name: device, mtu, ...(isEthernet && { linkAddress: tunnelLinkAddress(path) }) };
+  const ends = { local: path.local, remote: path.address, port: tunnel.port, sourcePorts };
+  const wanted = {
+    ...ends,
+    kind: tunnel.kind,
+    vni: tunnel.id,
+    key: tunnel.id,
+    name: device,
+    mtu,
+    ...(isEthernet && { linkAddress: tunnelLinkAddress(path) }),
+  };
   const linkAddress = tunnelLinkAddress({ local: path.address, address: path.local });
   const neighbour = { device, address: tunnel.nextHop, linkAddress };
   // The lock keeps the kernel from lowering the size for a tunnel that sends fragments.
@@ -58,12 +57,11 @@ export function keepTunnel(
   const found = devices.find(({ name }) => name === device);
   const isComplete =
     found?.addresses.some((each) => each.address === address) === true &&
-    hasTunnel(socket, wanted, type) &&
+    hasTunnel(socket, wanted, tunnelTypeOf(wanted)) &&
     (!isEthernet || hasNeighbour(socket, neighbour)) &&
     missingRoutes(socket, route.table, [route], family).length === 0;
   if (!isComplete) {
-    if (found !== undefined && found.kind !== type.kind) deleteDevice(socket, device);
-    bindingUdpPort(tunnel.port, () => ensureTunnel(socket, wanted, type));
+    setUpTunnel(socket, wanted);
     ensureHostAddress(socket, device, address);
     if (isEthernet) replaceNeighbour(socket, neighbour);
     replaceRoute(socket, { ...common, table: mainTable, destination: `${tunnel.nextHop}/${family === 4 ? 32 : 128}` });

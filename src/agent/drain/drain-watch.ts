@@ -203,7 +203,7 @@ export class DrainWatch {
     const beginsCut = address.cut && !drain.cutting;
     drain.cutting = address.cut;
     const share = drain.partial.isBusy(address) ? cuttingShare : listingShare;
-    drain.socketsDueMs = startMs + drain.socketsCost.after(clock.monotonicMs() - startMs) / share;
+    drain.socketsDueMs = startMs + drain.socketsCost.periodMs(clock.monotonicMs() - startMs, share);
     if (beginsCut || startMs >= drain.translatedDueMs) {
       await this.#listTranslated(address, state, sockets);
       const cutFlows = (keys: readonly FlowKey[]): readonly FlowKey[] => {
@@ -214,8 +214,7 @@ export class DrainWatch {
       drain.datagrams = await this.#parts.datagrams.count(address, state, address.cuts && cutFlows);
       const isUrgent = address.cut ? drain.translated > 0 : drain.partial.isBusy(address);
       const intervalMs = isUrgent ? 0 : translatedIntervalMs;
-      const costMs = drain.translatedCost.after(clock.monotonicMs() - startMs);
-      drain.translatedDueMs = startMs + Math.max(intervalMs, costMs / share);
+      drain.translatedDueMs = startMs + drain.translatedCost.periodMs(clock.monotonicMs() - startMs, share, intervalMs);
     }
     // A cut drops the owner's datagrams, so nothing is left to wait for.
     if (beginsCut) drain.cut += drain.datagrams;

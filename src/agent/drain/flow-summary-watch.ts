@@ -42,8 +42,8 @@ export class FlowSummaryWatch implements Disposable {
     this.#countAll(leaving)
       .catch(() => undefined)
       .finally(() => {
-        const costMs = this.#cost.after(this.#parts.clock.monotonicMs() - startMs);
-        this.#dueMs = leaving.length === 0 ? 0 : startMs + Math.max(intervalMs, costMs / countingShare);
+        const periodMs = this.#cost.periodMs(this.#parts.clock.monotonicMs() - startMs, countingShare, intervalMs);
+        this.#dueMs = leaving.length === 0 ? 0 : startMs + periodMs;
       });
   }
 

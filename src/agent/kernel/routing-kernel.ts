@@ -8,11 +8,17 @@ import { isFloatingTable } from "../../host/dataplane/floating/layout.ts";
 import { isChannelDevice } from "../../host/dataplane/nft/names.ts";
 import { deleteDevice, listBareDevices, listDevices } from "../../host/kernel/devices/device.ts";
 import { ensureHostAddress } from "../../host/kernel/devices/device-address.ts";
-import { greType, ipipType } from "../../host/kernel/devices/ip-tunnel.ts";
 import { ensureTun, tunType } from "../../host/kernel/devices/tun.ts";
 import { ensureTunnel, hasTunnel, type TunnelType } from "../../host/kernel/devices/tunnel.ts";
-import { vxlanType } from "../../host/kernel/devices/vxlan.ts";
-import { type Wireguard, type WireguardPeer, wireguardType } from "../../host/kernel/devices/wireguard.ts";
+import {
+  isTunnelKind,
+  removeOtherTunnel,
+  setUpTunnel,
+  type TunnelKind,
+  tunnelKinds,
+  tunnelTypeOf,
+} from "../../host/kernel/devices/tunnel-kinds.ts";
+import type { Wireguard, WireguardPeer } from "../../host/kernel/devices/wireguard.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
 import { isInstalled, isLoaded } from "../../host/kernel/kernel-module.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
@@ -31,17 +37,13 @@ export interface RoutingSockets {
 
 /** Adds all wanted devices, neighbours, routes and rules. Removes nothing. */
 export function addRouting({ routes: socket, wireguard }: RoutingSockets, routing: Routing): void {
-  const links = routing.devices.length === 0 ? [] : listBareDevices(socket);
   for (const device of routing.devices) {
     // A channel whose proof has failed keeps its name with another kind.
-    if (links.some(({ name, kind }) => name === device.name && isTunnelKind(kind) && kind !== typeOf(device).kind))
-      deleteDevice(socket, device.name);
-    if (device.kind === "tun") ensureTun(socket, device);
-    else
-      bindingUdpPort("port" in device ? device.port : 0, () => {
-        ensureTunnel(socket, device, typeOf(device));
-        if (device.kind === "wireguard") wireguard.configure(peerOf(device));
-      });
+    if (device.kind === "tun") {
+      removeOtherTunnel(socket, device.name, tunType);
+      ensureTun(socket, device);
+    } else setUpTunnel(socket, device);
+    if (device.kind === "wireguard") bindingUdpPort(device.port, () => wireguard.configure(peerOf(device)));
     ensureHostAddress(socket, device.name, device.address);
   }
   for (const neighbour of routing.neighbours) replaceNeighbour(socket, neighbour);
@@ -127,14 +129,9 @@ const modulesWithDevices: Readonly<Partial<Record<TunnelKind, string>>> = { ipip
 
 function canTunnel(socket: NetlinkSocket, kind: TunnelKind): boolean {
   const [local, remote] = trialEnds;
-  const types: Readonly<Record<TunnelKind, TunnelType>> = {
-    vxlan: vxlanType({ name: trialName, vni: 0, local, remote, port: vxlanPort }),
-    ipip: ipipType({ local, remote }),
-    gre: greType({ local, remote, key: 0 }),
-    wireguard: wireguardType,
-  };
+  const trial = { kind, name: trialName, local, remote, vni: 0, key: 0, port: vxlanPort };
   try {
-    ensureTunnel(socket, { name: trialName }, types[kind]);
+    ensureTunnel(socket, trial, tunnelTypeOf(trial));
   } catch (error) {
     if (error instanceof KernelError && error.errno === "EOPNOTSUPP") return false;
     // Another program has the port at the moment. Only a remap that uses the tunnel needs it.
@@ -148,34 +145,14 @@ function canTunnel(socket: NetlinkSocket, kind: TunnelKind): boolean {
 
 const trialName = "baton0";
 
-function isTunnelKind(kind: string): boolean {
-  return [...tunnelKinds, "ip6tnl", "ip6gre"].includes(kind);
-}
-
 function peerOf(device: Extract<ChannelDevice, { kind: "wireguard" }>): WireguardPeer {
   const { name, port, publicKey, endpoint } = device;
   return { device: name, port, publicKey: Buffer.from(publicKey, "base64"), endpoint };
 }
 
 function typeOf(device: ChannelDevice): TunnelType {
-  switch (device.kind) {
-    case "vxlan":
-      return vxlanType(device);
-    case "ipip":
-      return ipipType(device);
-    case "gre":
-      return greType(device);
-    case "wireguard":
-      return wireguardType;
-    case "tun":
-      return tunType;
-    default:
-      return device satisfies never;
-  }
+  return device.kind === "tun" ? tunType : tunnelTypeOf(device);
 }
-
-const tunnelKinds = ["vxlan", "ipip", "gre", "wireguard"] as const;
-type TunnelKind = (typeof tunnelKinds)[number];
 
 /** Addresses that no instance has. */
 const trialEnds = [127, 126].map((last) => ipAddressFromBytes(Uint8Array.of(127, 0, 0, last))) as [

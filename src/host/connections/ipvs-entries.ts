@@ -11,6 +11,7 @@ import { type ConntrackRecord, isTranslated, isUnanswered, openerEnds } from "..
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
+import { WorkCost } from "../../runtime/work-cost.ts";
 import { adoptedMark, type MarkLayout } from "../dataplane/nft/mark.ts";
 import { createConntrack, deleteConntrack, openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
 import { type IpvsConnection, listIpvsConnections } from "../kernel/ipvs.ts";
@@ -43,8 +44,9 @@ export class IpvsEntries implements Disposable {
   readonly #resources = new DisposableStack();
   readonly #conntrack = this.#resources.use(openConntrack());
   readonly #closed = new AbortController();
+  readonly #cost = new WorkCost();
   #running = false;
-  #last = { subject: "", startMs: 0, tookMs: 0, added: 0 };
+  #last = { subject: "", startMs: 0, periodMs: 0, added: 0 };
 
   constructor(kernel: IpvsKernel, clock: Clock, log: Logger) {
     this.#kernel = kernel;
@@ -67,7 +69,8 @@ export class IpvsEntries implements Disposable {
         return 1;
       })
       .then((added) => {
-        this.#last = { subject, startMs, tookMs: this.#clock.monotonicMs() - startMs, added };
+        const periodMs = this.#cost.periodMs(this.#clock.monotonicMs() - startMs, comparingShare);
+        this.#last = { subject, startMs, periodMs, added };
         this.#running = false;
       });
   }
@@ -78,9 +81,9 @@ export class IpvsEntries implements Disposable {
   }
 
   #isDue(moving: boolean, nowMs: number): boolean {
-    const { startMs, tookMs, added } = this.#last;
+    const { startMs, periodMs, added } = this.#last;
     if (!moving && added === 0) return false;
-    return nowMs - startMs >= Math.max(intervalMs[moving ? "moving" : "steady"], tookMs / comparingShare);
+    return nowMs - startMs >= Math.max(intervalMs[moving ? "moving" : "steady"], periodMs);
   }
 
   /** Returns the number of entries that baton has added and that still exist. */

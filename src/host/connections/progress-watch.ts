@@ -14,6 +14,7 @@ import {
 import type { ProgressReport } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { WorkCost } from "../../runtime/work-cost.ts";
 import { flowScopeOf, type ServedAddress } from "./served-address.ts";
 
 export interface ProgressWatchParts {
@@ -42,6 +43,7 @@ interface Watch {
 export class ProgressWatch implements Disposable {
   readonly #parts: ProgressWatchParts;
   readonly #closed = new AbortController();
+  readonly #cost = new WorkCost();
   #watches: ReadonlyMap<IpAddress, Watch> = new Map();
   #sequence = 0;
   #reportDueMs = 0;
@@ -91,7 +93,7 @@ export class ProgressWatch implements Disposable {
       if (!this.#closed.signal.aborted) log.error({ error }, "could not sample the progress of connections");
     }
     const costMs = Math.min(clock.monotonicMs() - startMs, sampleCostMaxMs * addresses.length);
-    this.#samplingDueMs = startMs + Math.max(intervalMs, costMs / samplingShare);
+    this.#samplingDueMs = startMs + this.#cost.periodMs(costMs, samplingShare, intervalMs);
     // The next tick reports the result.
     this.#reportDueMs = 0;
   }
