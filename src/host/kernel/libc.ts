@@ -34,6 +34,7 @@ export const optionLevel = { socket: 1, ipv6: 41, netlink: 270 } as const;
 export const socketOption = {
   reuseAddress: 2,
   ipv6Only: 26,
+  sendBuffer: 7,
   receiveBuffer: 8,
   attachFilter: 26,
   receiveTimeout: 20,

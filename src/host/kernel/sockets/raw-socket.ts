@@ -10,6 +10,11 @@ export type RawSendOutcome = { readonly ok: true } | { readonly ok: false; reado
 
 /** IPPROTO_RAW: packets include their IP header. */
 const rawProtocol = 255;
+/**
+ * Packets use the buffer while they wait for a neighbour that does not answer. One such neighbour would fill the default
+ * buffer, and the kernel would refuse the packets for all others.
+ */
+const sendBufferBytes = 16 * 1024 * 1024;
 
 interface MarkedSocket {
   readonly socket: KernelSocket;
@@ -49,7 +54,10 @@ export class RawIpSocket implements Disposable {
 
 function openSocket(family: AddressFamily): MarkedSocket {
   const domain = family === 4 ? addressFamily.inet : addressFamily.inet6;
-  return { socket: new KernelSocket(`raw IPv${family} socket`, domain, socketType.raw, rawProtocol), mark: 0 };
+  const socket = new KernelSocket(`raw IPv${family} socket`, domain, socketType.raw, rawProtocol);
+  if (socket.trySetOption(optionLevel.socket, socketOption.sendBufferForce, sendBufferBytes) !== undefined)
+    socket.setOption(optionLevel.socket, socketOption.sendBuffer, sendBufferBytes);
+  return { socket, mark: 0 };
 }
 
 /** struct sockaddr_in or sockaddr_in6, port 0 */

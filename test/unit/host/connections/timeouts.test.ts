@@ -26,6 +26,7 @@ describe("the timeouts of a drain (R21)", () => {
     ["include a socket that ends unanswered", [unanswered], [entry({})], 1],
     ["leave out one that has recovered", [unanswered, socket({})], [], 0],
     ["leave out one that has recovered and closed", [unanswered], [entry({ tcpState: "TIME_WAIT" })], 0],
+    ["leave out one whose FIN was acknowledged", [unanswered], [entry({ tcpState: "CLOSE_WAIT" })], 0],
     ["leave out one with a single retransmission", [socket({ unanswered: 1 })], [], 0],
     ["leave out a handshake", [socket({ unanswered: 4, state: "SYN_RECV" })], [], 0],
   ])("%s", async (_name, listed, entries, count) => {
