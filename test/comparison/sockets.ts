@@ -20,6 +20,16 @@ export function openUdp({ namespace, address }: Target): UdpSocket {
   return within(namespace, () => socket.bind({ port: 0, exclusive: true }));
 }
 
+const sourcePorts = { first: 32_768, count: 28_000 };
+const opened = new Map<string, number>();
+
+/** The kernel may choose a port again whose socket is left at an old holder. That client would hang in one pair only. */
+function nextPort(namespace: string): number {
+  const count = opened.get(namespace) ?? 0;
+  opened.set(namespace, count + 1);
+  return sourcePorts.first + (count % sourcePorts.count);
+}
+
 export class Connection implements Disposable {
   readonly #socket: Socket;
   readonly #chunks: AsyncIterator<string>;
@@ -31,6 +41,7 @@ export class Connection implements Disposable {
         host: "pair.invalid",
         port,
         localAddress: source,
+        localPort: nextPort(namespace),
         autoSelectFamily: false,
         lookup: (_name, _options, done) => done(null, address, isIP(address)),
         keepAlive: options.keepAliveMs !== undefined,

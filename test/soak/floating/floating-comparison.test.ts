@@ -15,7 +15,7 @@ afterAll(() => released?.[Symbol.dispose]());
 
 /** The seed, the fault, and the finding that shows it: event, clients and rule. */
 const faults = [
-  [17, "clients that stay at a server that hangs", "server-hangs pooled waited"],
+  [17, "new flows that wait for a dead peer", "reboot-standby new-udp new-flows"],
   [1, "a UDP flow that outlives its socket", "move vpn waited"],
   [3, "an old holder without a route", "move tcp waited"],
   [7, "writes that an old primary confirms", "move writers waited"],
