@@ -118,7 +118,8 @@ describe("the cluster membership", () => {
     await soon("two to drain", () => atOne()?.hosting === "draining");
     two.offer({ roles: [], services: {} });
     await soon("two to offer nothing", () => atOne()?.roles.length === 0);
-    expect(atOne()).toMatchObject({ state: "alive", hosting: "ready", services: {} });
+    expect(atOne()).toMatchObject({ state: "alive", hosting: "ready" });
+    expect(atOne()?.services).toEqual({});
   });
 
   it("includes the load of other processes that work for a member", async () => {
