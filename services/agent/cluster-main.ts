@@ -11,6 +11,7 @@ import { hostedPlaces, hostedPorts, planHosting } from "../../src/agent/hosting/
 import { Hosting } from "../../src/agent/hosting/hosting.ts";
 import { ControlPeers } from "../../src/agent/kernel/control-peers.ts";
 import { KernelState } from "../../src/agent/kernel/kernel-state.ts";
+import { chooseMarkMask, lowMarksFile } from "../../src/agent/kernel/mark-choice.ts";
 import { loadWireguardKeys } from "../../src/agent/kernel/wireguard-key.ts";
 import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/cluster/rpc/client/identity-keeper.ts";
 import type { NodeClient } from "../../src/cluster/rpc/client/node-client.ts";
@@ -19,7 +20,7 @@ import { liveEndpoints } from "../../src/cluster/rpc/known-endpoints.ts";
 import { AddressStateFiles } from "../../src/floating/address-state.ts";
 import { removeFloating } from "../../src/floating/removal.ts";
 import { configFileSource } from "../../src/floating/sources/config-file.ts";
-import { markLayout } from "../../src/host/dataplane/nft/mark.ts";
+import { formatMark, markLayout } from "../../src/host/dataplane/nft/mark.ts";
 import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
 import { findMarkConflict } from "../../src/host/kernel/marks-in-use.ts";
 import { Nftables } from "../../src/host/kernel/nftables/nftables.ts";
@@ -57,9 +58,14 @@ export async function run(options: RunOptions): Promise<number> {
     await using _claim = await claimHost(`agent ${config.name}`);
     prepareStateDirectory(config.stateDirectory);
     using controlPeers = new ControlPeers(() => controlEndpoints(config));
-    using kernel = openKernel(config, controlPeers, log);
+    const chosen = { ...config, markMask: chooseMarkMask(config) };
+    if (chosen.markMask !== config.markMask)
+      log.info(
+        `using the bits ${formatMark(chosen.markMask)} of packet marks, because other software uses the default ones`,
+      );
+    using kernel = openKernel(chosen, controlPeers, log);
     if (options.cleanup === true) await cleanUp(config, kernel, log);
-    else await serve(config, kernel, log, options);
+    else await serve(chosen, kernel, log, options);
     return 0;
   } catch (error) {
     throw explainKernelError(error);
@@ -85,6 +91,7 @@ async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): P
     receiptFileIn(config.stateDirectory),
     sysctlFile(config),
     wireguardFile(config),
+    lowMarksFile(config),
   ];
   for (const file of files) await rm(file, { force: true });
   new AddressStateFiles(config).remove();

@@ -28,6 +28,7 @@ import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.
 import { NetlinkSocket, netlinkFamily } from "../../src/host/kernel/netlink/netlink.ts";
 import { NflogSubscription } from "../../src/host/kernel/nftables/nflog.ts";
 import { Nftables } from "../../src/host/kernel/nftables/nftables.ts";
+import { OwnedTables } from "../../src/host/kernel/nftables/owned-tables.ts";
 import { Removals } from "../../src/host/kernel/removals.ts";
 import { EchoSocket } from "../../src/host/kernel/sockets/echo-socket.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
@@ -92,7 +93,8 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   using raw = new RawIpSocket();
   const sysctls = savedSysctls(config, log);
   using fastHost = config.fastPath ? new FastPathHostWatch(config) : undefined;
-  const fastPath = new FastPath(fastHost, log);
+  using fastTables = new OwnedTables();
+  const fastPath = new FastPath(fastHost, fastTables, log);
   using table = new KernelTable(nftables, fastPath);
   const removals = new Removals({ clock: systemClock, log });
   const prover = new Prover({ sender: config.name, send: raw.send.bind(raw), nowMs: () => systemClock.monotonicMs() });

@@ -1,4 +1,4 @@
-/** Remembers what the table of the fast path holds, renders its changes, and says why packets take the normal path. */
+/** Remembers what the table of the fast path holds, changes it, and says why packets take the normal path. */
 import { isDeepStrictEqual } from "node:util";
 import {
   type FastPathHost,
@@ -11,24 +11,19 @@ import {
 import {
   canChange,
   type FastTable,
+  fastChange,
   gatewayFastTableName,
-  removeFastTable,
-  renderFastChange,
   renderFastTable,
 } from "../host/dataplane/gateway/fast-table.ts";
 import type { GatewayTable } from "../host/dataplane/gateway/gateway-ruleset.ts";
+import { padded } from "../host/dataplane/nft/saved-copies.ts";
 import { NetlinkSocket, netlinkFamily } from "../host/kernel/netlink/netlink.ts";
 import { readCounters } from "../host/kernel/nftables/nft-objects.ts";
+import type { OwnedTables } from "../host/kernel/nftables/owned-tables.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { FastPathHostWatch } from "./fast-path-host.ts";
 
-/** Commands for a transaction. Call `done` when the kernel has executed them. */
-export interface FastPathStep {
-  readonly text: string;
-  done(): void;
-}
-
-type Run = (step: FastPathStep) => { readonly ok: true } | { readonly ok: false; readonly message: string };
+type Tables = Pick<OwnedTables, "replace" | "changeMaps">;
 type Packets = Readonly<Record<keyof typeof fastCounters, number>>;
 
 /** Time until a table that the kernel has refused is tried again, unless the host changes earlier. */
@@ -38,6 +33,7 @@ const off = everywhere({ kind: "off" });
 
 export class FastPath {
   readonly #watch: Pick<FastPathHostWatch, "current"> | undefined;
+  readonly #tables: Tables;
   readonly #log: Logger;
   /** Undefined if the kernel has no such table. */
   #written: FastTable | undefined;
@@ -49,7 +45,8 @@ export class FastPath {
   #earlier: Packets = { in: 0, out: 0 };
 
   /** @param watch undefined if the configuration turns the fast path off */
-  constructor(watch: Pick<FastPathHostWatch, "current"> | undefined, log: Logger) {
+  constructor(watch: Pick<FastPathHostWatch, "current"> | undefined, tables: Tables, log: Logger) {
+    this.#tables = tables;
     this.#watch = watch;
     this.#log = log;
   }
@@ -63,36 +60,44 @@ export class FastPath {
   packets(): Packets {
     if (this.#written === undefined) return this.#earlier;
     using netlink = new NetlinkSocket(netlinkFamily.netfilter);
-    const counters = readCounters(netlink, gatewayFastTableName);
+    const counters = readCounters(netlink, padded(gatewayFastTableName));
     const sum = (direction: keyof Packets): number =>
       this.#earlier[direction] + Number(counters.get(fastCounters[direction])?.packets ?? 0n);
     return { in: sum("in"), out: sum("out") };
   }
 
-  /** For the transaction that changes the main table. It does not read the host, because a flip waits for it. */
-  change(main: GatewayTable): FastPathStep {
+  /**
+   * Changes the table together with the main table, and returns the result of `writeMain`. It does not read the host,
+   * because a flip waits for it.
+   */
+  change(main: GatewayTable, writeMain: () => boolean): boolean {
     const plan = this.#written && this.#planned && this.#plan(this.#planned.host, main);
-    return (plan && this.#difference({ plan, main })) ?? this.removal();
+    const complete = plan && this.#beginChange({ plan, main });
+    if (complete === undefined) this.remove();
+    const isWritten = writeMain();
+    if (!isWritten || !complete?.()) this.remove();
+    return isWritten;
   }
 
-  removal(): FastPathStep {
-    return this.#replacement(undefined);
+  /** @throws Error if the kernel refuses. The table ends with the process then. */
+  remove(): void {
+    const refusal = this.#written && this.#replace(undefined);
+    if (refusal !== undefined) throw new Error(`could not remove the fast path: ${refusal}`);
   }
 
   /** Brings the table in step with the host. `main` is the table that the kernel has. */
-  keep(main: GatewayTable, nowMs: number, run: Run): void {
+  keep(main: GatewayTable, nowMs: number): void {
     const found = this.#watch?.current(nowMs) ?? off;
     const refusal = this.#refusal;
     const plan = this.#plan(refusal?.of === found && nowMs < refusal.untilMs ? refusal.instead : found, main);
     if (plan === undefined) return;
     const wanted = plan.chains.length === 0 ? undefined : { plan, main };
     if (wanted?.plan !== this.#written?.plan) {
-      const difference = wanted && this.#difference(wanted);
-      const outcome = difference && run(difference).ok ? ({ ok: true } as const) : run(this.#replacement(wanted));
-      if (!outcome.ok) {
-        const instead = everywhere({ kind: "refused", detail: outcome.message });
+      const detail = wanted && this.#beginChange(wanted)?.() ? undefined : this.#replace(wanted);
+      if (detail !== undefined) {
+        const instead = everywhere({ kind: "refused", detail });
         this.#refusal = { of: found, instead, untilMs: nowMs + retryMs };
-        run(this.removal());
+        this.remove();
         return;
       }
     }
@@ -106,28 +111,26 @@ export class FastPath {
     return this.#planned.plan;
   }
 
-  /** Undefined if the table must be written as a whole. */
-  #difference(next: FastTable): FastPathStep | undefined {
+  /**
+   * Deletes the old translations, and returns the function that adds the new ones. Their packets take the normal way
+   * meanwhile, so the two tables never translate differently. Undefined if the table must be written as a whole.
+   */
+  #beginChange(next: FastTable): (() => boolean) | undefined {
     if (this.#written === undefined || !canChange(this.#written.plan, next.plan)) return undefined;
-    return {
-      text: renderFastChange(this.#written, next),
-      done: () => {
-        this.#written = next;
-      },
+    const { deleted, added } = fastChange(this.#written, next);
+    if (this.#tables.changeMaps(gatewayFastTableName, "delete", deleted) !== undefined) return undefined;
+    return () => {
+      this.#written = next;
+      return this.#tables.changeMaps(gatewayFastTableName, "add", added) === undefined;
     };
   }
 
-  #replacement(next: FastTable | undefined): FastPathStep {
-    const removal = this.#written === undefined ? "" : removeFastTable;
-    const text = next === undefined ? removal : renderFastTable(next);
+  /** Returns why the kernel has refused the table. */
+  #replace(next: FastTable | undefined): string | undefined {
     const counted = this.packets();
-    return {
-      text,
-      done: () => {
-        this.#earlier = counted;
-        this.#written = next;
-      },
-    };
+    const refusal = this.#tables.replace(next === undefined ? "" : renderFastTable(next));
+    if (refusal === undefined) [this.#earlier, this.#written] = [counted, next];
+    return refusal;
   }
 
   #report(obstacles: FastPathPlan["obstacles"]): void {

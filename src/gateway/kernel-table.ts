@@ -3,31 +3,35 @@
  *
  * It remembers what it has written, so that a change writes only the differences. The table of an earlier run is not
  * known in detail and is replaced as a whole, in one transaction that does not affect traffic.
- *
- * The table of the fast path changes in the same transactions, so the two never translate differently.
  */
 
 import { addressFamilies, type IpAddress, parseIpAddress } from "../core/flow/address.ts";
 import { type Fence, isSameFence } from "../core/node/fence.ts";
 import {
+  bypassedChains,
   type GatewayCounter,
   type GatewayTable,
   gatewayCounters,
   removeTable,
   renderChange,
   renderTable,
+  startTable,
 } from "../host/dataplane/gateway/gateway-ruleset.ts";
-import { gateTableName, removeGate } from "../host/dataplane/nft/boot-gate.ts";
+import { removeGate } from "../host/dataplane/nft/boot-gate.ts";
 import { removeFence, renderFence } from "../host/dataplane/nft/fence-table.ts";
 import { tableName } from "../host/dataplane/nft/names.ts";
 import { familyWords } from "../host/dataplane/nft/rule-family.ts";
+import { padded } from "../host/dataplane/nft/saved-copies.ts";
 import { NetlinkSocket, netlinkFamily } from "../host/kernel/netlink/netlink.ts";
-import { hasTable, readFence, standsUnder } from "../host/kernel/nftables/fence-table.ts";
+import { hasTable, isSavedCopy, readFence, standsUnder } from "../host/kernel/nftables/fence-table.ts";
 import { Guard } from "../host/kernel/nftables/guard.ts";
-import { readCounters } from "../host/kernel/nftables/nft-objects.ts";
+import { listObjects, readCounters } from "../host/kernel/nftables/nft-objects.ts";
 import type { Nftables, NftablesObject } from "../host/kernel/nftables/nftables.ts";
+import { refusalOf } from "../host/kernel/nftables/owned-tables.ts";
+import { commit } from "../host/kernel/nftables/set-changes.ts";
+import { bypassRenames } from "../host/kernel/nftables/table-copy.ts";
 import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
-import type { FastPath, FastPathStep } from "./fast-path.ts";
+import type { FastPath } from "./fast-path.ts";
 
 export type WriteOutcome = { readonly ok: true } | { readonly ok: false; readonly message: string };
 
@@ -40,20 +44,18 @@ export class KernelTable implements Disposable {
   #table: GatewayTable | undefined;
   #fence: Fence | undefined;
   readonly #watch: TableWatch;
+  readonly #netlink = new NetlinkSocket(netlinkFamily.netfilter);
   readonly #guard = new Guard();
   /** The next table replaces one that another program has damaged. */
   #restoring = false;
-  /** Whether the boot gate is in place. The first table replaces it. */
-  #gated: boolean;
 
-  /** Reads the fence and the boot gate that are already in the kernel. */
+  /** Reads the fence that is already in the kernel. */
   constructor(nftables: Nftables, fastPath?: FastPath) {
     this.#fastPath = fastPath;
     this.#nftables = nftables;
     this.#watch = new TableWatch(nftables, [tableName], () => this.#hasTranslations());
     // A fence without the table does not count: another program has removed the rules.
-    this.#fence = hasTable(nftables, tableName) ? readFence(nftables) : undefined;
-    this.#gated = hasTable(nftables, gateTableName);
+    this.#fence = hasTable(nftables, tableName) && !isSavedCopy(this.#netlink) ? readFence(nftables) : undefined;
   }
 
   /** Fence of the state in the kernel; undefined if there is none. */
@@ -72,7 +74,6 @@ export class KernelTable implements Disposable {
     const done: WriteOutcome = isChanged ? { ok: true } : this.#writeWhole(table, fence);
     if (!done.ok) return done;
     if (!isChanged || before?.rules !== table.rules) this.#watch.rewritten();
-    this.#gated = false;
     this.#table = table;
     this.#fence = fence;
     if (this.#restoring) this.#watch.accept();
@@ -81,24 +82,26 @@ export class KernelTable implements Disposable {
   }
 
   #writeChange(before: GatewayTable, table: GatewayTable, fence: Fence | undefined): boolean {
-    return this.#runWith(`${renderChange(before, table)}${this.#fenceText(fence)}`, this.#fastPath?.change(table)).ok;
+    const write = (): boolean => this.#run(`${renderChange(before, table)}${this.#fenceText(fence)}`).ok;
+    return this.#fastPath?.change(table, write) ?? write();
   }
 
-  /** Removes the fast path, so that its rules can't be the reason for a refusal. {@link keepFastPath} adds it again. */
+  /** Removes the boot gate and the fast path. {@link keepFastPath} adds the fast path again. */
   #writeWhole(table: GatewayTable, fence: Fence | undefined): WriteOutcome {
-    const text = `${renderTable(table)}${this.#fenceText(fence)}${this.#gated ? removeGate : ""}`;
-    return this.#runWith(text, this.#fastPath?.removal());
-  }
-
-  #runWith(text: string, fast: FastPathStep | undefined): WriteOutcome {
-    const outcome = this.#run(`${text}${fast?.text ?? ""}`);
-    if (outcome.ok) fast?.done();
+    const { chains } = listObjects(this.#netlink, tableName);
+    const start = bypassedChains.every((chain) => chains.includes(padded(chain))) ? "" : startTable;
+    const text = `${start}${renderTable(table)}${fence === undefined ? removeFence : renderFence(fence)}${removeGate}`;
+    this.#fastPath?.remove();
+    const outcome = this.#run(text);
+    // The kernel refuses this if another program has just removed the table. The next check restores it.
+    if (outcome.ok && start !== "")
+      refusalOf(() => this.#watch.during(() => commit(this.#netlink, bypassRenames(this.#netlink, tableName))));
     return outcome;
   }
 
   /** Adds, changes or removes the fast path, as the host's routes and firewall require. Call it often. */
   keepFastPath(nowMs: number): void {
-    if (this.#table !== undefined) this.#fastPath?.keep(this.#table, nowMs, (step) => this.#runWith("", step));
+    if (this.#table !== undefined) this.#fastPath?.keep(this.#table, nowMs);
   }
 
   /** Whether the rules written last are still in the kernel, complete and unchanged. */
@@ -131,8 +134,7 @@ export class KernelTable implements Disposable {
 
   /** Includes the packets of the fast path. */
   counters(): Readonly<Partial<Record<GatewayCounter, number>>> {
-    using netlink = new NetlinkSocket(netlinkFamily.netfilter);
-    const counters = [...readCounters(netlink, tableName)].filter(([name]) => name in gatewayCounters);
+    const counters = [...readCounters(this.#netlink, tableName)].filter(([name]) => name in gatewayCounters);
     const { in: inward = 0, out: outward = 0 } = this.#fastPath?.packets() ?? {};
     const fast: Record<string, number> = { translated_in: inward, forwarded_in: inward, translated_out: outward };
     return Object.fromEntries(counters.map(([name, { packets }]) => [name, Number(packets) + (fast[name] ?? 0)]));
@@ -146,6 +148,7 @@ export class KernelTable implements Disposable {
   [Symbol.dispose](): void {
     this.#guard[Symbol.dispose]();
     this.#watch[Symbol.dispose]();
+    this.#netlink[Symbol.dispose]();
   }
 
   #hasTranslations(): boolean {

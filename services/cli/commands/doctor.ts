@@ -67,7 +67,7 @@ export function registerDoctor(program: Command, host: Host): void {
             hostChecks.checkPrivileges(),
             hostChecks.checkLibnftables(),
             hostChecks.checkNft(),
-            hostChecks.checkMarks(network.services.agent?.markMask),
+            hostChecks.checkMarks(network.services),
             hostChecks.checkConntrack(),
             hostChecks.checkVxlan(),
             hostChecks.checkSockDestroy(),

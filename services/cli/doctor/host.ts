@@ -15,6 +15,7 @@ import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
 import { openSockDiag } from "../../../src/host/kernel/sockets/sock-diag.ts";
 import { fromSource } from "../../../src/runtime/installation.ts";
 import type { CheckResult } from "./check.ts";
+import type { HostServices } from "./network.ts";
 
 const run = promisify(execFile);
 /** Long enough for a busy or emulated machine that has to load kernel modules first. */
@@ -85,8 +86,10 @@ export async function checkNft(): Promise<CheckResult> {
 }
 
 /** Other software, such as a VPN, may use the same bits of packet marks as baton does. */
-export async function checkMarks(mask = defaultMarks.mask): Promise<CheckResult> {
+export async function checkMarks({ agent, isFloating }: HostServices): Promise<CheckResult> {
   const name = "marks";
+  if (isFloating) return { name, state: "ok", found: "floating addresses keep the marks of other software" };
+  const mask = agent?.markMask ?? defaultMarks.mask;
   try {
     using nftables = new Nftables();
     using routes = openRouteSocket();

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import type { z } from "zod";
 import type { AgentConfig } from "../../../src/agent/config.ts";
+import { chosenMarkMask } from "../../../src/agent/kernel/mark-choice.ts";
 import { isStandalone } from "../../../src/agent/standalone.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
 import type { Result } from "../../../src/core/api/result.ts";
@@ -45,6 +46,8 @@ export interface HostServices {
   readonly agent?: AgentConfig;
   readonly gateway?: GatewayConfig;
   readonly coordinator?: CoordinatorConfig;
+  /** The agent has only floating addresses. They need no forwarding, and no bits of the mark for themselves. */
+  readonly isFloating?: boolean;
 }
 
 export interface HostChecks {
@@ -82,7 +85,13 @@ export async function checkNetwork(directory: string): Promise<HostChecks> {
     results: [
       ...results,
       conflictResult("routing rules", divertingRules(rules.value, firstPreference), precedenceText(rules.value)),
-      conflictResult("forwarding", droppingChains(ruleset.value, forwarded), "no other program drops baton's packets"),
+      services.isFloating && gateway === undefined
+        ? { name: "forwarding", state: "ok", found: "floating addresses need no rule for forwarded packets" }
+        : conflictResult(
+            "forwarding",
+            droppingChains(ruleset.value, forwarded),
+            "no other program drops baton's packets",
+          ),
       ...(services.agent === undefined ? [] : judgeAgent(services.agent, network)),
       ...(gateway === undefined ? [] : judgeGateway(gateway, network)),
       ...(services.coordinator === undefined ? [] : judgeCoordinator(services.coordinator, network)),
@@ -207,8 +216,10 @@ async function readServices(directory: string): Promise<HostChecks> {
   const agentFile = join(directory, "agent.yaml");
   const isFloating = isStandalone(agentFile, process.env);
   if (isFloating) results.push(...(await import("./floating.ts")).checkFloating(agentFile));
+  const ofAgent = isFloating ? undefined : read("agent", agent.agentConfigSchema);
   const found = {
-    agent: isFloating ? undefined : read("agent", agent.agentConfigSchema),
+    isFloating,
+    agent: ofAgent && { ...ofAgent, markMask: chosenMarkMask(ofAgent) },
     gateway: read("gateway", gateway.gatewayConfigSchema),
     coordinator: read("coordinator", coordinator.coordinatorConfigSchema),
   };

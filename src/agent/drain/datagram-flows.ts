@@ -21,6 +21,7 @@ import { parseRefusal } from "../../host/dataplane/packets/port-unreachable.ts";
 import { deleteConntrack, openConntrack, streamConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import type { ConntrackRows } from "../../host/kernel/conntrack/conntrack-row.ts";
 import { SetFull } from "../../host/kernel/nftables/set-changes.ts";
+import { listUdpPorts, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { FlowObserver } from "../flows/flow-observer.ts";
 import { visitSent } from "../follow/set-entries.ts";
@@ -53,6 +54,8 @@ interface Drain {
   restorations: number | undefined;
   /** Ports that this agent has put into the set `udp_served`. */
   readonly served: Set<number>;
+  /** Ports that had a socket at the last count. Those of translated flows may never have one. */
+  socketPorts: ReadonlySet<number>;
   /** Flows that the last count has missed in the set. */
   missed: ReadonlySet<string>;
 }
@@ -63,6 +66,7 @@ export class DatagramFlows implements Disposable {
   readonly #resources = new DisposableStack();
   readonly #listing = this.#resources.use(openConntrack());
   readonly #changes = this.#resources.use(openConntrack());
+  readonly #sockets = this.#resources.use(openSockDiag());
   readonly #closed = new AbortController();
   readonly #slices = { sliceMs, itemsPerLook: 64, signal: this.#closed.signal };
   /** By private address. */
@@ -90,6 +94,7 @@ export class DatagramFlows implements Disposable {
     if (drain.restorations !== restorations) await this.#fill(drain, known.values(), policy);
     drain.restorations = restorations;
     const sent = await this.#sent(drain, known);
+    await this.#endWithoutSocket(drain, sent, known);
     const missed = new Set<string>();
     // A listing of a set may miss an element, and a question may still get its answer. So a flow ends at the second count.
     const judge = ([id, flow]: [string, KnownFlow]): void => {
@@ -133,7 +138,14 @@ export class DatagramFlows implements Disposable {
         this.#drains.delete(own);
     const known = this.#drains.get(address.private);
     if (known?.link === link) return known;
-    const drain = { address, link, restorations: undefined, served: new Set<number>(), missed: new Set<string>() };
+    const drain = {
+      address,
+      link,
+      restorations: undefined,
+      served: new Set<number>(),
+      socketPorts: new Set<number>(),
+      missed: new Set<string>(),
+    };
     this.#drains.set(address.private, drain);
     return drain;
   }
@@ -170,14 +182,14 @@ export class DatagramFlows implements Disposable {
     const steps = [...groups].flatMap(([seconds, flows]) =>
       Array.from({ length: Math.ceil(flows.length / flowsPerStepMax) }, (_, step) => {
         const keys = flows.slice(step * flowsPerStepMax, (step + 1) * flowsPerStepMax).map(({ key }) => key);
-        return sentFlows("add", drain.link, keys, seconds);
+        return { ...sentFlows("add", drain.link, keys, idleSeconds), expiresSeconds: seconds };
       }),
     );
     await eachInSlices(steps, (step) => this.#change(step), { ...this.#slices, itemsPerLook: 1 });
   }
 
   /** Reads the set. Flows that only the set has are those of servers without connection tracking. */
-  async #sent(drain: Drain, known: ReadonlyMap<string, KnownFlow>): Promise<ReadonlyMap<string, FlowKey>> {
+  async #sent(drain: Drain, known: ReadonlyMap<string, KnownFlow>): Promise<Map<string, FlowKey>> {
     const { address, moving } = drain.address;
     const [sent, ports] = [new Map<string, FlowKey>(), new Set<number>()];
     const take = (key: FlowKey): void => {
@@ -189,6 +201,25 @@ export class DatagramFlows implements Disposable {
     await visitSent(drain.link, address, take, this.#closed.signal);
     this.#keepPorts(drain, ports);
     return sent;
+  }
+
+  /** Ends the flows whose port has lost its last socket. The kernel refuses only one datagram a second for each client. */
+  async #endWithoutSocket(drain: Drain, sent: Map<string, FlowKey>, known: Map<string, KnownFlow>): Promise<void> {
+    const list = () => listUdpPorts(this.#sockets, drain.address.private);
+    const bound = sent.size === 0 ? undefined : list();
+    if (bound === undefined) return;
+    const missing = drain.socketPorts.difference(bound);
+    drain.socketPorts = bound;
+    if (missing.size === 0) return;
+    // A listing may miss a socket while others are closed.
+    const closed = missing.difference(list() ?? missing);
+    const ended = [...sent.values()].filter(({ port }) => closed.has(port));
+    const end = (key: FlowKey): void => {
+      this.#change(sentFlows("remove", drain.link, [key]));
+      this.#end(known.get(idOf(key)) ?? { key });
+      for (const flows of [sent, known]) flows.delete(idOf(key));
+    };
+    await eachInSlices(ended, end, this.#slices);
   }
 
   /** Without this, a server that sends first from such a port would count as a client. */

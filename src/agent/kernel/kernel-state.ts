@@ -28,7 +28,7 @@ import { dumpConntrack, openConntrack, setConntrackMark } from "../../host/kerne
 import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
 import { Wireguard, type WireguardKeys } from "../../host/kernel/devices/wireguard.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
-import { hasTable, readFence, standsUnder } from "../../host/kernel/nftables/fence-table.ts";
+import { hasTable, isSavedCopy, readFence, standsUnder } from "../../host/kernel/nftables/fence-table.ts";
 import { Guard } from "../../host/kernel/nftables/guard.ts";
 import { type Counter, listObjects, readCounters } from "../../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../../host/kernel/nftables/nftables.ts";
@@ -48,6 +48,7 @@ import { supportedTunnels } from "./routing-kernel.ts";
 import { type CheckDepth, RoutingState } from "./routing-state.ts";
 
 const tableNames = [tableName, fastTableName, ...masqueradedTableNames];
+const removeTables = `${tableNames.map(removeTable).join("")}${removeFence}`;
 
 export interface KernelStateOptions extends TrackingOptions {
   readonly marks: MarkLayout;
@@ -94,6 +95,8 @@ export class KernelState implements Disposable {
   /** The state applied last, for which the kernel is checked. */
   #state: AgentState | undefined;
   #gated: boolean;
+  /** The tables come from a saved firewall. They count as missing, and the next write replaces them. */
+  #isCopy = false;
   #restorations = 0;
   /** A write has created sets anew that another program had removed with their elements. */
   #emptied = false;
@@ -125,7 +128,8 @@ export class KernelState implements Disposable {
     const fastPath = !options.fastPath ? "off" : canForward ? "on" : "unsupported";
     this.#fastPath = this.#resources.use(new FastPathKernel(fastPath, this.#routes, this.#listObjects(fastTableName)));
     this.#masqueraded.reread((table) => this.#listObjects(table));
-    this.#inherited = new Set(this.#objects.sets);
+    this.#isCopy = isSavedCopy(this.#netfilter);
+    this.#inherited = new Set(this.#isCopy ? [] : this.#objects.sets);
     this.#gated = hasTable(this.#nftables, gateTableName);
     this.#written = this.fence;
   }
@@ -155,7 +159,7 @@ export class KernelState implements Disposable {
 
   /** The fence in the kernel; undefined if baton's tables are missing. */
   get fence(): Fence | undefined {
-    return readFence(this.#nftables);
+    return this.#isCopy ? undefined : readFence(this.#nftables);
   }
 
   /** Whether the rules written last are still in the kernel. */
@@ -261,6 +265,9 @@ export class KernelState implements Disposable {
 
   /** Reads the kernel's objects again, because another program has changed them. */
   reread(): void {
+    this.#isCopy = isSavedCopy(this.#netfilter);
+    this.#emptied ||= this.#isCopy && this.#state !== undefined;
+    this.#gated = hasTable(this.#nftables, gateTableName);
     this.#objects = this.#listObjects(tableName) ?? noObjects;
     this.#fastPath.reread(this.#listObjects(fastTableName));
     this.#masqueraded.reread((table) => this.#listObjects(table));
@@ -362,7 +369,7 @@ export class KernelState implements Disposable {
 
   /** Removes everything that baton added to the kernel, and restores the sysctls that it changed. */
   cleanup(): void {
-    this.run(`${tableNames.map(removeTable).join("")}${removeFence}${removeGate}`);
+    this.run(`${removeTables}${removeGate}`);
     this.#routing.remove();
     this.#guard.set(undefined);
     this.#objects = noObjects;
@@ -374,9 +381,9 @@ export class KernelState implements Disposable {
   }
 
   #damagedRules(complete: boolean): KernelDamage["rules"] {
-    const changed = this.#tableWatch.hasChanged() || this.#emptied;
+    const changed = this.#tableWatch.hasChanged() || this.#emptied || this.#isCopy;
     if (!changed && (!complete || this.hasRules())) return "complete";
-    return this.#emptied || !this.#hasAllSets() ? "lost" : "damaged";
+    return this.#emptied || isSavedCopy(this.#netfilter) || !this.#hasAllSets() ? "lost" : "damaged";
   }
 
   #hasAllSets(): boolean {
@@ -399,11 +406,13 @@ export class KernelState implements Disposable {
    * rules.
    */
   #write(state: AgentState, host: AgentHost, ending: string): void {
+    if (this.#isCopy || isSavedCopy(this.#netfilter)) this.reread();
+    const start = this.#isCopy ? removeTables : "";
     const ruleset = renderAgentRuleset(state, host, this.#objects);
     const scope = new RuleScope(state, host);
     const fastPath = this.#fastPath.update(scope);
     const masqueraded = this.#masqueraded.update(scope);
-    if (this.#tableWatch.run(ruleset.text + fastPath.text + masqueraded.text + ending).ok) {
+    if (this.#tableWatch.run(start + ruleset.text + fastPath.text + masqueraded.text + ending).ok) {
       this.#fastPath.written(fastPath);
       masqueraded.written();
     } else if (this.#objects.rules !== undefined) {
@@ -414,9 +423,10 @@ export class KernelState implements Disposable {
       return;
     } else {
       // A kernel without the modules for the other tables must not refuse the state.
-      this.run(ruleset.text + ending);
+      this.run(start + ruleset.text + ending);
       this.#dropFastPath(scope);
     }
+    this.#isCopy = false;
     this.#scope = scope;
     this.#tableWatch.rewritten();
     this.#objects = ruleset.objects;
@@ -465,6 +475,6 @@ export class KernelState implements Disposable {
 
   /** Undefined if there is no such table. */
   #listObjects(table: string): TableObjects | undefined {
-    return hasTable(this.#nftables, table) ? listObjects(this.#netfilter, table) : undefined;
+    return !this.#isCopy && hasTable(this.#nftables, table) ? listObjects(this.#netfilter, table) : undefined;
   }
 }

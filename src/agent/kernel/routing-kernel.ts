@@ -25,7 +25,14 @@ import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { hasNeighbour, replaceNeighbour } from "../../host/kernel/routing/neighbour.ts";
 import { isOwn } from "../../host/kernel/routing/ownership.ts";
 import { missingRoutes, reconcileRoutes, replaceRoute } from "../../host/kernel/routing/route.ts";
-import { addRule, listAllRules, listRules, missingRules, reconcileRules } from "../../host/kernel/routing/rule.ts";
+import {
+  addRule,
+  listAllRules,
+  listRules,
+  missingRules,
+  placeRules,
+  reconcileRules,
+} from "../../host/kernel/routing/rule.ts";
 import { bindingUdpPort } from "../../host/kernel/sockets/taken-port.ts";
 import { addHosted, missingHosted, removeHosted } from "./hosted-addresses.ts";
 
@@ -50,8 +57,9 @@ export function addRouting({ routes: socket, wireguard }: RoutingSockets, routin
   for (const route of routing.routes) replaceRoute(socket, route);
   // Rules of version 0.1.0 have another preference. removeRouting replaces them after the nftables rules were written, which
   // clear the marks of a tunnel's own packets.
-  const present = listAllRules(socket).filter(isOwn);
-  for (const rule of routing.rules)
+  const listed = listAllRules(socket);
+  const present = listed.filter(isOwn);
+  for (const rule of placeRules(listed, routing.rules))
     if (!present.some((each) => (["family", "mark", "mask", "table"] as const).every((key) => each[key] === rule[key])))
       addRule(socket, rule);
   addHosted(socket, routing.hosted);
@@ -60,6 +68,7 @@ export function addRouting({ routes: socket, wireguard }: RoutingSockets, routin
 /** Describes what the kernel lacks of the wanted routing. */
 export function missingRouting({ routes: socket, wireguard }: RoutingSockets, routing: Routing): readonly string[] {
   const devices = listDevices(socket);
+  const rules = listAllRules(socket);
   const addresses = new Set(
     devices.flatMap((device) => device.addresses.map(({ address }) => `${device.name} ${address}`)),
   );
@@ -81,7 +90,7 @@ export function missingRouting({ routes: socket, wireguard }: RoutingSockets, ro
     ...routing.routes
       .flatMap((route) => missingRoutes(socket, route.table, [route], route.family))
       .map(({ table, destination }) => `route to ${destination} in table ${table}`),
-    ...missingRules(listAllRules(socket), routing.rules).map(
+    ...missingRules(rules, placeRules(rules, routing.rules)).map(
       ({ preference, table }) => `routing rule ${preference} for table ${table}`,
     ),
   ];

@@ -14,6 +14,8 @@ export interface SocketProgress {
   readonly segments: number;
   readonly dataSegments: number;
   readonly unreadBytes: number;
+  /** Written by the server, and not acknowledged yet. */
+  readonly unsentBytes?: number;
 }
 
 /** The seconds that the kernel gives an established connection at each packet. */
@@ -30,7 +32,7 @@ export interface ProgressCounts {
   readonly stalled: number;
   /** Of the stalled ones: sockets at which no packet has arrived since. */
   readonly unheard: number;
-  /** Of the stalled ones: translated connections whose backend does not acknowledge the peer's data. */
+  /** Of the stalled ones: the server does not read the peer's data, or a backend does not acknowledge it. */
   readonly unserved: number;
 }
 
@@ -44,6 +46,8 @@ const workingMs = 2_500;
 const repeats = { min: 2, withinMs: 8_000, max: 16 } as const;
 /** Timeouts are rounded down, so this is a silence of more than a second. A delayed acknowledgement takes less. */
 const silentSeconds = 2;
+/** A server that leaves data unread for this long, and sends nothing, hangs. */
+const unreadMs = 2_500;
 
 interface SocketHistory {
   /** The first sample with the present number of bytes. */
@@ -58,6 +62,8 @@ interface SocketHistory {
 
 export class ProgressMeter {
   #sockets: ReadonlyMap<bigint, SocketHistory> = new Map();
+  /** Sockets that wait for their server: the bytes that it has read and sent, and since when. */
+  #waiting: ReadonlyMap<bigint, { readonly served: bigint; readonly sinceMs: number }> = new Map();
   /** Ids of the entries that were overdue in the last sample. */
   #overdue: ReadonlySet<number> = new Set();
 
@@ -69,10 +75,12 @@ export class ProgressMeter {
     nowMs: number,
   ): ProgressCounts {
     const histories = new Map<bigint, SocketHistory>();
+    this.#noteWaiting(sockets, nowMs);
     const ofSockets = sockets.map((socket) => {
       const history = extend(this.#sockets.get(socket.cookie), socket, nowMs);
       histories.set(socket.cookie, history);
-      return judgeSocket(socket, history, nowMs);
+      const waitedMs = nowMs - (this.#waiting.get(socket.cookie)?.sinceMs ?? nowMs);
+      return waitedMs >= unreadMs ? "unserved" : judgeSocket(socket, history, nowMs);
     });
     const all = [...ofSockets, ...entries.map((entry) => this.#judgeEntry(entry, timeouts))];
     this.#sockets = histories;
@@ -85,6 +93,17 @@ export class ProgressMeter {
       unheard: count("unheard"),
       unserved: count("unserved"),
     };
+  }
+
+  /** A server with unsent data may be waiting for a slow reader. A FIN counts as one unread byte. */
+  #noteWaiting(sockets: readonly SocketProgress[], nowMs: number): void {
+    const waiting = sockets.filter(({ unreadBytes, unsentBytes }) => unreadBytes > 1 && unsentBytes === 0);
+    this.#waiting = new Map(
+      waiting.map(({ cookie, bytes, unreadBytes }) => {
+        const [known, served] = [this.#waiting.get(cookie), bytes - BigInt(unreadBytes)];
+        return [cookie, known?.served === served ? known : { served, sinceMs: nowMs }];
+      }),
+    );
   }
 
   /** A retransmission renews the timeout, so an entry stays stalled for one more sample. */

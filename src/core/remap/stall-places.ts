@@ -58,7 +58,7 @@ const rows = {
   "behind-source": {
     host: "source",
     text: ({ source }) =>
-      `packets are lost behind ${source}: its containers or backends don't acknowledge clients' data`,
+      `nothing takes clients' data at ${source}: its server doesn't read it, or its containers or backends don't acknowledge it`,
   },
   "back-in-source": {
     section: { direction: "back", after: 0 },

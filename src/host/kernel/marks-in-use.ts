@@ -1,10 +1,7 @@
 /** Finds the bits of packet marks that other software on this host uses: in routing rules, nftables rules and sockets. */
 
-import { addressFamilies } from "../../core/flow/address.ts";
-import { masqueradedTableName } from "../dataplane/agent/masqueraded-rules.ts";
-import { floatingTable } from "../dataplane/floating/layout.ts";
-import { formatMark, freeMask, markBitsOfRule } from "../dataplane/nft/mark.ts";
-import { tableName } from "../dataplane/nft/names.ts";
+import { formatMark, freeMask, lowMarkMask, markBitsOfRule } from "../dataplane/nft/mark.ts";
+import { isOwnTable } from "../dataplane/nft/names.ts";
 import type { NetlinkSocket } from "./netlink/netlink.ts";
 import type { Nftables } from "./nftables/nftables.ts";
 import { isOwn } from "./routing/ownership.ts";
@@ -31,19 +28,18 @@ export interface MarkSources {
   readonly sockets?: NetlinkSocket;
 }
 
-/** The names of all of baton's tables begin with one of these. */
-const ownTables: readonly string[] = [
-  tableName,
-  ...addressFamilies.flatMap((family) => [floatingTable(family), masqueradedTableName(family)]),
-];
+/** wg-quick compares whole marks with this one, and only its own encrypted packets have it. */
+const wgQuickMark = 51_820;
 
-/** Returns undefined if nobody else uses bits of the mask. */
+/** Returns undefined if nobody else uses bits of the mask. A rule with exactly the mask is an exception for baton's packets. */
 export function findMarkConflict(mask: number, sources: MarkSources): MarkConflict | undefined {
-  const uses = marksInUse(sources);
+  const uses = marksInUse(sources).filter(({ bits }) => bits !== mask);
   const clashes = uses.filter(({ bits }) => (bits & mask) !== 0);
   if (clashes.length === 0) return undefined;
-  const found = clashes.map(({ bits, where }) => `${where} uses the bits ${formatMark(bits)} of packet marks`);
-  const free = freeMask(uses.reduce((bits, use) => bits | use.bits, 0));
+  const found = [...Map.groupBy(clashes, ({ where }) => where)].map(
+    ([where, own]) => `${where} uses the bits ${formatMark(bitsOf(own))} of packet marks`,
+  );
+  const free = (bitsOf(uses) & lowMarkMask) === 0 ? lowMarkMask : freeMask(bitsOf(uses));
   const next =
     free === undefined
       ? "no 12 contiguous bits are free: change the marks of the other software, then set markMask of the agent"
@@ -51,15 +47,22 @@ export function findMarkConflict(mask: number, sources: MarkSources): MarkConfli
   return { found: `${found.join("; ")}, and baton's markMask is ${formatMark(mask)}`, next };
 }
 
-function marksInUse({ nftables, routes, sockets }: MarkSources): readonly MarkUse[] {
+export function bitsOf(uses: readonly MarkUse[]): number {
+  return uses.reduce((bits, use) => bits | use.bits, 0) >>> 0;
+}
+
+export function marksInUse({ nftables, routes, sockets }: MarkSources): readonly MarkUse[] {
   const rules = ([4, 6] as const)
     .flatMap((family) => listRules(routes, family))
     .filter((rule) => !isOwn(rule) && rule.mark !== undefined)
-    .map(({ preference, mask = 0xffff_ffff }) => ({ bits: mask >>> 0, where: `routing rule ${preference}` }));
+    .map(({ preference, mark = 0, mask = 0xffff_ffff }) => ({
+      bits: mask === 0xffff_ffff ? mark : mask,
+      where: `routing rule ${preference}`,
+    }));
   const marked = sockets === undefined ? [] : listTcpSockets(sockets).map(({ mark = 0 }) => mark);
   const ofSockets = marked.reduce((bits, mark) => bits | mark, 0) >>> 0;
   const uses = [...rules, ...usesInRules(nftables), { bits: ofSockets, where: "sockets" }];
-  return uses.filter(({ bits }) => bits !== 0);
+  return uses.filter(({ bits }) => bits !== 0 && bits !== wgQuickMark);
 }
 
 function usesInRules(nftables: Nftables): readonly MarkUse[] {
@@ -67,10 +70,10 @@ function usesInRules(nftables: Nftables): readonly MarkUse[] {
   if (!tables.ok) return [];
   return tables.output
     .split("\n")
-    .filter((table) => table !== "" && !ownTables.some((own) => table.startsWith(`table ${own}`)))
-    .map((table) => {
+    .filter((table) => table !== "" && !isOwnTable(table.split(" ")[2] ?? ""))
+    .flatMap((table) => {
       const listing = nftables.run(`list ${table}`, { terse: true });
       const lines = listing.ok ? listing.output.split("\n").filter((line) => line.includes("mark ")) : [];
-      return { bits: lines.reduce((bits, line) => bits | markBitsOfRule(line), 0) >>> 0, where: table };
+      return [...new Set(lines.map(markBitsOfRule))].map((bits) => ({ bits, where: table }));
     });
 }

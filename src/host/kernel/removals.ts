@@ -56,8 +56,7 @@ export class Removals {
 
 /** Programs that manage routing or firewall rules, by the name of their process, which has 15 characters at most. */
 const managers: Readonly<Record<string, string>> = {
-  "systemd-network":
-    "systemd-networkd (set ManageForeignRoutingPolicyRules=no and ManageForeignRoutes=no in /etc/systemd/networkd.conf)",
+  "systemd-network": "systemd-networkd",
   NetworkManager: "NetworkManager",
   dhcpcd: "dhcpcd",
   connmand: "connman",

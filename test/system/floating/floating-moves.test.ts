@@ -287,7 +287,7 @@ describe("a floating address", { timeout: 180_000 }, () => {
     await tcp.open("tcp", "lb2");
     lan.move("lb1");
     for (const host of ["lb1", "lb2", "lb1"]) {
-      lan.sh(host, "nft flush ruleset; ip rule del preference 1; ip link del baton-floating");
+      lan.sh(host, "nft flush ruleset; ip rule del table 7000; ip link del baton-floating");
       await until("the rules", withinMs, () => lan.sh(host, "nft list tables").includes("baton_floating"));
       await tcp.expectProgress();
     }

@@ -7,6 +7,7 @@ import { KernelTable } from "../../../src/gateway/kernel-table.ts";
 import { gatewayTable } from "../../../src/host/dataplane/gateway/gateway-ruleset.ts";
 import { gatewayGuard } from "../../../src/host/dataplane/nft/guard-table.ts";
 import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
+import { OwnedTables } from "../../../src/host/kernel/nftables/owned-tables.ts";
 import { devices } from "../../unit/host/dataplane/gateway-states.ts";
 import { serveCalls } from "../kernel/actor.ts";
 
@@ -20,7 +21,11 @@ function parts(): NonNullable<typeof open> {
 
 const calls = {
   open(withFastPath: boolean): void {
-    const fastPath = new FastPath(withFastPath ? new FastPathHostWatch(devices) : undefined, pino({ level: "silent" }));
+    const fastPath = new FastPath(
+      withFastPath ? new FastPathHostWatch(devices) : undefined,
+      new OwnedTables(),
+      pino({ level: "silent" }),
+    );
     open = { fastPath, table: new KernelTable(new Nftables(), fastPath) };
   },
 

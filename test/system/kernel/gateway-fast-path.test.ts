@@ -77,8 +77,8 @@ describe.each(plans)("a gateway's fast path for IPv$family (G7)", ({ family, out
 
   it("takes TCP segments that the kernel has merged", async () => {
     const { in: packets } = await upload(10);
-    const listing = hosts.gateway.exec("nft", "list counter netdev baton_gateway translated_in");
-    expect(Number(/bytes (\d+)/.exec(listing)?.[1]) / packets).toBeGreaterThan(1_500);
+    const listing = hosts.gateway.exec("nft", "list ruleset netdev");
+    expect(Number(/counter translated_in \{[^}]* bytes (\d+)/.exec(listing)?.[1]) / packets).toBeGreaterThan(1_500);
   });
 
   it("leaves fragments to the normal way", async () => expect(await ask("x".repeat(3_000))).toEqual(normal));
@@ -136,7 +136,7 @@ describe.each(plans)("a gateway's fast path for IPv$family (G7)", ({ family, out
     await route(hosts.gateway, `default via ${outer}2`);
     expect(await ask("hello", `${far}2`)).toEqual(fast);
     await route(hosts.gateway, `${far}0/${length} nexthop via ${outer}2 nexthop via ${outer}3`);
-    expect(hosts.gateway.exec("nft", "list chain netdev baton_gateway from_fabric")).toContain("jhash");
+    expect(hosts.gateway.exec("nft", "list ruleset netdev")).toContain("jhash");
     expect(await ask("hello", `${far}2`)).toEqual(fast);
     await route(hosts.gateway, `blackhole ${far}2`);
     expect(await taken(() => send("hello", `${far}2`))).toEqual(normal);

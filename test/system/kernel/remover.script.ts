@@ -89,7 +89,9 @@ function snapshot(): readonly string[] {
 function rulesOf(table: string): readonly { readonly chain: string; readonly handle: number }[] {
   const listing = nftables.list(`list table ${table}`, { terse: true });
   if (!listing.ok) throw new Error(listing.message);
-  return listing.objects.flatMap(({ rule }) => (rule as { chain: string; handle: number } | undefined) ?? []);
+  const rules = listing.objects.flatMap(({ rule }) => (rule as { chain: string; handle: number } | undefined) ?? []);
+  // nft's commands can't name a bypass.
+  return rules.filter(({ chain }) => !chain.endsWith(" "));
 }
 
 /** Names of the table's chains, sets or maps. */

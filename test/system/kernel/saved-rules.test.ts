@@ -1,5 +1,3 @@
-/** Administrators save a firewall from `nft list ruleset`. One rule that nft can't read again keeps the whole file from loading. */
-import { execFileSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -12,10 +10,7 @@ const rulesets = readdirSync(golden).filter(
   (name) => name.endsWith(".nft") && !/tunnels|guard|gatewayFastPath/.test(name),
 );
 
-/** nft 1.1 can't load its listing of the rules for ICMP errors. */
-const isOfDebian12 = execFileSync("nft", ["--version"], { encoding: "utf8" }).includes(" v1.0.");
-
-it.runIf(isOfDebian12).each(rulesets)("nft 1.0 loads its own listing of %s", (name) => {
+it.each(rulesets)("nft loads its own listing of %s", (name) => {
   using namespace = new Namespace("saved");
   namespace.ip("link add eth0 type veth peer name eth1");
   const script =

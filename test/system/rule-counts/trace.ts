@@ -61,9 +61,11 @@ export class Trace implements Disposable {
         const all = chains.get(key) ?? [];
         const position = all.findIndex((rule) => rule.handle === handle);
         if (handle !== undefined && position < 0) throw new Error(`the chain ${chain} has changed during the trace`);
-        packets
-          .at(-1)
-          ?.push({ table: table.trimEnd(), chain, rules: handle === undefined ? all.length : position + 1 });
+        packets.at(-1)?.push({
+          table: table.trimEnd(),
+          chain: chain.trimEnd(),
+          rules: handle === undefined ? all.length : position + 1,
+        });
       }
     }
     return packets;

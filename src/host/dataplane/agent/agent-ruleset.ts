@@ -16,7 +16,7 @@ import {
   localEndOf,
   servedAtPeer,
 } from "../../../core/node/state.ts";
-import { decideErrors, errorsToClients, errorsToOwners, smallerPaths } from "../nft/icmp-errors.ts";
+import { decideErrors, errorsToClients, errorsToOwners, errorToSender, smallerPaths } from "../nft/icmp-errors.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import {
   addressSets,
@@ -229,7 +229,8 @@ function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
 function afterTracking(scope: RuleScope): Chain[] {
   const [early, late] = onlyDrainsSockets(scope) ? [[], tracked(scope)] : [tracked(scope), []];
   return [
-    { name: "prerouting_tracked", hook: "type filter hook prerouting priority mangle", rules: early },
+    // wg-quick and others replace the whole mark of tracked packets at the priority mangle.
+    { name: "prerouting_unknown", hook: "type filter hook prerouting priority mangle + 1", rules: early },
     {
       name: "input",
       hook: "type filter hook input priority mangle",
@@ -326,6 +327,7 @@ function linkChains(scope: RuleScope, link: Link): Chain[] {
     { name: chainFor.follow(link.id), rules: toOwner(scope, link) },
     ...(scope.follows(link) ? [{ name: chainFor.handOver(link.id), rules: handOver(scope, link) }] : []),
     { name: chainFor.returned(link.id), rules: fromOwner(scope, link) },
+    errorToSender(scope, link.id),
   ];
 }
 

@@ -15,6 +15,8 @@ export interface SetChange<T extends FlowTuple = FlowTuple> {
   readonly flows: readonly T[];
   /** Absent: the timeout of the set, if it has one. */
   readonly timeoutSeconds?: number;
+  /** An earlier end, for flows that rules may renew. A saved firewall does not load if they renew one beyond its timeout. */
+  readonly expiresSeconds?: number;
 }
 
 type Effect = readonly [action: SetChange["action"], set: FollowSet | OwnerSet, timeoutSeconds?: number];

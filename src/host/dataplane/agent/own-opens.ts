@@ -10,7 +10,7 @@ import { type AgentAddress, hasSwitched, type LinkId } from "../../../core/node/
 import { connectionMark, formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
 import { mayTranslate } from "./passing-host.ts";
-import { type Chain, isLasting, openSeconds, pureSyn, questionPorts, type RuleScope } from "./rule-scope.ts";
+import { type Chain, isLasting, keepOpen, openSeconds, pureSyn, questionPorts, type RuleScope } from "./rule-scope.ts";
 
 export const opens = `${pureSyn} ct state new`;
 
@@ -71,7 +71,7 @@ export function learnQuestion({ words: { ttl, outboundDatagram } }: RuleScope, l
 /** Holder: learns the owner's connection. An agent before version 0.3.0 tags nothing, so its SYN has to do. */
 export function learnOpened({ words: { ttl, outbound } }: RuleScope, link: LinkId): string[] {
   const set = `@${setName.ofLink("opened", link)}`;
-  const learn = (seconds: number) => `update ${set} { ${outbound} timeout ${seconds}s } accept`;
+  const learn = (seconds: number) => `${keepOpen(set, outbound, seconds)} accept`;
   return [
     `${ttl} ${tags.lasting} ${ttl} set ${usualTtl} ${learn(openSeconds.lasting)}`,
     `${ttl} ${tags.brief} ${ttl} set ${usualTtl} ${learn(openSeconds.brief)}`,

@@ -10,7 +10,7 @@ import type { AgentAddress, LinkId } from "../../../core/node/state.ts";
 import { arrivedMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
 import { followedPorts } from "./followed-ports.ts";
-import { type Chain, isLasting, openSeconds, pureSyn, type RuleScope } from "./rule-scope.ts";
+import { type Chain, isLasting, keepOpen, openSeconds, pureSyn, type RuleScope } from "./rule-scope.ts";
 
 /** Outside the kernel's default range for outgoing connections, and apart, so that a second clash is unlikely. */
 const otherPorts = { holder: "1024-9999", owner: "10000-32767" } as const;
@@ -99,7 +99,7 @@ export function refusalsToOwners(scope: RuleScope, { follows }: AgentAddress): s
 export function noteOwnOpens(scope: RuleScope, address: AgentAddress): string[] {
   if (address.follows.length === 0) return [];
   const note = (seconds: number) =>
-    `update @${setName.ofAddress("own_open", address.private)} { ${scope.words.outbound} timeout ${seconds}s }`;
+    keepOpen(`@${setName.ofAddress("own_open", address.private)}`, scope.words.outbound, seconds);
   return [
     ...bothProtocols
       .flatMap((protocol) => clashesWithOwners(scope, protocol, address.follows))

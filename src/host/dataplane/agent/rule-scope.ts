@@ -245,3 +245,12 @@ export class RuleScope {
     return device;
   }
 }
+
+/**
+ * Keeps a flow in a set for one of {@link openSeconds}. An element keeps the timeout with which it was created, and the kernel
+ * refuses a saved firewall in which one expires later than that. So every element is created with the long timeout.
+ */
+export function keepOpen(set: string, flow: string, seconds: number): string {
+  const create = seconds < openSeconds.lasting ? `add ${set} { ${flow} timeout ${openSeconds.lasting}s } ` : "";
+  return `${create}update ${set} { ${flow} timeout ${seconds}s }`;
+}

@@ -27,7 +27,8 @@ const opensNoOther = [
   "@th,64,16 != { 0x16fe, 0x1601, 0x0100, 0x0001, 0x0003 }",
   // OpenVPN. With tls-crypt-v2 it begins like many QUIC packets, but has zeros in the middle of its packet number.
   "@th,64,8 != 0x38",
-  "@th,64,96 & 0xff000000000000000000ffff != 0x500000000000000000000000",
+  // nft 1.1 lists the same comparison with `&` wrongly.
+  "@th,64,96 | 0x00ffffffffffffffffff0000 != 0x50ffffffffffffffffff0000",
 ].join(" ");
 /**
  * A QUIC packet within a connection, at the ports of HTTP/3 and DNS. Only its first bit shows the short header (RFC 9000,

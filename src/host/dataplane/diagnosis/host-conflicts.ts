@@ -6,7 +6,7 @@
  */
 import type { Prefix } from "../../../core/flow/address.ts";
 import { formatMark, type MarkLayout } from "../nft/mark.ts";
-import { tableName } from "../nft/names.ts";
+import { isOwnTable } from "../nft/names.ts";
 import { channelDevices, firewalldCommands, firewalldTable, isPolicyChain } from "./firewalld.ts";
 
 export interface Conflict {
@@ -106,7 +106,7 @@ export function firewallText(what: string, chains: readonly Json[], forwarded: F
 /** Chains of other programs at the hook `forward`. */
 function foreignChains(objects: readonly Json[]): readonly Json[] {
   return recordsAt(objects, "chain").filter(
-    (chain) => chain["hook"] === "forward" && !placeOf(chain).startsWith(tableName),
+    (chain) => chain["hook"] === "forward" && !isOwnTable(String(chain["table"])),
   );
 }
 

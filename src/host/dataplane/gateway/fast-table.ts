@@ -7,44 +7,50 @@
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { gatewayChange } from "../../../core/node/gateway-change.ts";
 import type { Mapping } from "../../../core/node/state.ts";
-import { familyWords } from "../nft/rule-family.ts";
+import { familyWords, wordsOf } from "../nft/rule-family.ts";
+import { bypassOf } from "../nft/saved-copies.ts";
 import { formatRanges } from "./address-ranges.ts";
 import { type FastPathPlan, fastCounters, reaches } from "./fast-path.ts";
-import { elementCommands, type GatewayTable, mappingsMax } from "./gateway-ruleset.ts";
+import { type GatewayTable, mappingsMax } from "./gateway-ruleset.ts";
 import { translationChange } from "./gateway-translations.ts";
 
 export const gatewayFastTableName = "netdev baton_gateway";
 
 const addTable = `add table ${gatewayFastTableName} { flags owner; }\n`;
-/** These commands also succeed if there is no such table. */
-export const removeFastTable = `${addTable}delete table ${gatewayFastTableName}\n`;
 
 export interface FastTable {
   readonly plan: FastPathPlan;
   readonly main: GatewayTable;
 }
 
+/** A key, with its value unless it is deleted. */
+type Element = readonly [IpAddress, ...IpAddress[]];
+/** By the name of the map. */
+type MapElements = ReadonlyMap<string, readonly Element[]>;
 type Entry = Pick<Mapping, "address" | "private">;
 
-/** Renders commands that replace the table, whatever the kernel holds. */
+/** Renders commands that create the table. */
 export function renderFastTable(table: FastTable): string {
   const { state, accepts } = table.main;
   const isCopied = copies(table);
   const mappings = state.mappings.filter((mapping) => isCopied(mapping.private));
   const others = accepts.filter((accept) => isCopied(accept.private));
   const elements = additions(mappings, [...others, ...mappings]);
-  return `${removeFastTable}${addTable}${linesOf([...definitions(table.plan), ...rulesOf(table.plan), ...elements])}`;
+  const { chains } = table.plan;
+  const plan = { ...table.plan, chains: [...chains.filter(({ hook }) => hook).map(bypassOf), ...chains] };
+  return `${addTable}${linesOf([...definitions(plan), ...rulesOf(plan)])}${renderElements("add", elements)}`;
 }
 
-/** Whether {@link renderFastChange} can change a table with the first plan into one with the second. */
+/** Whether {@link fastChange} can change a table with the first plan into one with the second. */
 export function canChange(previous: FastPathPlan, next: FastPathPlan): boolean {
   const frameOf = ({ deviceIndexes, reach }: FastPathPlan): string =>
     [...deviceIndexes, ...[...reach.values()].map(formatRanges)].join();
-  return previous === next || frameOf(previous) === frameOf(next);
+  return (
+    previous === next || (frameOf(previous) === frameOf(next) && rulesOf(previous).join() === rulesOf(next).join())
+  );
 }
 
-/** Renders only the differences; empty if there are none. */
-export function renderFastChange(previous: FastTable, next: FastTable): string {
+export function fastChange(previous: FastTable, next: FastTable): { deleted: MapElements; added: MapElements } {
   const [was, is] = [copies(previous), copies(next)];
   const [before, after] = [leftOut(previous), leftOut(next)];
   const turned = new Set([...before, ...after].filter((own) => before.has(own) !== after.has(own)));
@@ -59,16 +65,19 @@ export function renderFastChange(previous: FastTable, next: FastTable): string {
   );
   const goneOwn = [...oldMappings, ...turnedOf(previous.main.accepts)].map((entry) => entry.private);
   const newOwn = toPublic.added.map(([own, address]): Entry => ({ address, private: own }));
-  const elements = [
-    ...commands("delete", "to_private", [...new Set(goneAddresses)]),
-    ...commands("delete", "to_public", [...new Set([...toPublic.deleted, ...goneOwn])].filter(was)),
-    ...additions(
+  const keys = (addresses: readonly IpAddress[]) => [...new Set(addresses)].map((address) => [address] as const);
+  return {
+    deleted: byMap(keys(goneAddresses), keys([...toPublic.deleted, ...goneOwn].filter(was))),
+    added: additions(
       [...mappings.set, ...newMappings].filter((entry) => is(entry.private)),
       [...newOwn, ...newMappings, ...turnedOf(next.main.accepts)].filter((entry) => is(entry.private)),
     ),
-  ];
-  const hasSameRules = previous.plan === next.plan || rulesOf(previous.plan).join() === rulesOf(next.plan).join();
-  return linesOf([...(hasSameRules ? [] : rulesOf(next.plan)), ...elements]);
+  };
+}
+
+export function renderElements(verb: "add" | "delete", maps: MapElements): string {
+  const listOf = (elements: readonly Element[]): string => elements.map((element) => element.join(" : ")).join(", ");
+  return linesOf([...maps].map(([map, all]) => `${verb} element ${gatewayFastTableName} ${map} { ${listOf(all)} }`));
 }
 
 /** The main table counts the packets of retiring addresses, and reports that silent ones are unreachable. */
@@ -82,14 +91,18 @@ function copies(table: FastTable): (own: IpAddress) => boolean {
   return (own) => !excluded.has(own) && reaches(table.plan, own);
 }
 
-function additions(toPrivate: readonly Entry[], toPublic: readonly Entry[]): readonly string[] {
-  return [
-    ...commands("add", "to_private", [...new Map(toPrivate.map((entry) => [entry.address, entry.private]))]),
-    ...commands("add", "to_public", [...new Map(toPublic.map((entry) => [entry.private, entry.address]))]),
-  ];
+function additions(toPrivate: readonly Entry[], toPublic: readonly Entry[]): MapElements {
+  return byMap(
+    [...new Map(toPrivate.map((entry) => [entry.address, entry.private]))],
+    [...new Map(toPublic.map((entry) => [entry.private, entry.address]))],
+  );
 }
 
-const commands = elementCommands.bind(undefined, gatewayFastTableName);
+function byMap(toPrivate: readonly Element[], toPublic: readonly Element[]): MapElements {
+  const grouped = (name: string, elements: readonly Element[]) =>
+    Map.groupBy(elements, ([key]) => wordsOf(key).named(name));
+  return new Map([...grouped("to_private", toPrivate), ...grouped("to_public", toPublic)]);
+}
 
 function definitions({ chains, reach }: FastPathPlan): readonly string[] {
   const maps = [...reach.keys()].flatMap((family) => {

@@ -32,6 +32,8 @@ import { defaultMarkMask, formatMark, hairpinMark } from "../nft/mark.ts";
 import { logGroups, tableName } from "../nft/names.ts";
 import { portsToPrivate, portTranslations } from "../nft/port-rules.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
+import { bypassOf } from "../nft/saved-copies.ts";
+import { noObjects, renderUpdate } from "../nft/table-update.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
 import { proofSnapBytes } from "../packets/proof.ts";
 import { type MapChange, type Translations, translationChange } from "./gateway-translations.ts";
@@ -164,6 +166,20 @@ export function renderChange(previous: GatewayTable, next: GatewayTable): string
 
 /** Commands that remove the table. They add it first, because deleting a missing table fails. */
 export const removeTable = `add table ${tableName}\ndelete table ${tableName}\n`;
+
+/** In a saved copy of the table, these chains must not translate: the mappings may have changed since. */
+export const bypassedChains: readonly string[] = ["from_public", "from_fabric", "to_public_side"].flatMap((chain) =>
+  addressFamilies.map((family) => familyWords[family].named(chain)),
+);
+
+/** Commands that replace the table by one that has only the bypasses. */
+export const startTable: string =
+  removeTable +
+  renderUpdate(
+    tableName,
+    { chains: bypassedChains.map((name) => bypassOf({ name })), sets: new Map(), counters: [] },
+    noObjects,
+  );
 
 const chains = [
   "prerouting",
@@ -353,26 +369,21 @@ function changeSet(set: string, previous: ReadonlySet<IpAddress>, next: Readonly
 type Element = IpAddress | readonly [IpAddress, IpAddress];
 
 function addElements(name: string, elements: readonly Element[]): readonly string[] {
-  return elementCommands(tableName, "add", name, elements);
+  return elementCommands("add", name, elements);
 }
 
 function deleteElements(name: string, keys: readonly IpAddress[]): readonly string[] {
-  return elementCommands(tableName, "delete", name, keys);
+  return elementCommands("delete", name, keys);
 }
 
 /** Commands for the collections of both families with this name. */
-export function elementCommands(
-  table: string,
-  verb: "add" | "delete",
-  name: string,
-  elements: readonly Element[],
-): readonly string[] {
+function elementCommands(verb: "add" | "delete", name: string, elements: readonly Element[]): readonly string[] {
   const texts: Record<AddressFamily, string[]> = { 4: [], 6: [] };
   for (const element of elements)
     if (typeof element === "string") texts[familyOf(element)].push(element);
     else texts[familyOf(element[0])].push(element.join(" : "));
   return addressFamilies.flatMap((family) =>
-    when(texts[family], (set) => `${verb} element ${table} ${familyWords[family].named(name)} ${set}`),
+    when(texts[family], (set) => `${verb} element ${tableName} ${familyWords[family].named(name)} ${set}`),
   );
 }
 

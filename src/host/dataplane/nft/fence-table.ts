@@ -11,6 +11,20 @@ import { removeTable } from "./table-update.ts";
 
 export const fenceTableName = "inet baton_fence";
 
+/**
+ * Tells the tables from a copy that was loaded from a saved firewall. The kernel numbers the objects of a table, and a listing
+ * lacks the numbers. This chain follows a deleted one, so it has the number 1 only in a copy. If the copy was added to the
+ * original, the chain has a second rule.
+ */
+export const originalChain = "original";
+const addOriginal = [
+  `add chain ${fenceTableName} first`,
+  `add chain ${fenceTableName} ${originalChain}`,
+  `add rule ${fenceTableName} ${originalChain} return`,
+  `delete chain ${fenceTableName} first`,
+  "",
+].join("\n");
+
 /** Longest comment that nft accepts, bytes. */
 const commentMax = 128;
 const leaderName = /^[A-Za-z0-9._-]{1,63}$/;
@@ -37,7 +51,7 @@ export function renderFence(fence: Fence): string {
   const fault = checkFence(fence);
   if (fault !== undefined) throw new RangeError(fault);
   const chain = fence.lease === undefined ? "" : `add chain ${fenceTableName} lease_${fence.lease}\n`;
-  return `${removeFence}add table ${fenceTableName} { comment "${commentOf(fence)}"; }\n${chain}`;
+  return `${removeFence}add table ${fenceTableName} { comment "${commentOf(fence)}"; }\n${addOriginal}${chain}`;
 }
 
 /** Commands that remove the fence. They also succeed if there is none. */

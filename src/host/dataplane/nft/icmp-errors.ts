@@ -109,9 +109,9 @@ export function errorsFromPublic(family: AddressFamily, counter: string): readon
 export function errorToPort({ address, protocol, number, private: own }: PortTranslation, counter: string): string {
   const { daddr } = wordsOf(address);
   const { outer, quoted, exchangeChecksums } = formats[familyOf(address)];
-  const translate = `${exchangeChecksums}${outer.destination} set ${quoted.source} ${daddr} set ${own}`;
+  const translate = `${exchangeChecksums}${outer.destination} set ${rawAddress(address)} ${daddr} set ${own}`;
   return [
-    `${daddr} ${address} ${quoted.hasPlainHeader} ${quoted.protocol} ${protocolNumbers[protocol]} ${quoted.sourcePort} ${number}`,
+    `${daddr} ${address} ${quoted.source} ${rawAddress(address)} ${quoted.hasPlainHeader} ${quoted.protocol} ${protocolNumbers[protocol]} ${quoted.sourcePort} ${number}`,
     `${translate} ${translate} ${copyAddress(outer.destination, quoted.source)} notrack ${counter} accept`,
   ].join(" ");
 }
@@ -233,9 +233,18 @@ export function errorsToClients(scope: RuleScope): string[] {
         `${exchangeChecksums}${outer.destination} set ${owner}`,
         `${daddr} set ${link.localPrivate}`,
         copyAddress(outer.destination, quoted.destination),
-        `${exchangeChecksums}${outer.destination} set ${quoted.source}`,
+        `${exchangeChecksums}jump ${errorToSender(scope, link.id).name}`,
       ].join(" ");
     });
+}
+
+/**
+ * The last step of {@link errorsToClients}. In a rule that implies a family, nft 1.1 lists the outer address by its name, and
+ * then refuses that listing.
+ */
+export function errorToSender({ family }: RuleScope, link: LinkId): Chain {
+  const { outer, quoted } = formats[family];
+  return { name: `error_to_sender_${link}`, rules: [`${outer.destination} set ${quoted.source}`] };
 }
 
 /**

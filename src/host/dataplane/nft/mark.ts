@@ -17,6 +17,9 @@ export interface MarkLayout {
 export const defaultMarks: MarkLayout = { mask: 0x0fff0000, shift: 16 };
 export const defaultMarkMask = defaultMarks.mask;
 
+/** Below the bits of Calico (0xffff0000), Tailscale (0x00ff0000) and kube-proxy (0x0000c000). */
+export const lowMarkMask = 0x00003ffc;
+
 const markBits = 12;
 const idBits = 10;
 const idMask = (1 << idBits) - 1;
@@ -115,13 +118,13 @@ export function freeMask(used: number): number | undefined {
 }
 
 const number = "(0x[0-9a-f]+|\\d+)";
-const changedBits = new RegExp(`mark set (?:meta |ct )?mark (?:&|and) ${number} (?:\\||\\^|or|xor) ${number}`);
-const comparedBits = new RegExp(`mark (?:&|and) ${number}`);
+const changedBits = new RegExp(`mark set (?:meta |ct )?mark (?:&|and) ${number}(?: (?:\\||\\^|or|xor) ${number})?`);
+const comparedBits = new RegExp(`mark (?:&|and|\\||or) ${number}`);
 const wholeMark = new RegExp(`mark (?:set |[!=]= )?${number}`);
 
 /** Returns the bits of packet and connection marks that a rule uses, from its text as nft lists it. */
 export function markBitsOfRule(rule: string): number {
   const changed = changedBits.exec(rule);
-  if (changed !== null) return (~Number(changed[1]) | Number(changed[2])) >>> 0;
+  if (changed !== null) return (~Number(changed[1]) | Number(changed[2] ?? 0)) >>> 0;
   return Number((comparedBits.exec(rule) ?? wholeMark.exec(rule))?.[1] ?? 0) >>> 0;
 }

@@ -338,3 +338,8 @@ export function sshPort(link: LinkId): number {
 export function isChannelDevice(name: string): boolean {
   return /^baton\d{1,4}$|^tun700[01]\d{3}$/.test(name);
 }
+
+/** @param name without the family */
+export function isOwnTable(name: string): boolean {
+  return /^baton(_|$)/.test(name);
+}

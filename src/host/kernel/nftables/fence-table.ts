@@ -1,8 +1,11 @@
 /** Reads the fence from the kernel. src/host/dataplane/nft/fence-table.ts describes how it is stored. */
 
 import { type Fence, isSameFence } from "../../../core/node/fence.ts";
-import { fenceTableName, parseFenceListing } from "../../dataplane/nft/fence-table.ts";
+import { fenceTableName, originalChain, parseFenceListing } from "../../dataplane/nft/fence-table.ts";
 import { tableName } from "../../dataplane/nft/names.ts";
+import type { NetlinkSocket } from "../netlink/netlink.ts";
+import { nftMessage } from "./nft-message.ts";
+import { chainField, dumpTable } from "./nft-objects.ts";
 import type { Nftables } from "./nftables.ts";
 
 /** Undefined if the kernel has no fence, or one in a format that this version can't read. */
@@ -27,4 +30,13 @@ export function hasTable(nftables: Nftables, table: string): boolean {
   const tables = nftables.run("list chains");
   if (!tables.ok) throw new Error(`can't list the kernel's tables: ${tables.message}`);
   return tables.output.split("\n").includes(`table ${table} {`);
+}
+
+/** Whether a saved firewall has replaced baton's tables, or was added to them. Their content may be of any age then. */
+export function isSavedCopy(netlink: NetlinkSocket): boolean {
+  const [first] = dumpTable(netlink, nftMessage.getChain, fenceTableName);
+  if (first?.text(chainField.name) !== originalChain) return false;
+  return (
+    first.bytes(chainField.handle)?.at(-1) === 1 || dumpTable(netlink, nftMessage.getRule, fenceTableName).length > 1
+  );
 }

@@ -10,7 +10,7 @@ import { type Attributes, decodeAttributes, viewOf } from "../netlink/attributes
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { aboutTable, nameOfTable, nftHeaderBytes, nftMessage, tableField } from "./nft-message.ts";
 
-const chainField = { name: 3 } as const;
+export const chainField = { handle: 2, name: 3 } as const;
 const setField = { name: 2, flags: 3 } as const;
 const objectField = { name: 2, type: 3, data: 4 } as const;
 const counterField = { bytes: 1, packets: 2 } as const;

@@ -12,6 +12,7 @@ const elementsPerMessageMax = 1_000;
 const transactionBytesMax = 200_000;
 /** The headers of the attributes element, key and value. */
 const keyOffset = 12;
+const expirationField = 5;
 
 const batchHeader = Uint8Array.of(0, 0, 0, nftablesSubsystem);
 const beginBatch: NetlinkRequest = { type: 16, flags: 0, payload: batchHeader };
@@ -47,7 +48,7 @@ export function* transactionsOf<T extends FlowTuple>(
   for (const change of changes) {
     for (let start = 0; start < change.flows.length; start += elementsPerMessageMax) {
       const flows = change.flows.slice(start, start + elementsPerMessageMax);
-      const elements = nestedAttribute(listField.elements, encodeElements(flows, keys, change.timeoutSeconds));
+      const elements = nestedAttribute(listField.elements, encodeElements(flows, keys, change));
       const messages = tablesOf(change.set).flatMap((table) => messagesOf(change, table, elements));
       const needed = messages.reduce((sum, { payload }) => sum + payload.length, 0);
       if (bytes + needed > transactionBytesMax) {
@@ -79,12 +80,13 @@ function messagesOf({ action, set }: SetChange, table: string, elements: Uint8Ar
 }
 
 /** Copies one encoded element for each flow and fills in its key, so that a flow costs no allocation. */
-function encodeElements<T>(flows: readonly T[], keys: ElementKeys<T>, timeoutSeconds: number | undefined): Uint8Array {
+function encodeElements<T>(flows: readonly T[], keys: ElementKeys<T>, times: Omit<SetChange, "flows">): Uint8Array {
   const keyBytes = flows[0] === undefined ? 0 : keys.bytes(flows[0]);
   const template = nestedAttribute(
     elementField.element,
     nestedAttribute(elementField.key, attribute(elementField.value, new Uint8Array(keyBytes))),
-    ...(timeoutSeconds === undefined ? [] : [timeoutAttribute(timeoutSeconds)]),
+    ...timeAttribute(elementField.timeout, times.timeoutSeconds),
+    ...timeAttribute(expirationField, times.expiresSeconds),
   );
   const bytes = new Uint8Array(template.length * flows.length);
   const view = viewOf(bytes);
@@ -95,8 +97,9 @@ function encodeElements<T>(flows: readonly T[], keys: ElementKeys<T>, timeoutSec
   return bytes;
 }
 
-function timeoutAttribute(seconds: number): Uint8Array {
+function timeAttribute(field: number, seconds: number | undefined): Uint8Array[] {
+  if (seconds === undefined) return [];
   const milliseconds = new Uint8Array(8);
   viewOf(milliseconds).setBigUint64(0, BigInt(seconds * 1_000));
-  return attribute(elementField.timeout, milliseconds);
+  return [attribute(field, milliseconds)];
 }

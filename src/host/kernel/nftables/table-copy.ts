@@ -12,7 +12,7 @@ import {
 } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkRequest, type NetlinkSocket } from "../netlink/netlink.ts";
 import { aboutTable, nftHeaderBytes, nftMessage } from "./nft-message.ts";
-import { dumpTable } from "./nft-objects.ts";
+import { chainField, dumpTable } from "./nft-objects.ts";
 import type { Transaction } from "./set-changes.ts";
 import { listField } from "./set-elements.ts";
 
@@ -22,7 +22,6 @@ const append = 0x800;
 const elementsPerMessageMax = 1_000;
 const tableFlagsField = 2;
 const ownerFlag = 2;
-const chainField = { handle: 2, name: 3 } as const;
 const ruleChainField = 2;
 const setField = { name: 2, id: 10 } as const;
 /** The attributes that define an object, without those that the kernel assigns (linux/netfilter/nf_tables.h). */

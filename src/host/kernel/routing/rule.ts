@@ -23,7 +23,14 @@ import {
 } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
 import { isCurrent, isOwn, protocolFor } from "./ownership.ts";
-import { addressFromRaw, familyNumber, familyOfNumber, rawAddress, routeTables, sourceRouteGroup } from "./rtnetlink.ts";
+import {
+  addressFromRaw,
+  familyNumber,
+  familyOfNumber,
+  rawAddress,
+  routeTables,
+  sourceRouteGroup,
+} from "./rtnetlink.ts";
 
 export interface Rule {
   /** IPv4 by default. Ignored if `from` or `to` is set. */
@@ -67,6 +74,8 @@ const invertFlag = 2;
 const ruleHeaderBytes = 12;
 const lookUpTable = 1;
 const wholeMark = 0xffffffff;
+const leadingPreferences = 3;
+const freePreferencesMax = 20;
 
 /** Returns false if the same rule already exists. */
 export function addRule(socket: NetlinkSocket, rule: Rule): boolean {
@@ -125,6 +134,22 @@ export function listAllRules(socket: NetlinkSocket): readonly ListedRule[] {
   return addressFamilies.flatMap((family) => listRules(socket, family));
 }
 
+/**
+ * Gives rules with the preferences 1 to 3 higher ones, as far as they stay before all rules of other programs.
+ *
+ * The kernel puts a rule without a preference directly before the first one, and wg-quick relies on that for the order of its
+ * two rules. Before the preference 1 there is no room: both would get 0, in the wrong order and before all of baton's.
+ */
+export function placeRules(listed: readonly ListedRule[], wanted: readonly Rule[]): readonly Rule[] {
+  const foreign = listed.filter((rule) => rule.preference > 0 && !isOwn(rule));
+  return wanted.map((rule) => {
+    if (rule.preference === 0 || rule.preference > leadingPreferences) return rule;
+    const first = foreign.find(({ family }) => family === ruleFamily(rule))?.preference ?? Number.POSITIVE_INFINITY;
+    const free = Math.max(0, Math.min(freePreferencesMax, first - 1 - leadingPreferences));
+    return { ...rule, preference: rule.preference + free };
+  });
+}
+
 /** Returns those of baton's wanted rules that are not among `listed`. */
 export function missingRules(listed: readonly ListedRule[], wanted: readonly Rule[]): readonly Rule[] {
   const found = new Set(listed.filter(isOwn).map(ruleKey));
@@ -141,10 +166,12 @@ export function reconcileRules(
   family: AddressFamily = 4,
   covers = (_table: number): boolean => true,
 ): void {
-  const listed = listRules(socket, family).filter(({ table }) => covers(table));
-  const wantedKeys = new Set(wanted.map(ruleKey));
-  for (const rule of missingRules(listed.filter(isCurrent), wanted)) addRule(socket, rule);
-  for (const rule of listed)
+  const all = listRules(socket, family);
+  const listed = all.filter(({ table }) => covers(table));
+  const placed = placeRules(all, wanted);
+  const wantedKeys = new Set(placed.map(ruleKey));
+  for (const rule of missingRules(listed.filter(isCurrent), placed)) addRule(socket, rule);
+  for (const rule of listed.toReversed())
     if (isOwn(rule) && !(isCurrent(rule) && wantedKeys.has(ruleKey(rule)))) deleteRule(socket, rule, rule.protocol);
 }
 

@@ -71,7 +71,16 @@ const endsField = {
   cookie: 40,
 } as const;
 const requestField = { family: 0, protocol: 1, extensions: 2, states: 4, ends: 8 } as const;
-const answerField = { family: 0, state: 1, unanswered: 3, ends: 4, unread: 56, uid: 64, inode: 68 } as const;
+const answerField = {
+  family: 0,
+  state: 1,
+  unanswered: 3,
+  ends: 4,
+  unread: 56,
+  unsent: 60,
+  uid: 64,
+  inode: 68,
+} as const;
 
 /** Requests all sockets of one socket family in these states. */
 export function listRequest(socketFamily: AddressFamily, states: Iterable<TcpSocketState>): Uint8Array {
@@ -82,9 +91,12 @@ export function listRequest(socketFamily: AddressFamily, states: Iterable<TcpSoc
   return bytes;
 }
 
-/** Requests the UDP sockets that have no peer. */
-export function udpListenerRequest(socketFamily: AddressFamily): Uint8Array {
-  const bytes = listRequest(socketFamily, ["CLOSE"]);
+/** Requests UDP sockets; by default those that have no peer. */
+export function udpListenerRequest(
+  socketFamily: AddressFamily,
+  states: readonly TcpSocketState[] = ["CLOSE"],
+): Uint8Array {
+  const bytes = listRequest(socketFamily, states);
   bytes[requestField.protocol] = udpProtocol;
   return bytes;
 }
@@ -195,6 +207,7 @@ export function decodeProgress(payload: Uint8Array): (TcpSocket & SocketProgress
     segments: view.getUint32(progressField.segments, true),
     dataSegments: view.getUint32(progressField.dataSegments, true),
     unreadBytes: viewOf(payload).getUint32(answerField.unread, true),
+    unsentBytes: viewOf(payload).getUint32(answerField.unsent, true),
   });
 }
 

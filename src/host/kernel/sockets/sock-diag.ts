@@ -133,6 +133,22 @@ export function listUdpListeners(netlink: NetlinkSocket): TcpListener[] {
   );
 }
 
+/** The ports at which UDP sockets, with or without a peer, receive for the address. Undefined without the module udp_diag. */
+export function listUdpPorts(netlink: NetlinkSocket, address: IpAddress): ReadonlySet<number> | undefined {
+  const ports = new Set<number>();
+  for (const family of [4, 6] as const) {
+    const outcome = netlink.tryDump(
+      sockDiagMessage.byFamily,
+      udpListenerRequest(family, ["CLOSE", "ESTABLISHED"]),
+      "list UDP sockets",
+    );
+    if (!outcome.ok) return undefined;
+    for (const { local, localPort, isWildcard } of listenersOf(outcome.messages))
+      if (isWildcard || local === address) ports.add(localPort);
+  }
+  return ports;
+}
+
 function listenersOf(messages: Iterable<NetlinkMessage>): TcpListener[] {
   const listeners: TcpListener[] = [];
   for (const message of messages) {

@@ -32,3 +32,16 @@ describe("the progress of a connection (R20)", () => {
     expect(counts).toEqual({ ...nothing, ...expected });
   });
 });
+
+it.each([
+  ["reads nothing", { read: 0, unsentBytes: 0 }, 1],
+  ["reads slowly", { read: 1, unsentBytes: 0 }, 0],
+  ["waits for a slow reader", { read: 0, unsentBytes: 100 }, 0],
+])("counts a socket as unserved only if its server hangs: one that %s", (_, { read, unsentBytes }, unserved) => {
+  const meter = new ProgressMeter();
+  const counts = [1, 2, 3, 4].map((second) => {
+    const socket = { ...idle, bytes: BigInt(10 * second), unreadBytes: (10 - read) * second, unsentBytes };
+    return meter.note([socket], [], { established: 0, unacknowledged: 0 }, 1_000 * second);
+  });
+  expect(counts.map((count) => count.unserved)).toEqual([0, 0, 0, unserved]);
+});

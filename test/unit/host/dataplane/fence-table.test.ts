@@ -11,6 +11,10 @@ describe("the fence in the kernel", () => {
         "add table inet baton_fence",
         "delete table inet baton_fence",
         'add table inet baton_fence { comment "7 coordinator1 12 AP8QAP8QAP8QAP8QAP8QAP8QAP8QAP8QAP8QAP8Qq80"; }',
+        "add chain inet baton_fence first",
+        "add chain inet baton_fence original",
+        "add rule inet baton_fence original return",
+        "delete chain inet baton_fence first",
         "",
       ].join("\n"),
     );

@@ -7,7 +7,8 @@ import { formatRanges } from "../../../../src/host/dataplane/gateway/address-ran
 import { planFastPath } from "../../../../src/host/dataplane/gateway/fast-path.ts";
 import {
   type FastTable,
-  renderFastChange,
+  fastChange,
+  renderElements,
   renderFastTable,
 } from "../../../../src/host/dataplane/gateway/fast-table.ts";
 import { gatewayTable } from "../../../../src/host/dataplane/gateway/gateway-ruleset.ts";
@@ -17,6 +18,11 @@ import { after, before, devices, ip, prefix, retiring } from "./gateway-states.t
 
 function tableOf(state: GatewayState, host = fastHost, removed: readonly IpAddress[] = []): FastTable {
   return { plan: planFastPath(host, state), main: gatewayTable(devices, state, new Set(removed)) };
+}
+
+function renderFastChange(previous: FastTable, next: FastTable): string {
+  const { deleted, added } = fastChange(previous, next);
+  return renderElements("delete", deleted) + renderElements("add", added);
 }
 
 describe("the table of a gateway's fast path", () => {

@@ -732,7 +732,7 @@ export interface ProgressReport {
   stalled: number;
   /** Of the stalled ones: sockets at which no packet has arrived since. */
   unheard: number;
-  /** Of the stalled ones: translated connections whose backend does not acknowledge the client's data. */
+  /** Of the stalled ones: the server does not read, or a backend does not acknowledge, a client's data. */
   unserved: number;
 }
 
