@@ -75,7 +75,8 @@ export class FastPath {
     const complete = plan && this.#beginChange({ plan, main });
     if (complete === undefined) this.remove();
     const isWritten = writeMain();
-    if (!isWritten || !complete?.()) this.remove();
+    if (!isWritten || complete?.() === false) this.remove();
+    else if (complete === undefined && plan?.chains.length) this.#replace({ plan, main });
     return isWritten;
   }
 

@@ -43,16 +43,21 @@ ${inBothFamilies("rule add not fwmark 51820 table 51820", "rule add table main s
 export async function runNetworkd(namespace: string): Promise<void> {
   const shell = (script: string) => runCommand("ip", ["netns", "exec", namespace, "sh", "-ec", script]);
   await shell(inBothFamilies("rule add preference 9999 fwmark 1 table 99", "route add blackhole default table 99"));
-  await shell("ip link add other up type veth peer name spare");
   const script = `mount -t tmpfs none /run; mount -t tmpfs none /etc/systemd; mount -o remount,bind,ro /sys
     umask 022; mkdir -p /run/systemd/network
     printf '[Match]\\nName=spare\\n[Network]\\nAddress=172.31.0.1/24\\n' >/run/systemd/network/spare.network
-    exec /lib/systemd/systemd-networkd`;
+    SYSTEMD_LOG_TARGET=console exec /lib/systemd/systemd-networkd`;
   const networkd = spawn("ip", ["netns", "exec", namespace, "unshare", "--mount", "sh", "-ec", script], {
-    stdio: "ignore",
+    stdio: ["ignore", "ignore", "pipe"],
   });
   const ended = once(networkd, "exit");
+  let log = "";
+  networkd.stderr.on("data", (text) => {
+    log += text;
+  });
   try {
+    await until("systemd-networkd to start", 30_000, () => log.includes("Enumeration completed"));
+    await shell("ip link add other up type veth peer name spare");
     await until("systemd-networkd to configure the device and delete foreign rules", 30_000, async () => {
       const state = await shell(inBothFamilies("rule", "address"));
       return state.includes("172.31.0.1") && !state.includes("lookup 99");

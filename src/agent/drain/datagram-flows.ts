@@ -54,8 +54,8 @@ interface Drain {
   restorations: number | undefined;
   /** Ports that this agent has put into the set `udp_served`. */
   readonly served: Set<number>;
-  /** Ports that had a socket at the last count. Those of translated flows may never have one. */
-  socketPorts: ReadonlySet<number>;
+  /** Ports that had a socket at the last count, or have refused a datagram since. A transparent proxy needs none. */
+  socketPorts: Set<number>;
   /** Flows that the last count has missed in the set. */
   missed: ReadonlySet<string>;
 }
@@ -121,9 +121,10 @@ export class DatagramFlows implements Disposable {
     if (deleteConntrack(this.#changes, { protocol: "udp", original }) === "absent")
       deleteConntrack(this.#changes, { protocol: "udp", original: reversed(original) });
     const now = state?.addresses.find(({ private: own }) => own === original.destination);
-    if (now === undefined || !hasSwitched(now.egress)) return;
+    if (state === undefined || now === undefined || !hasSwitched(now.egress)) return;
     const { source: peer, sourcePort: peerPort, destinationPort: port } = original;
     const key: FlowKey = { address: now.address, protocol: "udp", peer, peerPort, port };
+    this.#drainOf(now, now.egress.link, state).socketPorts.add(port);
     if (this.#observer.report(key, "closed")) this.#change(sentFlows("remove", now.egress.link, [key]));
   }
 
@@ -209,11 +210,11 @@ export class DatagramFlows implements Disposable {
     const bound = sent.size === 0 ? undefined : list();
     if (bound === undefined) return;
     const missing = drain.socketPorts.difference(bound);
-    drain.socketPorts = bound;
+    drain.socketPorts = new Set(bound);
     if (missing.size === 0) return;
     // A listing may miss a socket while others are closed.
     const closed = missing.difference(list() ?? missing);
-    const ended = [...sent.values()].filter(({ port }) => closed.has(port));
+    const ended = [...sent.values()].filter((key) => closed.has(key.port) && isOfSocket(known.get(idOf(key))?.record));
     const end = (key: FlowKey): void => {
       this.#change(sentFlows("remove", drain.link, [key]));
       this.#end(known.get(idOf(key)) ?? { key });
@@ -247,6 +248,15 @@ export class DatagramFlows implements Disposable {
 /** Whether this host has asked something and got the answer, for example from a name server. Nothing more will follow. */
 function isQuestion({ original, status }: ConntrackRecord, { private: own }: AgentAddress): boolean {
   return original.destination !== own && (status & assured) === 0;
+}
+
+/** Whether connection tracking shows that this host does not translate the flow. */
+function isOfSocket(record: ConntrackRecord | undefined): boolean {
+  if (record === undefined) return false;
+  const back = reversed(record.original);
+  return (["source", "sourcePort", "destination", "destinationPort"] as const).every(
+    (end) => back[end] === record.reply[end],
+  );
 }
 
 /** Whether the policy gives the flow's datagrams to the holder. */

@@ -169,7 +169,9 @@ function isJammed(reading: Reading): boolean {
  * than those that have just ended. Nothing is known about the time before the first reading.
  */
 function beginsJam(readings: readonly Reading[], now: Reading): boolean {
-  const { stalled, sampled } = now.progress;
+  const { stalled, sampled, unserved } = now.progress;
+  // A dead client does not keep a server from taking data.
+  if (unserved >= stalledMin(now)) return isJammed(now);
   const recent = readings.slice(-onsetReadings).map(({ progress }) => progress.stalled);
   const rise = stalled - (readings.length < onsetReadings ? 0 : Math.min(...recent));
   const ended = Math.max(...readings.map(({ open }) => open)) - now.open;

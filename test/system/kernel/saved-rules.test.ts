@@ -14,6 +14,6 @@ it.each(rulesets)("nft loads its own listing of %s", (name) => {
   using namespace = new Namespace("saved");
   namespace.ip("link add eth0 type veth peer name eth1");
   const script =
-    'nft -f "$0" && saved=$(nft list ruleset) && nft flush ruleset && echo "$saved" | nft -f - && nft list tables';
+    'nft -f "$0" && nft "table inet later { chain status { }; }" && saved=$(nft list ruleset) && nft flush ruleset && echo "$saved" | nft -f - && nft list tables';
   expect(namespace.exec("sh", "-c", script, join(golden, name))).toContain("baton");
 });

@@ -110,6 +110,12 @@ describe("baton doctor", () => {
     });
   });
 
+  it("demands neither forwarding nor free marks for floating addresses", async () => {
+    await shell("vm-a", "nft flush chain ip late f");
+    const agent = "name: a\nfloating: [{ address: 10.77.0.200, peers: [10.77.0.12] }]\n";
+    expect(await doctor("vm-a", { agent })).toMatchObject({ forwarding: { state: "ok" }, marks: { state: "ok" } });
+  });
+
   it("names swapped devices, disabled forwarding and a wrong fabric, each with its remedy", async () => {
     await shell("vm-a", "ip link add eth1 type veth");
     const gateway = configOf("gateway-gw1").replace(/eth[01]/g, (device) => (device === "eth0" ? "eth1" : "eth0"));

@@ -60,7 +60,7 @@ async function expectAnswers(server: string): Promise<void> {
 
 /** The service has replaced the copy of its fence, which it writes together with its rules. */
 async function untilRestored(host: string): Promise<void> {
-  const original = /chain original \{ # handle 2\s+return # handle \d+\s+\}/;
+  const original = /chain written \{ # handle 2\s+return # handle \d+\s+\}/;
   await expect.poll(() => shell(host, "nft -a list table inet baton_fence"), soon).toMatch(original);
 }
 
@@ -131,18 +131,21 @@ it("keeps connections and flows when systemd-networkd starts while no agent runs
   });
 });
 
-it("gives UDP flows to the target when the source's socket has closed, before their next datagram (U3)", async () => {
+it("gives all UDP flows to the target when the source's socket has closed, also the silent ones (U3)", async () => {
   await save("drain");
   await lab.peers["vm-a"].call("stop", udpPort);
+  for (const flow of [...flows.splice(0, 1), ...flows.splice(-1)])
+    await lab.peers.client1.call("send", flow, "refused");
   await expect.poll(() => shell("vm-b", "nft list ruleset"), soon).not.toContain(`. ${udpPort}`);
   await expectAnswers("vm-b");
 });
 
 it.each(hosts)("loads the saved firewalls of %s into an empty kernel", async (host) => {
   for (const when of ["rest", "drain"]) {
-    const boot = `ip link add eth0 type veth peer name eth1; nft -f ${fileOf(host, when)}; nft list tables`;
+    const boot = `ip link add eth0 type veth peer name eth1; nft -f ${fileOf(host, when)}; nft list ruleset`;
     const tables = await shell(host, `unshare --net sh -ec '${boot}'`);
-    expect(tables).toContain("table inet baton\n");
+    expect(tables).toContain("table inet baton {");
+    if (host === "gw1") expect(tables).toMatch(/chain from_public \{\s+accept/);
     expect(tables).not.toMatch(/baton_guard|baton_gateway/);
   }
 });

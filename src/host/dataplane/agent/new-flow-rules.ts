@@ -103,11 +103,12 @@ const renderers: Renderers = {
       const forget = `delete @${setName.ofLink("own_syn", link)} { ${inbound} }`;
       // Connection tracking has an entry for the SYN and sees no other packet. The mark keeps it out of the address's flows.
       const elsewhere = scope.setConnectionMark(connectionMark(marks, "new", address.generation));
-      const mark = `${elsewhere} ${scope.setMark(packetMark(marks, "followed", link))}`;
+      const mark = scope.setMark(packetMark(marks, "followed", link));
       return [
         ...listeners(scope, address.private, "tcp").map((listens) => `${opening} ${listens} accept`),
         `${opening} ${unservedLimit} accept`,
-        `${opening} ${forget} ${mark} ${ttl} set ${openingTtl} ${daddr} set ${ownerPrivate} accept`,
+        // If `meta` follows `ct mark set`, nft 1.0 takes names such as "status" for keywords in the rest of a saved firewall.
+        `${opening} ${forget} ${mark} ${ttl} set ${openingTtl} ${daddr} set ${ownerPrivate} ${elsewhere} accept`,
       ];
     },
   },

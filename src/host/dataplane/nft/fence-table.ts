@@ -16,7 +16,7 @@ export const fenceTableName = "inet baton_fence";
  * lacks the numbers. This chain follows a deleted one, so it has the number 1 only in a copy. If the copy was added to the
  * original, the chain has a second rule.
  */
-export const originalChain = "original";
+export const originalChain = "written";
 const addOriginal = [
   `add chain ${fenceTableName} first`,
   `add chain ${fenceTableName} ${originalChain}`,
