@@ -93,9 +93,9 @@ export class KernelTable implements Disposable {
     const text = `${start}${renderTable(table)}${fence === undefined ? removeFence : renderFence(fence)}${removeGate}`;
     this.#fastPath?.remove();
     const outcome = this.#run(text);
-    // The kernel refuses this if another program has just removed the table. The next check restores it.
-    if (outcome.ok && start !== "")
-      refusalOf(() => this.#watch.during(() => commit(this.#netlink, bypassRenames(this.#netlink, tableName))));
+    const renames = outcome.ok && start !== "" ? bypassRenames(this.#netlink, tableName) : [];
+    // The kernel refuses them if another program has just removed the table. A later check restores it.
+    if (renames.length > 0) refusalOf(() => this.#watch.during(() => commit(this.#netlink, renames)));
     return outcome;
   }
 
@@ -106,7 +106,7 @@ export class KernelTable implements Disposable {
 
   /** Whether the rules written last are still in the kernel, complete and unchanged. */
   hasRules(): boolean {
-    return !this.isDamaged() && standsUnder(this.#nftables, this.#fence);
+    return !this.isDamaged() && standsUnder(this.#nftables, this.#fence) && !isSavedCopy(this.#netlink);
   }
 
   /** Whether another program is known to have changed the table. Takes microseconds if nothing has changed. */

@@ -164,7 +164,7 @@ export class KernelState implements Disposable {
 
   /** Whether the rules written last are still in the kernel. */
   hasRules(): boolean {
-    return standsUnder(this.#nftables, this.#written) && this.#hasFastTable();
+    return standsUnder(this.#nftables, this.#written) && this.#hasFastTable() && !isSavedCopy(this.#netfilter);
   }
 
   #hasFastTable(): boolean {
