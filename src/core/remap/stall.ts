@@ -196,14 +196,18 @@ function judgeJam(
 /** Undefined while no packet has shown the place yet. */
 function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Reading): Place | undefined {
   const { stalled, unheard, unserved } = now.progress;
-  const candidates = sectionsOf(now);
+  // Data that nothing takes has reached the source, whatever the counters of the other sections suggest.
+  const isUnserved = 2 * unserved > stalled;
+  const candidates = sectionsOf(now).filter(
+    ({ place }) => !isUnserved || place === "in-source" || place === "back-in-source",
+  );
   const ageMs = now.atMs - jam.first.atMs;
   const lossy =
     candidates.find(({ place }) => (leaks[place]?.sinceMs ?? last.atMs) < last.atMs) ??
     candidates.find((section) => losesSome(section, jam, last, now));
   if (lossy !== undefined) return lossy.place;
   if (ageMs < confirmMs.leak && candidates.some((section) => mayLose(section, jam, now))) return undefined;
-  if (2 * unserved > stalled) return "behind-source";
+  if (isUnserved) return "behind-source";
   if (now.way === undefined) return "unlocated";
   const [arrive, leave] = directions.map((direction) => grownPackets(direction, jam.first, now) > 0);
   if (!leave) return arrive || ageMs >= retransmitsWithinMs ? "back-in-source" : undefined;
