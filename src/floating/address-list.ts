@@ -1,7 +1,8 @@
 /** The addresses and peers that an agent serves: the wanted ones, and removed ones until they have drained. */
 import { isDeepStrictEqual } from "node:util";
 import { familyOf, type IpAddress } from "../core/flow/address.ts";
-import { type FloatingAddress, peerSet, peersOf, straySet } from "../host/dataplane/floating/layout.ts";
+import { type FloatingAddress, peersOf } from "../host/dataplane/floating/layout.ts";
+import { peerSet } from "../host/dataplane/floating/sets.ts";
 import { listDevices } from "../host/kernel/devices/device.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { AddressStateFiles } from "./address-state.ts";
@@ -107,9 +108,11 @@ function usageOf(census: Census, roles: Pick<Roles, "of">): Usage {
     census.addressesIn(familyOf(address), set)?.has(address);
   return {
     roleOf: (address) => roles.of(address),
-    isStillAddressed: (address) => has(straySet, address) === true,
+    isStillAddressed: (address) => has("strays", address) === true,
     isActive: (address, peer) =>
       has(peerSet("idle", peer), address) !== true &&
-      (["awaited", "answering"] as const).some((kind) => has(peerSet(kind, peer), address) !== false),
+      (["prompt", "awaited", "pausing", "answering"] as const).some(
+        (kind) => has(peerSet(kind, peer), address) !== false,
+      ),
   };
 }

@@ -1,19 +1,28 @@
-/** Finds the peers to which this host may hand on many packets. */
+/** Finds the peers with which this host may exchange clients' packets. */
 
-import { familyOf } from "../core/flow/address.ts";
-import { canTakeFastPath } from "../host/dataplane/floating/fast-path.ts";
-import { type FloatingLayout, type Peer, peerSet, sharedWith } from "../host/dataplane/floating/layout.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import { type FloatingLayout, type Peer, sharedWith } from "../host/dataplane/floating/layout.ts";
 import type { Census } from "./census.ts";
 import type { Roles } from "./roles.ts";
 
-/** The living peers on a common segment that may have connections of an address which this host holds. */
-export function busyPeers(census: Census, { addresses, peers }: FloatingLayout, roles: Roles): Peer[] {
-  return peers.filter(canTakeFastPath).filter(({ address: peer }) => {
-    const held = sharedWith(peer, addresses).filter((address) => roles.of(address) === "holder");
-    if (held.length === 0) return false;
-    const [idle, answering] = (["idle", "answering"] as const).map((kind) =>
-      census.addressesIn(familyOf(peer), peerSet(kind, peer)),
-    );
-    return held.some((address) => answering?.has(address) && !idle?.has(address));
+/** A peer that holds an address or has connections of it, while this host does too. */
+export interface BusyPeer {
+  readonly peer: Peer;
+  readonly address: IpAddress;
+}
+
+/** Includes a peer that has paused. */
+export function busyPeers(
+  census: Census,
+  { addresses, peers }: Pick<FloatingLayout, "addresses" | "peers">,
+  roles: Roles,
+): BusyPeer[] {
+  return peers.flatMap((peer) => {
+    const served = sharedWith(peer.address, addresses).filter((address) => roles.of(address) !== "idle");
+    const idle = served.length === 0 ? undefined : census.ofPeer("idle", peer.address);
+    const others = served.filter((address) => !idle?.has(address));
+    if (others.length === 0) return [];
+    const alive = (["answering", "survived"] as const).map((kind) => census.ofPeer(kind, peer.address));
+    return others.filter((address) => alive.some((set) => set?.has(address))).map((address) => ({ peer, address }));
   });
 }

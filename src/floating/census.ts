@@ -1,13 +1,16 @@
 /** Reads from the kernel what this host has of its floating addresses, and what it knows of its peers. */
 
-import type { AddressFamily, IpAddress } from "../core/flow/address.ts";
+import { type AddressFamily, familyOf, type IpAddress } from "../core/flow/address.ts";
+import type { ConntrackRecord } from "../core/flow/observe.ts";
 import { listConnections, type TcpConnections } from "../host/connections/open-connections.ts";
-import { type FloatingAddress, familiesOf, floatingTable, udpSet } from "../host/dataplane/floating/layout.ts";
+import { type FloatingAddress, familiesOf, floatingTable } from "../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../host/dataplane/floating/ports.ts";
+import { type PeerSet, peerSet, sharedDevicesSet, udpSet } from "../host/dataplane/floating/sets.ts";
 import { openConntrack } from "../host/kernel/conntrack/conntrack.ts";
+import { findDevice } from "../host/kernel/devices/device.ts";
 import { KernelError } from "../host/kernel/kernel-error.ts";
 import { streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
-import { isLocal } from "../host/kernel/routing/route.ts";
+import { isLocal, pathTowards } from "../host/kernel/routing/route.ts";
 import { addressFromRaw, openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { openSockDiag } from "../host/kernel/sockets/sock-diag.ts";
 
@@ -60,8 +63,10 @@ export class Census implements Disposable {
     );
     return new Map(
       addresses.map((entry) => {
-        const own = { sockets: [], translated: [], ...tcp.get(entry.address), udp: udp.get(entry.address) ?? [] };
-        return [entry.address, followedOf(entry, own)];
+        const { address } = entry;
+        const { sockets = [], translated = [] } = tcp.get(address) ?? {};
+        const own = { sockets, translated: this.#withoutRouted(address, translated), udp: udp.get(address) ?? [] };
+        return [address, followedOf(entry, own)];
       }),
     );
   }
@@ -83,20 +88,55 @@ export class Census implements Disposable {
 
   /** The elements of a set of addresses; undefined if the kernel lacks the set. */
   addressesIn(family: AddressFamily, set: string): ReadonlySet<IpAddress> | undefined {
-    const keys = this.#keys(family, set);
+    const keys = this.keysIn(family, set);
     return keys && new Set(keys.flatMap((key) => addressFromRaw(key) ?? []));
   }
 
-  [Symbol.dispose](): void {
-    this.#resources.dispose();
+  sharedDevices(family: AddressFamily): string[] {
+    return (this.keysIn(family, sharedDevicesSet) ?? []).map((name) =>
+      Buffer.from(name).toString().replaceAll("\0", ""),
+    );
   }
 
-  #keys(family: AddressFamily, set: string): Uint8Array[] | undefined {
+  ofPeer(kind: PeerSet, peer: IpAddress): ReadonlySet<IpAddress> | undefined {
+    return this.addressesIn(familyOf(peer), peerSet(kind, peer));
+  }
+
+  /** Those of the addresses that a peer holds too, and for which clients have lately sent only to a peer. */
+  bypassed(addresses: readonly FloatingAddress[]): FloatingAddress[] {
+    const all = (set: string): IpAddress[] =>
+      familiesOf(addresses).flatMap((family) => [...(this.addressesIn(family, set) ?? [])]);
+    const bypassed = all("bypassed");
+    const addressed = bypassed.length === 0 ? [] : all("addressed");
+    return addresses
+      .filter(({ address }) => bypassed.includes(address) && !addressed.includes(address))
+      .filter(({ address, peers }) => peers.some((peer) => this.ofPeer("holding", peer)?.has(address)));
+  }
+
+  /** Undefined if the kernel lacks the set. */
+  keysIn(family: AddressFamily, set: string): Uint8Array[] | undefined {
     try {
       return Array.from(streamSetKeys(this.netfilter, floatingTable(family), set), (key) => key.slice());
     } catch (error) {
       if (isMissing(error)) return undefined;
       throw error;
     }
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+
+  /** Leaves out a router's connections, as the rules do (src/host/dataplane/floating/exemption-rules.ts). */
+  #withoutRouted(address: IpAddress, records: readonly ConntrackRecord[]): readonly ConntrackRecord[] {
+    if (records.length === 0) return records;
+    const shared = this.sharedDevices(familyOf(address)).flatMap((name) => findDevice(this.routes, name)?.index ?? []);
+    const byMachine = Map.groupBy(records, ({ original, reply }) => {
+      if (original.source === reply.destination) return reply.source;
+      return original.destination === reply.source ? original.source : undefined;
+    });
+    return [...byMachine].flatMap(([inner, own]) =>
+      inner !== undefined && shared.includes(pathTowards(this.routes, inner)?.device ?? 0) ? [] : own,
+    );
   }
 }

@@ -42,6 +42,8 @@ export const floatingFields = {
     .refine((entries) => peersOf(entries).length <= allPeersMax, { error: `at most ${allPeersMax} different peers` }),
   /** A UDP flow ends when this host has sent nothing in it for this long. */
   udpIdleMs: z.int().min(1_000).max(3_600_000).default(120_000),
+  /** A peer that was alive after a move counts as dead when it has been silent for this long. */
+  peerTimeoutMs: z.int().min(2_000).max(600_000).default(15_000),
 };
 
 export const floatingConfigSchema = z.strictObject({

@@ -1,7 +1,8 @@
 /** Ends connections and UDP flows of floating addresses, with or without a running agent. */
 import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import { type CutContext, type CutOutcome, cutTcp } from "../host/connections/cut.ts";
-import { floatingTable, udpSet } from "../host/dataplane/floating/layout.ts";
+import { floatingTable } from "../host/dataplane/floating/layout.ts";
+import { udpSet } from "../host/dataplane/floating/sets.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import type { Connections } from "./census.ts";
 import { udpElement } from "./tables.ts";

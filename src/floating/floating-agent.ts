@@ -3,72 +3,66 @@
  * tells the peers its role for each address.
  */
 
-import { existsSync } from "node:fs";
 import type { IpAddress } from "../core/flow/address.ts";
-import type { FloatingAddress, FloatingLayout } from "../host/dataplane/floating/layout.ts";
-import { defaultMarks, markLayout } from "../host/dataplane/nft/mark.ts";
-import { readForeignTracking } from "../host/kernel/nftables/tracking-rules.ts";
+import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import { RoutingEvents } from "../host/kernel/routing/routing-events.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
 import type { Logger } from "../runtime/log.ts";
+import { WorkCost } from "../runtime/work-cost.ts";
 import { AddressList } from "./address-list.ts";
 import { AddressStateFiles } from "./address-state.ts";
-import { busyPeers } from "./busy-peers.ts";
 import { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
 import { DatabaseWarnings } from "./databases.ts";
-import { hasNewLinkAddress, preparePeers } from "./peers.ts";
-import { removeFloating, sysctlFile } from "./removal.ts";
+import { FloatingKernel, type KernelSettings } from "./floating-kernel.ts";
+import { LostFlows } from "./letting-go/lost-flows.ts";
+import { hasNewLinkAddress } from "./peers.ts";
 import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
-import { applyRouting, floatingSysctls } from "./routing.ts";
 import type { AddressSource } from "./sources/source.ts";
 import { surveyPeers, troublesOf } from "./survey.ts";
-import { FloatingTables } from "./tables.ts";
 
 /** Time between two calls of {@link FloatingAgent.tick}. */
 export const tickMs = 50;
 /** Ticks between looks at the peers' link-layer addresses, reports, counts of a drain, and complete checks of the kernel. */
 const every = { neighbours: 4, report: 10, count: 20, check: 40 } as const;
+/** The largest share of the time that counting may take. */
+const countShare = 0.1;
 
-export interface FloatingSettings
-  extends Pick<FloatingConfig, "floating" | "stateDirectory" | "udpIdleMs" | "markMask"> {
+export interface FloatingSettings extends KernelSettings, Pick<FloatingConfig, "floating"> {
   /** The caller fills each peer's set of owned flows. */
   readonly hasOwnerSets?: boolean;
-  /** The caller removes the boot gate, because the host forwards other connections, too. */
-  readonly leavesGate?: boolean;
 }
 
 export class FloatingAgent implements Disposable {
   readonly #resources = new DisposableStack();
   readonly census = this.#resources.use(new Census());
-  readonly #tables: FloatingTables;
+  readonly #kernel: FloatingKernel;
   readonly #events = this.#resources.use(new RoutingEvents());
-  readonly #reporter = this.#resources.use(new Reporter(this.census));
+  readonly roles = new Roles(this.census, () => this.addresses);
+  readonly #reporter = this.#resources.use(new Reporter(this.census, this.roles));
+  readonly #lostFlows = new LostFlows(this.census);
+  readonly #countCost = new WorkCost();
   readonly #config: FloatingSettings;
-  readonly #sysctls: SavedSysctls;
   readonly #log: Logger;
   readonly #list: AddressList;
-  readonly roles: Roles;
   readonly databases: DatabaseWarnings;
-  /** What the rules in the kernel were rendered from. */
-  #layout: FloatingLayout | undefined;
+  #nextCountMs = 0;
   #ticks = 0;
   #writes = 0;
   /** Why the last tick has failed. */
   #fault: string | undefined;
-  #tunnelFaults: readonly string[] = [];
   #logged: readonly string[] = [];
 
   /** Writes the rules. @throws KernelError, or Error with nft's message */
   constructor(config: FloatingSettings, sysctls: SavedSysctls, log: Logger) {
     this.#config = config;
-    this.#sysctls = sysctls;
     this.#log = log;
-    this.#tables = this.#resources.use(new FloatingTables(this.census.netfilter, config.leavesGate !== true));
+    this.#kernel = this.#resources.use(
+      new FloatingKernel(config, { census: this.census, roles: this.roles, sysctls, log }),
+    );
     this.#list = new AddressList(config.floating, new AddressStateFiles(config), this.census, log);
     this.databases = new DatabaseWarnings(this.census, log);
-    this.roles = new Roles(this.census, () => this.addresses);
     this.#reconcile(true);
     this.#updateRoles(true);
     this.#list.save(this.#fault);
@@ -107,7 +101,7 @@ export class FloatingAgent implements Disposable {
     return [
       ...(this.#fault === undefined ? [] : [this.#fault]),
       ...this.#list.troubles,
-      ...this.#tunnelFaults,
+      ...this.#kernel.tunnelFaults,
       ...ofPeers.map(({ found, next }) => `${found}: ${next}`),
     ];
   }
@@ -117,17 +111,8 @@ export class FloatingAgent implements Disposable {
     const ticks = ++this.#ticks;
     const isCheck = ticks % every.check === 0;
     if (ticks % every.report === 0) this.#report(this.addresses.map(({ address }) => address));
-    this.#attempt(() => {
-      if (this.addresses.length === 0 && this.#fault === undefined) return;
-      const [tables, isRerouted] = [this.#tables.check(), this.#events.take()];
-      const isUrgent = this.#fault === undefined && (tables !== "quiet" || isRerouted);
-      const lacksPeer = ticks % every.report === 0 && this.#layout?.peers.length !== this.#list.numbers.size;
-      const isReaddressed =
-        ticks % every.neighbours === 0 && hasNewLinkAddress(this.census.routes, this.#layout?.peers ?? []);
-      if (isCheck || isUrgent || lacksPeer || isReaddressed) this.#reconcile(tables === "damaged");
-      if (isRerouted || ticks % every.count === 0) this.#updateRoles(isRerouted);
-      if (ticks % every.count === 0) this.#updateFastPath();
-    });
+    else if (this.#kernel.layout !== undefined) this.#reporter.sendToBusy(this.#kernel.layout, this.#kernel.busy);
+    if (this.addresses.length > 0 || this.#fault !== undefined) this.#attempt(() => this.#keepKernel(ticks));
     if (ticks % every.report === 0) this.#changeList(() => this.#list.checkDrains(this.roles));
     if (isCheck) this.databases.update(this.addresses);
     if (isCheck) this.#attempt(() => this.#logTroubles());
@@ -142,9 +127,8 @@ export class FloatingAgent implements Disposable {
     this.#attempt(() => {
       change();
       if (this.addresses === before) return;
-      this.#reconcile(before.length > 0 && this.#tables.check() === "damaged");
+      this.#reconcile(before.length > 0 && this.#kernel.tables.check() === "damaged");
       this.#updateRoles(true);
-      this.#updateFastPath();
     });
     this.#list.save(this.#fault);
   }
@@ -159,77 +143,55 @@ export class FloatingAgent implements Disposable {
     }
   }
 
+  #keepKernel(ticks: number): void {
+    const kernel = this.#kernel;
+    const [tables, isRerouted] = [kernel.tables.check(), this.#events.take()];
+    const [isCheck, isReport] = [ticks % every.check === 0, ticks % every.report === 0];
+    const mayTry = this.#fault === undefined || isReport;
+    if (tables === "damaged" && mayTry) this.#reconcile(true);
+    if (isRerouted || (ticks % every.count === 0 && performance.now() >= this.#nextCountMs))
+      this.#updateRoles(isRerouted);
+    const peers = kernel.layout?.peers ?? [];
+    const isStale =
+      tables === "disturbed" ||
+      isRerouted ||
+      (isReport && (peers.length !== this.#list.numbers.size || kernel.hasOtherBusyPeers())) ||
+      (ticks % every.neighbours === 0 && hasNewLinkAddress(this.census.routes, peers));
+    if (isCheck || (isStale && mayTry)) this.#reconcile(false);
+    if (isReport) this.#tellLosses();
+  }
+
   #reconcile(isDamaged: boolean): void {
-    if (this.addresses.length > 0) this.#writeRules(isDamaged);
-    else if (this.#layout !== undefined || existsSync(sysctlFile(this.#config))) this.#removeRules();
-    this.#fault = undefined;
-  }
-
-  #removeRules(): void {
-    // Only the socket that has written the guard can remove it.
-    if (this.#layout !== undefined) this.#tables.write({ ...this.#layout, addresses: [], peers: [] }, []);
-    this.#sysctls.restore();
-    removeFloating(this.#config, (message) => this.#log.error(message), this.#config);
-    this.#layout = undefined;
-    this.#tunnelFaults = [];
-    this.#writes++;
-  }
-
-  #writeRules(isDamaged: boolean): void {
-    const [{ addresses, hasOwnerSets }, { udpIdleMs, markMask }] = [this, this.#config];
-    const { peers, faults } = preparePeers(
-      this.census.routes,
-      addresses,
-      this.#list.numbers,
-      this.#layout?.peers ?? [],
-    );
-    this.#tunnelFaults = faults;
-    // A firewall that reloads its rules tracks nothing for a moment.
-    const isTracking = this.#layout?.isTracking === true || readForeignTracking(this.census.netfilter).needs;
-    const layout = {
-      addresses,
-      peers,
-      marks: markLayout(markMask) ?? defaultMarks,
-      udpIdleMs,
-      isTracking,
-      hasOwnerSets,
-    };
-    applyRouting(this.census.routes, layout);
-    this.#sysctls.apply(floatingSysctls(layout));
-    if (isDamaged || JSON.stringify(layout) !== JSON.stringify(this.#layout)) {
-      const unguarded = this.#tables.write(layout, isDamaged ? this.roles.udpFlows : []);
-      if (unguarded !== undefined)
-        this.#log.warn(
-          { message: unguarded },
-          "this kernel refused the guard table: if another program removes baton's rules, connections may break",
-        );
-      if (isDamaged && this.#layout !== undefined)
-        this.#log.warn("another program changed baton's rules: they are restored");
-      this.#layout = layout;
+    const { addresses, hasOwnerSets } = this;
+    const wanted = { addresses, hasOwnerSets, numbers: this.#list.numbers, doubtedReplies: new Set<IpAddress>() };
+    if (this.#kernel.set(wanted, isDamaged)) {
       this.#writes++;
       this.#report(addresses.map(({ address }) => address));
     }
+    this.#fault = undefined;
   }
 
   #updateRoles(mayHaveHeld: boolean): void {
-    const changed = this.roles.update(mayHaveHeld);
+    const [{ roles }, { layout, tables }, beganMs] = [this, this.#kernel, performance.now()];
+    const changed = roles.update(mayHaveHeld);
+    this.#nextCountMs = beganMs + this.#countCost.periodMs(performance.now() - beganMs, countShare);
     this.#report(changed);
     for (const address of changed)
-      this.#log.info({ address, role: this.roles.of(address), left: this.roles.left(address) }, "the role has changed");
+      this.#log.info({ address, role: roles.of(address), left: roles.left(address) }, "the role has changed");
+    if (layout !== undefined) tables.setClients(layout, (address) => roles.connections(address));
+    if (changed.length > 0) this.#reconcile(false);
   }
 
-  #updateFastPath(): void {
-    if (this.#layout === undefined) return;
-    const refusal = this.#tables.setFastPath(this.#layout, busyPeers(this.census, this.#layout, this.roles));
-    if (refusal !== undefined)
-      this.#log.warn(
-        { message: refusal },
-        "this kernel refused the fast path: packets for peers take more processor time",
-      );
+  #tellLosses(): void {
+    const { layout } = this.#kernel;
+    if (layout === undefined) return;
+    const { losses, notices } = this.#lostFlows.take(layout.peers);
+    for (const { hash, ...to } of notices) this.#reporter.sendOne(layout, to, { notice: hash });
+    for (const loss of losses) this.#log.warn(loss, "let go of connections");
   }
 
   #report(addresses: readonly IpAddress[]): void {
-    if (this.#layout !== undefined) this.#reporter.send(this.#layout, addresses, (address) => this.roles.of(address));
+    if (this.#kernel.layout !== undefined) this.#reporter.send(this.#kernel.layout, addresses);
   }
 
   #logTroubles(): void {

@@ -12,6 +12,8 @@ export function readHostNetwork(routes: NetlinkSocket): HostNetwork {
   return { devices: listDevices(routes), pathTo: (address) => pathTowards(routes, address) };
 }
 
+type Prepared = Omit<Peer, "deviceIndex">;
+
 export interface PreparedPeers {
   readonly peers: readonly Peer[];
   /** Why the kernel has refused tunnels. */
@@ -27,7 +29,7 @@ export function preparePeers(
 ): PreparedPeers {
   const host = readHostNetwork(routes);
   const faults: string[] = [];
-  const peers = [...numbers].flatMap(([address, number]): Peer[] => {
+  const prepared = [...numbers].flatMap(([address, number]): Prepared[] => {
     const known = before.find((peer) => peer.address === address);
     const found = pathToPeer(address, addresses, host, number);
     const path = found.ok ? found.value : known?.tunnel && known;
@@ -43,7 +45,11 @@ export function preparePeers(
       return [];
     }
   });
-  removeTunnels(routes, readHostNetwork(routes).devices, peers);
+  const devices = listDevices(routes);
+  const peers = prepared.flatMap((peer) =>
+    devices.filter(({ name }) => name === peer.device).map(({ index }) => ({ ...peer, deviceIndex: index })),
+  );
+  removeTunnels(routes, devices, peers);
   return { peers, faults };
 }
 
@@ -55,7 +61,7 @@ export function hasNewLinkAddress(routes: NetlinkSocket, peers: readonly Peer[])
   });
 }
 
-function neighbourOf(routes: NetlinkSocket, path: PeerPath, known: Peer | undefined): Peer[] {
+function neighbourOf(routes: NetlinkSocket, path: PeerPath, known: Peer | undefined): Prepared[] {
   const linkAddress = resolveNeighbour(routes, path) ? findNeighbour(routes, path)?.linkAddress : known?.linkAddress;
   return linkAddress ? [{ ...path, linkAddress }] : [];
 }

@@ -31,7 +31,7 @@ export function removeFloating(
   // This fails if the kernel has no such table.
   nftables.run(`delete table ${fastTable}\n`);
   nftables.apply(addressFamilies.map(removeTable).join("") + (leavesGate ? "" : removeGate));
-  applyRouting(routes, { addresses: [], peers: [], marks: defaultMarks });
+  applyRouting(routes, { addresses: [], peers: [], served: [], marks: defaultMarks });
   removeTunnels(routes, listDevices(routes), []);
   new SavedSysctls(sysctlFile(config), onSysctlsLost).restore();
   rmSync(sysctlFile(config), { force: true });

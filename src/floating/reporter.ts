@@ -1,35 +1,61 @@
 /** Sends reports and source tests to the peers. The network may refuse a packet, which the missing answer shows. */
 
-import { familyOf, type IpAddress } from "../core/flow/address.ts";
-import { type FloatingLayout, type Peer, peerSet, sharedWith } from "../host/dataplane/floating/layout.ts";
-import { buildReport, buildSourceTest, type Role } from "../host/dataplane/floating/reports.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import { type FloatingLayout, type Peer, sharedWith } from "../host/dataplane/floating/layout.ts";
+import { buildReport, buildSourceTest, type Report } from "../host/dataplane/floating/reports.ts";
 import { detourMark, relayedReplyMark } from "../host/dataplane/nft/mark.ts";
 import { RawIpSocket } from "../host/kernel/sockets/raw-socket.ts";
+import type { BusyPeer } from "./busy-peers.ts";
 import type { Census } from "./census.ts";
+import type { Roles } from "./roles.ts";
+
+/** Reports for each call of {@link Reporter.sendToBusy}. With more busy peers and addresses, these take turns. */
+const busyReportsMax = 16;
 
 export class Reporter implements Disposable {
   readonly #socket = new RawIpSocket();
-  readonly #census: Pick<Census, "addressesIn">;
+  readonly #census: Pick<Census, "ofPeer">;
+  readonly #roles: Roles;
+  #turn = 0;
 
-  constructor(census: Pick<Census, "addressesIn">) {
+  constructor(census: Pick<Census, "ofPeer">, roles: Roles) {
     this.#census = census;
+    this.#roles = roles;
   }
 
   /** Each peer also gets one report of full size. */
-  send(layout: FloatingLayout, addresses: readonly IpAddress[], roleOf: (address: IpAddress) => Role): void {
+  send(layout: FloatingLayout, addresses: readonly IpAddress[]): void {
     const wanted = new Set(addresses);
     for (const peer of layout.peers) {
       const shared = sharedWith(peer.address, layout.addresses).filter((address) => wanted.has(address));
-      const mark = peer.tunnel === undefined ? 0 : detourMark(layout.marks, peer.index);
-      for (const [at, address] of [...shared, ...shared.slice(0, 1)].entries()) {
-        const report = { address, role: roleOf(address), isFullSize: at === shared.length };
-        this.#socket.send(buildReport(report, peer), peer.address, mark);
-      }
-      const held = shared.filter((address) => roleOf(address) === "holder");
+      for (const address of shared) this.sendOne(layout, { peer, address });
+      for (const address of shared.slice(0, 1)) this.sendOne(layout, { peer, address }, { isFullSize: true });
+      const held = shared.filter((address) => this.#roles.of(address) === "holder");
       // This mark keeps a packet out of the tunnel.
       for (const address of this.#heldByBoth(peer, held))
         this.#socket.send(buildSourceTest(address, peer), peer.address, relayedReplyMark(layout.marks));
     }
+  }
+
+  /** Frequent reports let the kernel notice a busy peer's silence before a new flow waits for it. */
+  sendToBusy(layout: FloatingLayout, busy: readonly BusyPeer[]): void {
+    if (this.#turn >= busy.length) this.#turn = 0;
+    for (const each of busy.slice(this.#turn, this.#turn + busyReportsMax)) this.sendOne(layout, each);
+    this.#turn += busyReportsMax;
+  }
+
+  sendOne(layout: FloatingLayout, { peer, address }: BusyPeer, more: Pick<Report, "isFullSize" | "notice"> = {}): void {
+    const roles = this.#roles;
+    const role = roles.of(address);
+    const flags = {
+      extended: true,
+      confirms: layout.isFollowing,
+      no_udp: role !== "idle" && roles.connections(address)?.udp.length === 0,
+      proxies: layout.isTransparent && role !== "idle",
+      drains: role === "holder" && roles.isDraining(address),
+    };
+    const mark = peer.tunnel === undefined ? 0 : detourMark(layout.marks, peer.index);
+    this.#socket.send(buildReport({ address, role, flags, ...more }, peer), peer.address, mark);
   }
 
   [Symbol.dispose](): void {
@@ -39,7 +65,7 @@ export class Reporter implements Disposable {
   /** Only for such addresses can a host not tell from its role whether the routers take its replies. */
   #heldByBoth({ address: peer, returnPath }: Peer, held: readonly IpAddress[]): IpAddress[] {
     if (returnPath !== "channel" || held.length === 0) return [];
-    const holding = this.#census.addressesIn(familyOf(peer), peerSet("holding", peer));
+    const holding = this.#census.ofPeer("holding", peer);
     return held.filter((address) => holding?.has(address));
   }
 }

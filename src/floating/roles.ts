@@ -1,28 +1,51 @@
 /** This host's role for each floating address. Connections are counted only while they decide the role. */
 
 import type { IpAddress } from "../core/flow/address.ts";
-import { type FloatingAddress, familiesOf, straySet } from "../host/dataplane/floating/layout.ts";
+import { type FloatingAddress, familiesOf } from "../host/dataplane/floating/layout.ts";
 import type { Role } from "../host/dataplane/floating/reports.ts";
 import { type Census, type Connections, countOf, type UdpFlow } from "./census.ts";
 import { entryOf } from "./draining.ts";
 
+type Kernel = Pick<Census, "holds" | "bypassed" | "connections" | "addressesIn">;
+
+/** Time for the peers' reports after this host has taken an address. */
+const settlingMs = 2_000;
+
 export class Roles {
-  readonly #census: Pick<Census, "holds" | "connections" | "addressesIn">;
+  readonly #census: Kernel;
   readonly #addresses: () => readonly FloatingAddress[];
   /** Until the first count, the host may have connections of every address. */
   readonly #roles = new Map<IpAddress, Role>();
+  readonly #changedMs = new Map<IpAddress, number>();
   #left: ReadonlyMap<IpAddress, Connections> = new Map();
 
-  constructor(
-    census: Pick<Census, "holds" | "connections" | "addressesIn">,
-    addresses: () => readonly FloatingAddress[],
-  ) {
+  constructor(census: Kernel, addresses: () => readonly FloatingAddress[]) {
     this.#census = census;
     this.#addresses = addresses;
   }
 
   of(address: IpAddress): Role {
     return this.#roles.get(address) ?? "draining";
+  }
+
+  /** Whether this host has held the address long enough to know its peers' roles. */
+  hasSettled(address: IpAddress): boolean {
+    return this.of(address) === "holder" && performance.now() - (this.#changedMs.get(address) ?? 0) > settlingMs;
+  }
+
+  /** This host has the address, but clients send to a peer that has it too. */
+  isBypassed(address: IpAddress): boolean {
+    return this.of(address) === "holder" && this.#left.has(address);
+  }
+
+  /** This host has connections of the address, and their packets come through a peer. */
+  isDraining(address: IpAddress): boolean {
+    return this.of(address) === "draining" || this.left(address) > 0;
+  }
+
+  /** As of the last count. Undefined if they were not counted, as at the host to which clients send. */
+  connections(address: IpAddress): Connections | undefined {
+    return this.#left.get(address);
   }
 
   /** Connections and flows of an address that this host does not hold. */
@@ -43,18 +66,21 @@ export class Roles {
   update(mayHaveHeld: boolean): IpAddress[] {
     const addresses = this.#addresses();
     for (const address of this.#roles.keys())
-      if (entryOf(address, addresses) === undefined) this.#roles.delete(address);
+      if (entryOf(address, addresses) === undefined)
+        for (const map of [this.#roles, this.#changedMs]) map.delete(address);
     const held = new Set(addresses.filter(({ address }) => this.#census.holds(address)));
     const doubtful = addresses.filter((each) => !held.has(each) && (mayHaveHeld || this.of(each.address) !== "idle"));
+    doubtful.push(...this.#census.bypassed([...held]));
     const left = this.#census.connections(doubtful);
     // Another program has just removed the rules, so this count may lack the UDP flows. The last one restores them.
-    if (familiesOf(doubtful).some((family) => this.#census.addressesIn(family, straySet) === undefined)) return [];
+    if (familiesOf(doubtful).some((family) => this.#census.addressesIn(family, "strays") === undefined)) return [];
     this.#left = left;
     return addresses.flatMap((each) => {
       const { address } = each;
       const role = held.has(each) ? "holder" : this.left(address) > 0 ? "draining" : "idle";
       const isSame = this.#roles.get(address) === role;
       this.#roles.set(address, role);
+      if (!isSame) this.#changedMs.set(address, performance.now());
       return isSame ? [] : [address];
     });
   }

@@ -1,14 +1,8 @@
 /** The state of the floating addresses as this host's kernel knows it. The agent and the command line both read it. */
 
 import { familyOf, type IpAddress } from "../core/flow/address.ts";
-import {
-  type FloatingAddress,
-  type PeerPath,
-  type PeerSet,
-  peerSet,
-  peerSets,
-  peersOf,
-} from "../host/dataplane/floating/layout.ts";
+import { type FloatingAddress, type PeerPath, peersOf } from "../host/dataplane/floating/layout.ts";
+import { peerSet } from "../host/dataplane/floating/sets.ts";
 import { tunnelTraffic } from "../host/dataplane/floating/tunnel.ts";
 import { findNeighbour } from "../host/kernel/routing/neighbour.ts";
 import type { Census } from "./census.ts";
@@ -25,15 +19,20 @@ export interface PeerView {
   readonly trouble?: Trouble;
 }
 
-type PeerSets = Readonly<Record<PeerSet, ReadonlySet<IpAddress> | undefined>>;
+const surveyed = ["asking", "answering", "full_size", "holding", "idle", "sample_4"] as const;
+type PeerSets = Readonly<Record<(typeof surveyed)[number], ReadonlySet<IpAddress> | undefined>> & {
+  readonly passesAnyPort: boolean;
+};
 
 /** The peers of each floating address. */
 export function surveyPeers(census: Census, addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, PeerView[]> {
   const host = readHostNetwork(census.routes);
   const views = new Map<IpAddress, PeerView[]>(addresses.map(({ address }) => [address, []]));
   for (const peer of peersOf(addresses)) {
-    const entries = peerSets.map((kind) => [kind, census.addressesIn(familyOf(peer), peerSet(kind, peer))]);
-    const sets = Object.fromEntries(entries) as PeerSets;
+    const entries = surveyed.map((kind) => [kind, census.ofPeer(kind, peer)]);
+    // The rules of version 0.3.0 lack this set.
+    const passesAnyPort = census.keysIn(familyOf(peer), peerSet("any_port", peer))?.length !== 0;
+    const sets = { ...Object.fromEntries(entries), passesAnyPort } as PeerSets;
     const path = pathToPeer(peer, addresses, host);
     const isPrepared =
       path.ok &&
@@ -53,8 +52,8 @@ export function surveyPeers(census: Census, addresses: readonly FloatingAddress[
 
 function troubleOf(
   address: IpAddress,
-  { address: peer, local, tunnel, mtu }: PeerPath,
-  { asking, answering, full_size: fullSize }: PeerSets,
+  { address: peer, local, device, tunnel, mtu }: PeerPath,
+  { asking, answering, full_size: fullSize, sample_4: lostSamples, passesAnyPort }: PeerSets,
   isPrepared: boolean,
 ): Trouble | undefined {
   if (asking === undefined)
@@ -72,7 +71,7 @@ function troubleOf(
   if (!asking.has(address))
     return {
       found: `baton's agent does not run here, or its test packets for ${address} don't leave this host`,
-      next: "start or restart the agent; if it runs, let this host's firewall send TCP packets to port 9 of the address",
+      next: "start or restart the agent; if it runs, let this host's firewall send TCP packets to port 9 of the address, and untracked packets",
     };
   if (!answering?.has(address)) {
     const options = tunnel === undefined ? "" : ` --channel ${tunnel.kind} --local ${peer}`;
@@ -90,6 +89,16 @@ function troubleOf(
       next: `give both hosts and the network between them the same MTU${
         mtu > (tunnel?.roomBytes ?? mtu) ? ", and let the network pass fragments" : ""
       }`,
+    };
+  if (!passesAnyPort)
+    return {
+      found: `only test packets pass between this host and ${peer}: a firewall would drop those of clients`,
+      next: "let both hosts' firewalls send untracked packets:  ct state untracked accept",
+    };
+  if (lostSamples?.has(address))
+    return {
+      found: `${peer} does not return copies of clients' packets for ${address}`,
+      next: `exempt the device ${device} from both firewalls' reverse-path filters; if the network checks source addresses, use --channel vxlan`,
     };
   return undefined;
 }

@@ -1,24 +1,26 @@
 /** Keeps the tables for floating addresses in the kernel. */
 
-import { type AddressFamily, addressFamilies, familyOf } from "../core/flow/address.ts";
+import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from "../core/flow/address.ts";
 import { fastPathRules, fastTable } from "../host/dataplane/floating/fast-path.ts";
+import { allowRefusals, floatingGuard, refusalsChain } from "../host/dataplane/floating/guard.ts";
 import {
   type FloatingLayout,
   familiesOf,
   floatingTable,
+  ofFamily,
   type Peer,
-  udpSet,
 } from "../host/dataplane/floating/layout.ts";
-import { allowRefusals, floatingGuard, floatingRules } from "../host/dataplane/floating/ruleset.ts";
+import { floatingRules } from "../host/dataplane/floating/ruleset.ts";
+import { clientsSet, sharedDevicesSet, udpSet } from "../host/dataplane/floating/sets.ts";
 import { gateTableName, removeGate } from "../host/dataplane/nft/boot-gate.ts";
-import { renderUpdate } from "../host/dataplane/nft/table-update.ts";
+import { objectsOf, renderUpdate, type TableObjects } from "../host/dataplane/nft/table-update.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { hasTable } from "../host/kernel/nftables/fence-table.ts";
 import { Guard } from "../host/kernel/nftables/guard.ts";
 import { listObjects } from "../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
-import type { UdpFlow } from "./census.ts";
+import type { Connections, UdpFlow } from "./census.ts";
 
 export function removeTable(family: AddressFamily): string {
   return `add table ${floatingTable(family)}\ndelete table ${floatingTable(family)}\n`;
@@ -40,6 +42,9 @@ export class FloatingTables implements Disposable {
   readonly #opensGate: boolean;
   /** The peers for which the fast path was last written or refused; undefined if it must be written again. */
   #fastPeers: string | undefined;
+  /** What this process has last written. */
+  #written = new Map<AddressFamily, TableObjects>();
+  #clients: string | undefined;
 
   constructor(netfilter: NetlinkSocket, opensGate: boolean) {
     this.#opensGate = opensGate;
@@ -54,27 +59,51 @@ export class FloatingTables implements Disposable {
   }
 
   /**
-   * Writes the rules in one transaction, which also removes the boot gate, and then allows refusals. Sets keep their elements.
-   * The set of UDP flows gets `flows`, even if it exists: a firewall that restarts may remove it again just before.
-   * Returns why the kernel has refused the guard, if it has.
+   * Writes all rules, and removes the boot gate. Sets keep their elements. The set of UDP flows gets `flows`, even if it exists:
+   * a firewall that restarts may remove it again just before. Returns why the kernel has refused the guard, if it has.
    * @throws Error with nft's message
    */
-  write(layout: FloatingLayout, flows: readonly UdpFlow[]): string | undefined {
-    const unguarded = this.#watch.during(() => this.#guard.set(floatingGuard(layout)));
-    const commands = addressFamilies.map((family) => {
-      if (!familiesOf(layout.addresses).includes(family)) return removeTable(family);
-      const table = floatingTable(family);
-      const present = listObjects(this.#netfilter, table);
-      const lost = flows.filter(({ address }) => familyOf(address) === family);
-      const elements = lost.map((flow) => `${udpElement(flow)} timeout ${layout.udpIdleMs}ms`);
-      const refill = lost.length === 0 ? "" : `add element ${table} ${udpSet} { ${elements.join(", ")} }\n`;
-      return renderUpdate(table, floatingRules(layout, family), present) + refill;
+  restore(layout: FloatingLayout, flows: readonly UdpFlow[]): string | undefined {
+    const unguarded = this.#setGuard(layout);
+    const refill = familiesOf(layout.addresses).map((family) => {
+      const own = flows.filter(({ address }) => familyOf(address) === family);
+      return addElements(
+        family,
+        udpSet,
+        own.map((flow) => `${udpElement(flow)} timeout ${layout.udpIdleMs}ms`),
+      );
     });
-    this.#commit(commands.join("") + (this.#opensGate ? removeGate : ""));
-    for (const family of familiesOf(layout.addresses)) this.#commit(allowRefusals(layout, family));
+    this.#written.clear();
+    this.#write(layout, refill.join("") + (this.#opensGate ? removeGate : ""));
+    // A packet that has arrived without the table may be refused when the table is back. So this is a later transaction.
+    this.#commit(setRefusals(layout));
     this.#watch.accept();
-    this.#fastPeers = undefined;
+    this.#clients = undefined;
     return unguarded;
+  }
+
+  /** Like {@link restore}, for tables that no other program has changed. It writes only the chains that differ. */
+  update(layout: FloatingLayout): string | undefined {
+    // The guard drops all refusals unless the table allows them.
+    if (!layout.isFollowing) this.#setGuard(layout);
+    this.#write(layout, setRefusals(layout));
+    const unguarded = this.#setGuard(layout);
+    this.#watch.acceptPart();
+    return unguarded;
+  }
+
+  /** Names the clients whose new connections stay at this host. */
+  setClients({ addresses }: FloatingLayout, connectionsOf: (address: IpAddress) => Connections | undefined): void {
+    const sticky = addresses.filter(({ affinity }) => affinity === "client");
+    const commands = familiesOf(addresses).map((family) => {
+      const elements = ofFamily(sticky, family).flatMap(({ address }) =>
+        clientsOf(connectionsOf(address)).map((client) => `${address} . ${client}`),
+      );
+      return `flush set ${floatingTable(family)} ${clientsSet}\n${addElements(family, clientsSet, elements)}`;
+    });
+    if (sticky.length === 0 || commands.join("") === this.#clients) return;
+    this.#commit(commands.join(""));
+    this.#clients = commands.join("");
   }
 
   /**
@@ -92,6 +121,26 @@ export class FloatingTables implements Disposable {
     return undefined;
   }
 
+  #setGuard(layout: FloatingLayout): string | undefined {
+    return this.#guard.set(floatingGuard(layout));
+  }
+
+  #write(layout: FloatingLayout, further: string): void {
+    const written = new Map<AddressFamily, TableObjects>();
+    const devices = layout.sharedDevices.map((name) => `"${name}"`);
+    const commands = addressFamilies.map((family) => {
+      if (!familiesOf(layout.addresses).includes(family)) return removeTable(family);
+      const [table, content] = [floatingTable(family), floatingRules(layout, family)];
+      const present = this.#written.get(family) ?? listObjects(this.#netfilter, table);
+      written.set(family, objectsOf(content));
+      return renderUpdate(table, content, present) + addElements(family, sharedDevicesSet, devices);
+    });
+    this.#written.clear();
+    this.#commit(commands.join("") + further);
+    this.#written = written;
+    this.#fastPeers = undefined;
+  }
+
   #commit(commands: string): void {
     const outcome = this.#watch.run(commands);
     if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
@@ -100,4 +149,23 @@ export class FloatingTables implements Disposable {
   [Symbol.dispose](): void {
     this.#resources.dispose();
   }
+}
+
+function addElements(family: AddressFamily, set: string, elements: readonly string[]): string {
+  return elements.length === 0 ? "" : `add element ${floatingTable(family)} ${set} { ${elements.join(", ")} }\n`;
+}
+
+function setRefusals(layout: FloatingLayout): string {
+  return familiesOf(layout.addresses)
+    .map((family) => `flush chain ${floatingTable(family)} ${refusalsChain}\n${allowRefusals(layout, family)}`)
+    .join("");
+}
+
+function clientsOf({ sockets = [], translated = [], udp = [] }: Partial<Connections> = {}): IpAddress[] {
+  const clients = [
+    ...sockets.map(({ remote }) => remote),
+    ...translated.map(({ original }) => original.source),
+    ...udp.map(({ client }) => client),
+  ];
+  return [...new Set(clients)].sort();
 }

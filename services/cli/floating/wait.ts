@@ -6,7 +6,7 @@ import { Census, type Connections, countOf } from "../../../src/floating/census.
 import { cutConnections } from "../../../src/floating/cut.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
-import { type FloatingAddress, straySet } from "../../../src/host/dataplane/floating/layout.ts";
+import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
@@ -38,7 +38,10 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
   let shown = "";
   for (;;) {
     const connections = census.connections(addresses);
-    const busy = [...connections].flatMap(([address, own]) => busyOf(census, address, own) ?? []);
+    const bypassed = census.bypassed(addresses).map(({ address }) => address);
+    const busy = [...connections].flatMap(
+      ([address, own]) => busyOf(census, address, own, bypassed.includes(address)) ?? [],
+    );
     const text = busy.map(busyText).join("; ");
     if (text !== shown && text !== "") options.json ? terminal.json({ free: false, busy }) : terminal.lines([[text]]);
     shown = text;
@@ -66,11 +69,16 @@ function warnOfPeers({ terminal }: Shell, census: Census, addresses: readonly Fl
       terminal.note(`warning: no host is known to hold ${address}\nnext: check the address`);
 }
 
-function busyOf(census: Census, address: IpAddress, { sockets, translated, udp }: Connections): Busy | undefined {
-  const stillAddressed = census.addressesIn(familyOf(address), straySet)?.has(address) === true;
+function busyOf(
+  census: Census,
+  address: IpAddress,
+  { sockets, translated, udp }: Connections,
+  isBypassed: boolean,
+): Busy | undefined {
+  const stillAddressed = census.addressesIn(familyOf(address), "strays")?.has(address) === true;
   const busy = {
     address,
-    holdsHere: census.holds(address),
+    holdsHere: census.holds(address) && !isBypassed,
     tcp: sockets.length + translated.length,
     udp: udp.length,
     stillAddressed,

@@ -2,7 +2,8 @@
 
 import { familyOf, type IpAddress, writeIpAddressWords } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
-import { floatingTable, ownedSet } from "../../host/dataplane/floating/layout.ts";
+import { floatingTable } from "../../host/dataplane/floating/layout.ts";
+import { peerSet } from "../../host/dataplane/floating/sets.ts";
 import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import { Nftables } from "../../host/kernel/nftables/nftables.ts";
 import { commit, type ElementKeys, transactionsOf } from "../../host/kernel/nftables/set-changes.ts";
@@ -42,12 +43,14 @@ export class KernelOwnerSets implements OwnerSets, Disposable {
 
   change(peer: IpAddress, action: "add" | "remove", flows: readonly FlowKey[]): void {
     const tables = [floatingTable(familyOf(peer))];
-    for (const transaction of transactionsOf([{ action, set: ownedSet(peer), flows }], () => tables, ownedKeys))
+    for (const transaction of transactionsOf([{ action, set: peerSet("owned", peer), flows }], () => tables, ownedKeys))
       this.#own.during(() => commit(this.#netfilter, transaction));
   }
 
   clear(): void {
-    const commands = this.#peers().map((peer) => `flush set ${floatingTable(familyOf(peer))} ${ownedSet(peer)}\n`);
+    const commands = this.#peers().map(
+      (peer) => `flush set ${floatingTable(familyOf(peer))} ${peerSet("owned", peer)}\n`,
+    );
     if (commands.length === 0) return;
     const outcome = this.#own.run(commands.join(""));
     if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);

@@ -7,7 +7,8 @@ import { linkAddressFor } from "../../../services/lab/addresses.ts";
 import { serviceOf } from "../../../services/lab/lab.ts";
 import { stopService } from "../../../services/lab/services.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { handedCounter, ownedSet } from "../../../src/host/dataplane/floating/layout.ts";
+import { handedCounter } from "../../../src/host/dataplane/floating/layout.ts";
+import { peerSet } from "../../../src/host/dataplane/floating/sets.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { kernelState } from "../kernel-state.ts";
 import { LabFixture, publicAddress } from "../lab-fixture.ts";
@@ -34,7 +35,7 @@ function tally(flows: readonly ListedFlow[] = []): Record<string, number> {
 /** What the kernel of lb3 has about its peers. */
 function kernelOfLb3(lan: Lan) {
   const table = `${lan.family === 4 ? "ip" : "ip6"} baton_floating`;
-  const set = (peer: string): string => `${table} ${ownedSet(lan.own(peer) as IpAddress)}`;
+  const set = (peer: string): string => `${table} ${peerSet("owned", lan.own(peer) as IpAddress)}`;
   const hints = (peer: string): string[] =>
     lan.sh("lb3", `nft -nn list set ${set(peer)}`).match(/[\d.:a-f]+ \. [\d.:a-f]+ \. \w+ \. \d+ \. \d+/g) ?? [];
   return {

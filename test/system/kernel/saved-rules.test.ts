@@ -5,10 +5,8 @@ import { repositoryRoot } from "../../check/files.ts";
 import { Namespace } from "./namespace.ts";
 
 const golden = join(repositoryRoot, "test/unit/host/dataplane/golden");
-/** The rules for tunnels of floating addresses need their devices. A table with an owner goes when nft exits. */
-const rulesets = readdirSync(golden).filter(
-  (name) => name.endsWith(".nft") && !/tunnels|guard|gatewayFastPath/.test(name),
-);
+/** A table with an owner goes when nft exits. */
+const rulesets = readdirSync(golden).filter((name) => name.endsWith(".nft") && !/guard|gatewayFastPath/.test(name));
 
 it.each(rulesets)("nft loads its own listing of %s", (name) => {
   using namespace = new Namespace("saved");

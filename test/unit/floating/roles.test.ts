@@ -10,6 +10,7 @@ it("a count while the rules are missing keeps the UDP flows of a floating addres
   let udp: readonly UdpFlow[] | undefined = [flow];
   const roles = new Roles(
     {
+      bypassed: () => [],
       holds: () => false,
       connections: () => new Map([[address, { sockets: [], translated: [], udp: udp ?? [] }]]),
       addressesIn: () => udp && new Set(),

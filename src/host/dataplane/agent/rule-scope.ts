@@ -14,7 +14,7 @@ import type { Protocol } from "../../../core/flow/flow.ts";
 import type { Port } from "../../../core/flow/port.ts";
 import type { AgentAddress, AgentState, Link, LinkId } from "../../../core/node/state.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
-import { formatMark, keptMark, type MarkLayout } from "../nft/mark.ts";
+import { formatMark, hasMark, keptMark, type MarkLayout, setMark } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
@@ -188,7 +188,7 @@ export class RuleScope {
 
   /** Sets the bits of baton's mask and keeps the others. */
   setMark(mark: number): string {
-    return `meta mark set meta mark & ${formatMark(~this.host.marks.mask)} | ${formatMark(mark)}`;
+    return setMark(this.host.marks, mark);
   }
 
   /** Accepts a packet for this host, and marks it for the guard, which drops packets that no rule has accepted. */
@@ -201,7 +201,7 @@ export class RuleScope {
   }
 
   hasMark(mark: number): string {
-    return `meta mark & ${formatMark(this.host.marks.mask)} == ${formatMark(mark)}`;
+    return hasMark(this.host.marks, mark);
   }
 
   connectionHas(operator: "==" | "!=", mark: number): string {

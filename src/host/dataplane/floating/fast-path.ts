@@ -6,18 +6,19 @@
  * peer still judges each packet, and the holder forgets the flow when the peer returns one.
  */
 
-import { keptMark } from "../nft/mark.ts";
+import { hasMark, keptMark } from "../nft/mark.ts";
 import { addressKey, deviceKey } from "../nft/names.ts";
+import { oneOf } from "../nft/one-of.ts";
 import { wordsOf } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
 import { type FloatingLayout, type Peer, sharedWith } from "./layout.ts";
 import { hops } from "./reports.ts";
-import { carries, flowKey, flowKeyType, hasMark, matchOf } from "./scope.ts";
+import { carries, flowKey, flowKeyType } from "./scope.ts";
 
 export const fastTable = "netdev baton_floating";
 
-/** Packets on the fast path don't extend this time. So the normal way still meets each flow, and notices a dead peer. */
-const flowMs = 500;
+/** Packets on the fast path don't extend this time. So the normal way meets each retransmission, and notices lost packets. */
+const flowMs = 100;
 /** Flows of one peer, including those that have expired in the last second. Further ones take the normal way. */
 const flowsMax = 262_144;
 const priority = -300;
@@ -65,7 +66,7 @@ function hooked(hook: "ingress" | "egress", device: string, rules: readonly stri
 }
 
 function findFlow({ addresses }: FloatingLayout, peer: Peer): string {
-  const shared = `${wordsOf(peer.address).daddr} ${matchOf(sharedWith(peer.address, addresses))}`;
+  const shared = `${wordsOf(peer.address).daddr} ${oneOf(sharedWith(peer.address, addresses))}`;
   return `${shared} ${keyOf(peer)} @${named("flows", peer)} goto ${named("forward", peer)}`;
 }
 

@@ -51,6 +51,7 @@ export interface PeerPath {
 }
 
 export interface Peer extends PeerPath {
+  readonly deviceIndex: number;
   /** Of a peer on a common network segment. */
   readonly linkAddress?: string;
 }
@@ -64,8 +65,21 @@ export interface FloatingLayout {
   readonly udpIdleMs: number;
   /** Other software has turned on connection tracking, so this host may translate addresses. baton never turns it on. */
   readonly isTracking: boolean;
-  /** The agent fills each peer's {@link ownedSet}. */
+  /** The agent fills each peer's set `owned`. */
   readonly hasOwnerSets: boolean;
+  /** How long a peer that drains may be silent. */
+  readonly peerTimeoutMs: number;
+  /** The addresses that this host holds or has connections of. */
+  readonly served: readonly IpAddress[];
+  /**
+   * Clients' packets may pass between this host and a peer. It is false at a holder whose peers are all idle or dead. That host
+   * lacks the guard and the rules that watch a drain, because they would cost each packet time.
+   */
+  readonly isFollowing: boolean;
+  /** The host's routing rules are those of a transparent proxy. */
+  readonly isTransparent: boolean;
+  /** Devices on whose networks an address floats. */
+  readonly sharedDevices: readonly string[];
 }
 
 /** The statement `dup` exists only in tables of one family. */
@@ -73,53 +87,12 @@ export function floatingTable(family: AddressFamily): string {
   return `${familyWords[family].ip} baton_floating`;
 }
 
-/** Sets of floating addresses. Each peer has one of each kind, and only the kernel writes them. */
-export const peerSets = [
-  /** This host's agent sends reports about the address to the peer. */
-  "asking",
-  /** The peer's kernel returns them. */
-  "answering",
-  /** It returns those of full size, too. */
-  "full_size",
-  /** It has returned a report or a probe within the last day, so it has baton's rules. */
-  "known",
-  /** A report or a probe has left, and nothing has come from the peer since. */
-  "unanswered",
-  /** The first of these has left just now. */
-  "awaited",
-  /** This host's kernel has just sent a probe. */
-  "probed",
-  /** The peer has reported that it neither holds the address nor has connections of it. */
-  "idle",
-  /** The peer has reported that it holds the address. */
-  "holding",
-  /** The peer has reported that it does not. */
-  "released",
-  /** The peer's source test has arrived: its router takes packets from the address. */
-  "routed",
-  /** The peer has returned this host's source test. */
-  "heard",
-] as const;
-export type PeerSet = (typeof peerSets)[number];
-
-export const peerSet = (kind: PeerSet, peer: IpAddress): string => `${kind}_${addressKey(peer)}`;
 /** Counts the packets that this host has handed to the peer. */
 export const handedCounter = (peer: IpAddress): string => `handed_${addressKey(peer)}`;
 
-/**
- * Flows that the trackers name as the peer's: floating address, client, protocol, client's port, port. The kernel deletes a
- * flow that the peer refuses.
- */
-export const ownedSet = (peer: IpAddress): string => `owned_${addressKey(peer)}`;
-/** Flows whose last packet the peer has handed on as the holder. The key is that of {@link ownedSet}. */
-export const viaSet = (peer: IpAddress): string => `via_${addressKey(peer)}`;
-/** Floating addresses that have such flows. */
-export const detouredSet = "detoured";
-
-/** UDP flows in which this host has sent: floating address, client, client's port, port. */
-export const udpSet = "udp_flows";
-/** Floating addresses for which clients still send to this host, although it does not hold them. */
-export const straySet = "strays";
+export function ofFamily(addresses: readonly FloatingAddress[], family: AddressFamily): FloatingAddress[] {
+  return addresses.filter(({ address }) => familyOf(address) === family);
+}
 
 export function familiesOf(addresses: readonly FloatingAddress[]): AddressFamily[] {
   return [...new Set(addresses.map(({ address }) => familyOf(address)))];
@@ -135,6 +108,8 @@ export function sharedWith(peer: IpAddress, addresses: readonly FloatingAddress[
 
 /** The routing table in which the floating addresses are local. It is the one before those of a cluster's channels. */
 export const localTable = 7_000;
-/** The routing table of a peer's tunnel. */
+/** The routing table that leads to a peer, through its tunnel if it has one. */
 export const tunnelTable = (peerIndex: number): number => localTable - allPeersMax + peerIndex;
-export const isFloatingTable = (table: number): boolean => table >= tunnelTable(0) && table <= localTable;
+/** The routing table by which the rules find out that no device has an IPv4 address. */
+export const awayTable: number = tunnelTable(0) - 1;
+export const isFloatingTable = (table: number): boolean => table >= awayTable && table <= localTable;

@@ -1,113 +1,115 @@
 /**
- * The rules by which a host's kernel knows whether a peer is alive, and what role the peer has.
+ * The rules by which a host's kernel knows whether a peer is alive, and what the peer has reported.
  *
- * The agent sends two reports a second, which the peer's kernel returns. While the agent does not run, the kernel sends
- * probes instead, whenever it has a packet to hand on.
+ * The agent sends reports, which the peer's kernel returns. While the agent does not run, the kernel sends probes instead,
+ * whenever it has a packet to hand on. All timers begin with a question, so a host that has paused judges nobody.
  */
-import type { FamilyWords } from "../nft/rule-family.ts";
-import { type Peer, type PeerSet, peerSet } from "./layout.ts";
-import { fullSizeWindow, hops, reportPort, roleNumbers, sourcePortOf } from "./reports.ts";
-import { copyTo, dupTo, fromPeer } from "./scope.ts";
+import { hops, type ReportFlag, reportFlags, reportPort, roleNumbers, sourcePortOf, windows } from "./reports.ts";
+import { chainOf, copyTo, type FeatureRules, type RuledPeer, type Scope, withinConnection } from "./scope.ts";
+import type { KernelSet } from "./sets.ts";
 
-const timeoutsMs: Readonly<Record<PeerSet, number>> = {
-  asking: 1_250,
-  answering: 2_000,
-  full_size: 10_000,
-  known: 86_400_000,
-  unanswered: 86_400_000,
-  // Short, because a peer without baton loses the packets that it is asked about meanwhile.
-  awaited: 250,
-  probed: 100,
-  // Longer than `answering`, so that a holder never asks an idle peer that has just died.
-  idle: 3_500,
-  holding: 2_000,
-  released: 2_000,
-  routed: 1_250,
-  heard: 1_250,
-};
+const tunnelAnswerMs = 250;
 
-/** Replaces the timeout of `awaited` for a known peer. A late answer must not make this host reset the peer's connections. */
-const knownAwaitedMs = 1_500;
+/** A timer for the peer's answer. A peer behind a tunnel may be far away. */
+export const answerTimer = (set: KernelSet, { tunnel }: RuledPeer): KernelSet =>
+  tunnel === undefined ? set : set.lasting(tunnelAnswerMs);
 
-export const inSet = (kind: PeerSet, { address }: Peer): string => `@${peerSet(kind, address)}`;
+/** The peer's answer is late. New flows don't wait for such a peer. */
+export const isSilent = ({ sets }: RuledPeer): string => `${sets.unanswered.has} ${sets.prompt.lacks}`;
 
-const note = ({ daddr }: FamilyWords, kind: PeerSet, peer: Peer, timeoutMs = timeoutsMs[kind]): string =>
-  `update ${inSet(kind, peer)} { ${daddr} timeout ${timeoutMs}ms }`;
-const forget = ({ daddr }: FamilyWords, kind: PeerSet, peer: Peer): string =>
-  `delete ${inSet(kind, peer)} { ${daddr} }`;
-const answered = (words: FamilyWords, peer: Peer): string =>
-  `${note(words, "answering", peer)} ${note(words, "known", peer)} ${forget(words, "unanswered", peer)}`;
+/** Reports leave, and all of them come back. Only then does a lost packet say something about its flow. */
+export const isSteady = ({ sets }: RuledPeer): string => `${sets.asking.has} ${sets.lossy.lacks}`;
 
 /** @param floatingEnd the packet's field that has the floating address */
-export function isDead(floatingEnd: string, peer: Peer): string {
-  const lacks = (kind: PeerSet): string => `${floatingEnd} != ${inSet(kind, peer)}`;
-  return `${lacks("answering")} ${floatingEnd} ${inSet("unanswered", peer)} ${lacks("awaited")}`;
+export function isDead(floatingEnd: string, { sets }: RuledPeer): string {
+  const timers = [sets.answering, sets.prompt, sets.awaited, sets.pausing, sets.just_missed];
+  return [sets.unanswered.by(floatingEnd).has, ...timers.map((set) => set.by(floatingEnd).lacks)].join(" ");
 }
 
-/** Sends a copy of a client's packet as a probe. */
-export function probe(words: FamilyWords, peer: Peer): string {
-  const lacks = (kind: PeerSet): string => `${words.daddr} != ${inSet(kind, peer)}`;
-  return `${lacks("asking")} ${lacks("probed")} ${note(words, "probed", peer)} jump ${probeChain(peer)}`;
-}
+/** Notes for the agent that this host has let go of a flow. */
+export const noteLoss = ({ sets }: RuledPeer): string => `${sets.losing.note} ${sets.lost.note}`;
 
-export const probeChain = ({ index }: Peer): string => `probe_${index}`;
-
-export function probeRules(words: FamilyWords, peer: Peer): string[] {
-  return [...noteQuestion(words, peer, ""), copyTo(words, peer, hops.probe)];
-}
-
-/** Returns the peer's probes, and takes those that it returns. */
-export function probesOf(words: FamilyWords, peer: Peer): string[] {
+/** Returns from the chain if the peer is dead. */
+export function skipDead({ words }: Scope, peer: RuledPeer): string[] {
+  const { sets } = peer;
+  const dead = isDead(words.daddr, peer);
   return [
-    `${fromPeer(peer)} ${words.ttl} ${hops.probe} ${copyTo(words, peer, hops.probeReturned)} drop`,
-    `${fromPeer(peer)} ${words.ttl} ${hops.probeReturned} ${answered(words, peer)} drop`,
+    `${sets.asking.lacks} ${sets.probed.lacks} ${sets.probed.note} jump ${chainOf("probe", peer)}`,
+    // Only a client's packet shows that this host's own link works.
+    `${isSilent(peer)} ${sets.survived.has} ${sets.missed.lacks} ${sets.missed.note} ${sets.just_missed.note}`,
+    `${dead} ${sets.survived.has} ${withinConnection} ${noteLoss(peer)}`,
+    `${dead} ${sets.kept.has} ${sets.kept.forget} ${noteLoss(peer)}`,
+    `${dead} return`,
   ];
 }
 
-/** Returns the peer's source tests through the tunnel, and takes those that it returns. */
-export function sourceTestsOf({ saddr, daddr }: FamilyWords, peer: Peer): string[] {
-  const test = `tcp dport ${reportPort} tcp sequence ${peer.tunnel?.id}`;
-  const noted = (kind: PeerSet): string => `update ${inSet(kind, peer)} { ${saddr} timeout ${timeoutsMs[kind]}ms }`;
+export const isOwnReport = ({ words }: Scope, { local }: RuledPeer): string =>
+  `${words.saddr} ${local} tcp dport ${reportPort}`;
+
+export function livenessRules(scope: Scope): FeatureRules {
+  const { words, peers, sets: host } = scope;
+  return {
+    fromPeer: (peer) => [`${words.ttl} ${hops.probe} ${copyTo(scope, peer, hops.probeReturned)} drop`],
+    report: (peer) => noteReport(scope, peer),
+    returned: (peer) => [`${isOwnReport(scope, peer)} ${answered(peer)} drop`],
+    probeReturned: (peer) => [answered(peer), `${host.away.lacks} ${peer.sets.holding.lacks} ${survived(scope, peer)}`],
+    handed: peers.map(
+      (peer) => `${isOwnReport(scope, peer)} tcp sport ${sourcePortOf(peer.index)} goto ${chainOf("report_to", peer)}`,
+    ),
+    chains: peers.flatMap((peer) => {
+      const { unanswered, reported, lossy, asking } = peer.sets;
+      const report = [
+        `${unanswered.has} ${reported.lacks} ${lossy.note}`,
+        `${reported.note} ${asking.note}`,
+        ...noteQuestion(scope, peer),
+      ];
+      return [
+        { name: chainOf("report_to", peer), rules: report },
+        { name: chainOf("probe", peer), rules: [...noteQuestion(scope, peer), copyTo(scope, peer, hops.probe)] },
+      ];
+    }),
+  };
+}
+
+function answered({ sets }: RuledPeer): string {
+  return `${sets.answering.note} ${sets.known.note} ${sets.unanswered.forget} ${sets.missed.forget}`;
+}
+
+function survived({ layout }: Scope, { sets }: RuledPeer): string {
+  return sets.survived.lasting(sets.survived.timeoutMs + layout.peerTimeoutMs).note;
+}
+
+function noteQuestion({ layout, sets: host }: Scope, peer: RuledPeer): string[] {
+  const { unanswered, known, awaited, survived, pausing, prompt } = peer.sets;
   return [
-    `${daddr} ${peer.local} ${test} ${noted("routed")} ${dupTo(peer)} drop`,
-    `${daddr} ${peer.address} ${fromPeer(peer)} ${test} ${noted("heard")} drop`,
+    `${host.away.has} ${survived.forget} ${pausing.forget}`,
+    `${unanswered.lacks} ${known.has} ${awaited.note}`,
+    `${unanswered.lacks} ${survived.has} ${pausing.lasting(layout.peerTimeoutMs).note}`,
+    `${unanswered.lacks} ${answerTimer(prompt, peer).note}`,
+    unanswered.note,
   ];
 }
 
-/** Notes the reports that leave. */
-export function noteAsking(words: FamilyWords, peer: Peer): string[] {
-  const report = `${words.saddr} ${peer.local} tcp sport ${sourcePortOf(peer.index)} tcp dport ${reportPort} `;
-  return [...noteQuestion(words, peer, report), `${report}${note(words, "asking", peer)}`];
-}
-
-/** Takes this host's reports that the peer has returned. */
-export function noteAnswer(words: FamilyWords, peer: Peer): string[] {
-  const ownReport = `${words.saddr} ${peer.local} tcp dport ${reportPort}`;
+function noteReport(scope: Scope, peer: RuledPeer): string[] {
+  const { sets } = peer;
+  const { idle, holder, draining } = roleNumbers;
+  const flag = (name: ReportFlag): string => `tcp ackseq & ${reportFlags[name]}`;
+  const isHolder = scope.sets.away.lacks;
   return [
-    `${ownReport} tcp window ${fullSizeWindow} ${note(words, "full_size", peer)}`,
-    `${ownReport} ${answered(words, peer)} drop`,
-  ];
-}
-
-/** For a report of the peer. */
-export function noteRole(words: FamilyWords, peer: Peer): string[] {
-  const [idle, holder] = [roleNumbers.idle, roleNumbers.holder];
-  return [
-    `tcp sequence ${idle} ${note(words, "idle", peer)}`,
-    `tcp sequence != ${idle} ${forget(words, "idle", peer)}`,
-    `tcp sequence ${holder} ${note(words, "holding", peer)} ${forget(words, "released", peer)}`,
-    `tcp sequence != ${holder} ${note(words, "released", peer)} ${forget(words, "holding", peer)}`,
+    `tcp window ${windows.notice} ${scope.sets.notices.note}`,
+    `tcp window ${windows.notice} return`,
+    `tcp sequence ${idle} ${sets.idle.note}`,
+    `tcp sequence != ${idle} ${sets.idle.forget}`,
+    `tcp sequence ${holder} ${sets.holding.note} ${sets.released.forget}`,
+    `tcp sequence != ${holder} ${sets.released.note} ${sets.holding.forget}`,
+    ...(["extended", "confirms", "no_udp", "proxies"] as const).flatMap((name) => [
+      `${flag(name)} != 0 ${sets[name].note}`,
+      `${flag(name)} == 0 ${sets[name].forget}`,
+    ]),
+    `tcp sequence ${draining} ${isHolder} ${survived(scope, peer)}`,
+    `${flag("drains")} != 0 ${isHolder} ${survived(scope, peer)}`,
+    `tcp sequence != ${draining} ${flag("drains")} == 0 ${sets.survived.forget} ${sets.pausing.forget}`,
     // Without this host's agent, nothing else shows that a peer has come back.
-    `${words.daddr} != ${inSet("asking", peer)} ${forget(words, "unanswered", peer)}`,
-  ];
-}
-
-/** After a pause, the peer counts as alive until it has had time to answer. */
-function noteQuestion(words: FamilyWords, peer: Peer, match: string): string[] {
-  const isFirst = `${match}${words.daddr} != ${inSet("unanswered", peer)}`;
-  return [
-    `${isFirst} ${words.daddr} != ${inSet("known", peer)} ${note(words, "awaited", peer)}`,
-    `${isFirst} ${words.daddr} ${inSet("known", peer)} ${note(words, "awaited", peer, knownAwaitedMs)}`,
-    `${match}${note(words, "unanswered", peer)}`,
+    `${sets.asking.lacks} ${sets.unanswered.forget}`,
   ];
 }

@@ -1,73 +1,143 @@
 /**
  * The rules by which a host finds the owner of a packet that it does not know.
  *
- * The host that got the packet asks its peers one after the other. A peer keeps the packet or returns it, and never passes
- * it to a third host. The exception is a holder, which searches in place of a host that is none. So no packet circles,
- * whatever the hosts' configurations are.
+ * The host that got the packet asks its peers one after the other. A peer keeps the packet or returns it. Only a holder that
+ * is asked by a host without the address goes on to ask others. So no packet circles, whatever the hosts' configurations are.
  */
-import { addressKey } from "../nft/names.ts";
-import type { FamilyWords } from "../nft/rule-family.ts";
+import { isIcmpError } from "../nft/icmp-errors.ts";
 import type { Chain } from "../nft/table-update.ts";
-import { handedCounter, ownedSet, type Peer } from "./layout.ts";
-import { inSet, isDead, noteAnswer, noteRole, probe, probeChain, probeRules } from "./liveness-rules.ts";
-import { hops, reportPort } from "./reports.ts";
-import { copyTo, flowKey, isHolder, isNoHolder, type RuledPeer, type Scope } from "./scope.ts";
+import { handedCounter } from "./layout.ts";
+import { skipDead } from "./liveness-rules.ts";
+import { hops, reportPort, roleNumbers } from "./reports.ts";
+import {
+  carries,
+  chainOf,
+  copyTo,
+  datagramKey,
+  fromPeer,
+  hasSocket,
+  isKnownFlow,
+  isTranslated,
+  type Places,
+  type RuledPeer,
+  refuse,
+  restoreMark,
+  type Scope,
+  when,
+  withinConnection,
+} from "./scope.ts";
+import { udpSet } from "./sets.ts";
 
-export const peerChain = {
-  ask: ({ address }: Peer): string => `ask_${addressKey(address)}`,
-  asked: ({ address }: Peer): string => `asked_by_${addressKey(address)}`,
-  refuse: ({ address }: Peer): string => `return_to_${addressKey(address)}`,
-  returned: ({ address }: Peer): string => `returned_by_${addressKey(address)}`,
-  report: ({ address }: Peer): string => `report_of_${addressKey(address)}`,
-};
+const askedByHolder = `${hops.offered}-${hops.askedByHolder}`;
 
-/** Asks these peers in their order. If none of them can be asked, the packet stays at a holder. */
-export function search({ daddr }: FamilyWords, peers: readonly RuledPeer[]): string[] {
+/** The chains `from_peers` and `search`, and those of each peer. */
+export function peerChains(scope: Scope, places: Places): Chain[] {
+  const { words, layout, peers, sets } = scope;
+  // A host that is no peer in this configuration must not count as a client that still sends here.
+  const strangersReport = `${words.ttl} ${hops.askedByHolder} tcp dport ${reportPort} tcp sequence <= ${roleNumbers.idle} drop`;
+  const owners = peers.map((peer) => `${peer.sets.owned.has} jump ${chainOf("ask", peer)}`);
+  // A UDP flow ends with its socket.
+  const keepFlow = [
+    `${hasSocket} accept`,
+    ...when(layout.isTracking, `${isTranslated} accept`),
+    `delete @${udpSet} { ${datagramKey(words)} }`,
+  ];
   return [
-    ...peers.map((peer) => `${daddr} ${peer.shared} jump ${peerChain.ask(peer)}`),
-    `${isNoHolder} drop`,
-    "accept",
+    {
+      name: "from_peers",
+      rules: [...peers.map((peer) => `${fromPeer(peer)} jump ${chainOf("from", peer)}`), strangersReport],
+    },
+    { name: "keep_flow", rules: keepFlow },
+    {
+      name: "search",
+      rules: [
+        ...places.at("search"),
+        `${sets.away.has} ${sets.strays.note}`,
+        ...when(layout.hasOwnerSets, ...owners),
+        ...search(scope, peers),
+      ],
+    },
+    ...peers.flatMap((peer) => [...asking(scope, places, peer), ...answering(scope, places, peer)]),
   ];
 }
 
-/** Asks the peer that the trackers name before all others. */
-export function askOwners({ words, layout, peers }: Scope): string[] {
-  if (!layout.hasOwnerSets) return [];
-  return peers.map((peer) => `${flowKey(words, "inbound")} @${ownedSet(peer.address)} jump ${peerChain.ask(peer)}`);
+/** Returns the packets within a TCP connection that a peer has asked about, and accepts those that all peers have returned. */
+export function answerUnknown({ words: { ttl }, peers, sets }: Scope): string[] {
+  return peers.flatMap((peer) => [
+    `${ttl} ${hops.returned} ${fromPeer(peer)} accept`,
+    `${ttl} ${askedByHolder} ${fromPeer(peer)} ${refuse(peer)}`,
+    `${ttl} ${hops.askedByOther} ${fromPeer(peer)} ${sets.away.has} ${refuse(peer)}`,
+  ]);
 }
 
-/** `keeps`: rules that accept the packets which this host knows, or decides about later. */
-export function peerChains({ words, layout, peers }: Scope, keeps: (peer: RuledPeer) => readonly string[]): Chain[] {
-  const { saddr, daddr, ttl } = words;
-  const key = flowKey(words, "inbound");
-  return peers.flatMap((peer, position): Chain[] => {
-    const count = `counter name ${handedCounter(peer.address)}`;
-    const owned = `@${ownedSet(peer.address)}`;
-    const ask = [
-      `${daddr} ${inSet("idle", peer)} ${isHolder} return`,
-      probe(words, peer),
-      `${isDead(daddr, peer)} return`,
-      `${isNoHolder} ${count} ${copyTo(words, peer, hops.askedByOther)} drop`,
-      `${count} ${copyTo(words, peer, hops.askedByHolder)} drop`,
-    ];
-    const asked = [
-      `${saddr} ${peer.address} tcp dport ${reportPort} goto ${peerChain.report(peer)}`,
-      `${ttl} ${hops.askedByOther} ${isHolder} goto outside`,
-      ...keeps(peer),
-      `goto ${peerChain.refuse(peer)}`,
-    ];
-    const returned = [
-      ...noteAnswer(words, peer),
-      ...(layout.hasOwnerSets ? [`${key} ${owned} delete ${owned} { ${key} } goto search`] : []),
-      ...search(words, peers.slice(position + 1)),
-    ];
-    return [
-      { name: peerChain.ask(peer), rules: ask },
-      { name: probeChain(peer), rules: probeRules(words, peer) },
-      { name: peerChain.asked(peer), rules: asked },
-      { name: peerChain.report(peer), rules: [...noteRole(words, peer), `goto ${peerChain.refuse(peer)}`] },
-      { name: peerChain.refuse(peer), rules: [`${copyTo(words, peer, hops.returned)} drop`] },
-      { name: peerChain.returned(peer), rules: returned },
-    ];
-  });
+/** Asks these peers in their order. If none of them can be asked, the packet stays at a holder. */
+function search(scope: Scope, peers: readonly RuledPeer[], last = ""): string[] {
+  return [
+    ...peers.map((peer) => `${scope.words.daddr} ${peer.shared} jump ${chainOf("ask", peer)}`),
+    `${scope.sets.away.has} drop`,
+    `${last}${restoreMark(scope)}accept`,
+  ];
+}
+
+function asking(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
+  const { words, layout, peers, sets } = scope;
+  const { idle, owned } = peer.sets;
+  const count = `counter name ${handedCounter(peer.address)}`;
+  const ask = [
+    `${idle.has} ${sets.away.lacks} return`,
+    ...skipDead(scope, peer),
+    `${sets.away.has} ${count} ${copyTo(scope, peer, hops.askedByOther)} drop`,
+    ...places.of(peer, "ask"),
+    `goto ${chainOf("hand_to", peer)}`,
+  ];
+  const returned = [
+    ...places.of(peer, "returned"),
+    ...when(layout.hasOwnerSets, `${owned.has} ${owned.forget} goto search`),
+    // A probe may have changed the time to live.
+    ...search(scope, peers.slice(peers.indexOf(peer) + 1), `${words.ttl} set ${hops.returned} `),
+  ];
+  return [
+    { name: chainOf("ask", peer), rules: ask },
+    { name: chainOf("hand_to", peer), rules: [`${count} ${copyTo(scope, peer, hops.askedByHolder)} drop`] },
+    { name: chainOf("returned_by", peer), rules: returned },
+    { name: chainOf("probe_returned_by", peer), rules: [...places.of(peer, "probeReturned"), "drop"] },
+  ];
+}
+
+function answering(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
+  const { words, sets } = scope;
+  const { family, saddr, ttl } = words;
+  const isReport = `${saddr} ${peer.address} tcp dport ${reportPort}`;
+  const from = [
+    // Nearly all packets of a drain.
+    `${ttl} ${askedByHolder} ${saddr} != ${peer.address} ${sets.away.has} goto ${chainOf("asked_by", peer)}`,
+    "jump locate",
+    `${ttl} ${hops.askedByHolder} ${isReport} jump ${chainOf("report_of", peer)}`,
+    `${ttl} ${hops.askedByHolder} ${isReport} ${refuse(peer)}`,
+    `${ttl} ${hops.askedByOther} ${sets.away.lacks} goto outside`,
+    `${ttl} ${hops.askedByOther} goto ${chainOf("asked_by", peer)}`,
+    `${ttl} ${askedByHolder} goto ${chainOf("asked_by", peer)}`,
+    `${ttl} ${hops.returned} goto ${chainOf("returned_by", peer)}`,
+    `${ttl} ${hops.probeReturned} goto ${chainOf("probe_returned_by", peer)}`,
+    ...places.of(peer, "fromPeer"),
+  ];
+  const asked = [
+    // Without its source route, this host could not reply.
+    ...when(family === 4, `fib daddr type != local ${refuse(peer)}`),
+    ...places.of(peer, "asked"),
+    `${carries(words, "tcp")} ${withinConnection} accept`,
+    `${isKnownFlow(words)} jump keep_flow`,
+    `${isIcmpError(family)} accept`,
+    refuse(peer),
+  ];
+  const giveBack = [
+    `${ttl} ${hops.offered} ${copyTo(scope, peer, hops.declined)} drop`,
+    `${copyTo(scope, peer, hops.returned)} drop`,
+  ];
+  return [
+    { name: chainOf("from", peer), rules: from },
+    { name: chainOf("asked_by", peer), rules: asked },
+    { name: chainOf("report_of", peer), rules: places.of(peer, "report") },
+    { name: chainOf("return_to", peer), rules: giveBack },
+  ];
 }

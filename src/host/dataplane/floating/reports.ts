@@ -15,22 +15,48 @@ export type Role = "holder" | "draining" | "idle";
 export const roleNumbers: Readonly<Record<Role, number>> = { holder: 1, draining: 2, idle: 3 };
 /** The port of the discard service. */
 export const reportPort = 9;
-/** A report of full size has this window. */
-export const fullSizeWindow = 1;
+/** The window of a report of full size, and of one that names a flow which the sender has let go. */
+export const windows = { fullSize: 1, notice: 2 } as const;
 
-/**
- * The time to live with which a packet arrives from a peer says what the peer wants. All values are far above those of
- * clients' packets, which begin at 64 or 128.
- */
+/** Bits of a report's acknowledgement number. Version 0.3.0 neither sets nor reads them. */
+export const reportFlags = {
+  /** The sender knows all codes of {@link hops}. */
+  extended: 1,
+  /** It confirms packets and takes offers. */
+  confirms: 2,
+  /** It has no UDP flows of the address, and gets no new ones. */
+  no_udp: 4,
+  /** It may have connections of a transparent proxy. */
+  proxies: 8,
+  /** It has the address and connections of it, but clients send to another host. */
+  drains: 16,
+} as const;
+export type ReportFlag = keyof typeof reportFlags;
+
+/** The time to live with which a packet arrives from a peer says what the peer wants. In other packets it means nothing. */
 export const hops = {
   /** A holder asks: is this packet yours? */
   askedByHolder: 254,
+  /** The same, and: confirm it if it is. */
+  checked: 253,
+  /** A holder asks: do you listen at this port? */
+  offered: 252,
   /** Another host asks: is it yours, or do you hold the address? */
   askedByOther: 249,
+  /** A packet for another address: is it your transparent proxy's? */
+  transit: 247,
+  transitReturned: 246,
   /** The answer is no. */
   returned: 244,
-  /** A copy of a client's packet, by which a kernel without its agent tests the peer. */
+  /** The answer to an offer is no. */
+  declined: 243,
+  /** A copy of a packet that a client has sent to a holder. */
+  sample: 241,
+  /** A copy of a client's packet, which the peer returns at once. */
   probe: 239,
+  sampleReturned: 237,
+  /** A copy of a checked packet that has passed the peer's firewall. */
+  delivered: 236,
   probeReturned: 234,
 } as const;
 
@@ -40,11 +66,16 @@ export const sourcePortOf = (peerIndex: number): number => peerIndex + 1;
 export interface Report {
   readonly address: IpAddress;
   readonly role: Role;
-  readonly isFullSize: boolean;
+  readonly flags: Readonly<Record<ReportFlag, boolean>>;
+  readonly isFullSize?: boolean;
+  /** The hash of a flow that this host has let go. It replaces the flags. */
+  readonly notice?: number;
 }
 
-export function buildReport({ address, role, isFullSize }: Report, peer: Peer): Uint8Array {
+export function buildReport({ address, role, flags, isFullSize, notice }: Report, peer: Peer): Uint8Array {
   const room = Math.min(peer.mtu, 65_535) - tcpPacketHeaderBytes(familyOf(address));
+  const bits = Object.entries(reportFlags).reduce((sum, [name, bit]) => sum + (flags[name as ReportFlag] ? bit : 0), 0);
+  const window = isFullSize ? windows.fullSize : notice !== undefined && windows.notice;
   return buildTcpPacket(
     {
       source: peer.local,
@@ -52,11 +83,11 @@ export function buildReport({ address, role, isFullSize }: Report, peer: Peer): 
       sourcePort: sourcePortOf(peer.index),
       destinationPort: reportPort,
       sequence: roleNumbers[role],
-      acknowledgement: 0,
+      acknowledgement: notice ?? bits,
       flags: tcpFlags.syn,
       payload: new Uint8Array(isFullSize ? room : 0),
     },
-    { timeToLive: hops.askedByHolder, ...(isFullSize && { window: fullSizeWindow }) },
+    { timeToLive: hops.askedByHolder, ...(window && { window }) },
   );
 }
 

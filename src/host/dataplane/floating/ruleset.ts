@@ -1,46 +1,68 @@
 /**
- * The rules for floating addresses. They are the same whichever host holds an address, so a move needs no reaction.
+ * The rules for floating addresses. They work whichever host holds an address, so a move needs no reaction.
  *
  * A packet stays at the host that knows its connection. A new connection goes to the holder. Sockets say which TCP
  * connections a host knows, and a set says which UDP flows. So the rules need no connection tracking.
  */
-import { type AddressFamily, addressFamilies, familyOf } from "../../../core/flow/address.ts";
+import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
 import { isIcmpError } from "../nft/icmp-errors.ts";
-import { formatMark, keptMark } from "../nft/mark.ts";
-import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
+import { keptMark, locatingMark, setMark } from "../nft/mark.ts";
+import { oneOf } from "../nft/one-of.ts";
+import { familyWords } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
+import { deliveryRules } from "./delivery-rules.ts";
+import { passingRules, portRules, routerRules } from "./exemption-rules.ts";
+import { refusals, refusalsChain } from "./guard.ts";
+import { type FloatingLayout, handedCounter, ofFamily, peersOf, sharedWith } from "./layout.ts";
+import { isDead, livenessRules } from "./liveness-rules.ts";
+import { newFlowRules } from "./new-flow-rules.ts";
+import { pathTestRules } from "./path-test-rules.ts";
+import { answerUnknown, peerChains } from "./peer-rules.ts";
+import { proxyRules } from "./proxy-rules.ts";
+import { relayRules } from "./relay-rules.ts";
+import { hops } from "./reports.ts";
 import {
-  detouredSet,
-  type FloatingAddress,
-  type FloatingLayout,
-  floatingTable,
-  handedCounter,
-  ownedSet,
-  peerSet,
-  peerSets,
-  peersOf,
-  sharedWith,
-  straySet,
-  udpSet,
-  viaSet,
-} from "./layout.ts";
-import { noteAsking, probesOf } from "./liveness-rules.ts";
-import { askOwners, peerChain, peerChains, search } from "./peer-rules.ts";
-import { hops, reportPort } from "./reports.ts";
-import { carries, copyTo, flowKeyType, fromPeer, isHolder, isNoHolder, matchOf, type Scope, setMark } from "./scope.ts";
-import { type TunnelRules, tunnelRules } from "./tunnel-rules.ts";
+  carries,
+  chainOf,
+  copyTo,
+  type FeatureRules,
+  flowKey,
+  fromPeer,
+  hasSocket,
+  isKnownFlow,
+  mark,
+  opensConnection,
+  type Places,
+  restoreMark,
+  type Scope,
+  unmark,
+  when,
+  withinConnection,
+} from "./scope.ts";
+import { agentSets, setsOfHost, setsOfPeer, udpSet } from "./sets.ts";
+import { tunnelRules, viaRules } from "./tunnel-rules.ts";
 
-export const udpFlowsMax = 262_144;
-/** Flows in each peer's {@link ownedSet} and {@link viaSet}. */
-export const peerFlowsMax = 262_144;
+/** At each place in the chains, the features' rules stand in this order. */
+const features: readonly ((scope: Scope) => FeatureRules)[] = [
+  pathTestRules,
+  portRules,
+  passingRules,
+  routerRules,
+  viaRules,
+  newFlowRules,
+  deliveryRules,
+  relayRules,
+  proxyRules,
+  tunnelRules,
+  livenessRules,
+];
+
 /** Each DNS question stands alone, so it goes to the holder. */
 const dnsPort = 53;
-const strayMs = 3_000;
-const refusalsChain = "refusals";
 const errorLimit = "limit rate 1000/second burst 1000 packets";
+/** After the rules of other programs, which may replace the mark. */
+const beforeRouting = "type filter hook prerouting priority 500";
 
-const opensConnection = "tcp flags & (syn | ack) == syn";
-const withinConnection = "tcp flags & (syn | ack) != syn";
 /**
  * `tcp flags set` also writes the header's length, which newer kernels refuse. This form leaves the checksum, which the device
  * computes later for packets of this host and its containers.
@@ -55,82 +77,125 @@ export function floatingRules(layout: FloatingLayout, family: AddressFamily): Ta
   const addresses = ofFamily(layout.addresses, family);
   const peers = layout.peers
     .filter((peer) => familyOf(peer.address) === family)
-    .map((peer) => ({ ...peer, addresses: sharedWith(peer.address, addresses) }))
-    .map((peer) => ({ ...peer, shared: matchOf(peer.addresses) }));
-  const scope = { words, layout, peers, floating: matchOf(addresses.map(({ address }) => address)) };
-  const type = words.addressType;
-  const ofAddresses = `type ${type}; size 1024; flags dynamic,timeout`;
-  const ofFlows = `type ${flowKeyType(words)}; size ${peerFlowsMax}; flags dynamic,timeout`;
-  const tunnels = tunnelRules(scope);
-  const flowSets = [
-    ...(layout.hasOwnerSets ? peersOf(addresses).map(ownedSet) : []),
-    ...peers.filter(({ returnPath }) => returnPath === "channel").map(({ address }) => viaSet(address)),
-  ];
+    .map((peer) => ({ ...peer, addresses: sharedWith(peer.address, addresses), sets: setsOfPeer(words, peer.address) }))
+    .map((peer) => ({ ...peer, shared: oneOf(peer.addresses) }));
+  const floating = oneOf(addresses.map(({ address }) => address));
+  const scope = { words, layout, addresses, peers, floating, sets: setsOfHost(words) };
+  const all = features.map((feature) => feature(scope));
+  const places: Places = {
+    at: (place) => all.flatMap((rules) => rules[place] ?? []),
+    of: (peer, place) => all.flatMap((rules) => rules[place]?.(peer) ?? []),
+  };
+  const sets = [scope.sets, ...peersOf(addresses).map((peer) => setsOfPeer(words, peer))].flatMap(Object.values);
   return {
-    chains: [...incoming(scope, tunnels), ...connections(scope), ...outgoing(scope, tunnels), ...tunnels.chains],
-    sets: new Map([
-      [udpSet, `type ${type} . ${type} . inet_service . inet_service; size ${udpFlowsMax}; flags dynamic,timeout`],
-      [straySet, ofAddresses],
-      [detouredSet, ofAddresses],
-      ...flowSets.map((name) => [name, ofFlows] as const),
-      ...peersOf(addresses).flatMap((peer) => peerSets.map((kind) => [peerSet(kind, peer), ofAddresses] as const)),
-    ]),
+    chains: [
+      ...[incoming, afterNat, connections, outgoing, peerChains].flatMap((chainsOf) => chainsOf(scope, places)),
+      ...all.flatMap(({ chains }) => chains ?? []),
+    ],
+    sets: new Map([...agentSets(words), ...sets.map(({ name, definition }) => [name, definition] as const)]),
     counters: peersOf(addresses).map(handedCounter),
   };
 }
 
-/** Decides before the host's NAT about everything but the packets within a TCP connection. */
-function incoming(scope: Scope, tunnels: TunnelRules): Chain[] {
-  const { words, layout, peers, floating } = scope;
-  const { family, saddr, daddr, ttl } = words;
-  const decidedLater = `${carries(words, "tcp")} ${withinConnection} accept`;
-  const knownFlow = `${carries(words, "udp")} ${daddr} . ${saddr} . udp sport . udp dport @${udpSet} accept`;
-  const isError = isIcmpError(family);
-  const prerouting = [
-    ...tunnels.foreign,
-    `${daddr} != ${floating} accept`,
-    ...(family === 6 ? ["icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept"] : []),
-    // The mark selects a routing table in which the address is local, also at a host that does not hold it.
-    `${setKept(layout)} ${ttl} >= ${hops.probeReturned} jump from_peers`,
-    ...tunnels.arriving,
-    decidedLater,
-    knownFlow,
+/**
+ * Decides about everything but the packets within a TCP connection. That must happen before the host's NAT, and the mark must
+ * be set after it. A host without tracking has no NAT, so one chain does both.
+ */
+function incoming(scope: Scope, places: Places): Chain[] {
+  const { words, layout, peers, floating, sets } = scope;
+  const { family, daddr, ttl } = words;
+  const foreign = places.at("foreign");
+  const outside = [
+    `${carries(words, "tcp")} ${withinConnection} accept`,
+    `${isKnownFlow(words)} accept`,
     "goto unclaimed",
+  ];
+  const rules = [
+    `${daddr} != ${floating} ${foreign.length > 0 ? "goto foreign" : "accept"}`,
+    ...when(family === 6, isNeighbourDiscovery),
+    `${layout.isTracking ? "" : `${mark(scope)} `}${ttl} >= ${hops.probeReturned} jump from_peers`,
+    ...when(layout.isFollowing, `${sets.away.has} jump locate`),
+    ...places.at("arriving"),
+    ...outside,
     // Never reached. The kernel reassembles fragments while such a rule exists, and only the first fragment has the ports.
     "meta l4proto udp tproxy to :1",
   ];
-  const fromPeers = peers.flatMap((peer) => [
-    `${ttl} ${hops.returned} ${fromPeer(peer)} goto ${peerChain.returned(peer)}`,
-    `${fromPeer(peer)} ${ttl} { ${hops.askedByOther}, ${hops.askedByHolder} } goto ${peerChain.asked(peer)}`,
-    ...probesOf(words, peer),
-  ]);
-  // Without tunnels it does not matter which peer has handed on a packet that this host keeps.
-  const handedOn = peers.some(({ tunnel }) => tunnel !== undefined) ? [] : [decidedLater, knownFlow];
-  // A host that is no peer in this configuration must not count as a client that still sends here.
-  const strangersReport = `${ttl} ${hops.askedByHolder} tcp dport ${reportPort} drop`;
   const unclaimed = [
+    "jump locate",
+    ...places.at("unclaimed"),
     `udp dport != ${dnsPort} goto search`,
-    `${isError} goto errors`,
-    `${isHolder} accept`,
+    `${isIcmpError(family)} goto errors`,
+    `${sets.away.lacks} accept`,
     "goto search",
   ];
   // Every host that may have the connection gets the error. Kernels ignore errors about connections that they don't have.
   const errors = peers.map(
     (peer) =>
-      `${daddr} ${peer.shared} ${daddr} != @${peerSet("idle", peer.address)} ${errorLimit} ${copyTo(words, peer, hops.askedByHolder)}`,
+      `${daddr} ${peer.shared} ${peer.sets.idle.lacks} ${errorLimit} ${copyTo(scope, peer, hops.askedByHolder)}`,
   );
-  const stray = `${isNoHolder} update @${straySet} { ${daddr} timeout ${strayMs}ms }`;
   return [
-    { name: "prerouting", hook: "type filter hook prerouting priority mangle", rules: prerouting },
-    {
-      name: "from_peers",
-      rules: [...handedOn.map((rule) => `${ttl} ${hops.askedByHolder} ${rule}`), ...fromPeers, strangersReport],
-    },
-    { name: "outside", rules: [decidedLater, knownFlow, "goto unclaimed"] },
+    layout.isTracking
+      ? { name: "prerouting", hook: "type filter hook prerouting priority mangle", rules }
+      : { name: "routing", hook: beforeRouting, rules },
+    { name: "foreign", rules: foreign },
+    { name: "locate", rules: locate(scope) },
+    { name: "outside", rules: outside },
     { name: "unclaimed", rules: unclaimed },
-    { name: "errors", rules: [...errors, "accept"] },
-    { name: "search", rules: [stray, ...askOwners(scope), ...search(words, peers)] },
-    ...peerChains(scope, (peer) => [...tunnels.asked(peer), decidedLater, knownFlow, `${isError} accept`]),
+    { name: "errors", rules: [...errors, `${restoreMark(scope)}accept`] },
+  ];
+}
+
+const isNeighbourDiscovery = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept";
+
+/**
+ * Brings the set `away` up to date, which later hooks read. A source route makes an IPv4 address look local to `fib … type`.
+ * So the test follows the routing rules: if no device has the address, the mark leads to a route through `lo`.
+ */
+function locate({ words, layout: { marks, isTracking }, sets: { away } }: Scope): string[] {
+  if (words.family === 6) return [`fib daddr type != local ${away.note} return`, away.forget];
+  const both = { ...marks, mask: keptMark(marks) | locatingMark(marks) };
+  const restore = setMark(both, isTracking ? 0 : keptMark(marks));
+  return [
+    `iif != lo ${setMark(both, locatingMark(marks))} fib daddr . mark oif lo ${restore} ${away.note} return`,
+    `${restore} ${away.forget}`,
+  ];
+}
+
+/** The chains of a host with connection tracking. */
+function afterNat(scope: Scope, places: Places): Chain[] {
+  const { words, layout, peers, floating, sets } = scope;
+  if (!layout.isTracking) return [];
+  const { family, daddr, ttl } = words;
+  const routing = [
+    `${daddr} != ${floating} accept`,
+    ...when(family === 6, isNeighbourDiscovery),
+    ...places.at("routing"),
+    `meta mark 0 ${mark(scope)} accept`,
+    // The reverse-path filter may use another program's mark, so a holder does not change that.
+    "jump locate",
+    `${sets.away.has} ${mark(scope)}`,
+  ];
+  // Tracking takes a packet of a peer's connection for a new connection, and the host's NAT would send it to a container.
+  const keep = `dnat to ${daddr}`;
+  const untranslated = [
+    `${daddr} != ${floating} accept`,
+    ...places.at("untranslated"),
+    `${carries(words, "!= tcp")} accept`,
+    `${opensConnection} accept`,
+    ...peers.flatMap((peer) => [
+      `${ttl} ${hops.returned} ${fromPeer(peer)} accept`,
+      `${ttl} >= ${hops.offered} ${fromPeer(peer)} ${keep}`,
+    ]),
+    `${sets.away.has} ${keep}`,
+    ...peers.map((peer) => `${daddr} ${peer.shared} ${peer.sets.idle.lacks} jump ${chainOf("untranslated", peer)}`),
+  ];
+  return [
+    { name: "routing", hook: beforeRouting, rules: routing },
+    { name: "untranslated", hook: "type nat hook prerouting priority dstnat - 20", rules: untranslated },
+    ...peers.map((peer) => ({
+      name: chainOf("untranslated", peer),
+      rules: [`${isDead(daddr, peer)} ${peer.sets.survived.lacks} ${peer.sets.asking.has} return`, keep],
+    })),
   ];
 }
 
@@ -138,63 +203,55 @@ function incoming(scope: Scope, tunnels: TunnelRules): Chain[] {
  * Decides about the packets within a TCP connection. By now the kernel has looked for the connection's socket (early
  * demultiplexing), and the host's NAT has taken the packets of its containers elsewhere.
  */
-function connections({ words, layout, peers, floating }: Scope): Chain[] {
-  const { family, saddr, daddr, ttl } = words;
+function connections(scope: Scope, places: Places): Chain[] {
+  const { words, floating } = scope;
+  const { family, saddr, daddr } = words;
   const invert = `${daddr} set ${daddr} ^ ${inversion[family]}`;
   const input = [
-    `${carries(words, "!= tcp")} accept`,
     // Nearly all packets of all connections.
-    "meta skuid >= 0 accept",
+    `${daddr} ${floating} ${unmark(scope)} ${carries(words, "tcp")} meta skuid >= 0 accept`,
+    ...when(!scope.layout.isFollowing, `${carries(words, "!= tcp")} accept`),
     `${daddr} != ${floating} accept`,
+    ...places.at("input"),
+    ...when(scope.layout.isFollowing, `${carries(words, "!= tcp")} accept`),
     `${opensConnection} accept`,
-    `${ttl} ${hops.returned} accept`,
     `iif lo ${saddr} ${floating} accept`,
     // Finds sockets without an owner, such as closed ones that still send. If the kernel has found none, `socket` searches
     // again. With another destination it can find only a listener on all addresses.
     invert,
     "socket wildcard 1 goto unknown",
-    `socket transparent { 0, 1 } ${invert} accept`,
+    `${hasSocket} ${invert} accept`,
     "goto unknown",
-  ];
-  const unknown = [
-    invert,
-    ...peers.flatMap((peer) => [
-      `${fromPeer(peer)} ${ttl} ${hops.askedByHolder} goto ${peerChain.refuse(peer)}`,
-      `${fromPeer(peer)} ${ttl} ${hops.askedByOther} ${isNoHolder} goto ${peerChain.refuse(peer)}`,
-    ]),
-    "goto search",
-  ];
-  // Connection tracking would take such a packet for a new connection, and the host's NAT would send it to a container.
-  const untranslated = [
-    `${daddr} != ${floating} accept`,
-    `${ttl} ${hops.returned} accept`,
-    `${peers.map(({ address }) => `${daddr} @${peerSet("idle", address)} `).join("")}${isHolder} accept`,
-    `${withinConnection} dnat to ${daddr}`,
   ];
   return [
     { name: "input", hook: "type filter hook input priority mangle", rules: input },
-    { name: "unknown", rules: unknown },
-    ...(layout.isTracking
-      ? [{ name: "untranslated", hook: "type nat hook prerouting priority dstnat - 20", rules: untranslated }]
-      : []),
+    { name: "unknown", rules: [invert, ...answerUnknown(scope), "goto search"] },
   ];
 }
 
 /** Runs after the host's NAT, which gives the replies of containers the floating address. */
-function outgoing({ words, layout, peers, floating }: Scope, tunnels: TunnelRules): Chain[] {
-  const { saddr, daddr } = words;
+function outgoing({ words, layout, floating, sets }: Scope, places: Places): Chain[] {
+  const { ip, saddr, daddr, icmp } = words;
   const flow = `${saddr} . ${daddr} . udp dport . udp sport`;
+  const refused = ["daddr", "saddr"].map((end) => `ct original ${ip} ${end}`).join(" . ");
+  const isAway = sets.away.by(saddr).has;
+  const isInterrupted = `${isAway} ${sets.taken.by(flowKey(words, "outbound")).lacks}`;
   const sent = [
-    ...refusals(words).map((refusal) => `${refusal} goto ${refusalsChain}`),
-    ...tunnels.sent,
+    // A container's UDP flow ends with its socket, too.
+    ...when(
+      layout.isTracking,
+      `${icmp} type destination-unreachable ${icmp} code port-unreachable ct protocol udp delete @${udpSet} { ${refused} . ct original proto-src . ct original proto-dst }`,
+    ),
+    ...when(layout.isFollowing, ...refusals(words).map((refusal) => `${refusal} goto ${refusalsChain}`)),
+    ...places.at("sent"),
     `${daddr} ${floating} accept`,
-    `${carries(words, "udp")} udp sport != ${dnsPort} update @${udpSet} { ${flow} timeout ${layout.udpIdleMs}ms }`,
+    `${carries(words, "udp")} udp sport != ${dnsPort} update @${udpSet} { ${flow} timeout ${layout.udpIdleMs}ms } accept`,
     // The move has interrupted a handshake. A client that still waits for the answer repeats its SYN to the new holder, and
     // ignores a plain acknowledgement. A client that has the answer takes that for a keep-alive, and acknowledges again.
-    `${carries(words, "tcp")} tcp flags & (syn | ack) == (syn | ack) fib saddr type != local ${setOnlyAck}`,
+    `${carries(words, "tcp")} tcp flags & (syn | ack) == (syn | ack) ${isInterrupted} ${setOnlyAck}`,
   ];
   const postrouting = [
-    ...tunnels.leaving,
+    ...places.at("leaving"),
     `${carries(words, "tcp")} tcp flags & (syn | rst) == 0 accept`,
     `${saddr} ${floating} goto sent`,
     `${daddr} ${floating} goto reports`,
@@ -203,55 +260,6 @@ function outgoing({ words, layout, peers, floating }: Scope, tunnels: TunnelRule
     { name: "postrouting", hook: "type filter hook postrouting priority srcnat + 20", rules: postrouting },
     { name: "sent", rules: sent },
     { name: refusalsChain, rules: [] },
-    { name: "reports", rules: peers.flatMap((peer) => noteAsking(words, peer)) },
+    { name: "reports", rules: places.at("handed") },
   ];
-}
-
-/**
- * The guard, which other programs can't remove (see guard-table.ts). Without the main table a holder would refuse the
- * packets of its peers' connections. The guard drops refusals that the main table has not marked.
- */
-export function floatingGuard({ addresses, marks }: Pick<FloatingLayout, "addresses" | "marks">): string {
-  const unmarked = `meta mark & ${formatMark(marks.mask)} != ${formatMark(keptMark(marks))}`;
-  // A table for both families would have to test the family of each packet.
-  const commands = addressFamilies.flatMap((family) => {
-    const words = familyWords[family];
-    const table = `${floatingTable(family)}_guard`;
-    const own = ofFamily(addresses, family).map(({ address }) => address);
-    const add = `add table ${table} { flags owner; }`;
-    if (own.length === 0) return [add, `delete table ${table}`];
-    return [
-      add,
-      `add chain ${table} postrouting { type filter hook postrouting priority srcnat + 30; policy accept; }`,
-      `flush chain ${table} postrouting`,
-      ...refusals(words).map(
-        (refusal) => `add rule ${table} postrouting ${refusal} ${words.saddr} ${matchOf(own)} ${unmarked} drop`,
-      ),
-    ];
-  });
-  return `${commands.join("\n")}\n`;
-}
-
-/**
- * Lets the family's refusals pass the guard. This needs a transaction after the one that writes the table: a packet that
- * has arrived without the table may be refused when the table is back.
- */
-export function allowRefusals(layout: FloatingLayout, family: AddressFamily): string {
-  return `add rule ${floatingTable(family)} ${refusalsChain} ${setKept(layout)}\n`;
-}
-
-function refusals(words: FamilyWords): string[] {
-  const { icmp } = words;
-  return [
-    `${carries(words, "tcp")} tcp flags & rst == rst`,
-    `${carries(words, icmp)} ${icmp} type destination-unreachable`,
-  ];
-}
-
-function setKept({ marks }: FloatingLayout): string {
-  return setMark(marks, keptMark(marks));
-}
-
-function ofFamily(addresses: readonly FloatingAddress[], family: AddressFamily): FloatingAddress[] {
-  return addresses.filter(({ address }) => familyOf(address) === family);
 }

@@ -1,40 +1,110 @@
 /** What the rules of one address family are rendered from, and the matches and statements that they share. */
 import type { IpAddress } from "../../../core/flow/address.ts";
-import { formatMark, type MarkLayout } from "../nft/mark.ts";
+import { formatMark, keptMark } from "../nft/mark.ts";
+import { addressKey } from "../nft/names.ts";
 import type { FamilyWords } from "../nft/rule-family.ts";
-import type { FloatingLayout, Peer } from "./layout.ts";
+import type { Chain } from "../nft/table-update.ts";
+import type { FloatingAddress, FloatingLayout, Peer } from "./layout.ts";
+import { type HostSet, type KernelSet, type PeerSet, udpSet } from "./sets.ts";
 
 export interface RuledPeer extends Peer {
   /** The floating addresses that it shares with this host. */
   readonly addresses: readonly IpAddress[];
   /** The same, as the right side of a match. */
   readonly shared: string;
+  readonly sets: Readonly<Record<PeerSet, KernelSet>>;
 }
 
 export interface Scope {
   readonly words: FamilyWords;
   readonly layout: FloatingLayout;
+  readonly addresses: readonly FloatingAddress[];
   readonly peers: readonly RuledPeer[];
   /** The floating addresses, as the right side of a match. */
   readonly floating: string;
+  readonly sets: Readonly<Record<HostSet, KernelSet>>;
 }
 
-/** The kernel has the address as a local one, whoever has put it there. */
-export const isHolder = "fib daddr type local";
-export const isNoHolder = "fib daddr type != local";
+/** The places in the common chains at which a feature can add rules. */
+export type Place =
+  /** Packets that arrive for other addresses. */
+  | "foreign"
+  /** Packets that arrive for a floating address, after those of peers were taken. */
+  | "arriving"
+  /** Of these, the ones that begin a flow or belong to none. */
+  | "unclaimed"
+  /** Packets for a floating address, before the host's NAT creates an entry for them. */
+  | "untranslated"
+  /** The same after the host's NAT, just before routing. Only a host with connection tracking has these two places. */
+  | "routing"
+  /** Packets for a floating address that end at this host. */
+  | "input"
+  /** Packets that this host does not know, before it asks a peer. */
+  | "search"
+  /** All packets that leave. */
+  | "leaving"
+  /** Packets that leave from a floating address, except refusals and those within a TCP connection. */
+  | "sent"
+  /** Such packets that leave for a floating address: reports, and copies for peers. */
+  | "handed";
+
+/** The places that exist for each peer. */
+export type PeerPlace =
+  /** Its packets for a floating address that are neither questions nor answers. */
+  | "fromPeer"
+  /** Its reports. */
+  | "report"
+  /** The clients' packets that it asks about. */
+  | "asked"
+  /** The packets that it returns, including this host's reports. */
+  | "returned"
+  | "probeReturned"
+  /** Packets that a holder is about to hand to it. `return` goes on to the next peer. */
+  | "ask";
+
+/** The rules of one feature. */
+export type FeatureRules = { readonly [place in Place]?: readonly string[] } & {
+  readonly [place in PeerPlace]?: (peer: RuledPeer) => readonly string[];
+} & { readonly chains?: readonly Chain[] };
+
+/** The rules of all features at a place. */
+export interface Places {
+  at(place: Place): string[];
+  of(peer: RuledPeer, place: PeerPlace): string[];
+}
+
+export const opensConnection = "tcp flags & (syn | ack) == syn";
+export const withinConnection = "tcp flags & (syn | ack) != syn";
+/** A listener counts too. */
+export const hasSocket = "socket transparent { 0, 1 }";
+export const isTranslated = "ct status snat,dnat";
+
+export const when = <T>(condition: boolean, ...items: readonly T[]): readonly T[] => (condition ? items : []);
+
+/** The name of a chain that each peer has. */
+export const chainOf = (job: string, { address }: Peer): string => `${job}_${addressKey(address)}`;
+/** Returns a packet that the peer has asked about. */
+export const refuse = (peer: Peer): string => `goto ${chainOf("return_to", peer)}`;
 
 export function fromPeer({ device, linkAddress }: Peer): string {
   return linkAddress === undefined ? `iifname "${device}"` : `iifname "${device}" ether saddr ${linkAddress}`;
 }
 
-export function dupTo({ address, device, tunnel }: Peer): string {
-  return `dup to ${tunnel?.nextHop ?? address} device "${device}"`;
+/** A saved ruleset that names the device would not load before the device exists. `numgen` gives its index as a plain number. */
+export function dupTo({ address, deviceIndex, tunnel }: Peer): string {
+  return `dup to ${tunnel?.nextHop ?? address} device numgen random mod 1 offset ${deviceIndex}`;
 }
 
-/** Sends a copy that arrives with this time to live. The kernel lowers it by one. */
-export function copyTo({ ttl }: FamilyWords, peer: Peer, arrivingTtl: number): string {
-  return `${ttl} set ${arrivingTtl + 1} ${dupTo(peer)}`;
+/** Sends a marked copy that arrives with this time to live. The kernel lowers it by one. */
+export function copyTo(scope: Scope, peer: Peer, arrivingTtl: number): string {
+  return `${mark(scope)} ${scope.words.ttl} set ${arrivingTtl + 1} ${dupTo(peer)}`;
 }
+
+/** One bit of the packet's mark selects a routing table in which the floating addresses are local. Other bits stay. */
+export const mark = ({ layout }: Scope): string => `meta mark set meta mark | ${formatMark(keptMark(layout.marks))}`;
+export const unmark = ({ layout }: Scope): string => `meta mark set meta mark & ${formatMark(~keptMark(layout.marks))}`;
+/** Gives a packet back the mark that it had in the chain that decides. Only without tracking does that chain mark. */
+export const restoreMark = (scope: Scope): string => (scope.layout.isTracking ? `${unmark(scope)} ` : "");
 
 /** The key of a flow in a packet from the client (`inbound`) or to the client. */
 export function flowKey({ saddr, daddr }: FamilyWords, direction: "inbound" | "outbound"): string {
@@ -47,23 +117,14 @@ export function flowKeyType({ addressType }: FamilyWords): string {
   return `${addressType} . ${addressType} . inet_proto . inet_service . inet_service`;
 }
 
+/** The key of {@link udpSet} in a client's datagram. */
+export const datagramKey = ({ saddr, daddr }: FamilyWords): string => `${daddr} . ${saddr} . udp sport . udp dport`;
+export const isKnownFlow = (words: FamilyWords): string => `${carries(words, "udp")} ${datagramKey(words)} @${udpSet}`;
+
 /**
  * For rules that most packets meet. Without it nft tests the protocol with `meta l4proto`, which takes longer than reading
  * IPv4's header. IPv6's header does not name the protocol if extension headers follow.
  */
 export function carries({ family }: FamilyWords, protocol: string): string {
   return `${family === 4 ? "ip protocol" : "meta l4proto"} ${protocol}`;
-}
-
-export function setMark({ mask }: MarkLayout, mark: number): string {
-  return `meta mark set meta mark & ${formatMark(~mask)} | ${formatMark(mark)}`;
-}
-
-export function hasMark({ mask }: MarkLayout, mark: number): string {
-  return `meta mark & ${formatMark(mask)} == ${formatMark(mark)}`;
-}
-
-/** A single value is not written as a set, because it is compared much faster. */
-export function matchOf(values: readonly string[]): string {
-  return values.length === 1 ? `${values[0]}` : `{ ${values.join(", ")} }`;
 }

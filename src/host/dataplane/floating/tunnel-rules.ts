@@ -6,21 +6,19 @@
  * not hold the address replies through one that does. So does a holder whose source tests are lost while those of
  * another holder arrive.
  */
-import { detourMark, relayedReplyMark } from "../nft/mark.ts";
+import { detourMark, hasMark, relayedReplyMark, setMark } from "../nft/mark.ts";
+import { oneOf } from "../nft/one-of.ts";
 import type { Chain } from "../nft/table-update.ts";
 import { tcpPacketHeaderBytes } from "../packets/packet.ts";
-import { detouredSet, viaSet } from "./layout.ts";
-import { inSet, isDead, sourceTestsOf } from "./liveness-rules.ts";
-import { hops } from "./reports.ts";
-import { dupTo, flowKey, hasMark, isNoHolder, matchOf, type RuledPeer, type Scope, setMark } from "./scope.ts";
+import { isDead } from "./liveness-rules.ts";
+import { hops, reportPort } from "./reports.ts";
+import { dupTo, type FeatureRules, flowKey, fromPeer, type RuledPeer, type Scope, when } from "./scope.ts";
 
-/** How long a host remembers the holder that has handed on a flow's last packet. */
-const viaMs = 600_000;
 /** Stands for the address of a tunnel's receiving end. No host has an address of this prefix (RFC 6666). */
 const otherEnd = "100::1";
 
 const tunnelled = ({ peers }: Scope): RuledPeer[] => peers.filter(({ tunnel }) => tunnel !== undefined);
-const devicesOf = (peers: readonly RuledPeer[]): string => matchOf(peers.map(({ device }) => `"${device}"`));
+const devicesOf = (peers: readonly RuledPeer[]): string => oneOf(peers.map(({ device }) => `"${device}"`));
 const cameVia = ({ index }: RuledPeer): string => `came_via_${index}`;
 
 /** The peers through which this host replies. */
@@ -28,54 +26,39 @@ function detourPeers(scope: Scope): RuledPeer[] {
   return tunnelled(scope).filter(({ returnPath }) => returnPath === "channel");
 }
 
-/** Rules for the chains that all hosts have. Without tunnels each list is empty. */
-export interface TunnelRules {
-  /** Packets that arrive for other addresses. */
-  readonly foreign: readonly string[];
-  /** Packets that arrive for a floating address, after those of peers were taken. */
-  readonly arriving: readonly string[];
-  asked(peer: RuledPeer): readonly string[];
-  /** All packets that leave. */
-  readonly leaving: readonly string[];
-  /** Packets that leave from a floating address, after refusals were taken. */
-  readonly sent: readonly string[];
-  readonly chains: readonly Chain[];
-}
-
-export function tunnelRules(scope: Scope): TunnelRules {
+export function tunnelRules(scope: Scope): FeatureRules {
   const { words, layout, floating } = scope;
-  const { saddr, daddr, ttl } = words;
+  const { saddr, daddr } = words;
   const [peers, detours] = [tunnelled(scope), detourPeers(scope)];
-  const asked = (peer: RuledPeer): string[] =>
-    detours.includes(peer) ? [`${ttl} ${hops.askedByHolder} meta l4proto { tcp, udp } jump ${cameVia(peer)}`] : [];
-  if (peers.length === 0) return { foreign: [], arriving: [], asked, leaving: [], sent: [], chains: [] };
+  if (peers.length === 0) return {};
   const relayed = relayedReplyMark(layout.marks);
   const foreign = [`${saddr} ${floating} goto relay`, `iifname ${devicesOf(peers)} drop`];
   const relay = [
-    ...peers.flatMap((peer) => sourceTestsOf(words, peer)),
+    ...peers.flatMap((peer) => sourceTestsOf(scope, peer)),
     `iifname != ${devicesOf(peers)} accept`,
-    `${isNoHolder} ${setMark(layout.marks, relayed)} dup to ${daddr} drop`,
+    `fib daddr type != local ${setMark(layout.marks, relayed)} dup to ${daddr} drop`,
     "accept",
   ];
-  const ifDetours = <T>(items: T[]): T[] => (detours.length > 0 ? items : []);
   return {
-    foreign: [`${daddr} != ${floating} goto foreign`],
-    arriving: [...smallerSegments(scope, daddr), ...ifDetours([`${daddr} @${detouredSet} jump came_directly`])],
-    asked,
+    foreign,
+    arriving: smallerSegments(scope, daddr),
     leaving: [
       ...smallerSegments(scope, saddr),
       ...(layout.isTracking ? detours.flatMap((peer) => translatedReply(scope, peer)) : []),
       // The tunnel's own packet inherits the mark, which would lead it into the tunnel again.
       `oifname ${devicesOf(peers)} ${setMark(layout.marks, 0)}`,
     ],
-    sent: [`${hasMark(layout.marks, relayed)} accept`],
-    chains: [
-      { name: "foreign", rules: foreign },
-      { name: "relay", rules: relay },
-      ...ifDetours([...lastWay(scope), ...detour(scope)]),
-      ...disguise(scope),
-    ],
+    chains: [{ name: "relay", rules: relay }, ...when(detours.length > 0, ...detour(scope)), ...disguise(scope)],
   };
+}
+
+/** Returns the peer's source tests through the tunnel, and takes those that it returns. */
+function sourceTestsOf({ words: { saddr, daddr } }: Scope, peer: RuledPeer): string[] {
+  const test = `tcp dport ${reportPort} tcp sequence ${peer.tunnel?.id}`;
+  return [
+    `${daddr} ${peer.local} ${test} ${peer.sets.routed.by(saddr).note} ${dupTo(peer)} drop`,
+    `${daddr} ${peer.address} ${fromPeer(peer)} ${test} ${peer.sets.heard.by(saddr).note} drop`,
+  ];
 }
 
 /**
@@ -105,29 +88,32 @@ function smallerSegments(scope: Scope, floatingEnd: string): string[] {
   const peers = tunnelled(scope);
   const roomBytes = Math.min(...peers.map(({ tunnel }) => tunnel?.roomBytes ?? Number.POSITIVE_INFINITY));
   const size = roomBytes - tcpPacketHeaderBytes(scope.words.family);
-  const addresses = matchOf([...new Set(peers.flatMap(({ addresses }) => addresses))]);
+  const addresses = oneOf([...new Set(peers.flatMap(({ addresses }) => addresses))]);
   return [`tcp flags & syn == syn ${floatingEnd} ${addresses} tcp option maxseg size set ${size}`];
 }
 
 /** Keeps each flow in the set of the holder that has handed on its last packet, or in none. */
-function lastWay(scope: Scope): Chain[] {
-  const { words } = scope;
+export function viaRules(scope: Scope): FeatureRules {
+  const { words, sets } = scope;
   const peers = detourPeers(scope);
-  const key = flowKey(words, "inbound");
-  const forget = ({ address }: RuledPeer): string => `delete @${viaSet(address)} { ${key} }`;
-  return [
-    { name: "came_directly", rules: peers.map(forget) },
-    ...peers.map((peer) => ({
-      name: cameVia(peer),
-      rules: [
-        ...peers.filter((other) => other !== peer).map(forget),
-        // The peer's agent may not have reported its new role yet.
-        `delete ${inSet("released", peer)} { ${words.daddr} }`,
-        `update @${detouredSet} { ${words.daddr} timeout ${viaMs}ms }`,
-        `update @${viaSet(peer.address)} { ${key} timeout ${viaMs}ms }`,
-      ],
-    })),
+  if (peers.length === 0) return {};
+  const forget = (peer: RuledPeer): string => peer.sets.via.forget;
+  const note = (peer: RuledPeer): string[] => [
+    ...peers.filter((other) => other !== peer).map(forget),
+    // The peer's agent may not have reported its new role yet.
+    peer.sets.released.forget,
+    sets.detoured.note,
+    peer.sets.via.note,
   ];
+  return {
+    arriving: [`${sets.detoured.has} jump came_directly`],
+    asked: (peer) =>
+      when(peers.includes(peer), `${words.ttl} >= ${hops.offered} meta l4proto { tcp, udp } jump ${cameVia(peer)}`),
+    chains: [
+      { name: "came_directly", rules: [`${sets.away.has} jump locate`, ...peers.map(forget)] },
+      ...peers.map((peer) => ({ name: cameVia(peer), rules: note(peer) })),
+    ],
+  };
 }
 
 /** A mark selects the routing table of the peer's tunnel. */
@@ -137,20 +123,21 @@ function detour(scope: Scope): Chain[] {
   const { marks } = layout;
   const peers = detourPeers(scope);
   const through = (peer: RuledPeer): string => `through_${peer.index}`;
-  const mayHold = (peer: RuledPeer): string => `${saddr} != ${inSet("released", peer)} jump ${through(peer)}`;
+  const mayHold = (peer: RuledPeer): string => `${peer.sets.released.by(saddr).lacks} jump ${through(peer)}`;
   const neighbours = scope.peers.filter(({ tunnel }) => tunnel === undefined);
   const choose = [
     ...peers.map(
-      (peer) => `${saddr} @${detouredSet} ${flowKey(words, "outbound")} @${viaSet(peer.address)} ${mayHold(peer)}`,
+      (peer) =>
+        `${scope.sets.detoured.by(saddr).has} ${peer.sets.via.by(flowKey(words, "outbound")).has} ${mayHold(peer)}`,
     ),
     ...peers.map(
       (peer) =>
-        `${saddr} ${inSet("routed", peer)} ${saddr} != ${inSet("heard", peer)} ${saddr} ${inSet("asking", peer)} ${mayHold(peer)}`,
+        `${peer.sets.routed.by(saddr).has} ${peer.sets.heard.by(saddr).lacks} ${peer.sets.asking.by(saddr).has} ${mayHold(peer)}`,
     ),
-    "fib saddr type local return",
+    `${scope.sets.away.by(saddr).lacks} fib saddr type local return`,
     // The router takes the address from this host's segment.
-    ...neighbours.map((peer) => `${saddr} ${inSet("holding", peer)} return`),
-    ...peers.map((peer) => `${saddr} ${inSet("holding", peer)} jump ${through(peer)}`),
+    ...neighbours.map((peer) => `${peer.sets.holding.by(saddr).has} return`),
+    ...peers.map((peer) => `${peer.sets.holding.by(saddr).has} jump ${through(peer)}`),
     ...peers.map((peer) => `${saddr} ${peer.shared} ${mayHold(peer)}`),
   ];
   const undecided = `${saddr} ${floating} ${hasMark(marks, 0)} oif != lo`;
@@ -166,7 +153,7 @@ function detour(scope: Scope): Chain[] {
       name: through(peer),
       rules: [
         `${isDead(saddr, peer)} return`,
-        `${saddr} ${inSet("heard", peer)} ${saddr} != ${inSet("routed", peer)} return`,
+        `${peer.sets.heard.by(saddr).has} ${peer.sets.routed.by(saddr).lacks} return`,
         `${setMark(marks, detourMark(marks, peer.index))} accept`,
       ],
     })),

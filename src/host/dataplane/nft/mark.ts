@@ -79,6 +79,9 @@ export function relayedReplyMark(layout: MarkLayout): number {
   return compose(layout, packetRoles.followed, 0);
 }
 
+/** A single bit. A packet has it only while a rule looks up whether this host holds its floating address. */
+export const locatingMark: (layout: MarkLayout) => number = relayedReplyMark;
+
 export function connectionMark(layout: MarkLayout, role: keyof typeof connectionRoles, generation: bigint): number {
   return compose(layout, connectionRoles[role], Number(generation & BigInt(idMask)));
 }
@@ -101,6 +104,15 @@ export function cutMark(layout: MarkLayout): number {
 /** Marks of the segments that the agent sends to the ends of such a connection. No routing rule matches them. */
 export function segmentMark(layout: MarkLayout, end: "peer" | "backend"): number {
   return compose(layout, end === "peer" ? packetRoles.egress : packetRoles.followed, 0);
+}
+
+/** Sets the bits of baton's mask and keeps the others. */
+export function setMark({ mask }: MarkLayout, mark: number): string {
+  return `meta mark set meta mark & ${formatMark(~mask)} | ${formatMark(mark)}`;
+}
+
+export function hasMark({ mask }: MarkLayout, mark: number): string {
+  return `meta mark & ${formatMark(mask)} == ${formatMark(mark)}`;
 }
 
 export function formatMark(mark: number): string {

@@ -40,7 +40,7 @@ export interface ListedRoute extends Route {
 }
 
 const message = { create: 24, remove: 25, get: 26 } as const;
-const field = { destination: 1, output: 4, via: 5, preferredSource: 7, metrics: 8, table: 15 } as const;
+const field = { destination: 1, source: 2, output: 4, via: 5, preferredSource: 7, metrics: 8, table: 15 } as const;
 const metric = { lock: 1, mtu: 2 } as const;
 const kindNumber: Readonly<Record<RouteKind, number>> = {
   unicast: 1,
@@ -118,7 +118,7 @@ export function reconcileRoutes(
   for (const route of found) if (!destinations.has(destinationKey(route))) deleteRoute(socket, route, route.protocol);
 }
 
-/** How a socket that names no source reaches a destination. */
+/** How a socket reaches a destination. */
 export interface Path {
   readonly source: IpAddress | undefined;
   /** Index of the device. */
@@ -128,8 +128,8 @@ export interface Path {
 }
 
 /** Undefined if there is no route. */
-export function pathTowards(socket: NetlinkSocket, destination: IpAddress): Path | undefined {
-  const route = routeTowards(socket, destination)?.subarray(routeHeaderBytes);
+export function pathTowards(socket: NetlinkSocket, destination: IpAddress, source?: IpAddress): Path | undefined {
+  const route = routeTowards(socket, destination, source)?.subarray(routeHeaderBytes);
   const attributes = route && decodeAttributes(route);
   return (
     attributes && {
@@ -163,11 +163,12 @@ export function deleteLocalRoute(socket: NetlinkSocket, address: IpAddress, devi
   throw outcome.error;
 }
 
-function routeTowards(socket: NetlinkSocket, destination: IpAddress): Uint8Array | undefined {
+function routeTowards(socket: NetlinkSocket, destination: IpAddress, source?: IpAddress): Uint8Array | undefined {
   const raw = rawAddress(destination);
   const header = new Uint8Array(routeHeaderBytes);
-  header.set([familyNumber[familyOf(destination)], 8 * raw.length]);
-  const request = concatBytes([header, attribute(field.destination, raw)]);
+  header.set([familyNumber[familyOf(destination)], 8 * raw.length, source ? 8 * raw.length : 0]);
+  const from = source ? [attribute(field.source, rawAddress(source))] : [];
+  const request = concatBytes([header, attribute(field.destination, raw), ...from]);
   const outcome = socket.tryRequest(message.get, 0, request, `find the route to ${destination}`);
   return outcome.ok ? outcome.messages[0]?.payload : undefined;
 }

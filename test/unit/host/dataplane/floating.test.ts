@@ -1,8 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { floatingConfigSchema } from "../../../../src/floating/config.ts";
 import { fastPathRules, fastTable } from "../../../../src/host/dataplane/floating/fast-path.ts";
+import { allowRefusals, floatingGuard } from "../../../../src/host/dataplane/floating/guard.ts";
 import { type FloatingLayout, floatingTable } from "../../../../src/host/dataplane/floating/layout.ts";
-import { allowRefusals, floatingGuard, floatingRules } from "../../../../src/host/dataplane/floating/ruleset.ts";
+import { floatingRules } from "../../../../src/host/dataplane/floating/ruleset.ts";
 import { planTunnel } from "../../../../src/host/dataplane/floating/tunnel.ts";
 import { defaultMarks } from "../../../../src/host/dataplane/nft/mark.ts";
 import { noObjects, renderUpdate } from "../../../../src/host/dataplane/nft/table-update.ts";
@@ -13,6 +14,7 @@ const peer = (address: string, local: string, index: number) => ({
   returnPath: "direct" as const,
   address: ip(address),
   device: "eth0",
+  deviceIndex: 2,
   linkAddress: `02:00:00:00:00:${address.slice(-2)}`,
   local: ip(local),
   mtu: 1500,
@@ -32,7 +34,12 @@ const layout: FloatingLayout = {
   hasOwnerSets: false,
   marks: defaultMarks,
   udpIdleMs: 120_000,
+  peerTimeoutMs: 15_000,
   isTracking: true,
+  isFollowing: true,
+  isTransparent: true,
+  served: [ip("10.0.1.100")],
+  sharedDevices: ["eth0"],
 };
 
 describe.each([4, 6] as const)("the rules for floating IPv%i addresses", (family) => {

@@ -1,0 +1,143 @@
+/** Keeps the kernel's rules, routes, tunnels and sysctls in step with the floating addresses and this host's roles. */
+import { existsSync } from "node:fs";
+import { addressFamilies, type IpAddress } from "../core/flow/address.ts";
+import { canTakeFastPath } from "../host/dataplane/floating/fast-path.ts";
+import type { FloatingLayout, Peer } from "../host/dataplane/floating/layout.ts";
+import { defaultMarks, markLayout } from "../host/dataplane/nft/mark.ts";
+import { listDevices } from "../host/kernel/devices/device.ts";
+import { readForeignTracking } from "../host/kernel/nftables/tracking-rules.ts";
+import type { SavedSysctls } from "../host/kernel/sysctl.ts";
+import type { Logger } from "../runtime/log.ts";
+import { type BusyPeer, busyPeers } from "./busy-peers.ts";
+import type { Census } from "./census.ts";
+import type { FloatingConfig } from "./config.ts";
+import { hasTransparentProxy, sharedDevicesOf } from "./gateway-traits.ts";
+import type { PeerNumbers } from "./peer-numbers.ts";
+import { preparePeers } from "./peers.ts";
+import { removeFloating, sysctlFile } from "./removal.ts";
+import { facesClients, ReplyPaths } from "./reply-paths.ts";
+import type { Roles } from "./roles.ts";
+import { applyRouting, floatingSysctls } from "./routing.ts";
+import { FloatingTables } from "./tables.ts";
+
+export interface KernelSettings
+  extends Pick<FloatingConfig, "stateDirectory" | "udpIdleMs" | "peerTimeoutMs" | "markMask"> {
+  /** The caller removes the boot gate, because the host forwards other connections, too. */
+  readonly leavesGate?: boolean;
+}
+
+interface Parts {
+  readonly census: Census;
+  readonly roles: Roles;
+  readonly sysctls: SavedSysctls;
+  readonly log: Logger;
+}
+
+export interface WantedKernel extends Pick<FloatingLayout, "addresses" | "hasOwnerSets"> {
+  readonly numbers: PeerNumbers;
+  /** Addresses whose direct replies don't seem to arrive. */
+  readonly doubtedReplies: ReadonlySet<IpAddress>;
+}
+
+export class FloatingKernel implements Disposable {
+  readonly tables: FloatingTables;
+  readonly #config: KernelSettings;
+  readonly #parts: Parts;
+  readonly #replyPaths: ReplyPaths;
+  /** What the rules in the kernel were rendered from. */
+  layout: FloatingLayout | undefined;
+  /** As of the last call of {@link set}. */
+  busy: readonly BusyPeer[] = [];
+  tunnelFaults: readonly string[] = [];
+
+  constructor(config: KernelSettings, parts: Parts) {
+    this.#config = config;
+    this.#parts = parts;
+    this.#replyPaths = new ReplyPaths(parts.census);
+    this.tables = new FloatingTables(parts.census.netfilter, config.leavesGate !== true);
+  }
+
+  /** Changes only what differs. Returns whether it has written the rules. @throws KernelError, or Error with nft's message */
+  set(wanted: WantedKernel, isDamaged: boolean): boolean {
+    if (wanted.addresses.length === 0) return this.#remove();
+    const { census, roles, sysctls, log } = this.#parts;
+    const { peers, faults } = preparePeers(census.routes, wanted.addresses, wanted.numbers, this.layout?.peers ?? []);
+    this.tunnelFaults = faults;
+    // Damaged sets say nothing about the peers.
+    if (!isDamaged || this.layout === undefined) this.busy = busyPeers(census, { ...wanted, peers }, roles);
+    const layout = this.#layoutOf(wanted, peers);
+    const isInUse = ({ address }: Peer): boolean =>
+      this.busy.some(({ peer }) => peer.address === address) || layout.served.some((each) => roles.isDraining(each));
+    sysctls.apply(floatingSysctls(layout, (peer) => isInUse(peer) || !facesClients(census, peer)));
+    applyRouting(census.routes, layout, this.#replyPaths.choose(layout, roles, wanted.doubtedReplies));
+    const isStale = isDamaged || JSON.stringify(layout) !== JSON.stringify(this.layout);
+    if (isStale) {
+      const unguarded = isDamaged ? this.tables.restore(layout, roles.udpFlows) : this.tables.update(layout);
+      if (unguarded !== undefined)
+        log.warn(
+          { message: unguarded },
+          "this kernel refused the guard table: if another program removes baton's rules, connections may break",
+        );
+      if (isDamaged && this.layout !== undefined) log.warn("another program changed baton's rules: they are restored");
+      this.layout = layout;
+    }
+    this.#setFastPath(layout);
+    return isStale;
+  }
+
+  /** Whether other peers are busy than at the last call of {@link set}. */
+  hasOtherBusyPeers(): boolean {
+    const { census, roles } = this.#parts;
+    return (
+      this.layout !== undefined && JSON.stringify(busyPeers(census, this.layout, roles)) !== JSON.stringify(this.busy)
+    );
+  }
+
+  [Symbol.dispose](): void {
+    this.tables[Symbol.dispose]();
+  }
+
+  #layoutOf({ addresses, hasOwnerSets }: WantedKernel, peers: readonly Peer[]): FloatingLayout {
+    const [{ census, roles }, { udpIdleMs, peerTimeoutMs, markMask }] = [this.#parts, this.#config];
+    const floating = addresses.map(({ address }) => address);
+    const devices = listDevices(census.routes);
+    // A device stays shared when its floating address has left.
+    const earlier = this.layout?.sharedDevices ?? addressFamilies.flatMap((family) => census.sharedDevices(family));
+    const shared = [...earlier, ...sharedDevicesOf(devices, floating)];
+    return {
+      addresses,
+      peers,
+      marks: markLayout(markMask) ?? defaultMarks,
+      udpIdleMs,
+      peerTimeoutMs,
+      // A firewall that reloads its rules tracks nothing for a moment.
+      isTracking: this.layout?.isTracking === true || readForeignTracking(census.netfilter).needs,
+      isTransparent: hasTransparentProxy(census.routes),
+      hasOwnerSets,
+      served: floating.filter((address) => roles.of(address) !== "idle"),
+      isFollowing: this.busy.length > 0 || floating.some((address) => !roles.hasSettled(address)),
+      sharedDevices: devices.map(({ name }) => name).filter((name) => shared.includes(name)),
+    };
+  }
+
+  #setFastPath(layout: FloatingLayout): void {
+    const { roles, log } = this.#parts;
+    const isAsked = (asked: Peer): boolean =>
+      this.busy.some(({ peer, address }) => peer.address === asked.address && roles.of(address) === "holder");
+    const refusal = this.tables.setFastPath(layout, layout.peers.filter(canTakeFastPath).filter(isAsked));
+    if (refusal !== undefined)
+      log.warn({ message: refusal }, "this kernel refused the fast path: packets for peers take more processor time");
+  }
+
+  #remove(): boolean {
+    if (this.layout === undefined && !existsSync(sysctlFile(this.#config))) return false;
+    // Only the socket that has written the guard can remove it.
+    if (this.layout !== undefined) this.tables.restore({ ...this.layout, addresses: [], peers: [] }, []);
+    this.#parts.sysctls.restore();
+    removeFloating(this.#config, (message) => this.#parts.log.error(message), this.#config);
+    this.layout = undefined;
+    this.busy = [];
+    this.tunnelFaults = [];
+    return true;
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * The flows that a holder's kernel has let go. The holder's agent finds out where their packets were lost, and names each flow
+ * to the peer. The peer's agent then ends it, because nothing else would.
+ */
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import { fnv1a32 } from "../../core/flow/shard.ts";
+import type { Peer } from "../../host/dataplane/floating/layout.ts";
+import { flowsMax, peerSet } from "../../host/dataplane/floating/sets.ts";
+import { viewOf } from "../../host/kernel/netlink/attributes.ts";
+import { addressFromRaw } from "../../host/kernel/routing/rtnetlink.ts";
+import type { BusyPeer } from "../busy-peers.ts";
+import type { Census, Connections } from "../census.ts";
+
+export interface Loss {
+  readonly address: IpAddress;
+  readonly peer: IpAddress;
+  readonly cause: "own-firewall" | "network" | "peer-filter" | "peer-dead";
+  readonly count: number;
+}
+
+export interface Notice extends BusyPeer {
+  readonly hash: number;
+}
+
+const protocols = { tcp: 6, udp: 17 } as const;
+/** For each peer and call. */
+const noticesMax = 1_000;
+/** A notice may be lost. */
+const repeats = 2;
+
+const hashOf = (protocol: number, address: IpAddress, port: number, client: IpAddress, clientPort: number): number =>
+  fnv1a32(`${protocol} ${address} ${port} ${client} ${clientPort}`);
+
+interface PeerLosses {
+  /** Hashes of the flows that the kernel's set had at the last look. */
+  seen: ReadonlySet<number>;
+  readonly unsent: Pick<Notice, "address" | "hash">[];
+}
+
+export class LostFlows {
+  readonly #census: Census;
+  #byPeer = new Map<IpAddress, PeerLosses>();
+
+  constructor(census: Census) {
+    this.#census = census;
+  }
+
+  /** Returns the losses since the last call, and the notices to send now. */
+  take(peers: readonly Peer[]): { readonly losses: readonly Loss[]; readonly notices: readonly Notice[] } {
+    const before = this.#byPeer;
+    this.#byPeer = new Map();
+    const [losses, notices]: [Loss[], Notice[]] = [[], []];
+    for (const peer of peers) {
+      const state = before.get(peer.address) ?? { seen: new Set(), unsent: [] };
+      this.#byPeer.set(peer.address, state);
+      if (this.#census.ofPeer("losing", peer.address)?.size) losses.push(...this.#read(peer.address, state));
+      if (state.unsent.length > 0 && this.#census.ofPeer("answering", peer.address)?.size)
+        notices.push(...state.unsent.splice(0, noticesMax).map((notice) => ({ ...notice, peer })));
+    }
+    return { losses, notices };
+  }
+
+  #read(peer: IpAddress, state: PeerLosses): Loss[] {
+    // Each field of a key takes a multiple of four bytes.
+    const size = familyOf(peer) === 4 ? 4 : 16;
+    const flows = (this.#census.keysIn(familyOf(peer), peerSet("lost", peer)) ?? []).flatMap((key) => {
+      const [address, client] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
+      const rest = viewOf(key.subarray(2 * size));
+      if (address === undefined || client === undefined) return [];
+      return [{ address, hash: hashOf(rest.getUint8(0), address, rest.getUint16(8), client, rest.getUint16(4)) }];
+    });
+    const fresh = flows.filter(({ hash }) => !state.seen.has(hash));
+    state.seen = new Set(flows.map(({ hash }) => hash));
+    for (let round = 0; round < repeats; round++)
+      for (const flow of fresh.slice(0, flowsMax - state.unsent.length)) state.unsent.push(flow);
+    return [...Map.groupBy(fresh, ({ address }) => address)].map(([address, { length: count }]) => ({
+      address,
+      peer,
+      count,
+      cause: this.#causeOf(address, peer),
+    }));
+  }
+
+  #causeOf(address: IpAddress, peer: IpAddress): Loss["cause"] {
+    if (!this.#census.ofPeer("answering", peer)?.has(address)) return "peer-dead";
+    if (this.#census.ofPeer("probe_back", peer)?.has(address)) return "peer-filter";
+    return this.#census.ofPeer("probe_left", peer)?.has(address) ? "network" : "own-firewall";
+  }
+}
+
+/** Those of this host's connections that a holder has named in its notices. */
+export function namedInNotices(
+  census: Census,
+  address: IpAddress,
+  { sockets, translated, udp }: Connections,
+): Connections {
+  const hashes = new Set(census.keysIn(familyOf(address), "notices")?.map((key) => viewOf(key).getUint32(0)));
+  const isNamed = (protocol: number, port: number, client: IpAddress, clientPort: number): boolean =>
+    hashes.size > 0 && hashes.has(hashOf(protocol, address, port, client, clientPort));
+  return {
+    sockets: sockets.filter((each) => isNamed(protocols.tcp, each.localPort, each.remote, each.remotePort)),
+    translated: translated.filter(({ original, reply }) =>
+      [original, reply].some((end) => isNamed(protocols.tcp, end.destinationPort, end.source, end.sourcePort)),
+    ),
+    udp: udp.filter((each) => isNamed(protocols.udp, each.port, each.client, each.clientPort)),
+  };
+}

@@ -1,0 +1,58 @@
+/** Chooses the holder through which a draining host replies if it has no working route of its own. */
+import { familyOf, type IpAddress } from "../core/flow/address.ts";
+import type { FloatingLayout, Peer } from "../host/dataplane/floating/layout.ts";
+import { findDevice } from "../host/kernel/devices/device.ts";
+import { pathTowards } from "../host/kernel/routing/route.ts";
+import type { Census } from "./census.ts";
+import type { Roles } from "./roles.ts";
+import type { ReplyPath } from "./routing.ts";
+
+/** Stands for clients in look-ups of routes. Nothing is sent there. */
+const anyClient = { 4: "192.0.2.255", 6: "2001:db8:ffff::" } as Readonly<Record<4 | 6, IpAddress>>;
+
+/** Whether the default route leaves by the peer's device. */
+export function facesClients({ routes }: Census, { address, device }: Peer): boolean {
+  return pathTowards(routes, anyClient[familyOf(address)])?.device === findDevice(routes, device)?.index;
+}
+
+export class ReplyPaths {
+  readonly #census: Census;
+  /** The devices by which each address's replies left at the last two looks while this host held it. */
+  readonly #exits = new Map<IpAddress, readonly (number | undefined)[]>();
+  #chosen: readonly ReplyPath[] = [];
+
+  constructor(census: Census) {
+    this.#census = census;
+  }
+
+  /** @param doubted addresses whose direct replies don't seem to arrive */
+  choose({ addresses, peers }: FloatingLayout, roles: Roles, doubted: ReadonlySet<IpAddress>): readonly ReplyPath[] {
+    const census = this.#census;
+    for (const known of this.#exits.keys())
+      if (!addresses.some(({ address }) => address === known)) this.#exits.delete(known);
+    this.#chosen = addresses.flatMap(({ address, peers: named }): ReplyPath[] => {
+      if (roles.of(address) === "idle") return [];
+      const exit = pathTowards(census.routes, anyClient[familyOf(address)], address)?.device;
+      const exits = this.#exits.get(address) ?? [];
+      if (census.holds(address) && !roles.isBypassed(address)) {
+        // A route may leave just before its address.
+        this.#exits.set(address, [...exits.slice(-1), exit]);
+        return [];
+      }
+      const last = this.#chosen.find((path) => path.address === address);
+      const reachable = peers.filter(
+        (peer) => named.includes(peer.address) && findDevice(census.routes, peer.device)?.up,
+      );
+      const holder =
+        reachable.find((peer) => census.ofPeer("holding", peer.address)?.has(address)) ??
+        reachable.find((peer) => peer.address === last?.holder.address) ??
+        reachable[0];
+      if (holder === undefined || !roles.isDraining(address)) return [];
+      const hasOtherExit = exit !== undefined && exits.some((before) => before !== undefined && before !== exit);
+      const relays = holder.tunnel !== undefined || census.ofPeer("extended", holder.address)?.has(address) === true;
+      const isPreferred = last?.isPreferred === true || (relays && (hasOtherExit || doubted.has(address)));
+      return [{ address, holder, isPreferred }];
+    });
+    return this.#chosen;
+  }
+}

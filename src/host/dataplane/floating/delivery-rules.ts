@@ -1,0 +1,123 @@
+/**
+ * The rules by which a holder notices that a flow's packets don't reach the peer's server, whatever drops them.
+ *
+ * The holder asks the peer to confirm a packet now and then. The peer sends a copy back when the packet has passed its routing
+ * and its firewall. After three checks without a confirmation the holder lets go: it treats the flow as if it had no peer.
+ * A peer that does not confirm, because its agent is older or does not run, gets probes instead.
+ */
+import type { Chain } from "../nft/table-update.ts";
+import { handedCounter } from "./layout.ts";
+import { isSteady, noteLoss } from "./liveness-rules.ts";
+import { hops } from "./reports.ts";
+import {
+  chainOf,
+  copyTo,
+  type FeatureRules,
+  fromPeer,
+  isTranslated,
+  type RuledPeer,
+  type Scope,
+  unmark,
+  when,
+} from "./scope.ts";
+
+/** New checks for one peer. The limit does not apply while flows are being lost. */
+const checksPerSecond = 2_000;
+/** The pauses after the second and third check. Each is shorter than TCP's pause before the next retransmission. */
+const pausesMs = { second: 300, third: 700 } as const;
+/** After the usual priorities of firewalls, and before that of NAT. */
+const afterFilters = "filter + 90";
+
+export function deliveryRules(scope: Scope): FeatureRules {
+  const { words, layout, peers, floating } = scope;
+  const { saddr, daddr, ttl } = words;
+  const confirmation = (peer: RuledPeer): string => `${ttl} ${hops.delivered} goto ${chainOf("confirmed_by", peer)}`;
+  const confirmed = peers.map((peer) => ({
+    name: chainOf("confirmed_by", peer),
+    rules: [`meta l4proto udp ${peer.sets.kept.note}`, `${endChecks(peer)} ${peer.sets.confirmed.note}`, "drop"],
+  }));
+  const always = { fromPeer: (peer: RuledPeer) => [confirmation(peer)], chains: confirmed };
+  if (!layout.isFollowing) return always;
+  return {
+    ...always,
+    // The peer's NAT has changed the destination.
+    foreign: peers.map((peer) => `${fromPeer(peer)} ${peer.sets.checked.has} ${confirmation(peer)}`),
+    ask: (peer) => check(scope, peer),
+    returned: (peer) => [`${endChecks(peer)} ${peer.sets.kept.forget}`],
+    probeReturned: (peer) => [
+      peer.sets.probe_back.note,
+      `${peer.sets.confirms.lacks} ${endChecks(peer)} ${peer.sets.confirmed.note}`,
+    ],
+    leaving: peers.map(
+      ({ local, device, sets }) =>
+        `${ttl} ${hops.probe} ${daddr} ${floating} ${saddr} != ${local} oifname "${device}" ${sets.probe_left.note}`,
+    ),
+    chains: [
+      ...confirmed,
+      ...peers.map((peer) => ({ name: chainOf("count_check", peer), rules: countCheck(scope, peer) })),
+      ...delivered(scope, "input"),
+      ...when(layout.isTracking, ...delivered(scope, "forward")),
+    ],
+  };
+}
+
+export const endChecks = ({ sets }: RuledPeer): string =>
+  `${sets.check_1.forget} ${sets.check_2.forget} ${sets.check_3.forget}`;
+
+function check(scope: Scope, peer: RuledPeer): string[] {
+  const { sets } = peer;
+  const hand = `goto ${chainOf("hand_to", peer)}`;
+  const isDue = `${isSteady(peer)} ${sets.check_pause.lacks}`;
+  return [
+    `${sets.confirmed.has} ${hand}`,
+    `${sets.check_1.lacks} ${sets.losing.lacks} limit rate over ${checksPerSecond}/second ${hand}`,
+    `${sets.check_3.has} ${isDue} ${noteLoss(peer)}`,
+    `${sets.check_3.has} ${isDue} return`,
+    `${sets.checked.note} ${isDue} jump ${chainOf("count_check", peer)}`,
+    `${sets.confirms.has} ${sets.checked.has} counter name ${handedCounter(peer.address)} ${copyTo(scope, peer, hops.checked)} drop`,
+    `${sets.confirms.lacks} ${copyTo(scope, peer, hops.probe)}`,
+  ];
+}
+
+/** The probe beside the last check shows where the packets are lost. */
+function countCheck(scope: Scope, peer: RuledPeer): string[] {
+  const { check_1: first, check_2: second, check_3: third, check_pause: pause } = peer.sets;
+  return [
+    `${second.has} ${pause.lasting(pausesMs.third).add} ${third.add} ${copyTo(scope, peer, hops.probe)} return`,
+    `${first.has} ${pause.lasting(pausesMs.second).add} ${second.add} return`,
+    `${pause.add} ${first.add}`,
+  ];
+}
+
+/** Sees the peers' packets that have passed this host's firewall. */
+function delivered(scope: Scope, hook: "input" | "forward"): Chain[] {
+  const { words, layout, peers, floating, sets } = scope;
+  const { ip, daddr, ttl } = words;
+  // Forwarding has lowered the time to live, and `dup` does not lower it again.
+  const lowered = hook === "forward" ? 1 : 0;
+  const between = (low: number, high: number): string => `${ttl} ${low - lowered}-${high - lowered}`;
+  // A server may demand the highest time to live (RFC 5082). The next host of a forwarded packet must not find a code there.
+  const reset = `${ttl} set ${hook === "input" ? 255 : 64}`;
+  const service = layout.isTracking
+    ? sets.undelivered.by(`ct original ${ip} daddr . meta l4proto . ct original proto-dst`)
+    : undefined;
+  const isReturned = `${ttl} ${hops.returned - lowered} meta l4proto udp`;
+  const rules = [
+    `${isReturned} ${sets.undelivered.forget}`,
+    ...(service === undefined ? [] : [`${isReturned} ${service.forget}`]),
+    ...peers.flatMap((peer) => [
+      `${between(hops.offered, hops.checked)} ${fromPeer(peer)} ${copyTo(scope, peer, hops.delivered - lowered)} ${unmark(scope)} ${reset} accept`,
+      `${ttl} ${hops.askedByHolder - lowered} ${fromPeer(peer)} ${reset} accept`,
+    ]),
+  ];
+  const name = `delivered_${hook}`;
+  const entry = [
+    `${ttl} < ${hops.returned - lowered} accept`,
+    `${daddr} ${floating} goto ${name}`,
+    ...when(layout.isTracking, `${isTranslated} goto ${name}`),
+  ];
+  return [
+    { name: `after_${hook}`, hook: `type filter hook ${hook} priority ${afterFilters}`, rules: entry },
+    { name, rules },
+  ];
+}

@@ -1,0 +1,109 @@
+/**
+ * The rules for packets that baton leaves alone, so that they fare as they would without it:
+ *
+ * - those for ports that the configuration leaves out
+ * - those that a host without the address only routes to the holder, as from its containers
+ * - those that a router translates for a machine whose replies go to a floating gateway address. The new holder sees both
+ *   directions of such a connection, and the old one would see only one.
+ */
+import { oneOf } from "../nft/one-of.ts";
+import type { Chain } from "../nft/table-update.ts";
+import { leftOut } from "./ports.ts";
+import { hops } from "./reports.ts";
+import {
+  chainOf,
+  type FeatureRules,
+  fromPeer,
+  isKnownFlow,
+  isTranslated,
+  mark,
+  opensConnection,
+  refuse,
+  type Scope,
+  unmark,
+  when,
+} from "./scope.ts";
+import { sharedDevicesSet } from "./sets.ts";
+
+export function portRules(scope: Scope): FeatureRules {
+  const { words, addresses, sets } = scope;
+  const { saddr, daddr } = words;
+  const matches = (end: string, field: "dport" | "sport"): string[] =>
+    addresses.flatMap((each) => leftOut(each, field).map((match) => `${end} ${each.address} ${match}`));
+  const each = (action: string): string[] => matches(daddr, "dport").map((match) => `${match} ${action}`);
+  return {
+    arriving: each(`${unmark(scope)} accept`),
+    untranslated: [...each(`${sets.away.has} ${keepDestination(scope)}`), ...each("accept")],
+    routing: each("accept"),
+    input: each("accept"),
+    search: each("accept"),
+    asked: (peer) => each(`${words.ttl} >= ${hops.offered} ${refuse(peer)}`),
+    sent: matches(saddr, "sport").map((match) => `${match} accept`),
+  };
+}
+
+/** While a host drains an IPv4 address, its NAT rules for local addresses still match. */
+const keepDestination = ({ words }: Scope): string => `fib daddr type local dnat to ${words.daddr}`;
+
+export function passingRules(scope: Scope): FeatureRules {
+  const { words, layout, addresses, sets } = scope;
+  if (!layout.isFollowing) return {};
+  const idle = addresses.map(({ address }) => address).filter((address) => !layout.served.includes(address));
+  const leave = `${unmark(scope)} accept`;
+  const isFromElsewhere = `${sets.away.has} fib daddr . iif oif missing`;
+  const rules = [
+    `${isKnownFlow(words)} return`,
+    ...when(idle.length > 0, `${words.daddr} ${oneOf(idle)} ${leave}`),
+    `${opensConnection} ${sets.passing.note}`,
+    `${sets.passing.has} ${leave}`,
+    `meta l4proto udp ${leave}`,
+    `${words.icmp} type echo-request ${leave}`,
+  ];
+  const ownClients = {
+    name: "own_clients",
+    hook: "type nat hook output priority -120",
+    rules: [`${sets.away.has} oif != lo ${keepDestination(scope)}`],
+  };
+  return {
+    arriving: [`${isFromElsewhere} jump pass`],
+    untranslated: [`${words.ttl} < ${hops.offered} ${isFromElsewhere} ${keepDestination(scope)}`],
+    routing: [
+      ...scope.peers.map((peer) => `${words.ttl} >= ${hops.probeReturned} ${fromPeer(peer)} ${mark(scope)} accept`),
+      `${isFromElsewhere} jump pass`,
+    ],
+    chains: [{ name: "pass", rules }, ...when(layout.isTracking, ownClients)],
+  };
+}
+
+export function routerRules(scope: Scope): FeatureRules {
+  const { layout, peers } = scope;
+  if (!layout.isTracking || layout.sharedDevices.length === 0) return {};
+  return {
+    unclaimed: [`${isTranslated} jump routed`],
+    asked: (peer) => [`${isTranslated} jump ${chainOf("routed_for", peer)}`],
+    sent: ["snat", "dnat"].map((kind) => `ct status & (snat | dnat) == ${kind} iifname @${sharedDevicesSet} accept`),
+    chains: [
+      ifRouted(scope, "routed", "accept"),
+      ...peers.map((peer) => ifRouted(scope, chainOf("routed_for", peer), refuse(peer))),
+    ],
+  };
+}
+
+/** `fib` reads only the packet, so the packet has the inner machine's address for a moment. */
+function ifRouted({ words: { ip, daddr }, layout }: Scope, name: string, verdict: string): Chain {
+  // nft 1.0 can't look up a result of `fib` in a named set.
+  const devices = oneOf(layout.sharedDevices.map((device) => `"${device}"`));
+  const directions = [
+    ["original", "reply"],
+    ["reply", "original"],
+  ];
+  const tests = directions.flatMap(([own, other]) => {
+    const restore = `${daddr} set ct ${own} ${ip} daddr`;
+    return [
+      `ct direction ${own} ${daddr} set ct ${other} ${ip} saddr fib daddr oifname ${devices} ${restore} ${verdict}`,
+      `ct direction ${own} ${restore}`,
+    ];
+  });
+  // If both addresses are translated, the replies come to this host.
+  return { name, rules: ["meta l4proto != { tcp, udp } return", "ct status snat ct status dnat return", ...tests] };
+}

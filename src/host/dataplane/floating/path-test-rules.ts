@@ -1,0 +1,92 @@
+/**
+ * The rules that test the path to a peer before a move, with packets that meet what clients' packets will meet.
+ *
+ * The kernel sends an untracked copy of each full-size report to another port. A holder also sends its peers a *sample* twice a
+ * second: a copy of a client's packet, which the peer returns after its filters before routing. Samples also tell hosts that
+ * both have an address where the clients send.
+ */
+import { isOwnReport, isSteady } from "./liveness-rules.ts";
+import { hops, reportPort, windows } from "./reports.ts";
+import {
+  chainOf,
+  copyTo,
+  dupTo,
+  type FeatureRules,
+  fromPeer,
+  isTranslated,
+  mark,
+  type RuledPeer,
+  restoreMark,
+  type Scope,
+  when,
+  withinConnection,
+} from "./scope.ts";
+import type { KernelSet } from "./sets.ts";
+
+/** No service has this port. */
+const otherPort = 10;
+/** The client's own packet must keep its time to live. So a sample gets its code when it leaves, and has this class until then. */
+const sampleClass = "ba70:10";
+
+export function pathTestRules(scope: Scope): FeatureRules {
+  const { words, layout, peers, sets: host } = scope;
+  const { saddr, daddr, ttl } = words;
+  const isSample = `${ttl} ${hops.sample}`;
+  const giveBack = (peer: RuledPeer): string => `${copyTo(scope, peer, hops.sampleReturned)} drop`;
+  const isDue = `${host.sampled.lacks} ${host.away.lacks} iif != lo meta l4proto { tcp, udp } jump sample`;
+  const setCode = `meta priority ${sampleClass} ${ttl} set ${hops.sample}`;
+  return {
+    arriving: when(layout.isFollowing, ...peers.map(({ sets }) => `${sets.holding.has} ${isDue}`)),
+    unclaimed: [isDue],
+    ...(layout.isFollowing ? { leaving: [setCode] } : { handed: [setCode] }),
+    fromPeer: (peer) => [
+      `${isSample} ${peer.sets.serving.note} ${host.away.lacks} ${host.bypassed.note}`,
+      `${isSample} ${layout.isTracking ? `${isTranslated} ` : ""}${giveBack(peer)}`,
+      ...when(layout.isTracking, `${isSample} accept`),
+      `${ttl} ${hops.sampleReturned} ${countsOf(peer)
+        .map(({ forget }) => forget)
+        .join(" ")} drop`,
+    ],
+    untranslated: peers.map((peer) => `${isSample} ${fromPeer(peer)} dnat to ${daddr}`),
+    routing: peers.map((peer) => `${isSample} ${fromPeer(peer)} ${giveBack(peer)}`),
+    returned: (peer) => [
+      `${isOwnReport(scope, peer)} tcp window ${windows.fullSize} jump ${chainOf("test_any_port", peer)}`,
+    ],
+    probeReturned: ({ local, sets }) => [`${saddr} ${local} tcp dport ${otherPort} ${sets.any_port.note} drop`],
+    chains: [
+      { name: "sample", rules: sample(scope) },
+      ...peers.flatMap((peer) => [
+        { name: chainOf("count_sample", peer), rules: countSample(peer) },
+        {
+          name: chainOf("test_any_port", peer),
+          rules: [
+            `${peer.sets.full_size.note} tcp dport set ${otherPort} ${copyTo(scope, peer, hops.probe)} tcp dport set ${reportPort}`,
+          ],
+        },
+      ]),
+    ],
+  };
+}
+
+const countsOf = ({ sets }: RuledPeer): KernelSet[] => [sets.sample_1, sets.sample_2, sets.sample_3, sets.sample_4];
+
+function sample(scope: Scope): string[] {
+  const { words, peers, floating, sets } = scope;
+  return [
+    `${words.saddr} ${floating} return`,
+    `${sets.sampled.note} ${sets.addressed.note} ${sets.bypassed.forget}`,
+    `${mark(scope)} meta priority set ${sampleClass}`,
+    ...peers.flatMap((peer) => {
+      const takesSamples = `${peer.sets.extended.has} ${isSteady(peer)}`;
+      return [`${takesSamples} jump ${chainOf("count_sample", peer)}`, `${takesSamples} ${dupTo(peer)}`];
+    }),
+    `${restoreMark(scope)}meta priority set none`,
+  ];
+}
+
+function countSample(peer: RuledPeer): string[] {
+  const counts = countsOf(peer);
+  const steps = counts.map(({ note }, at) => [counts[at - 1]?.has ?? [], note].flat().join(" "));
+  // A stateful firewall may drop a packet of a connection that it does not know.
+  return [`${withinConnection} return`, ...steps.reverse()];
+}

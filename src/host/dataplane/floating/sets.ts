@@ -1,0 +1,217 @@
+/**
+ * The sets in which the kernel remembers what it has seen. Rules write them, and the agent and the command line read them. A set
+ * that an earlier version has keeps its definition, because an upgrade keeps the elements.
+ */
+import type { IpAddress } from "../../../core/flow/address.ts";
+import { addressKey } from "../nft/names.ts";
+import type { FamilyWords } from "../nft/rule-family.ts";
+
+/** Elements in each set of flows. */
+export const flowsMax = 262_144;
+const dayMs = 86_400_000;
+
+/** The definition of each kind of key, and its fields in a packet from a client. */
+function keysOf({ addressType: address, saddr, daddr }: FamilyWords) {
+  const end = `type ${address} . inet_proto . inet_service; size ${flowsMax}`;
+  return {
+    address: { type: `type ${address}; size 1024`, fields: daddr },
+    service: { type: end, fields: `${daddr} . meta l4proto . th dport` },
+    /** The part of a flow that a peer's NAT does not change. */
+    client: { type: end, fields: `${saddr} . meta l4proto . th sport` },
+    flow: {
+      type: `type ${address} . ${address} . inet_proto . inet_service . inet_service; size ${flowsMax}`,
+      fields: `${daddr} . ${saddr} . meta l4proto . th sport . th dport`,
+    },
+    /** Reports are TCP packets, so such a set is one flag for all TCP packets. */
+    protocol: { type: "type inet_proto; size 1024", fields: "meta l4proto" },
+    notice: { type: `typeof tcp ackseq; size ${flowsMax}`, fields: "tcp ackseq" },
+  } as const;
+}
+
+type SetKind = readonly [key: keyof ReturnType<typeof keysOf>, timeoutMs: number];
+
+/** Sets that a host has once for each address family. */
+const hostSets = {
+  /** This host does not hold the address. */
+  away: ["address", dayMs],
+  /** Clients still send to this host, although it does not hold the address. */
+  strays: ["address", 3_000],
+  /** Clients send to this host, and it holds the address. */
+  addressed: ["address", 3_000],
+  /** The last sample came from a peer, so clients send there. */
+  bypassed: ["address", 3_600_000],
+  sampled: ["address", 500],
+  /** The address has flows in a peer's set `via`. */
+  detoured: ["address", 600_000],
+  /** A peer has returned a datagram, and none has reached a server here since. */
+  undelivered: ["service", 60_000],
+  delivering: ["service", 100],
+  /** Connections that began here while a peer was silent. */
+  opened: ["flow", 3_000],
+  /** Connections that a holder has passed on with their first packet. */
+  taken: ["flow", 60_000],
+  /** Connections that this host only routes to the holder. */
+  passing: ["flow", dayMs],
+  /** Hashes of the flows that a holder has let go. */
+  notices: ["notice", 10_000],
+} as const satisfies Record<string, SetKind>;
+
+/** Sets that a host has for each peer. */
+const peerSets = {
+  // What the peer has reported.
+  /** It neither holds the address nor has connections of it. Outlasts `answering`, so a holder never asks such a peer that has died. */
+  idle: ["address", 3_500],
+  holding: ["address", 2_000],
+  released: ["address", 2_000],
+  /** One set for each flag of a report. */
+  extended: ["address", 2_000],
+  confirms: ["address", 1_250],
+  no_udp: ["address", dayMs],
+  proxies: ["address", dayMs],
+  /** It has sent a sample, so clients send to it. */
+  serving: ["address", 3_000],
+
+  // Whether the peer is alive.
+  /** This host's agent sends reports about the address to the peer. */
+  asking: ["address", 1_250],
+  /** One has left within less than the time between two reports. */
+  reported: ["address", 30],
+  /** The peer's kernel returns them. */
+  answering: ["address", 2_000],
+  /** It has returned a report or a probe, so it has baton's rules. */
+  known: ["address", dayMs],
+  /** It has drained while this host held the address. The setting `peerTimeoutMs` adds to the timeout. */
+  survived: ["address", 60_000],
+  /** A report or a probe has left, and nothing has come back since. */
+  unanswered: ["address", dayMs],
+  /** The first of these starts three timers: for any peer, for a known one, and for one that has survived the move. */
+  prompt: ["address", 100],
+  awaited: ["address", 1_500],
+  pausing: ["address", 0],
+  /** A client's packet has arrived since the peer was last heard; the first one has arrived just now. */
+  missed: ["address", dayMs],
+  just_missed: ["address", 1_200],
+  /** A report was lost. */
+  lossy: ["address", 2_000],
+  /** This host's kernel has just sent a probe in place of a report. */
+  probed: ["address", 100],
+
+  // What the path carries.
+  /** Reports of full size come back. */
+  full_size: ["address", 10_000],
+  /** So do their untracked copies for another port. */
+  any_port: ["protocol", 3_000],
+  /** Samples in a row that have not come back. */
+  sample_1: ["address", 600_000],
+  sample_2: ["address", 600_000],
+  sample_3: ["address", 600_000],
+  sample_4: ["address", 600_000],
+  /** The peer's source test has arrived: its router takes packets from the address. */
+  routed: ["address", 1_250],
+  /** The peer has returned this host's source test. */
+  heard: ["address", 1_250],
+  /** A probe has left this host's firewall; one has come back. */
+  probe_left: ["address", 5_000],
+  probe_back: ["address", 5_000],
+  /** A probe for the port has just left; none has come back since; the first of these may still come back. */
+  port_probed: ["service", 50],
+  port_silent: ["service", 60_000],
+  port_awaited: ["service", 100],
+
+  // Whether a flow's packets reach the peer's server.
+  /** The peer was asked to confirm a packet. */
+  checked: ["client", 5_000],
+  /** Shorter than TCP's shortest timeout, so every retransmission is checked. */
+  confirmed: ["client", 100],
+  /** UDP flows that the peer has confirmed. */
+  kept: ["client", 120_000],
+  /** Checks in a row that the peer has not confirmed, and the pause after the last one. */
+  check_1: ["client", 60_000],
+  check_2: ["client", 60_000],
+  check_3: ["client", 60_000],
+  check_pause: ["client", 150],
+  /** Flows that this host has let go, and their addresses. */
+  lost: ["flow", 10_000],
+  losing: ["address", 5_000],
+
+  // Other flows of the peer.
+  /** The trackers name the peer as the owner. The agent adds the flows, and the kernel deletes one that the peer returns. */
+  owned: ["flow", 0],
+  /** The peer has handed on the flow's last packet, as the holder. */
+  via: ["flow", 600_000],
+  /** The peer is alive and may have a transparent proxy's connections; those that it has kept; those that it has returned. */
+  proxying: ["protocol", 1_250],
+  proxied: ["flow", 15_000],
+  unproxied: ["flow", 60_000],
+} as const satisfies Record<string, SetKind>;
+
+export type HostSet = keyof typeof hostSets;
+export type PeerSet = keyof typeof peerSets;
+
+export const peerSet = (kind: PeerSet, peer: IpAddress): string => `${kind}_${addressKey(peer)}`;
+
+/** The matches and statements of one set. */
+export interface KernelSet {
+  readonly name: string;
+  readonly definition: string;
+  readonly timeoutMs: number;
+  readonly has: string;
+  readonly lacks: string;
+  /** Adds the key or renews its timeout. All rules must use one timeout for this, or nft can't load a saved ruleset. */
+  readonly note: string;
+  /** Adds the key if it is missing. The rule ends if the set is full. */
+  readonly add: string;
+  readonly forget: string;
+  /** The same set, with the key from other fields of the packet. */
+  by(fields: string): KernelSet;
+  lasting(timeoutMs: number): KernelSet;
+}
+
+function kernelSet(name: string, type: string, fields: string, timeoutMs: number): KernelSet {
+  const element = `@${name} { ${fields} timeout ${timeoutMs}ms }`;
+  return {
+    name,
+    definition: `${type}; flags dynamic,timeout`,
+    timeoutMs,
+    has: `${fields} @${name}`,
+    lacks: `${fields} != @${name}`,
+    note: `update ${element}`,
+    add: `add ${element}`,
+    forget: `delete @${name} { ${fields} }`,
+    by: (others) => kernelSet(name, type, others, timeoutMs),
+    lasting: (otherMs) => kernelSet(name, type, fields, otherMs),
+  };
+}
+
+function setsOf<Kind extends string>(
+  table: Readonly<Record<Kind, SetKind>>,
+  words: FamilyWords,
+  nameOf: (kind: Kind) => string,
+): Record<Kind, KernelSet> {
+  const keys = keysOf(words);
+  const sets = (Object.keys(table) as Kind[]).map((kind) => {
+    const [key, timeoutMs] = table[kind];
+    return [kind, kernelSet(nameOf(kind), keys[key].type, keys[key].fields, timeoutMs)];
+  });
+  return Object.fromEntries(sets);
+}
+
+export const setsOfHost = (words: FamilyWords): Record<HostSet, KernelSet> => setsOf(hostSets, words, (kind) => kind);
+export const setsOfPeer = (words: FamilyWords, peer: IpAddress): Record<PeerSet, KernelSet> =>
+  setsOf(peerSets, words, (kind) => peerSet(kind, peer));
+
+/** UDP flows in which this host has sent: floating address, client, client's port, port. */
+export const udpSet = "udp_flows";
+/** Clients with affinity that have connections here: floating address, client. The agent writes it. */
+export const clientsSet = "clients";
+/** Devices on whose networks an address floats, so that machines there may reply to the holder. The agent writes it. */
+export const sharedDevicesSet = "shared_devices";
+
+/** The definitions of the sets that the agent writes. */
+export function agentSets({ addressType: address }: FamilyWords): [name: string, definition: string][] {
+  return [
+    [udpSet, `type ${address} . ${address} . inet_service . inet_service; size ${flowsMax}; flags dynamic,timeout`],
+    [clientsSet, `type ${address} . ${address}`],
+    [sharedDevicesSet, "type ifname"],
+  ];
+}
