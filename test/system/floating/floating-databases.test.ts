@@ -28,7 +28,7 @@ describe.each([4, 6] as const)("a database at a floating IPv%i address", { timeo
     await expect.poll(() => alertedDatabases(lan, "lb1"), patiently).toEqual([]);
   });
 
-  it("is left out and not counted, while the connections to other ports are kept", async () => {
+  it("loses its clients to the new holder, while the connections to other ports are kept", async () => {
     await using lan = new Lan(family);
     lan.move("lb1");
     for (const host of lan.hosts) {
@@ -44,6 +44,7 @@ describe.each([4, 6] as const)("a database at a floating IPv%i address", { timeo
     await traffic.open("old", "lb1");
 
     lan.move("lb2");
+    await expect.poll(() => lan.log("client"), patiently).toContain("lb2");
     await traffic.close("old");
     expect(await lan.floating("lb1", "wait")).toMatchObject({ code: 0 });
   });
