@@ -84,7 +84,10 @@ describe("the services of a cluster", () => {
     });
 
     it("has exactly the metrics that docs/metrics.md lists", async () => {
-      const named = documentedMetrics(kindOf(name) as MeasuredService).map((metric) => metric.name);
+      const kind = kindOf(name) as MeasuredService;
+      // An agent can get floating addresses while it runs, so it always has their metrics.
+      const services: MeasuredService[] = kind === "agent" ? [kind, "floating agent"] : [kind];
+      const named = services.flatMap(documentedMetrics).map((metric) => metric.name);
       const served = [...(await ask(name, "/metrics")).matchAll(/^# HELP (\S+)/gm)].map(([, metric]) => metric);
       expect(served.toSorted()).toEqual(named.toSorted());
       expect(served.length).toBeGreaterThan(3);
