@@ -15,7 +15,7 @@ const cases = [
     .toSorted((one, two) => two.scenario.events.length - one.scenario.events.length),
 ];
 
-describe.concurrent("no client is worse off with baton", () => {
+describe.concurrent("no client is worse off with baton (Z10)", () => {
   for (const { name, scenario } of cases)
     test(name, async ({ expect, signal }) => {
       const outcome = await compare(scenario, thisBaton, signal);
