@@ -227,7 +227,7 @@ describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
         for (const row of stage.rows) if (row[2].knownTo === knownTo) await network.connect(portOf(row), row[2].port);
       };
       await connect("socket");
-      await network.hosts.holder.script("../../forget-connections.ts", network.plan.holder);
+      await network.hosts.holder.script("../forget-connections.ts", network.plan.holder);
       await connect("tracking");
     }
 
