@@ -50,7 +50,8 @@ export function pathToPeer(
     (local ?? address) === address && !addresses.some((floating) => floating.address === address);
   if (channel !== "direct" && (channel !== "auto" || near.length === 0))
     return tunnelTo({ address: peer, index }, settings, host, isOwn);
-  const own = near.find(({ address }) => isOwn(address));
+  // The oldest address is the least likely to float. The kernel lists it first in IPv4, and last in IPv6.
+  const own = (familyOf(peer) === 4 ? near : near.toReversed()).find(({ address }) => isOwn(address));
   if (own !== undefined) {
     const { name: device, mtu } = own.device;
     return { ok: true, value: { address: peer, index, device, local: own.address, mtu, returnPath: "direct" } };

@@ -59,7 +59,8 @@ export function applyRouting(socket: NetlinkSocket, wanted: Wanted, replyPaths: 
       if (tunnel === undefined) reconcileRoutes(socket, route.table, [route], family);
     }
     const before = listRules(socket, family);
-    const rules = local.length === 0 ? [] : [...markRules(wanted, family, before), ...replyRules(paths, family)];
+    const rules =
+      local.length === 0 ? [] : [...markRules(wanted, family, before), ...replyRules(wanted, paths, family)];
     reconcileRules(socket, rules, family, isFloatingTable);
     for (const { table } of before)
       if (isFloatingTable(table) && !rules.some((rule) => rule.table === table))
@@ -88,17 +89,23 @@ function markRules({ peers, marks }: Wanted, family: AddressFamily, present: rea
   ];
 }
 
-function replyRules(paths: readonly ReplyPath[], family: AddressFamily): Rule[] {
+function replyRules({ marks }: Wanted, paths: readonly ReplyPath[], family: AddressFamily): Rule[] {
   if (paths.length === 0) return [];
   const loopback = hostPrefix(familyWords[family].loopback as IpAddress);
   return [
     // For this host's own clients that its NAT has redirected to a local port.
     { preference: firstPreference, from: loopback, table: localTable },
-    ...paths.map(({ address, holder, isPreferred }) => ({
-      preference: isPreferred ? firstPreference + 2 : lastResort,
-      from: hostPrefix(address),
-      table: tunnelTable(holder.index),
-    })),
+    ...paths.flatMap(({ address, holder, isPreferred }) => {
+      const rule = {
+        family,
+        preference: isPreferred ? firstPreference + 2 : lastResort,
+        table: tunnelTable(holder.index),
+      };
+      return [
+        { ...rule, from: hostPrefix(address) },
+        { ...rule, mark: keptMark(marks) },
+      ];
+    }),
   ];
 }
 

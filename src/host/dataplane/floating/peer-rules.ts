@@ -28,13 +28,15 @@ import {
 } from "./scope.ts";
 import { udpSet } from "./sets.ts";
 
+/** The source does not count, because a peer may have several addresses on the segment. */
+const isReport = `tcp dport ${reportPort} tcp sequence <= ${roleNumbers.idle}`;
 const askedByHolder = `${hops.offered}-${hops.askedByHolder}`;
 
 /** The chains `from_peers` and `search`, and those of each peer. */
 export function peerChains(scope: Scope, places: Places): Chain[] {
   const { words, layout, peers, sets } = scope;
   // A host that is no peer in this configuration must not count as a client that still sends here.
-  const strangersReport = `${words.ttl} ${hops.askedByHolder} tcp dport ${reportPort} tcp sequence <= ${roleNumbers.idle} drop`;
+  const strangersReport = `${words.ttl} ${hops.askedByHolder} ${isReport} drop`;
   const owners = peers.map((peer) => `${peer.sets.owned.has} jump ${chainOf("ask", peer)}`);
   // A UDP flow ends with its socket.
   const keepFlow = [
@@ -106,11 +108,10 @@ function asking(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
 
 function answering(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
   const { words, sets } = scope;
-  const { family, saddr, ttl } = words;
-  const isReport = `${saddr} ${peer.address} tcp dport ${reportPort}`;
+  const { family, ttl } = words;
   const from = [
     // Nearly all packets of a drain.
-    `${ttl} ${askedByHolder} ${saddr} != ${peer.address} ${sets.away.has} goto ${chainOf("asked_by", peer)}`,
+    `${ttl} ${askedByHolder} th dport != ${reportPort} ${sets.away.has} goto ${chainOf("asked_by", peer)}`,
     "jump locate",
     `${ttl} ${hops.askedByHolder} ${isReport} jump ${chainOf("report_of", peer)}`,
     `${ttl} ${hops.askedByHolder} ${isReport} ${refuse(peer)}`,

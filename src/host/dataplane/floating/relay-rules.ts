@@ -1,6 +1,6 @@
-/** The rules by which a holder sends the replies of a peer on its segment that has no route of its own to the clients. */
-import { hasMark, keptMark, relayedReplyMark, setMark } from "../nft/mark.ts";
-import { dupTo, type FeatureRules, fromPeer, type Scope } from "./scope.ts";
+/** The rules by which a draining host without a route to the clients replies through the holder. */
+import { formatMark, hasMark, keptMark, relayedReplyMark, setMark } from "../nft/mark.ts";
+import { dupTo, type FeatureRules, fromPeer, isTranslated, type Scope, when } from "./scope.ts";
 
 export function relayRules({ words: { saddr }, layout, peers, floating, sets }: Scope): FeatureRules {
   const { marks, isFollowing } = layout;
@@ -24,5 +24,25 @@ export function relayRules({ words: { saddr }, layout, peers, floating, sets }: 
         rules: [`${hasMark(marks, unrouted)} ${saddr} ${floating} ${setMark(marks, relayed)}`],
       },
     ],
+  };
+}
+
+/** A container's reply gets the floating address only after routing. So it has a mark meanwhile, by which routing rules know it. */
+export function translatedReplyRules({ words: { ip }, layout, sets }: Scope): FeatureRules {
+  const [reply, none] = [formatMark(keptMark(layout.marks)), formatMark(0)];
+  const replace = (from: string, to: string): string[] =>
+    [
+      ["reply", "original"],
+      ["original", "reply"],
+    ].map(
+      ([own, other]) =>
+        `${isTranslated} ct direction ${own} ${sets.away.by(`ct ${other} ${ip} daddr`).has} meta mark ${from} meta mark set ${to}`,
+    );
+  return {
+    chains: when(
+      layout.isTracking && layout.isFollowing,
+      { name: "mark_reply", hook: "type filter hook prerouting priority 501", rules: replace(none, reply) },
+      { name: "unmark_reply", hook: "type filter hook forward priority raw", rules: replace(reply, none) },
+    ),
   };
 }

@@ -19,7 +19,7 @@ import { newFlowRules } from "./new-flow-rules.ts";
 import { pathTestRules } from "./path-test-rules.ts";
 import { answerUnknown, peerChains } from "./peer-rules.ts";
 import { proxyRules } from "./proxy-rules.ts";
-import { relayRules } from "./relay-rules.ts";
+import { relayRules, translatedReplyRules } from "./relay-rules.ts";
 import { hops } from "./reports.ts";
 import {
   carries,
@@ -52,6 +52,7 @@ const features: readonly ((scope: Scope) => FeatureRules)[] = [
   newFlowRules,
   deliveryRules,
   relayRules,
+  translatedReplyRules,
   proxyRules,
   tunnelRules,
   livenessRules,
