@@ -24,6 +24,12 @@ groups:
         annotations:
           summary: "Clients of {{ $labels.server }} at port {{ $labels.port }} of {{ $labels.address }} would stay at the old primary"
           description: "After the next move their writes fail or are lost. Run baton floating on {{ $labels.instance }}, which prints the remedy."
+      - alert: BatonFloatingLetGo
+        expr: increase(baton_floating_let_go_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "baton let go of connections of {{ $labels.address }}: {{ $labels.cause }}"
+          description: "Their clients had to connect again. Run baton floating on {{ $labels.instance }}, which says where the packets were lost."
       - alert: BatonNoLeader
         expr: sum(baton_leading) == 0 or (absent(baton_leading) unless on () baton_floating_holder)
         for: 1m

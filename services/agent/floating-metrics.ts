@@ -1,6 +1,7 @@
 /** Metrics and readiness of an agent for floating addresses. */
 import { Counter, Gauge, Registry } from "prom-client";
 import type { FloatingAgent } from "../../src/floating/floating-agent.ts";
+import { causes } from "../../src/floating/letting-go/causes.ts";
 import { surveyPeers } from "../../src/floating/survey.ts";
 import { fastTable } from "../../src/host/dataplane/floating/fast-path.ts";
 import { familiesOf, floatingTable } from "../../src/host/dataplane/floating/layout.ts";
@@ -52,6 +53,17 @@ export function floatingMetrics(agent: FloatingAgent, registry: Registry = new R
       if (agent.addresses.length === 0) return;
       for (const table of [...familiesOf(agent.addresses).map(floatingTable), fastTable])
         for (const { packets } of readCounters(agent.census.netfilter, table).values()) this.inc(Number(packets));
+    },
+  });
+  new Counter({
+    name: "baton_floating_let_go_total",
+    help: "Connections and UDP flows that this host has let go because they made no progress",
+    labelNames: ["address", "cause"],
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const { address } of agent.addresses)
+        for (const cause of causes) this.inc({ address, cause }, agent.ledger.total(address, cause));
     },
   });
   return registry;

@@ -39,6 +39,15 @@ function followedOf(entry: FloatingAddress, { sockets, translated, udp }: Connec
   };
 }
 
+/** Decodes a key of the set of UDP flows. */
+export function udpFlowOf(family: AddressFamily, key: Uint8Array): UdpFlow | undefined {
+  // Each field of a key takes a multiple of four bytes.
+  const size = family === 4 ? 4 : 16;
+  const [address, client] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
+  const portAt = (at: number): number => ((key[at] ?? 0) << 8) | (key[at + 1] ?? 0);
+  return address && client && { address, client, clientPort: portAt(2 * size), port: portAt(2 * size + 4) };
+}
+
 const isMissing = (error: unknown): boolean => error instanceof KernelError && error.errno === "ENOENT";
 
 export class Census implements Disposable {
@@ -73,13 +82,10 @@ export class Census implements Disposable {
 
   /** None if the kernel lacks the set. Use nothing else of this census until the generator ends. */
   *udpFlows(family: AddressFamily): Generator<UdpFlow> {
-    // Each field of a key takes a multiple of four bytes.
-    const size = family === 4 ? 4 : 16;
     try {
       for (const key of streamSetKeys(this.netfilter, floatingTable(family), udpSet)) {
-        const [address, client] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
-        const portAt = (at: number): number => ((key[at] ?? 0) << 8) | (key[at + 1] ?? 0);
-        if (address && client) yield { address, client, clientPort: portAt(2 * size), port: portAt(2 * size + 4) };
+        const flow = udpFlowOf(family, key);
+        if (flow !== undefined) yield flow;
       }
     } catch (error) {
       if (!isMissing(error)) throw error;

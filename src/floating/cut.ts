@@ -4,8 +4,12 @@ import { type CutContext, type CutOutcome, cutTcp } from "../host/connections/cu
 import { floatingTable } from "../host/dataplane/floating/layout.ts";
 import { udpSet } from "../host/dataplane/floating/sets.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
+import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
+import { eachInSlices } from "../runtime/slices.ts";
 import type { Connections } from "./census.ts";
 import { udpElement } from "./tables.ts";
+
+const flowsPerTransaction = 1_000;
 
 /**
  * Resets the TCP connections. A UDP flow reaches the holder with its next datagram.
@@ -16,12 +20,22 @@ export async function cutConnections(
   chosen: ReadonlyMap<IpAddress, Connections>,
   context: CutContext,
 ): Promise<CutOutcome> {
+  const [outcome] = await Promise.all([cutTcp(chosen, context), endFlows(chosen, context)]);
+  return outcome;
+}
+
+async function endFlows(chosen: ReadonlyMap<IpAddress, Connections>, { signal }: CutContext): Promise<void> {
   using nftables = new Nftables();
-  for (const [address, { udp }] of chosen) {
-    if (udp.length === 0) continue;
-    const set = `${floatingTable(familyOf(address))} ${udpSet} { ${udp.map(udpElement).join(", ")} }`;
-    // A flow may have expired meanwhile, and deleting a missing element fails.
-    nftables.apply(`add element ${set}\ndelete element ${set}\n`);
-  }
-  return await cutTcp(chosen, context);
+  const apply = (commands: string): void => void TableWatch.own(() => nftables.apply(commands));
+  await eachInSlices(transactions(chosen), apply, { sliceMs: 4, signal });
+}
+
+function* transactions(chosen: ReadonlyMap<IpAddress, Connections>): Generator<string> {
+  for (const [address, { udp }] of chosen)
+    for (let start = 0; start < udp.length; start += flowsPerTransaction) {
+      const elements = udp.slice(start, start + flowsPerTransaction).map(udpElement);
+      const set = `${floatingTable(familyOf(address))} ${udpSet} { ${elements.join(", ")} }`;
+      // A flow may have expired meanwhile, and deleting a missing element fails.
+      yield `add element ${set}\ndelete element ${set}\n`;
+    }
 }

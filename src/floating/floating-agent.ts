@@ -15,7 +15,9 @@ import { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
 import { DatabaseWarnings } from "./databases.ts";
 import { FloatingKernel, type KernelSettings } from "./floating-kernel.ts";
+import { Ledger } from "./letting-go/ledger.ts";
 import { LostFlows } from "./letting-go/lost-flows.ts";
+import { StallWatch } from "./letting-go/stall-watch.ts";
 import { hasNewLinkAddress } from "./peers.ts";
 import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
@@ -47,6 +49,9 @@ export class FloatingAgent implements Disposable {
   readonly #log: Logger;
   readonly #list: AddressList;
   readonly databases: DatabaseWarnings;
+  readonly ledger: Ledger;
+  readonly #stalls: StallWatch;
+  #hasCut = false;
   #nextCountMs = 0;
   #ticks = 0;
   #writes = 0;
@@ -63,6 +68,19 @@ export class FloatingAgent implements Disposable {
     );
     this.#list = new AddressList(config.floating, new AddressStateFiles(config), this.census, log);
     this.databases = new DatabaseWarnings(this.census, log);
+    this.ledger = new Ledger(config, log);
+    this.#stalls = this.#resources.use(
+      new StallWatch({
+        census: this.census,
+        roles: this.roles,
+        ledger: this.ledger,
+        log,
+        onDoubt: () => this.#attempt(() => this.#reconcile(this.#kernel.tables.check() === "damaged")),
+        onCut: () => {
+          this.#hasCut = true;
+        },
+      }),
+    );
     this.#reconcile(true);
     this.#updateRoles(true);
     this.#list.save(this.#fault);
@@ -114,6 +132,8 @@ export class FloatingAgent implements Disposable {
     else if (this.#kernel.layout !== undefined) this.#reporter.sendToBusy(this.#kernel.layout, this.#kernel.busy);
     if (this.addresses.length > 0 || this.#fault !== undefined) this.#attempt(() => this.#keepKernel(ticks));
     if (ticks % every.report === 0) this.#changeList(() => this.#list.checkDrains(this.roles));
+    this.#stalls.tick(this.addresses);
+    this.ledger.flush(this.addresses);
     if (isCheck) this.databases.update(this.addresses);
     if (isCheck) this.#attempt(() => this.#logTroubles());
   }
@@ -149,7 +169,7 @@ export class FloatingAgent implements Disposable {
     const [isCheck, isReport] = [ticks % every.check === 0, ticks % every.report === 0];
     const mayTry = this.#fault === undefined || isReport;
     if (tables === "damaged" && mayTry) this.#reconcile(true);
-    if (isRerouted || (ticks % every.count === 0 && performance.now() >= this.#nextCountMs))
+    if (isRerouted || ((this.#hasCut || ticks % every.count === 0) && performance.now() >= this.#nextCountMs))
       this.#updateRoles(isRerouted);
     const peers = kernel.layout?.peers ?? [];
     const isStale =
@@ -163,7 +183,12 @@ export class FloatingAgent implements Disposable {
 
   #reconcile(isDamaged: boolean): void {
     const { addresses, hasOwnerSets } = this;
-    const wanted = { addresses, hasOwnerSets, numbers: this.#list.numbers, doubtedReplies: new Set<IpAddress>() };
+    const wanted = {
+      addresses,
+      hasOwnerSets,
+      numbers: this.#list.numbers,
+      doubtedReplies: this.#stalls.doubtedReplies,
+    };
     if (this.#kernel.set(wanted, isDamaged)) {
       this.#writes++;
       this.#report(addresses.map(({ address }) => address));
@@ -173,6 +198,7 @@ export class FloatingAgent implements Disposable {
 
   #updateRoles(mayHaveHeld: boolean): void {
     const [{ roles }, { layout, tables }, beganMs] = [this, this.#kernel, performance.now()];
+    this.#hasCut = false;
     const changed = roles.update(mayHaveHeld);
     this.#nextCountMs = beganMs + this.#countCost.periodMs(performance.now() - beganMs, countShare);
     this.#report(changed);
@@ -187,7 +213,7 @@ export class FloatingAgent implements Disposable {
     if (layout === undefined) return;
     const { losses, notices } = this.#lostFlows.take(layout.peers);
     for (const { hash, ...to } of notices) this.#reporter.sendOne(layout, to, { notice: hash });
-    for (const loss of losses) this.#log.warn(loss, "let go of connections");
+    this.ledger.note(losses);
   }
 
   #report(addresses: readonly IpAddress[]): void {

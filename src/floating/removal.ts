@@ -10,6 +10,7 @@ import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { SavedSysctls } from "../host/kernel/sysctl.ts";
 import type { FloatingConfig } from "./config.ts";
+import { ledgerFile } from "./letting-go/ledger.ts";
 import { applyRouting } from "./routing.ts";
 import { removeTable } from "./tables.ts";
 import { removeTunnels } from "./tunnels.ts";
@@ -34,5 +35,6 @@ export function removeFloating(
   applyRouting(routes, { addresses: [], peers: [], served: [], marks: defaultMarks });
   removeTunnels(routes, listDevices(routes), []);
   new SavedSysctls(sysctlFile(config), onSysctlsLost).restore();
+  rmSync(ledgerFile(config), { force: true });
   rmSync(sysctlFile(config), { force: true });
 }

@@ -2,6 +2,7 @@
 import { Census } from "../../../src/floating/census.ts";
 import { floatingConfigSchema } from "../../../src/floating/config.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
+import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
@@ -11,10 +12,16 @@ export function checkFloating(file: string): CheckResult[] {
   const loaded = loadConfig(floatingConfigSchema, file, process.env);
   if (!loaded.ok)
     return [{ name: "agent configuration", state: "failed", found: loaded.errors.join("; "), next: `correct ${file}` }];
-  return [{ name: "agent configuration", state: "ok", found: file }, ...checkPeers(loaded.value.floating)];
+  return [
+    { name: "agent configuration", state: "ok", found: file },
+    ...checkPeers(loaded.value.floating, loaded.value),
+  ];
 }
 
-export function checkPeers(addresses: readonly FloatingAddress[]): CheckResult[] {
+export function checkPeers(
+  addresses: readonly FloatingAddress[],
+  config: { readonly stateDirectory: string },
+): CheckResult[] {
   const name = "floating peers";
   try {
     using census = new Census();
@@ -22,9 +29,16 @@ export function checkPeers(addresses: readonly FloatingAddress[]): CheckResult[]
     const databases = findDatabaseWarnings(census, addresses).map(
       ({ found, next }): CheckResult => ({ name: "floating databases", state: "failed", found, next }),
     );
+    const losses = recentLosses(config, addresses).map(
+      ({ found, next }): CheckResult => ({ name: "floating connections", state: "failed", found, next }),
+    );
     if (troubles.length === 0)
-      return [{ name, state: "ok", found: "all return test packets of full size" }, ...databases];
-    return [...troubles.map((trouble): CheckResult => ({ name, state: "failed", ...trouble })), ...databases];
+      return [{ name, state: "ok", found: "all return test packets of full size" }, ...databases, ...losses];
+    return [
+      ...troubles.map((trouble): CheckResult => ({ name, state: "failed", ...trouble })),
+      ...databases,
+      ...losses,
+    ];
   } catch (error) {
     const found = error instanceof Error ? error.message : String(error);
     return [{ name, state: "unknown", found, next: "run baton doctor as root" }];

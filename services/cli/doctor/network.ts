@@ -223,8 +223,8 @@ async function readServices(directory: string): Promise<HostChecks> {
     gateway: read("gateway", gateway.gatewayConfigSchema),
     coordinator: read("coordinator", coordinator.coordinatorConfigSchema),
   };
-  const floating = found.agent?.floating;
-  if (floating !== undefined) results.push(...(await import("./floating.ts")).checkPeers(floating));
+  if (ofAgent?.floating !== undefined)
+    results.push(...(await import("./floating.ts")).checkPeers(ofAgent.floating, ofAgent));
   const services = Object.fromEntries(Object.entries(found).filter(([, config]) => config !== undefined));
   return { services, results };
 }

@@ -2,6 +2,7 @@
 import { Census, countOf } from "../../../src/floating/census.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
+import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { table } from "../render/table.ts";
@@ -10,7 +11,9 @@ import type { Shell } from "../shell.ts";
 import { addHint, type FloatingOptions, readFloating } from "./host-config.ts";
 
 export async function list({ terminal }: Shell, options: FloatingOptions): Promise<ExitCode> {
-  const { floating: wanted = [], served: addresses = [] } = (await readFloating(options)) ?? {};
+  const config = await readFloating(options);
+  const { floating: wanted = [], served: addresses = [] } = config ?? {};
+  const losses = config === undefined ? [] : recentLosses(config, addresses);
   using census = new Census();
   const surveyed = surveyPeers(census, addresses);
   const databases = findDatabaseWarnings(census, wanted);
@@ -25,6 +28,7 @@ export async function list({ terminal }: Shell, options: FloatingOptions): Promi
       holders,
       connectionsHere: countOf(connections),
       databaseWarnings: databases.filter((warning) => warning.address === address),
+      letGo: losses.filter((loss) => loss.address === address),
       peers: peers.map(({ trouble, ...peer }) => ({
         ...peer,
         ...(kept?.includes(peer.address) === false && { removed: true }),
@@ -36,13 +40,14 @@ export async function list({ terminal }: Shell, options: FloatingOptions): Promi
   if (options.json) terminal.json(views);
   else if (views.length === 0) terminal.lines([[`No floating addresses. Add one: ${addHint}`]]);
   else {
-    const rows = views.map(({ address, holdsHere, holders, connectionsHere, peers }) => [
+    const rows = views.map(({ address, holdsHere, holders, connectionsHere, peers, letGo }) => [
       address,
       [...(holdsHere ? ["this host"] : []), ...holders].join(", ") || "not known",
       String(connectionsHere),
-      peers.map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}`).join(", "),
+      peers.map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}`).join(", ") +
+        (letGo.length > 0 ? "; connections were LET GO" : ""),
     ]);
-    const troubles = [...troublesOf(surveyed), ...databases].flatMap(({ found, next }) => [
+    const troubles = [...troublesOf(surveyed), ...databases, ...losses].flatMap(({ found, next }) => [
       [],
       [paint(found, "red")],
       [`next: ${next}`],

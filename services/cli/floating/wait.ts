@@ -5,6 +5,7 @@ import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
 import { Census, type Connections, countOf } from "../../../src/floating/census.ts";
 import { cutConnections } from "../../../src/floating/cut.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
+import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -47,8 +48,10 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
     shown = text;
     const isLate = clock.monotonicMs() >= endMs;
     if (busy.length === 0 || isLate) {
+      const letGo = recentLosses(config, addresses);
+      for (const { found, next } of letGo) terminal.note(`warning: ${found}\nnext: ${next}`);
       const cut = busy.length === 0 ? 0 : await cutAtDeadline(shell, busy, connections, options);
-      if (options.json) terminal.json({ free: true, cut });
+      if (options.json) terminal.json({ free: true, cut, ...(letGo.length > 0 && { letGo }) });
       else
         terminal.lines([
           [`This host is free${cut === 0 ? "" : `: ${counted(cut, "connection")} ${cut === 1 ? "was" : "were"} cut`}.`],

@@ -10,13 +10,7 @@ import { viewOf } from "../../host/kernel/netlink/attributes.ts";
 import { addressFromRaw } from "../../host/kernel/routing/rtnetlink.ts";
 import type { BusyPeer } from "../busy-peers.ts";
 import type { Census, Connections } from "../census.ts";
-
-export interface Loss {
-  readonly address: IpAddress;
-  readonly peer: IpAddress;
-  readonly cause: "own-firewall" | "network" | "peer-filter" | "peer-dead";
-  readonly count: number;
-}
+import type { Loss } from "./causes.ts";
 
 export interface Notice extends BusyPeer {
   readonly hash: number;

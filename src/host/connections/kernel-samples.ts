@@ -65,12 +65,13 @@ export async function eachEntry(
   own: IpAddress,
   visit: (record: ConntrackRecord) => void,
   signal: AbortSignal,
+  protocol: ConntrackRecord["protocol"] = "tcp",
 ): Promise<void> {
   using netlink = openConntrack();
   const take = (records: Iterable<ConntrackRecord>) => {
     for (const record of records) visit(record);
   };
-  await eachInSlices(streamConntrack(netlink, { protocol: "tcp", localAddress: own }), take, { sliceMs, signal });
+  await eachInSlices(streamConntrack(netlink, { protocol, localAddress: own }), take, { sliceMs, signal });
 }
 
 /** Does not end the listing, because that would read the rest of it. The kernel ends it when the socket is closed. */

@@ -15,14 +15,13 @@ export interface Process {
 const cgroupRoots = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"];
 const listenState = "0A";
 
+export const listPids = (): number[] => readdirSync("/proc").map(Number).filter(Number.isInteger);
+
 export function listProcesses(): Process[] {
-  return readdirSync("/proc")
-    .map(Number)
-    .filter(Number.isInteger)
-    .flatMap((pid) => {
-      const [, program, parent] = /\((.*)\) [^Z] (\d+)/s.exec(read(pid, "stat")) ?? [];
-      return program === undefined ? [] : [{ pid, parent: Number(parent), program }];
-    });
+  return listPids().flatMap((pid) => {
+    const [, program, parent] = /\((.*)\) [^Z] (\d+)/s.exec(read(pid, "stat")) ?? [];
+    return program === undefined ? [] : [{ pid, parent: Number(parent), program }];
+  });
 }
 
 export function commandLineOf(pid: number): string {

@@ -1,11 +1,16 @@
 /** Reads from the kernel how far the TCP connections of an address have come (sock_diag, tcp_info). */
 import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
-import type { SocketSighting } from "../../../core/flow/observe.ts";
 import type { SocketProgress } from "../../../core/flow/progress.ts";
 import { concatBytes } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import type { ConnectionState } from "./sock-diag.ts";
-import { activityRequest, decodeProgress, localAddressFilter, sockDiagMessage } from "./sock-diag-codec.ts";
+import {
+  activityRequest,
+  decodeProgress,
+  localAddressFilter,
+  sockDiagMessage,
+  type TcpSocket,
+} from "./sock-diag-codec.ts";
 
 /** Without handshakes, because scans leave them unanswered. */
 const states: readonly ConnectionState[] = [
@@ -21,10 +26,7 @@ const states: readonly ConnectionState[] = [
  * Yields the sockets in the order of the kernel's hash table, so the first ones are a random sample that stays the same.
  * `netlink` must not be used otherwise until the generator ends.
  */
-export function* streamTcpProgress(
-  netlink: NetlinkSocket,
-  local: IpAddress,
-): Generator<SocketSighting & SocketProgress> {
+export function* streamTcpProgress(netlink: NetlinkSocket, local: IpAddress): Generator<TcpSocket & SocketProgress> {
   for (const family of familyOf(local) === 6 ? ([6] as const) : ([4, 6] as const)) {
     const request = concatBytes([activityRequest(family, states), localAddressFilter(local)]);
     for (const { payload } of netlink.stream(sockDiagMessage.byFamily, request, "list the progress of TCP sockets")) {

@@ -1,0 +1,78 @@
+/** Cuts the connections that the agent lets go, and records each of them once. */
+import type { IpAddress } from "../../core/flow/address.ts";
+import { systemClock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { type Connections, countOf } from "../census.ts";
+import { cutConnections } from "../cut.ts";
+import { udpElement } from "../tables.ts";
+import type { Loss } from "./causes.ts";
+import type { Ledger } from "./ledger.ts";
+
+export interface CutsParts {
+  readonly ledger: Ledger;
+  readonly log: Logger;
+  /** The last count is out of date. */
+  onCut(): void;
+}
+
+/** A cut of translated connections may take 3 s, and other cuts don't wait for it. A later sample finds what had to wait. */
+const translatingMax = 6;
+/** Samples and counts may still show a connection after its cut. */
+const rememberedMs = 5_000;
+
+export class Cuts {
+  readonly #parts: CutsParts;
+  readonly #signal: AbortSignal;
+  /** When a connection was last chosen. */
+  readonly #chosenMs = new Map<bigint | number | string, number>();
+  #translating = 0;
+
+  constructor(parts: CutsParts, signal: AbortSignal) {
+    this.#parts = parts;
+    this.#signal = signal;
+  }
+
+  /** @param reason absent: the connections have ended in the ordinary way */
+  start(address: IpAddress, chosen: Partial<Connections>, reason?: Pick<Loss, "cause" | "port">): void {
+    const { sockets = [], translated = [], udp = [] } = chosen;
+    const fresh = {
+      sockets: sockets.filter(({ cookie }) => this.#choose(cookie)),
+      translated: this.#translating < translatingMax ? translated.filter(({ id }) => this.#choose(id)) : [],
+      udp: udp.filter((flow) => this.#choose(udpElement(flow))),
+    };
+    const count = countOf(fresh);
+    if (count === 0) return;
+    // First, so that `baton floating wait` finds the record when the connections are gone.
+    if (reason !== undefined) this.#parts.ledger.note([{ address, ...reason, count }]);
+    void this.#cut(address, fresh);
+  }
+
+  /** A connection that has survived its cut can then be chosen again. */
+  forgetOld(nowMs: number): void {
+    for (const [id, chosenMs] of this.#chosenMs) {
+      if (nowMs - chosenMs < rememberedMs) return;
+      this.#chosenMs.delete(id);
+    }
+  }
+
+  #choose(id: bigint | number | string): boolean {
+    if (this.#chosenMs.has(id)) return false;
+    this.#chosenMs.set(id, performance.now());
+    return true;
+  }
+
+  async #cut(address: IpAddress, chosen: Connections): Promise<void> {
+    const [{ log }, signal, translates] = [this.#parts, this.#signal, Number(chosen.translated.length > 0)];
+    this.#translating += translates;
+    try {
+      const { unresettable } = await cutConnections(new Map([[address, chosen]]), { clock: systemClock, signal });
+      if (unresettable > 0)
+        log.error({ address, unresettable }, "this kernel can't reset connections: stop their server");
+      this.#parts.onCut();
+    } catch (error) {
+      if (!signal.aborted) log.error({ address, error }, "could not cut connections");
+    } finally {
+      this.#translating -= translates;
+    }
+  }
+}

@@ -1,0 +1,115 @@
+/** Records what this host has let go: in the log, in counters, and in a file for the command line. */
+import { renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { addressField } from "../../runtime/config-fields.ts";
+import { readDurableFile } from "../../runtime/durable-file.ts";
+import type { Logger } from "../../runtime/log.ts";
+import type { Trouble } from "../peer-paths.ts";
+import { type Cause, causes, describeLoss, type Loss } from "./causes.ts";
+
+type Directory = { readonly stateDirectory: string };
+type Addresses = readonly { readonly address: IpAddress }[];
+type Entry = Loss & { readonly lastAt: string };
+
+const recentMs = 600_000;
+const entriesMax = 64;
+/** For each address and cause. */
+const logEveryMs = 10_000;
+
+const entriesSchema = z.array(
+  z.object({
+    address: addressField,
+    cause: z.enum(causes),
+    count: z.int(),
+    peer: addressField.optional(),
+    port: z.int().optional(),
+    lastAt: z.string(),
+  }),
+);
+
+export const ledgerFile = ({ stateDirectory }: Directory): string => join(stateDirectory, "floating-let-go.json");
+const isRecent = ({ lastAt }: Entry, nowMs: number): boolean => nowMs - Date.parse(lastAt) < recentMs;
+
+/** A crash of the host may leave the file empty. */
+function readEntries(directory: Directory): Entry[] {
+  try {
+    return entriesSchema.parse(JSON.parse(readDurableFile(ledgerFile(directory)) ?? "[]"));
+  } catch {
+    return [];
+  }
+}
+
+export function recentLosses(directory: Directory, addresses: Addresses, nowMs = Date.now()): (Entry & Trouble)[] {
+  return readEntries(directory)
+    .filter((entry) => isRecent(entry, nowMs) && addresses.some(({ address }) => address === entry.address))
+    .map((entry) => ({ ...entry, ...describeLoss(entry) }));
+}
+
+interface Tally {
+  last: Loss;
+  total: number;
+  logged: number;
+  logDueMs: number;
+}
+
+export class Ledger {
+  readonly #file: string;
+  readonly #log: Pick<Logger, "warn">;
+  readonly #tallies = new Map<string, Tally>();
+  #entries: readonly Entry[];
+  #isSaved = true;
+
+  constructor(directory: Directory, log: Pick<Logger, "warn">) {
+    this.#file = ledgerFile(directory);
+    this.#log = log;
+    this.#entries = readEntries(directory);
+  }
+
+  /** Since the agent has started. */
+  total(address: IpAddress, cause: Cause): number {
+    return this.#tallies.get(`${address} ${cause}`)?.total ?? 0;
+  }
+
+  note(losses: readonly Loss[], nowMs = Date.now()): void {
+    for (const loss of losses) {
+      const key = `${loss.address} ${loss.cause}`;
+      const tally = this.#tallies.get(key) ?? { total: 0, logged: 0, logDueMs: 0 };
+      this.#tallies.set(key, { ...tally, last: loss, total: tally.total + loss.count });
+      const recent = this.#entries.filter((entry) => isRecent(entry, nowMs));
+      const same = recent.find((entry) =>
+        (["address", "cause", "peer", "port"] as const).every((field) => entry[field] === loss[field]),
+      );
+      const entry = { ...loss, count: loss.count + (same?.count ?? 0), lastAt: new Date(nowMs).toISOString() };
+      this.#entries = [...recent.filter((each) => each !== same), entry].slice(-entriesMax);
+    }
+    if (losses.length > 0) this.#save();
+  }
+
+  /** Writes the log lines that are due, and drops the counters of other addresses. */
+  flush(addresses: Addresses, monotonicMs = performance.now()): void {
+    for (const [key, tally] of this.#tallies) {
+      const loss = { ...tally.last, count: tally.total - tally.logged };
+      if (loss.count === 0 && !addresses.some(({ address }) => address === loss.address)) this.#tallies.delete(key);
+      if (loss.count === 0 || monotonicMs < tally.logDueMs) continue;
+      const { found, next } = describeLoss(loss);
+      this.#log.warn({ ...loss, next }, found);
+      tally.logged = tally.total;
+      tally.logDueMs = monotonicMs + logEveryMs;
+    }
+  }
+
+  /** Without fsync, which may block for seconds. */
+  #save(): void {
+    try {
+      writeFileSync(`${this.#file}.new`, `${JSON.stringify(this.#entries)}\n`, { mode: 0o600 });
+      renameSync(`${this.#file}.new`, this.#file);
+      this.#isSaved = true;
+    } catch (error) {
+      if (this.#isSaved)
+        this.#log.warn({ error }, `could not write ${this.#file}, so commands don't show what was let go`);
+      this.#isSaved = false;
+    }
+  }
+}

@@ -1,0 +1,62 @@
+/** Turns two successive samples of a connection into the signs that the judges read. Pure. */
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { SocketProgress } from "../../core/flow/progress.ts";
+
+export interface Queues {
+  readonly unreadBytes: number;
+  /** Written by the server, and not acknowledged yet. */
+  readonly unsentBytes: number;
+  /** Retransmissions or probes in a row that the client has not answered. */
+  readonly unanswered: number;
+}
+
+/** What has happened since the last sample. */
+export interface Changes {
+  /** The server has read or written. */
+  readonly isServed: boolean;
+  /** The client has sent new data or has acknowledged some. */
+  readonly advances: boolean;
+  /** The client has sent only data that the socket already had. */
+  readonly repeats: boolean;
+}
+
+export interface Signs extends Queues, Changes {
+  readonly id: bigint | number;
+  readonly client: IpAddress;
+  /** The server's port at the floating address. Undefined if this host has opened the connection. */
+  readonly port: number | undefined;
+}
+
+export const noChanges: Changes = { isServed: false, advances: false, repeats: false };
+
+export function changesOfSocket(before: SocketProgress | undefined, now: SocketProgress): Changes {
+  if (before === undefined) return noChanges;
+  const movedBytes = Number(now.bytes - before.bytes);
+  const queued = ({ unreadBytes, unsentBytes = 0 }: SocketProgress): number => unreadBytes - unsentBytes;
+  return {
+    isServed: movedBytes !== queued(now) - queued(before),
+    advances: movedBytes > 0,
+    // A client also repeats a byte while this end's window is closed.
+    repeats: movedBytes === 0 && now.dataSegments !== before.dataSegments && now.unreadBytes === 0,
+  };
+}
+
+/** /proc has no counters for a container's socket, so those of the whole container and the tracking entry stand in. */
+export interface ContainerHints {
+  /** The container has sent new data, and has received data twice, since the last sample. */
+  readonly sends: boolean;
+  readonly getsRepeats: boolean;
+  /** A packet of the connection has passed within a second. */
+  readonly isRecent: boolean;
+}
+
+export function changesInContainer(before: Queues | undefined, now: Queues, hints: ContainerHints): Changes {
+  if (before === undefined) return noChanges;
+  const flows = hints.isRecent && hints.sends && now.unanswered === 0;
+  return {
+    isServed:
+      now.unreadBytes < before.unreadBytes || now.unsentBytes > before.unsentBytes || (flows && now.unreadBytes === 0),
+    advances: flows || now.unsentBytes < before.unsentBytes,
+    repeats: hints.getsRepeats && now.unanswered > 0,
+  };
+}
