@@ -3,10 +3,10 @@ import { counted } from "../../core/api/units.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Trouble } from "../peer-paths.ts";
 
-interface Place {
-  readonly peer?: IpAddress | undefined;
-  readonly port?: number | undefined;
-}
+type Place = {
+  readonly peer?: IpAddress;
+  readonly port?: number;
+};
 
 const table = {
   "server-hung": ({ port }) => ({
@@ -42,12 +42,12 @@ const table = {
 export type Cause = keyof typeof table;
 export const causes = Object.keys(table) as Cause[];
 
-export interface Loss extends Place {
+export type Loss = Place & {
   readonly address: IpAddress;
   readonly cause: Cause;
   /** Connections and UDP flows. */
   readonly count: number;
-}
+};
 
 export function describeLoss(loss: Loss): Trouble {
   const { found, next } = table[loss.cause](loss);

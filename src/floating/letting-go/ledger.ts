@@ -23,8 +23,8 @@ const entriesSchema = z.array(
     address: addressField,
     cause: z.enum(causes),
     count: z.int(),
-    peer: addressField.optional(),
-    port: z.int().optional(),
+    peer: addressField.exactOptional(),
+    port: z.int().exactOptional(),
     lastAt: z.string(),
   }),
 );
@@ -41,7 +41,11 @@ function readEntries(directory: Directory): Entry[] {
   }
 }
 
-export function recentLosses(directory: Directory, addresses: Addresses, nowMs = Date.now()): (Entry & Trouble)[] {
+export function recentLosses(
+  directory: Directory,
+  addresses: Addresses,
+  nowMs = Date.now(),
+): (Entry & Readonly<Trouble>)[] {
   return readEntries(directory)
     .filter((entry) => isRecent(entry, nowMs) && addresses.some(({ address }) => address === entry.address))
     .map((entry) => ({ ...entry, ...describeLoss(entry) }));

@@ -72,7 +72,8 @@ export class LostReplies {
       silent.length >= stalledShareMin * sample.length;
     const isCommon = areManySilent || heard.length >= Math.max(1, stalledShareMin * working.length);
     const reached = new Set(working.map(wayOf));
-    const lost = (isCommon ? [...heard, ...silent] : heard)
+    const alive = new Set(heard.map(({ each }) => each.client));
+    const lost = [...heard, ...silent.filter(({ each }) => areManySilent || alive.has(each.client))]
       .filter(({ each, repeats }) => repeats >= retries.certain || (isCommon && !reached.has(wayOf(each))))
       .filter((stall) => doubtedMs !== undefined && stall.retriedAfterMs >= doubtedMs)
       .filter((stall) => this.#lasts(stall, stall.each, nowMs));

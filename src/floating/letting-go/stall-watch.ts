@@ -109,7 +109,7 @@ export class StallWatch implements Disposable {
     this.#cuts.start(address, { udp: udp.gone });
     for (const [port, flows] of Map.groupBy(udp.hung, (flow) => flow.port))
       this.#cuts.start(address, { udp: flows }, { cause: "server-hung", port });
-    for (const [port, hung] of Map.groupBy(judges.tcp.judge(sample, nowMs), (each) => each.port))
+    for (const [port, hung] of Map.groupBy(judges.tcp.judge(sample, nowMs), (each) => each.port ?? 0))
       this.#cuts.start(address, connectionsOf(hung), { cause: "server-hung", port });
     if (!this.#isSteady(entry)) judges.replies = new LostReplies();
     const { isSuspect, lost } = judges.replies.judge(sample, nowMs, drain.doubtedMs);
@@ -118,6 +118,9 @@ export class StallWatch implements Disposable {
     drain.doubtedMs = nowMs;
     this.#parts.log.warn({ address }, "replies don't seem to reach the clients, so they now go through the holder");
     this.#parts.onDoubt();
+    // Only retransmissions from now on take the new way. A further sample tells them from the earlier ones.
+    drain.doubtedMs = performance.now();
+    await this.#watch(entry);
   }
 
   #drainOf(address: IpAddress): Drain {

@@ -22,6 +22,7 @@ export interface ListedAddress {
   readonly holdsHere: boolean;
   readonly holders: readonly string[];
   readonly connectionsHere: number;
+  readonly letGo: readonly { cause: string; count: number }[];
   readonly peers: readonly { address: string; role: string; healthy: boolean; found?: string; next?: string }[];
 }
 
