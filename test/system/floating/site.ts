@@ -11,6 +11,7 @@ import { until } from "../lab-fixture.ts";
 
 export const withinMs = 60_000;
 const baton = join(repositoryRoot, "bin/baton");
+let sites = 0;
 
 export interface Outcome {
   readonly code: number;
@@ -30,6 +31,8 @@ export abstract class Site implements AsyncDisposable {
   readonly address: string;
   readonly hosts: readonly string[];
   readonly family: 4 | 6;
+  /** Several sites may exist in one process. */
+  readonly #number = sites++;
   readonly #cleanUp = new AsyncDisposableStack();
   readonly #namespaces = new Map<string, Namespace>();
   readonly #processes = new Map<string, ChildProcess>();
@@ -59,7 +62,7 @@ export abstract class Site implements AsyncDisposable {
   }
 
   add(name: string): void {
-    this.#namespaces.set(name, this.#cleanUp.use(new Namespace(`float-${name}`)));
+    this.#namespaces.set(name, this.#cleanUp.use(new Namespace(`float${this.#number}-${name}`)));
     this.sh(name, "sysctl -qw net.ipv6.conf.default.accept_dad=0");
   }
 
