@@ -134,9 +134,9 @@ export abstract class Site implements AsyncDisposable {
     });
   }
 
-  startAgent(host: string): void {
+  startAgent(host: string, program: string = baton): void {
     const config = join(this.directory(host), "agent.yaml");
-    this.start(`agent-${host}`, host, "env", "BATON_ADMIN_LISTEN=127.0.0.1:9400", baton, "agent", "--config", config);
+    this.start(`agent-${host}`, host, "env", "BATON_ADMIN_LISTEN=127.0.0.1:9400", program, "agent", "--config", config);
   }
 
   start(name: string, host: string, ...command: string[]): void {

@@ -1,0 +1,77 @@
+/** A pair whose agents change between version 0.3.0 and this one, under live connections. */
+import { join } from "node:path";
+import { beforeAll, describe, expect, it } from "vitest";
+import { repositoryRoot } from "../../check/files.ts";
+import { unpackCheckout } from "../../support/checkout.ts";
+import { until } from "../lab-fixture.ts";
+import { Lan } from "./lan.ts";
+import { withinMs } from "./site.ts";
+import { Traffic } from "./traffic.ts";
+
+const current = join(repositoryRoot, "bin/baton");
+let released: string;
+
+beforeAll(async () => {
+  const checkout = await unpackCheckout("6a57899");
+  released = join(checkout.root, "bin/baton");
+  return () => checkout[Symbol.dispose]();
+}, 300_000);
+
+async function installReleased(lan: Lan, host: string, peer: string, channel: string): Promise<void> {
+  const options = ["--peer", lan.own(peer), "--channel", channel, "--directory", lan.directory(host)];
+  expect(await lan.run(host, released, "floating", "add", lan.address, ...options)).toMatchObject({ code: 0 });
+  lan.startAgent(host, released);
+  await lan.serve(host, { bound: true });
+  await lan.untilHealthy(host);
+}
+
+async function replaceAgent(lan: Lan, host: string, program: string): Promise<void> {
+  await lan.kill(`agent-${host}`, "SIGTERM");
+  const earlier = lan.log(`agent-${host}`).length;
+  lan.startAgent(host, program);
+  await expect.poll(() => lan.log(`agent-${host}`).slice(earlier), { timeout: withinMs }).toContain("agent started");
+  // Version 0.3.0 lacks this set.
+  expect(lan.sh(host, "nft --terse list sets").includes("set away ")).toBe(program === current);
+  await Promise.all(lan.hosts.map((each) => lan.untilHealthy(each)));
+}
+
+describe("a pair with version 0.3.0", { timeout: 300_000 }, () => {
+  it.each([
+    { family: 4, channel: "direct", hasFirewall: true, first: "lb1", second: "lb2" },
+    { family: 6, channel: "direct", hasFirewall: false, first: "lb2", second: "lb1" },
+    { family: 4, channel: "vxlan", hasFirewall: false, first: "lb2", second: "lb1" },
+  ] as const)(
+    "keeps connections through an upgrade and back: IP version $family, $channel, firewall $hasFirewall (Z1, Z5)",
+    async ({ family, channel, hasFirewall, first, second }) => {
+      await using lan = new Lan(family);
+      lan.move("lb1");
+      if (hasFirewall) for (const host of lan.hosts) lan.firewall(host);
+      await Promise.all([installReleased(lan, "lb1", "lb2", channel), installReleased(lan, "lb2", "lb1", channel)]);
+      const traffic = new Traffic(lan, { from: ["far"] });
+      const groups: string[] = [];
+      const moveTo = async (holder: string): Promise<void> => {
+        lan.move(holder);
+        const other = holder === first ? second : first;
+        await until("the holder's report", withinMs, async () => (await lan.listed(other)).peers[0]?.role === "holder");
+        const group = `move ${groups.length}`;
+        groups.push(group);
+        await traffic.open(group, holder);
+      };
+      const change = async (host: string, program: string): Promise<void> => {
+        await replaceAgent(lan, host, program);
+        await traffic.expectProgress();
+      };
+
+      await moveTo("lb1");
+      await moveTo("lb2");
+      await change(first, current);
+      await moveTo("lb1");
+      await moveTo("lb2");
+      await change(second, current);
+      await change(first, released);
+      await change(second, released);
+      await moveTo("lb1");
+      for (const group of groups) await traffic.close(group);
+    },
+  );
+});
