@@ -1,4 +1,4 @@
-/** New connections during a drain, faults that a pair finds before a move, and a holder that loses its link. */
+/** New connections during a drain, faults that a pair finds before a move, and hosts that lose their link or rules. */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -79,6 +79,8 @@ describe.each([4, 6] as const)("a pair with a floating IPv%i address", { timeout
     for (const host of lan.hosts) {
       lan.add(`in-${host}`);
       lan.behind(host, `in-${host}`, 9);
+      // After one hop, this time to live equals a code of the hosts.
+      lan.sh(`in-${host}`, "sysctl -qw net.ipv4.ip_default_ttl=255 net.ipv6.conf.eth0.hop_limit=255");
       addChain(lan, host, "type nat hook postrouting priority srcnat; iifname eth1 oifname eth0 masquerade");
     }
     const traffic = await start(lan, lan.hosts);
@@ -88,6 +90,8 @@ describe.each([4, 6] as const)("a pair with a floating IPv%i address", { timeout
     await drain(lan);
     const ofDraining = new Traffic(lan, { from: ["in-lb1"] });
     await ofDraining.open("draining", "lb2");
+    // The set may be full, and a firewall's reload empties it.
+    lan.sh("lb1", `nft flush set ${floatingTable(family)} passing`);
     await ofDraining.close("draining");
     await traffic.close("old");
   });
@@ -126,5 +130,23 @@ describe.each([4, 6] as const)("a pair with a floating IPv%i address", { timeout
     await until("the peer's timeout to pass", withinMs, () => !isNoted(lan, "answering") && !isNoted(lan, "pausing"));
     lan.sh("switch", "ip link set to-lb2 master br0");
     await traffic.close("old");
+  });
+
+  it("lets no packet circle when a peer without baton's rules routes it back (Z3)", async () => {
+    await using lan = new Lan(family);
+    await start(lan, ["lb1"]);
+    await drain(lan);
+    await lan.kill("agent-lb1", "SIGKILL");
+    const counts = ["router", "lb1"].map((name) => `iifname "to-${name}" th dport 7000-7003 counter;`).join(" ");
+    lan.sh("switch", `nft 'table bridge count { chain c { type filter hook prerouting priority 0; ${counts} }; }'`);
+    // As after a reboot, the kernel finds no socket before it routes a packet.
+    const router = "net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv4.ip_early_demux=0";
+    lan.sh("lb1", `sysctl -qw ${router}; nft flush ruleset`);
+    const packets = (): number[] =>
+      [...lan.sh("switch", "nft list ruleset").matchAll(/packets (\d+)/g)].map(([, count]) => Number(count));
+    await until("the peer's silence", withinMs, () => !isNoted(lan, "answering") && packets()[1] !== 0);
+    const [fromClient = 0, routedBack] = packets();
+    // The packet comes back twice, and each of its two probes once.
+    expect(routedBack).toBeLessThanOrEqual(4 * fromClient);
   });
 });

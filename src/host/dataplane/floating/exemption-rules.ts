@@ -53,9 +53,14 @@ export function passingRules(scope: Scope): FeatureRules {
   const isFromElsewhere = `${sets.away.has} fib daddr . iif oif missing`;
   const rules = [
     `${isKnownFlow(words)} return`,
+    // The holder would take a higher time to live for one of this host's codes.
+    `${words.ttl} > ${hops.probeReturned} ${words.ttl} set ${hops.probeReturned}`,
     ...when(idle.length > 0, `${words.daddr} ${oneOf(idle)} ${leave}`),
     `${opensConnection} ${sets.passing.note}`,
     `${sets.passing.has} ${leave}`,
+    // The set may be full, or younger than the connection.
+    `${opensConnection} ${leave}`,
+    ...when(layout.isTracking, `ct direction original ct status & (snat | dnat) == snat ${leave}`),
     `meta l4proto udp ${leave}`,
     `${words.icmp} type echo-request ${leave}`,
   ];

@@ -126,6 +126,7 @@ function offer(scope: Scope, peer: RuledPeer): string[] {
     `${confirms.lacks} return`,
     `${isSilent(peer)} return`,
     skipRepeated(peer),
+    `${scope.words.ttl} ${hops.offered - 1} jump routed_back`,
     `${opensConnection} ${first.add}`,
     `${checked.note} ${copyTo(scope, peer, hops.offered)} drop`,
   ];

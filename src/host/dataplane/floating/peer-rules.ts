@@ -31,6 +31,18 @@ import { udpSet } from "./sets.ts";
 /** The source does not count, because a peer may have several addresses on the segment. */
 const isReport = `tcp dport ${reportPort} tcp sequence <= ${roleNumbers.idle}`;
 const askedByHolder = `${hops.offered}-${hops.askedByHolder}`;
+/** A peer that has lost its rules may route a packet back, which lowers its code by one. Handed on again, it would circle. */
+const routedBack = [
+  hops.delivered,
+  hops.probe,
+  hops.sample,
+  hops.declined,
+  hops.returned,
+  hops.askedByOther,
+  hops.offered,
+]
+  .map((code) => code - 1)
+  .join(", ");
 
 /** The chains `from_peers` and `search`, and those of each peer. */
 export function peerChains(scope: Scope, places: Places): Chain[] {
@@ -49,6 +61,7 @@ export function peerChains(scope: Scope, places: Places): Chain[] {
       name: "from_peers",
       rules: [...peers.map((peer) => `${fromPeer(peer)} jump ${chainOf("from", peer)}`), strangersReport],
     },
+    { name: "routed_back", rules: peers.map((peer) => `${fromPeer(peer)} ${words.ttl} { ${routedBack} } drop`) },
     { name: "keep_flow", rules: keepFlow },
     {
       name: "search",
@@ -88,6 +101,7 @@ function asking(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
   const ask = [
     `${idle.has} ${sets.away.lacks} return`,
     ...skipDead(scope, peer),
+    `${words.ttl} > ${hops.probeReturned} jump routed_back`,
     `${sets.away.has} ${count} ${copyTo(scope, peer, hops.askedByOther)} drop`,
     ...places.of(peer, "ask"),
     `goto ${chainOf("hand_to", peer)}`,
