@@ -108,7 +108,7 @@ export class FloatingAgent implements Disposable {
       else this.#list.noteSourceFault(list.error);
   }
 
-  /** How often the rules were written. Sets may have lost their elements each time. */
+  /** How often the sets may have lost their elements. */
   get writes(): number {
     return this.#writes;
   }
@@ -189,8 +189,9 @@ export class FloatingAgent implements Disposable {
       numbers: this.#list.numbers,
       doubtedReplies: this.#stalls.doubtedReplies,
     };
+    const hasNewSets = isDamaged || addresses !== this.#kernel.layout?.addresses;
     if (this.#kernel.set(wanted, isDamaged)) {
-      this.#writes++;
+      if (hasNewSets) this.#writes++;
       this.#report(addresses.map(({ address }) => address));
     }
     this.#fault = undefined;

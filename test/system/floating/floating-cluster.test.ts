@@ -96,7 +96,7 @@ describe("floating addresses in a cluster", { timeout: 300_000 }, () => {
     lan.move("lb3");
     await traffic.expectProgress();
     const [ofOther, ofOwner] = [lb3.handedTo("lb1"), lb3.handedTo("lb2")];
-    // The counters leave out the fast path. Each busy flow leaves it twice a second.
+    // The counters leave out the fast path. Each busy flow leaves it ten times a second.
     await eventually(() => lb3.handedTo("lb2")).toBeGreaterThan(ofOwner + 100);
     expect(lb3.handedTo("lb1")).toBe(ofOther);
     lb3.misplace("lb2", "lb1");

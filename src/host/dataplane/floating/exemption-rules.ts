@@ -95,7 +95,7 @@ export function routerRules(scope: Scope): FeatureRules {
 }
 
 /** `fib` reads only the packet, so the packet has the inner machine's address for a moment. */
-function ifRouted({ words: { ip, daddr }, layout }: Scope, name: string, verdict: string): Chain {
+function ifRouted({ words: { ip, daddr }, layout, floating }: Scope, name: string, verdict: string): Chain {
   // nft 1.0 can't look up a result of `fib` in a named set.
   const devices = oneOf(layout.sharedDevices.map((device) => `"${device}"`));
   const directions = [
@@ -105,7 +105,7 @@ function ifRouted({ words: { ip, daddr }, layout }: Scope, name: string, verdict
   const tests = directions.flatMap(([own, other]) => {
     const restore = `${daddr} set ct ${own} ${ip} daddr`;
     return [
-      `ct direction ${own} ${daddr} set ct ${other} ${ip} saddr fib daddr oifname ${devices} ${restore} ${verdict}`,
+      `ct direction ${own} ${daddr} set ct ${other} ${ip} saddr ${daddr} != ${floating} fib daddr oifname ${devices} ${restore} ${verdict}`,
       `ct direction ${own} ${restore}`,
     ];
   });

@@ -58,8 +58,7 @@ export function newFlowRules(scope: Scope): FeatureRules {
       ),
     ],
     // A returned datagram may arrive on another device, which the host's firewall or NAT treats differently.
-    returned: () =>
-      when(isFollowing, `${isUdp} ${host.undelivered.lacks} ${host.delivering.note} ${host.undelivered.add}`),
+    unowned: when(isFollowing, `${isUdp} ${host.undelivered.lacks} ${host.delivering.note} ${host.undelivered.add}`),
     fromPeer: (peer) => [`${ttl} ${hops.declined} ${endChecks(peer)} accept`],
     probeReturned: ({ sets }) => [sets.port_silent.forget],
     input: when(isFollowing, ...beginning.map((match) => `${match} goto find_listener`)),

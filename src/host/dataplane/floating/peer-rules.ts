@@ -86,11 +86,12 @@ export function answerUnknown({ words: { ttl }, peers, sets }: Scope): string[] 
 }
 
 /** Asks these peers in their order. If none of them can be asked, the packet stays at a holder. */
-function search(scope: Scope, peers: readonly RuledPeer[], last = ""): string[] {
+function search(scope: Scope, peers: readonly RuledPeer[], staying: readonly string[] = []): string[] {
   return [
     ...peers.map((peer) => `${scope.words.daddr} ${peer.shared} jump ${chainOf("ask", peer)}`),
     `${scope.sets.away.has} drop`,
-    `${last}${restoreMark(scope)}accept`,
+    ...staying,
+    `${restoreMark(scope)}accept`,
   ];
 }
 
@@ -110,7 +111,10 @@ function asking(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
     ...places.of(peer, "returned"),
     ...when(layout.hasOwnerSets, `${owned.has} ${owned.forget} goto search`),
     // A probe may have changed the time to live.
-    ...search(scope, peers.slice(peers.indexOf(peer) + 1), `${words.ttl} set ${hops.returned} `),
+    ...search(scope, peers.slice(peers.indexOf(peer) + 1), [
+      `${words.ttl} set ${hops.returned}`,
+      ...places.at("unowned"),
+    ]),
   ];
   return [
     { name: chainOf("ask", peer), rules: ask },
@@ -137,8 +141,8 @@ function answering(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
     ...places.of(peer, "fromPeer"),
   ];
   const asked = [
-    // Without its source route, this host could not reply.
-    ...when(family === 4, `fib daddr type != local ${refuse(peer)}`),
+    // Without its source route, this host could not reply. A running agent adds that route at once.
+    ...when(family === 4, `${peer.sets.asking.lacks} fib daddr type != local ${refuse(peer)}`),
     ...places.of(peer, "asked"),
     `${carries(words, "tcp")} ${withinConnection} accept`,
     `${isKnownFlow(words)} jump keep_flow`,

@@ -41,6 +41,8 @@ export type Place =
   | "input"
   /** Packets that this host does not know, before it asks a peer. */
   | "search"
+  /** Packets that stay at a holder after its peers have returned them. */
+  | "unowned"
   /** All packets that leave. */
   | "leaving"
   /** Packets that leave from a floating address, except refusals and those within a TCP connection. */

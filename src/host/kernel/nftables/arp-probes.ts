@@ -4,6 +4,7 @@
  */
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { Nftables } from "./nftables.ts";
+import { TableWatch } from "./table-watch.ts";
 
 /** The addresses expire, so the table does nothing without the agent, for example in a saved ruleset. */
 export const probeFilterSeconds = 30;
@@ -25,5 +26,7 @@ export function dropArpProbes(device: string, addresses: readonly IpAddress[]): 
     }
   }`;
   using nftables = new Nftables();
-  nftables.run([`add ${table}`, `delete ${table}`, ...(addresses.length > 0 ? [definition] : [])].join("\n"));
+  TableWatch.own(() =>
+    nftables.run([`add ${table}`, `delete ${table}`, ...(addresses.length > 0 ? [definition] : [])].join("\n")),
+  );
 }
