@@ -31,16 +31,11 @@ import { udpSet } from "./sets.ts";
 /** The source does not count, because a peer may have several addresses on the segment. */
 const isReport = `tcp dport ${reportPort} tcp sequence <= ${roleNumbers.idle}`;
 const askedByHolder = `${hops.offered}-${hops.askedByHolder}`;
-/** A peer that has lost its rules may route a packet back, which lowers its code by one. Handed on again, it would circle. */
-const routedBack = [
-  hops.delivered,
-  hops.probe,
-  hops.sample,
-  hops.declined,
-  hops.returned,
-  hops.askedByOther,
-  hops.offered,
-]
+/**
+ * A peer that has lost its rules may route a packet back, which lowers its code by one. Handed on again, it would circle.
+ * Samples are not listed, because a client's packet has that time to live after a probe was copied from it.
+ */
+const routedBack = [hops.delivered, hops.probe, hops.declined, hops.returned, hops.askedByOther, hops.offered]
   .map((code) => code - 1)
   .join(", ");
 
