@@ -65,7 +65,11 @@ export class Cuts {
     const [{ log }, signal, translates] = [this.#parts, this.#signal, Number(chosen.translated.length > 0)];
     this.#translating += translates;
     try {
-      const { unresettable } = await cutConnections(new Map([[address, chosen]]), { clock: systemClock, signal });
+      const { unresettable } = await cutConnections(new Map([[address, chosen]]), {
+        clock: systemClock,
+        signal,
+        forgets: true,
+      });
       if (unresettable > 0)
         log.error({ address, unresettable }, "this kernel can't reset connections: stop their server");
       this.#parts.onCut();

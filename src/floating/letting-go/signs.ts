@@ -50,9 +50,6 @@ export interface ContainerHints {
   readonly isRecent: boolean;
 }
 
-/** A connection with more retransmissions has stalled earlier, so the repeats are probably those of others. */
-const freshRetriesMax = 3;
-
 export function changesInContainer(before: Queues | undefined, now: Queues, hints: ContainerHints): Changes {
   if (before === undefined) return noChanges;
   const flows = hints.isRecent && hints.sends && now.unanswered === 0;
@@ -60,6 +57,6 @@ export function changesInContainer(before: Queues | undefined, now: Queues, hint
     isServed:
       now.unreadBytes < before.unreadBytes || now.unsentBytes > before.unsentBytes || (flows && now.unreadBytes === 0),
     advances: flows || now.unsentBytes < before.unsentBytes,
-    repeats: hints.getsRepeats && now.unanswered > 0 && now.unanswered <= freshRetriesMax,
+    repeats: hints.getsRepeats && now.unanswered > 0,
   };
 }

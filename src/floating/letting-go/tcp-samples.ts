@@ -6,7 +6,12 @@ import { eachEntry } from "../../host/connections/kernel-samples.ts";
 import type { TcpConnections } from "../../host/connections/open-connections.ts";
 import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
 import { entryTimeouts } from "../../host/kernel/conntrack/conntrack.ts";
-import { type SegmentCounts, segmentsBeside, socketsBeside } from "../../host/kernel/sockets/proc-sockets.ts";
+import {
+  type ProcSocket,
+  type SegmentCounts,
+  segmentsBeside,
+  socketsBeside,
+} from "../../host/kernel/sockets/proc-sockets.ts";
 import { listTcpListeners, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import { streamTcpProgress } from "../../host/kernel/sockets/tcp-progress.ts";
@@ -21,6 +26,9 @@ type InnerSocket = Queues & Omit<ContainerHints, "isRecent">;
 
 /** In these states the client has not sent its FIN, which counts as an unread byte. */
 const receivingStates = ["ESTABLISHED", "FIN_WAIT1", "FIN_WAIT2"];
+
+/** A connection with more retransmissions has stalled earlier, so the repeats are probably those of others. */
+const freshRetriesMax = 3;
 
 export class TcpSamples {
   readonly #address: IpAddress;
@@ -105,9 +113,13 @@ export class TcpSamples {
       const before = this.#segments.get(pid) ?? now;
       segments.set(pid, now);
       // The repeats of other clients must not make a few dead ones look alive.
-      const areMany = sockets.filter(({ unanswered }) => unanswered > 0).length >= stalledShareMin * addresses.length;
-      const hints = { sends: now.sent > before.sent, getsRepeats: areMany && now.repeated > before.repeated };
-      await eachInSlices(sockets, (each) => inner.set(socketEnds(each), Object.assign(each, hints)), this.#slices);
+      const share = sockets.filter(({ unanswered }) => unanswered > 0).length / addresses.length;
+      const take = (socket: ProcSocket): void => {
+        const mayRepeat = share >= (socket.unanswered <= freshRetriesMax ? stalledShareMin : 0.5);
+        const hints = { sends: now.sent > before.sent, getsRepeats: mayRepeat && now.repeated > before.repeated };
+        inner.set(socketEnds(socket), Object.assign(socket, hints));
+      };
+      await eachInSlices(sockets, take, this.#slices);
     };
     await Promise.all((await this.#containers.pidsAt(new Set(addresses), this.#slices)).map(read));
     this.#segments = segments;

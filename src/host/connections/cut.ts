@@ -26,6 +26,8 @@ export interface CutOutcome {
 export interface CutContext {
   readonly clock: Clock;
   readonly signal: AbortSignal;
+  /** Deletes all tracking entries at the end, so that this host no longer claims the packets of a peer that has missed its reset. */
+  readonly forgets?: boolean;
 }
 
 type ByAddress = ReadonlyMap<IpAddress, TcpConnections>;
@@ -57,7 +59,8 @@ async function cutTranslated(chosen: ByAddress, context: CutContext): Promise<nu
   const { clock } = context;
   const failed = new AbortController();
   const signal = AbortSignal.any([context.signal, failed.signal]);
-  const left = new Set([...chosen.values()].flatMap(({ translated }) => translated));
+  const all = [...chosen.values()].flatMap(({ translated }) => translated);
+  const left = new Set(all);
   using conntrack = openConntrack();
   using raw = new RawIpSocket();
   using resets = new TranslatedResets({
@@ -82,7 +85,7 @@ async function cutTranslated(chosen: ByAddress, context: CutContext): Promise<nu
     // Also after the last round, because an end may still answer that it expects another sequence number.
     await clock.sleep(roundMs, signal);
   }
-  await eachInSlices(left, (record) => deleteConntrack(conntrack, record), { sliceMs, signal });
+  await eachInSlices(context.forgets ? all : left, (record) => deleteConntrack(conntrack, record), { sliceMs, signal });
   return left.size;
 }
 
