@@ -5,7 +5,7 @@ import type { ConntrackRecord } from "../core/flow/observe.ts";
 import { listConnections, type TcpConnections } from "../host/connections/open-connections.ts";
 import { type FloatingAddress, familiesOf, floatingTable } from "../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../host/dataplane/floating/ports.ts";
-import { type PeerSet, peerSet, sharedDevicesSet, udpSet } from "../host/dataplane/floating/sets.ts";
+import { type HostSet, type PeerSet, peerSet, sharedDevicesSet, udpSet } from "../host/dataplane/floating/sets.ts";
 import { openConntrack } from "../host/kernel/conntrack/conntrack.ts";
 import { findDevice } from "../host/kernel/devices/device.ts";
 import { KernelError } from "../host/kernel/kernel-error.ts";
@@ -104,18 +104,32 @@ export class Census implements Disposable {
     );
   }
 
+  /** Whether untracked packets reach the peer and come back. The rules of version 0.3.0 don't test that. */
+  passesAnyPort(peer: IpAddress): boolean {
+    return this.keysIn(familyOf(peer), peerSet("any_port", peer))?.length !== 0;
+  }
+
   ofPeer(kind: PeerSet, peer: IpAddress): ReadonlySet<IpAddress> | undefined {
     return this.addressesIn(familyOf(peer), peerSet(kind, peer));
   }
 
-  /** Those of the addresses that a peer holds too, and for which clients have lately sent only to a peer. */
-  bypassed(addresses: readonly FloatingAddress[]): FloatingAddress[] {
-    const all = (set: string): IpAddress[] =>
+  /**
+   * Those of the addresses that a peer holds too, and for which clients have lately sent only to a peer.
+   * @param proof `quick`: half a second is enough if the peer hands packets to this host meanwhile
+   */
+  bypassed(addresses: readonly FloatingAddress[], proof: "quick" | "sure"): FloatingAddress[] {
+    const all = (set: HostSet): IpAddress[] =>
       familiesOf(addresses).flatMap((family) => [...(this.addressesIn(family, set) ?? [])]);
-    const bypassed = all("bypassed");
-    const addressed = bypassed.length === 0 ? [] : all("addressed");
+    const without = (some: readonly IpAddress[], set: HostSet): IpAddress[] => {
+      const others = some.length === 0 ? [] : all(set);
+      return some.filter((address) => !others.includes(address));
+    };
+    const bypassed = [
+      ...without(all("bypassed"), "addressed"),
+      ...(proof === "quick" ? without(all("handed_here"), "sampled") : []),
+    ];
     return addresses
-      .filter(({ address }) => bypassed.includes(address) && !addressed.includes(address))
+      .filter(({ address }) => bypassed.includes(address))
       .filter(({ address, peers }) => peers.some((peer) => this.ofPeer("holding", peer)?.has(address)));
   }
 

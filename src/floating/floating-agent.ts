@@ -169,8 +169,9 @@ export class FloatingAgent implements Disposable {
     const [isCheck, isReport] = [ticks % every.check === 0, ticks % every.report === 0];
     const mayTry = this.#fault === undefined || isReport;
     if (tables === "damaged" && mayTry) this.#reconcile(true);
-    if (isRerouted || ((this.#hasCut || ticks % every.count === 0) && performance.now() >= this.#nextCountMs))
-      this.#updateRoles(isRerouted);
+    const mayBeBypassed = ticks % every.neighbours === 0 && kernel.busy.length > 0;
+    const needsCount = this.#hasCut || ticks % every.count === 0 || (mayBeBypassed && this.roles.hasNewBypass());
+    if (isRerouted || (needsCount && performance.now() >= this.#nextCountMs)) this.#updateRoles(isRerouted);
     const peers = kernel.layout?.peers ?? [];
     const isStale =
       tables === "disturbed" ||

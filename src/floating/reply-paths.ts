@@ -50,7 +50,9 @@ export class ReplyPaths {
       if (holder === undefined || !roles.isDraining(address)) return [];
       const hasOtherExit = exit !== undefined && exits.some((before) => before !== undefined && before !== exit);
       const relays = holder.tunnel !== undefined || census.ofPeer("extended", holder.address)?.has(address) === true;
-      const isPreferred = last?.isPreferred === true || (relays && (hasOtherExit || doubted.has(address)));
+      const isPreferred =
+        last?.isPreferred === true ||
+        (relays && census.passesAnyPort(holder.address) && (hasOtherExit || doubted.has(address)));
       return [{ address, holder, isPreferred }];
     });
     return this.#chosen;

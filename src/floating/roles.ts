@@ -38,6 +38,14 @@ export class Roles {
     return this.of(address) === "holder" && this.#left.has(address);
   }
 
+  /** Whether the next update would find a further such address. */
+  hasNewBypass(): boolean {
+    const addressed = this.#addresses().filter(
+      ({ address }) => this.of(address) === "holder" && !this.isBypassed(address),
+    );
+    return this.#census.bypassed(addressed, "quick").length > 0;
+  }
+
   /** This host has connections of the address, and their packets come through a peer. */
   isDraining(address: IpAddress): boolean {
     return this.of(address) === "draining" || this.left(address) > 0;
@@ -70,7 +78,7 @@ export class Roles {
         for (const map of [this.#roles, this.#changedMs]) map.delete(address);
     const held = new Set(addresses.filter(({ address }) => this.#census.holds(address)));
     const doubtful = addresses.filter((each) => !held.has(each) && (mayHaveHeld || this.of(each.address) !== "idle"));
-    doubtful.push(...this.#census.bypassed([...held]));
+    doubtful.push(...this.#census.bypassed([...held], "quick"));
     const left = this.#census.connections(doubtful);
     // Another program has just removed the rules, so this count may lack the UDP flows. The last one restores them.
     if (familiesOf(doubtful).some((family) => this.#census.addressesIn(family, "strays") === undefined)) return [];

@@ -2,7 +2,6 @@
 
 import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import { type FloatingAddress, type PeerPath, peersOf } from "../host/dataplane/floating/layout.ts";
-import { peerSet } from "../host/dataplane/floating/sets.ts";
 import { tunnelTraffic } from "../host/dataplane/floating/tunnel.ts";
 import { findNeighbour } from "../host/kernel/routing/neighbour.ts";
 import type { Census } from "./census.ts";
@@ -30,9 +29,7 @@ export function surveyPeers(census: Census, addresses: readonly FloatingAddress[
   const views = new Map<IpAddress, PeerView[]>(addresses.map(({ address }) => [address, []]));
   for (const peer of peersOf(addresses)) {
     const entries = surveyed.map((kind) => [kind, census.ofPeer(kind, peer)]);
-    // The rules of version 0.3.0 lack this set.
-    const passesAnyPort = census.keysIn(familyOf(peer), peerSet("any_port", peer))?.length !== 0;
-    const sets = { ...Object.fromEntries(entries), passesAnyPort } as PeerSets;
+    const sets = { ...Object.fromEntries(entries), passesAnyPort: census.passesAnyPort(peer) } as PeerSets;
     const path = pathToPeer(peer, addresses, host);
     const isPrepared =
       path.ok &&

@@ -39,7 +39,7 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
   let shown = "";
   for (;;) {
     const connections = census.connections(addresses);
-    const bypassed = census.bypassed(addresses).map(({ address }) => address);
+    const bypassed = census.bypassed(addresses, "sure").map(({ address }) => address);
     const busy = [...connections].flatMap(
       ([address, own]) => busyOf(census, address, own, bypassed.includes(address)) ?? [],
     );

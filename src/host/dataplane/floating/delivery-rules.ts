@@ -68,7 +68,11 @@ function check(scope: Scope, peer: RuledPeer): string[] {
   const { sets } = peer;
   const hand = `goto ${chainOf("hand_to", peer)}`;
   const isDue = `${isSteady(peer)} ${sets.check_pause.lacks}`;
+  // The test packets have shown that a firewall drops what this host hands on.
+  const isBlocked = `${sets.any_port_sent.has} ${sets.any_port.lacks} ${sets.probe_back.lacks} ${isSteady(peer)}`;
   return [
+    `${isBlocked} ${copyTo(scope, peer, hops.probe)} ${noteLoss(peer)}`,
+    `${isBlocked} return`,
     `${sets.confirmed.has} ${hand}`,
     `${sets.check_1.lacks} ${sets.losing.lacks} limit rate over ${checksPerSecond}/second ${hand}`,
     `${sets.check_3.has} ${isDue} ${noteLoss(peer)}`,

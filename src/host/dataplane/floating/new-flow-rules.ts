@@ -35,6 +35,8 @@ export function newFlowRules(scope: Scope): FeatureRules {
   const beginning = [opensConnection, isUdp];
   return {
     unclaimed: [
+      // A container has answered while baton's rules were missing. The flow must not change its server again.
+      ...when(layout.isTracking, `${isUdp} ${isTranslated} ct state established ${host.away.lacks} accept`),
       // With SYN cookies the handshake leaves no socket, so this host would ask about its last packet.
       ...when(isFollowing, ...peers.map((peer) => `${opensConnection} ${isSilent(peer)} ${host.opened.note}`)),
       ...when(hasAffinity, `${daddr} ${oneOf(sticky)} ${opensConnection} goto search`),
@@ -106,8 +108,8 @@ function findListener(scope: Scope): string[] {
     ...when(layout.isTracking, `${isTranslated} accept`),
     ...peers.map((peer) => `${ttl} >= ${hops.offered} ${fromPeer(peer)} ${refuse(peer)}`),
     `${sets.away.has} goto search`,
-    // A returned datagram without a listener does not count as delivered.
-    `${isUdp} ${ttl} ${hops.returned} ${ttl} set 64`,
+    // A returned datagram without a listener may have missed a NAT rule for its device. Without NAT it has fared as any other.
+    `${isUdp} ${ttl} ${hops.returned} ${layout.isTracking ? `${ttl} set 64` : sets.undelivered.forget}`,
     // Each peer gets the offer only if neither it nor a later one has declined it.
     ...peers.flatMap((peer, position) => [
       ...offers(peers.slice(position + 1), `${hasDeclined(peer)} `),

@@ -49,6 +49,7 @@ export function pathTestRules(scope: Scope): FeatureRules {
     ],
     untranslated: peers.map((peer) => `${isSample} ${fromPeer(peer)} dnat to ${daddr}`),
     routing: peers.map((peer) => `${isSample} ${fromPeer(peer)} ${giveBack(peer)}`),
+    asked: () => [`${ttl} ${hops.checked} ${host.away.lacks} ${host.handed_here.note}`],
     returned: (peer) => [
       `${isOwnReport(scope, peer)} tcp window ${windows.fullSize} jump ${chainOf("test_any_port", peer)}`,
     ],
@@ -60,7 +61,7 @@ export function pathTestRules(scope: Scope): FeatureRules {
         {
           name: chainOf("test_any_port", peer),
           rules: [
-            `${peer.sets.full_size.note} tcp dport set ${otherPort} ${copyTo(scope, peer, hops.probe)} tcp dport set ${reportPort}`,
+            `${peer.sets.full_size.note} tcp dport set ${otherPort} ${copyTo(scope, peer, hops.probe)} tcp dport set ${reportPort} ${peer.sets.any_port_sent.note}`,
           ],
         },
       ]),
@@ -74,7 +75,7 @@ function sample(scope: Scope): string[] {
   const { words, peers, floating, sets } = scope;
   return [
     `${words.saddr} ${floating} return`,
-    `${sets.sampled.note} ${sets.addressed.note} ${sets.bypassed.forget}`,
+    `${sets.sampled.note} ${sets.addressed.note} ${sets.bypassed.forget} ${sets.handed_here.forget}`,
     `${mark(scope)} meta priority set ${sampleClass}`,
     ...peers.flatMap((peer) => {
       const takesSamples = `${peer.sets.extended.has} ${isSteady(peer)}`;

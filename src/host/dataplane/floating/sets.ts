@@ -40,6 +40,9 @@ const hostSets = {
   addressed: ["address", 3_000],
   /** The last sample came from a peer, so clients send there. */
   bypassed: ["address", 3_600_000],
+  /** A peer has asked about a packet since this host's last sample. */
+  handed_here: ["address", 5_000],
+  /** This host has just taken a sample. */
   sampled: ["address", 500],
   /** The address has flows in a peer's set `via`. */
   detoured: ["address", 600_000],
@@ -99,7 +102,8 @@ const peerSets = {
   // What the path carries.
   /** Reports of full size come back. */
   full_size: ["address", 10_000],
-  /** So do their untracked copies for another port. */
+  /** Their untracked copies for another port leave, and come back. */
+  any_port_sent: ["protocol", 1_250],
   any_port: ["protocol", 3_000],
   /** Samples in a row that have not come back. */
   sample_1: ["address", 600_000],
