@@ -51,7 +51,8 @@ export class Reporter implements Disposable {
       extended: true,
       confirms: layout.isFollowing,
       no_udp: role !== "idle" && roles.connections(address)?.udp.length === 0,
-      proxies: layout.isTransparent && role !== "idle",
+      // Also for an idle address, because the servers reply through another address than the one that clients use.
+      proxies: layout.isTransparent && layout.served.length > 0,
       drains: role === "holder" && roles.isDraining(address),
     };
     const mark = peer.tunnel === undefined ? 0 : detourMark(layout.marks, peer.index);
