@@ -11,7 +11,7 @@ export interface BusyPeer {
   readonly address: IpAddress;
 }
 
-/** Includes a peer that has paused. */
+/** Includes a peer that has paused, and one that has not had the time to answer. */
 export function busyPeers(
   census: Census,
   { addresses, peers }: Pick<FloatingLayout, "addresses" | "peers">,
@@ -22,7 +22,7 @@ export function busyPeers(
     const idle = served.length === 0 ? undefined : census.ofPeer("idle", peer.address);
     const others = served.filter((address) => !idle?.has(address));
     if (others.length === 0) return [];
-    const alive = (["answering", "survived"] as const).map((kind) => census.ofPeer(kind, peer.address));
+    const alive = (["answering", "survived", "prompt"] as const).map((kind) => census.ofPeer(kind, peer.address));
     return others.filter((address) => alive.some((set) => set?.has(address))).map((address) => ({ peer, address }));
   });
 }

@@ -8,6 +8,11 @@ export const kinds: Readonly<Record<string, Omit<Scenario, "family">>> = {
     events: ["move", "reload-saved", "reboot-standby"],
   },
   "another program overwrites the packet mark": { traits: ["unmasked-restore"], events: ["move"] },
+  "wg-quick adds its rules, and a container's UDP flows meet two flushes": {
+    traits: ["wg-quick", "container"],
+    events: ["move", "flush-rules", "flush-rules"],
+  },
+  "both hosts know a UDP flow after a pause of the holder": { traits: ["calico"], events: ["pause-holder", "move"] },
   "a database has one writer": { traits: ["redis-demoted"], events: ["move"] },
   "a server hangs": { traits: [], events: ["server-hangs"] },
   "a UDP server runs only at the master": { traits: ["udp-at-master"], events: ["move"] },

@@ -21,13 +21,14 @@ export function openUdp({ namespace, address }: Target): UdpSocket {
 }
 
 const sourcePorts = { first: 32_768, count: 28_000 };
-const opened = new Map<string, number>();
+let opened = 0;
 
-/** The kernel may choose a port again whose socket is left at an old holder. That client would hang in one pair only. */
-function nextPort(namespace: string): number {
-  const count = opened.get(namespace) ?? 0;
-  opened.set(namespace, count + 1);
-  return sourcePorts.first + (count % sourcePorts.count);
+/**
+ * The kernel may choose a port again whose socket is left at an old holder. That client would hang in one pair only.
+ * All pairs count together: they share /proc, where an agent finds its container's sockets by their addresses and ports.
+ */
+function nextPort(): number {
+  return sourcePorts.first + (opened++ % sourcePorts.count);
 }
 
 export class Connection implements Disposable {
@@ -41,7 +42,7 @@ export class Connection implements Disposable {
         host: "pair.invalid",
         port,
         localAddress: source,
-        localPort: nextPort(namespace),
+        localPort: nextPort(),
         autoSelectFamily: false,
         lookup: (_name, _options, done) => done(null, address, isIP(address)),
         keepAlive: options.keepAliveMs !== undefined,

@@ -77,17 +77,18 @@ function check(scope: Scope, peer: RuledPeer): string[] {
     `${sets.check_1.lacks} ${sets.losing.lacks} limit rate over ${checksPerSecond}/second ${hand}`,
     `${sets.check_3.has} ${isDue} ${noteLoss(peer)}`,
     `${sets.check_3.has} ${isDue} return`,
-    `${sets.checked.note} ${isDue} jump ${chainOf("count_check", peer)}`,
+    `${sets.checked.note} ${sets.check_pause.lacks} jump ${chainOf("count_check", peer)}`,
     `${sets.confirms.has} ${sets.checked.has} counter name ${handedCounter(peer.address)} ${copyTo(scope, peer, hops.checked)} drop`,
     `${sets.confirms.lacks} ${copyTo(scope, peer, hops.probe)}`,
   ];
 }
 
-/** The probe beside the last check shows where the packets are lost. */
+/** The last check counts only while no report is lost. The probe beside it shows where the packets are lost. */
 function countCheck(scope: Scope, peer: RuledPeer): string[] {
   const { check_1: first, check_2: second, check_3: third, check_pause: pause } = peer.sets;
   return [
-    `${second.has} ${pause.lasting(pausesMs.third).add} ${third.add} ${copyTo(scope, peer, hops.probe)} return`,
+    `${second.has} ${isSteady(peer)} ${pause.lasting(pausesMs.third).add} ${third.add} ${copyTo(scope, peer, hops.probe)} return`,
+    `${second.has} return`,
     `${first.has} ${pause.lasting(pausesMs.second).add} ${second.add} return`,
     `${pause.add} ${first.add}`,
   ];

@@ -52,7 +52,9 @@ export function newFlowRules(scope: Scope): FeatureRules {
         ...when(hasAffinity, ...skipUnreachable(peer, `${opensConnection} `), skipRepeated(peer)),
       ];
     },
-    asked: () => [
+    asked: ({ sets }) => [
+      // A peer that has lost its rules routes packets back. They then look like offers, or like declined ones.
+      `${ttl} ${hops.offered} ${host.away.lacks} ${sets.checked.has} drop`,
       `${ttl} ${hops.offered} goto take`,
       ...when(
         hasAffinity,
@@ -61,7 +63,10 @@ export function newFlowRules(scope: Scope): FeatureRules {
     ],
     // A returned datagram may arrive on another device, which the host's firewall or NAT treats differently.
     unowned: when(isFollowing, `${isUdp} ${host.undelivered.lacks} ${host.delivering.note} ${host.undelivered.add}`),
-    fromPeer: (peer) => [`${ttl} ${hops.declined} ${endChecks(peer)} accept`],
+    fromPeer: (peer) => [
+      `${ttl} ${hops.declined} ${peer.sets.kept.has} drop`,
+      `${ttl} ${hops.declined} ${endChecks(peer)} accept`,
+    ],
     probeReturned: ({ sets }) => [sets.port_silent.forget],
     input: when(isFollowing, ...beginning.map((match) => `${match} goto find_listener`)),
     chains: [

@@ -10,14 +10,12 @@ import { hops, reportPort, windows } from "./reports.ts";
 import {
   chainOf,
   copyTo,
-  dupTo,
   type FeatureRules,
   fromPeer,
   isTranslated,
-  mark,
   type RuledPeer,
-  restoreMark,
   type Scope,
+  sideCopy,
   when,
   withinConnection,
 } from "./scope.ts";
@@ -25,8 +23,6 @@ import type { KernelSet } from "./sets.ts";
 
 /** No service has this port. */
 const otherPort = 10;
-/** The client's own packet must keep its time to live. So a sample gets its code when it leaves, and has this class until then. */
-const sampleClass = "ba70:10";
 
 export function pathTestRules(scope: Scope): FeatureRules {
   const { words, layout, peers, sets: host } = scope;
@@ -34,7 +30,7 @@ export function pathTestRules(scope: Scope): FeatureRules {
   const isSample = `${ttl} ${hops.sample}`;
   const giveBack = (peer: RuledPeer): string => `${copyTo(scope, peer, hops.sampleReturned)} drop`;
   const isDue = `${host.sampled.lacks} ${host.away.lacks} iif != lo meta l4proto { tcp, udp } jump sample`;
-  const setCode = `meta priority ${sampleClass} ${ttl} set ${hops.sample}`;
+  const { setCode } = sideCopy(scope, hops.sample);
   return {
     arriving: when(layout.isFollowing, ...peers.map(({ sets }) => `${sets.holding.has} ${isDue}`)),
     unclaimed: [isDue],
@@ -76,12 +72,13 @@ function sample(scope: Scope): string[] {
   return [
     `${words.saddr} ${floating} return`,
     `${sets.sampled.note} ${sets.addressed.note} ${sets.bypassed.forget} ${sets.handed_here.forget}`,
-    `${mark(scope)} meta priority set ${sampleClass}`,
     ...peers.flatMap((peer) => {
       const takesSamples = `${peer.sets.extended.has} ${isSteady(peer)}`;
-      return [`${takesSamples} jump ${chainOf("count_sample", peer)}`, `${takesSamples} ${dupTo(peer)}`];
+      return [
+        `${takesSamples} jump ${chainOf("count_sample", peer)}`,
+        `${takesSamples} ${sideCopy(scope, hops.sample).sendTo(peer)}`,
+      ];
     }),
-    `${restoreMark(scope)}meta priority set none`,
   ];
 }
 

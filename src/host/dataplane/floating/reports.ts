@@ -41,6 +41,8 @@ export const hops = {
   checked: 253,
   /** A holder asks: do you listen at this port? */
   offered: 252,
+  /** A copy of a datagram whose flow the holder serves itself. */
+  claimed: 250,
   /** Another host asks: is it yours, or do you hold the address? */
   askedByOther: 249,
   /** A packet for another address: is it your transparent proxy's? */

@@ -10,6 +10,7 @@ import { keptMark, locatingMark, setMark } from "../nft/mark.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { familyWords } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
+import { claimRules } from "./claim-rules.ts";
 import { deliveryRules } from "./delivery-rules.ts";
 import { passingRules, portRules, routerRules } from "./exemption-rules.ts";
 import { refusals, refusalsChain } from "./guard.ts";
@@ -49,6 +50,7 @@ const features: readonly ((scope: Scope) => FeatureRules)[] = [
   passingRules,
   routerRules,
   viaRules,
+  claimRules,
   newFlowRules,
   deliveryRules,
   relayRules,

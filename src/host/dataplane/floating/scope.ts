@@ -102,6 +102,16 @@ export function copyTo(scope: Scope, peer: Peer, arrivingTtl: number): string {
   return `${mark(scope)} ${scope.words.ttl} set ${arrivingTtl + 1} ${dupTo(peer)}`;
 }
 
+/** A copy of a packet that stays here, and so must keep its time to live. The copy has a traffic class until it gets its code. */
+export function sideCopy(scope: Scope, code: number): { sendTo(peer: Peer): string; readonly setCode: string } {
+  const trafficClass = `ba70:${code}0`;
+  return {
+    sendTo: (peer) =>
+      `${mark(scope)} meta priority set ${trafficClass} ${dupTo(peer)} ${restoreMark(scope)}meta priority set none`,
+    setCode: `meta priority ${trafficClass} ${scope.words.ttl} set ${code}`,
+  };
+}
+
 /** One bit of the packet's mark selects a routing table in which the floating addresses are local. Other bits stay. */
 export const mark = ({ layout }: Scope): string => `meta mark set meta mark | ${formatMark(keptMark(layout.marks))}`;
 export const unmark = ({ layout }: Scope): string => `meta mark set meta mark & ${formatMark(~keptMark(layout.marks))}`;

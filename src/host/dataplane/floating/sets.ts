@@ -95,7 +95,7 @@ const peerSets = {
   missed: ["address", dayMs],
   just_missed: ["address", 1_200],
   /** A report was lost. */
-  lossy: ["address", 2_000],
+  lossy: ["address", 1_000],
   /** This host's kernel has just sent a probe in place of a report. */
   probed: ["address", 100],
 
@@ -138,7 +138,9 @@ const peerSets = {
   lost: ["flow", 10_000],
   losing: ["address", 5_000],
 
-  // Other flows of the peer.
+  // Other flows.
+  /** This host has told the peer that it serves the flow. */
+  claimed: ["flow", 2_000],
   /** The trackers name the peer as the owner. The agent adds the flows, and the kernel deletes one that the peer returns. */
   owned: ["flow", 0],
   /** The peer has handed on the flow's last packet, as the holder. */
