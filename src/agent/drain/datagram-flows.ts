@@ -209,11 +209,12 @@ export class DatagramFlows implements Disposable {
     const list = () => listUdpPorts(this.#sockets, drain.address.private);
     const bound = sent.size === 0 ? undefined : list();
     if (bound === undefined) return;
-    const missing = drain.socketPorts.difference(bound);
+    const missing = [...drain.socketPorts].filter((port) => !bound.has(port));
     drain.socketPorts = new Set(bound);
-    if (missing.size === 0) return;
+    if (missing.length === 0) return;
     // A listing may miss a socket while others are closed.
-    const closed = missing.difference(list() ?? missing);
+    const again = list();
+    const closed = new Set(missing.filter((port) => again?.has(port) === false));
     const ended = [...sent.values()].filter((key) => closed.has(key.port) && isOfSocket(known.get(idOf(key))?.record));
     const end = (key: FlowKey): void => {
       this.#change(sentFlows("remove", drain.link, [key]));
