@@ -179,7 +179,7 @@ export class FloatingAgent implements Disposable {
       (isReport && (peers.length !== this.#list.numbers.size || kernel.hasOtherBusyPeers())) ||
       (ticks % every.neighbours === 0 && hasNewLinkAddress(this.census.routes, peers));
     if (isCheck || (isStale && mayTry)) this.#reconcile(false);
-    if (isReport) this.#tellLosses();
+    if (isReport && kernel.layout?.isFollowing) this.#tellLosses();
   }
 
   #reconcile(isDamaged: boolean): void {

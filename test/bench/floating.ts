@@ -69,6 +69,8 @@ async function measureCosts(
   await using baton = new Segment("baton");
   await baton.startAgents(installation);
   await baton.untilPeerIs("idle", "first", installation, signal);
+  // An agent that has just started keeps the rules of a drain for some seconds.
+  while (baton.namespaces.first.exec("nft", "list", "tables").includes("guard")) await sleep(200, signal);
   await using meter = await Meter.start(plain.path, [control.path, baton.path]);
   const measure = async (names: readonly LoadName[], where: string): Promise<Row[]> => {
     const rows: Row[] = [];

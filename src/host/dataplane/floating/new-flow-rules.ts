@@ -68,7 +68,12 @@ export function newFlowRules(scope: Scope): FeatureRules {
       `${ttl} ${hops.declined} ${endChecks(peer)} accept`,
     ],
     probeReturned: ({ sets }) => [sets.port_silent.forget],
-    input: when(isFollowing, ...beginning.map((match) => `${match} goto find_listener`)),
+    input: when(
+      isFollowing,
+      // The chain `keep_flow` has found the socket.
+      ...when(!hasAffinity, `${ttl} ${hops.askedByHolder} ${isUdp} ${host.away.has} accept`),
+      ...beginning.map((match) => `${match} goto find_listener`),
+    ),
     chains: [
       { name: "take", rules: [`${opensConnection} ${host.taken.note}`, "accept"] },
       ...peers.map((peer) => ({ name: chainOf("probe_port", peer), rules: probePort(scope, peer) })),

@@ -210,13 +210,13 @@ function connections(scope: Scope, places: Places): Chain[] {
   const { words, floating } = scope;
   const { family, saddr, daddr } = words;
   const invert = `${daddr} set ${daddr} ^ ${inversion[family]}`;
+  const unconnected = places.at("input");
   const input = [
-    // Nearly all packets of all connections.
-    `${daddr} ${floating} ${unmark(scope)} ${carries(words, "tcp")} meta skuid >= 0 accept`,
-    ...when(!scope.layout.isFollowing, `${carries(words, "!= tcp")} accept`),
     `${daddr} != ${floating} accept`,
-    ...places.at("input"),
-    ...when(scope.layout.isFollowing, `${carries(words, "!= tcp")} accept`),
+    `${unmark(scope)} ${carries(words, "!= tcp")} ${unconnected.length > 0 ? "goto unconnected" : "accept"}`,
+    // Nearly all packets of all connections.
+    "meta skuid >= 0 accept",
+    ...unconnected,
     `${opensConnection} accept`,
     `iif lo ${saddr} ${floating} accept`,
     // Finds sockets without an owner, such as closed ones that still send. If the kernel has found none, `socket` searches
@@ -228,6 +228,7 @@ function connections(scope: Scope, places: Places): Chain[] {
   ];
   return [
     { name: "input", hook: "type filter hook input priority mangle", rules: input },
+    { name: "unconnected", rules: unconnected },
     { name: "unknown", rules: [invert, ...answerUnknown(scope), "goto search"] },
   ];
 }
