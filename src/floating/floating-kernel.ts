@@ -4,7 +4,7 @@ import { addressFamilies, type IpAddress } from "../core/flow/address.ts";
 import { canTakeFastPath } from "../host/dataplane/floating/fast-path.ts";
 import type { FloatingLayout, Peer } from "../host/dataplane/floating/layout.ts";
 import { defaultMarks, markLayout } from "../host/dataplane/nft/mark.ts";
-import { listDevices } from "../host/kernel/devices/device.ts";
+import { findDevice, listDevices } from "../host/kernel/devices/device.ts";
 import { readForeignTracking } from "../host/kernel/nftables/tracking-rules.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
 import type { Logger } from "../runtime/log.ts";
@@ -121,10 +121,15 @@ export class FloatingKernel implements Disposable {
   }
 
   #setFastPath(layout: FloatingLayout): void {
-    const { roles, log } = this.#parts;
+    const { census, roles, log } = this.#parts;
+    // The table names its devices. A saved ruleset would not load at boot, before a bond, bridge or VLAN exists.
+    const existsAtBoot = ({ device }: Peer): boolean => (findDevice(census.routes, device)?.kind || "veth") === "veth";
     const isAsked = (asked: Peer): boolean =>
       this.busy.some(({ peer, address }) => peer.address === asked.address && roles.of(address) === "holder");
-    const refusal = this.tables.setFastPath(layout, layout.peers.filter(canTakeFastPath).filter(isAsked));
+    const refusal = this.tables.setFastPath(
+      layout,
+      layout.peers.filter(canTakeFastPath).filter(isAsked).filter(existsAtBoot),
+    );
     if (refusal !== undefined)
       log.warn({ message: refusal }, "this kernel refused the fast path: packets for peers take more processor time");
   }
