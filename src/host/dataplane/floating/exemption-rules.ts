@@ -51,7 +51,10 @@ export function passingRules(scope: Scope): FeatureRules {
   const idle = addresses.map(({ address }) => address).filter((address) => !layout.served.includes(address));
   const leave = `${unmark(scope)} accept`;
   const isFromElsewhere = `${sets.away.has} fib daddr . iif oif missing`;
+  // Clients still arrive on the device of keepalived's `use_vmac` or `use_ipvlan` when its route has left.
+  const exceptVirtual = ["macvlan", "ipvlan"].map((kind) => `meta iifkind "${kind}" return`);
   const rules = [
+    ...exceptVirtual,
     `${isKnownFlow(words)} return`,
     // The holder would take a higher time to live for one of this host's codes.
     `${words.ttl} > ${hops.probeReturned} ${words.ttl} set ${hops.probeReturned}`,
@@ -71,12 +74,18 @@ export function passingRules(scope: Scope): FeatureRules {
   };
   return {
     arriving: [`${isFromElsewhere} jump pass`],
-    untranslated: [`${words.ttl} < ${hops.offered} ${isFromElsewhere} ${keepDestination(scope)}`],
+    untranslated: [`${words.ttl} < ${hops.offered} ${isFromElsewhere} jump pass_untranslated`],
     routing: [
       ...scope.peers.map((peer) => `${words.ttl} >= ${hops.probeReturned} ${fromPeer(peer)} ${mark(scope)} accept`),
       `${isFromElsewhere} jump pass`,
     ],
-    chains: [{ name: "pass", rules }, ...when(layout.isTracking, ownClients)],
+    chains: [
+      { name: "pass", rules },
+      ...when<Chain>(layout.isTracking, ownClients, {
+        name: "pass_untranslated",
+        rules: [...exceptVirtual, keepDestination(scope)],
+      }),
+    ],
   };
 }
 
