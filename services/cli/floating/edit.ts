@@ -12,9 +12,10 @@ import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
 import { pathToPeer, settingsOf } from "../../../src/floating/peer-paths.ts";
 import { readHostNetwork } from "../../../src/floating/peers.ts";
 import { removeFloating } from "../../../src/floating/removal.ts";
-import { surveyPeers } from "../../../src/floating/survey.ts";
+import { type PeerView, surveyPeers } from "../../../src/floating/survey.ts";
 import { searchDatabases } from "../../../src/host/databases/search.ts";
 import type { ChannelSettings, FloatingAddress, PeerPath } from "../../../src/host/dataplane/floating/layout.ts";
+import type { PeerSet } from "../../../src/host/dataplane/floating/sets.ts";
 import { tunnelTraffic } from "../../../src/host/dataplane/floating/tunnel.ts";
 import { claimHost } from "../../../src/host/kernel/host-claim.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
@@ -144,8 +145,12 @@ function expectNoDrain(entry: FloatingAddress): void {
   using census = new Census();
   const own = census.connections([entry]).get(address);
   const peers = surveyPeers(census, [entry]).get(address) ?? [];
-  const peer = peers.find(({ role, trouble }) => role === "busy" && trouble === undefined)?.address;
-  const draining = census.holds(address) ? peer : own && countOf(own) > 0 && "this host";
+  const isIn = (set: PeerSet, peer: IpAddress): boolean => census.ofPeer(set, peer)?.has(address) === true;
+  // A peer also drains if it has paused, or if it has the address too and has reported that clients send here.
+  const drains = ({ address: peer, role }: PeerView): boolean =>
+    isIn("pausing", peer) || (isIn("answering", peer) && (role === "busy" || isIn("survived", peer)));
+  const isAddressed = census.holds(address) && census.bypassed([entry], "quick").length === 0;
+  const draining = isAddressed ? peers.find(drains)?.address : own && countOf(own) > 0 && "this host";
   if (!draining) return;
   const next = `run baton floating wait on ${draining}, or break the connections with --force`;
   throw new CommandFailed(exitCodes.refused, `${draining} may still have connections of ${address}`, next);
