@@ -22,7 +22,10 @@ export function busyPeers(
     const idle = served.length === 0 ? undefined : census.ofPeer("idle", peer.address);
     const others = served.filter((address) => !idle?.has(address));
     if (others.length === 0) return [];
+    // A set is missing if another program has just removed the rules. The guard must stay then.
     const alive = (["answering", "survived", "prompt"] as const).map((kind) => census.ofPeer(kind, peer.address));
-    return others.filter((address) => alive.some((set) => set?.has(address))).map((address) => ({ peer, address }));
+    return others
+      .filter((address) => alive.some((set) => set?.has(address) !== false))
+      .map((address) => ({ peer, address }));
   });
 }

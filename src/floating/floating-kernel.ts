@@ -39,6 +39,9 @@ export interface WantedKernel extends Pick<FloatingLayout, "addresses" | "hasOwn
   readonly doubtedReplies: ReadonlySet<IpAddress>;
 }
 
+/** Longer than the time between two complete checks. One look at the sets may meet those of a saved ruleset. */
+const lingerMs = 3_000;
+
 export class FloatingKernel implements Disposable {
   readonly tables: FloatingTables;
   readonly #config: KernelSettings;
@@ -49,6 +52,7 @@ export class FloatingKernel implements Disposable {
   /** As of the last call of {@link set}. */
   busy: readonly BusyPeer[] = [];
   tunnelFaults: readonly string[] = [];
+  #followsUntilMs = 0;
 
   constructor(config: KernelSettings, parts: Parts) {
     this.#config = config;
@@ -65,6 +69,7 @@ export class FloatingKernel implements Disposable {
     this.tunnelFaults = faults;
     // Damaged sets say nothing about the peers.
     if (!isDamaged || this.layout === undefined) this.busy = busyPeers(census, { ...wanted, peers }, roles);
+    if (this.busy.length > 0) this.#followsUntilMs = performance.now() + lingerMs;
     const layout = this.#layoutOf(wanted, peers);
     const isInUse = ({ address }: Peer): boolean =>
       this.busy.some(({ peer }) => peer.address === address) || layout.served.some((each) => roles.isDraining(each));
@@ -115,7 +120,10 @@ export class FloatingKernel implements Disposable {
       isTransparent: hasTransparentProxy(census.routes),
       hasOwnerSets,
       served: floating.filter((address) => roles.of(address) !== "idle"),
-      isFollowing: this.busy.length > 0 || floating.some((address) => !roles.hasSettled(address)),
+      isFollowing:
+        this.busy.length > 0 ||
+        performance.now() < this.#followsUntilMs ||
+        floating.some((address) => !roles.hasSettled(address)),
       sharedDevices: devices.map(({ name }) => name).filter((name) => shared.includes(name)),
     };
   }

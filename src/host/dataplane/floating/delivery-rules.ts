@@ -46,12 +46,14 @@ export function deliveryRules(scope: Scope): FeatureRules {
     ask: (peer) => check(scope, peer),
     returned: (peer) => [`${endChecks(peer)} ${peer.sets.kept.forget}`],
     probeReturned: (peer) => [
-      peer.sets.probe_back.note,
+      ...ifFailing(peer, peer.sets.probe_back.note),
       `${peer.sets.confirms.lacks} ${endChecks(peer)} ${peer.sets.confirmed.note}`,
     ],
-    leaving: peers.map(
-      ({ local, device, sets }) =>
-        `${ttl} ${hops.probe} ${daddr} ${floating} ${saddr} != ${local} oifname "${device}" ${sets.probe_left.note}`,
+    leaving: peers.flatMap((peer) =>
+      ifFailing(peer, peer.sets.probe_left.note).map(
+        (note) =>
+          `${ttl} ${hops.probe} ${daddr} ${floating} ${saddr} != ${peer.local} oifname "${peer.device}" ${note}`,
+      ),
     ),
     chains: [
       ...confirmed,
@@ -65,12 +67,19 @@ export function deliveryRules(scope: Scope): FeatureRules {
 export const endChecks = ({ sets }: RuledPeer): string =>
   `${sets.check_1.forget} ${sets.check_2.forget} ${sets.check_3.forget}`;
 
+/** The test packets have shown that a firewall drops what this host hands on. */
+const failsPathTest = ({ sets }: RuledPeer): string =>
+  `${sets.any_port_sent.has} ${sets.any_port.lacks} ${sets.any_port_awaited.lacks}`;
+
+/** The probes of other flows say nothing about where a flow's packets are lost. */
+const ifFailing = (peer: RuledPeer, statement: string): string[] =>
+  [peer.sets.check_3.has, failsPathTest(peer)].map((match) => `${match} ${statement}`);
+
 function check(scope: Scope, peer: RuledPeer): string[] {
   const { sets } = peer;
   const hand = `goto ${chainOf("hand_to", peer)}`;
   const isDue = `${isSteady(peer)} ${sets.check_pause.lacks}`;
-  // The test packets have shown that a firewall drops what this host hands on.
-  const isBlocked = `${sets.any_port_sent.has} ${sets.any_port.lacks} ${sets.probe_back.lacks} ${isSteady(peer)}`;
+  const isBlocked = `${failsPathTest(peer)} ${sets.probe_back.lacks} ${isSteady(peer)}`;
   return [
     `${isBlocked} ${copyTo(scope, peer, hops.probe)} ${noteLoss(peer)}`,
     `${isBlocked} return`,

@@ -57,6 +57,7 @@ export function pathTestRules(scope: Scope): FeatureRules {
         {
           name: chainOf("test_any_port", peer),
           rules: [
+            `${peer.sets.any_port_sent.lacks} ${peer.sets.any_port_awaited.note}`,
             `${peer.sets.full_size.note} tcp dport set ${otherPort} ${copyTo(scope, peer, hops.probe)} tcp dport set ${reportPort} ${peer.sets.any_port_sent.note}`,
           ],
         },

@@ -102,7 +102,8 @@ const peerSets = {
   // What the path carries.
   /** Reports of full size come back. */
   full_size: ["address", 10_000],
-  /** Their untracked copies for another port leave, and come back. */
+  /** Their untracked copies for another port: the first has just left; they leave; they come back. */
+  any_port_awaited: ["protocol", 1_100],
   any_port_sent: ["protocol", 1_250],
   any_port: ["protocol", 3_000],
   /** Samples in a row that have not come back. */
@@ -114,7 +115,7 @@ const peerSets = {
   routed: ["address", 1_250],
   /** The peer has returned this host's source test. */
   heard: ["address", 1_250],
-  /** A probe has left this host's firewall; one has come back. */
+  /** A probe of a failing flow has left this host's firewall; one has come back. */
   probe_left: ["address", 5_000],
   probe_back: ["address", 5_000],
   /** A probe for the port has just left; none has come back since; the first of these may still come back. */
