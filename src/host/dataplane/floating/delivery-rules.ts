@@ -14,12 +14,12 @@ import {
   copyTo,
   type FeatureRules,
   fromPeer,
+  isFin,
   isTranslated,
   type RuledPeer,
   type Scope,
   unmark,
   when,
-  withinConnection,
 } from "./scope.ts";
 
 /** New checks for one peer. The limit does not apply while flows are being lost. */
@@ -84,11 +84,12 @@ function check(scope: Scope, peer: RuledPeer): string[] {
     `${isBlocked} ${copyTo(scope, peer, hops.probe)} ${noteLoss(peer)}`,
     `${isBlocked} return`,
     `${sets.confirmed.has} ${hand}`,
+    `${isFin} ${sets.confirms.lacks} ${hand}`,
     `${sets.check_1.lacks} ${sets.losing.lacks} limit rate over ${checksPerSecond}/second ${hand}`,
     `${sets.check_3.has} ${isDue} ${noteLoss(peer)}`,
     `${sets.check_3.has} ${isDue} return`,
     // TCP doubles its pause after each loss. So a packet goes twice over a lossy link if the last one was not confirmed.
-    `${sets.lossy.has} ${sets.check_1.has} ${sets.answering.has} ${withinConnection} ${copyTo(scope, peer, hops.askedByHolder)}`,
+    `${sets.lossy.has} ${sets.check_1.has} ${sets.answering.has} tcp flags & (syn | fin) == 0 ${copyTo(scope, peer, hops.askedByHolder)}`,
     `${sets.checked.note} ${sets.check_pause.lacks} jump ${chainOf("count_check", peer)}`,
     `${sets.confirms.has} ${sets.checked.has} counter name ${handedCounter(peer.address)} ${copyTo(scope, peer, hops.checked)} drop`,
     `${sets.confirms.lacks} ${copyTo(scope, peer, hops.probe)}`,

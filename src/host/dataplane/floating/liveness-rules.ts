@@ -5,7 +5,7 @@
  * whenever it has a packet to hand on. All timers begin with a question, so a host that has paused judges nobody.
  */
 import { hops, type ReportFlag, reportFlags, reportPort, roleNumbers, sourcePortOf, windows } from "./reports.ts";
-import { chainOf, copyTo, type FeatureRules, type RuledPeer, type Scope, withinConnection } from "./scope.ts";
+import { chainOf, copyTo, type FeatureRules, isFin, type RuledPeer, type Scope, withinConnection } from "./scope.ts";
 import type { KernelSet } from "./sets.ts";
 
 const tunnelAnswerMs = 250;
@@ -65,7 +65,10 @@ export function livenessRules(scope: Scope): FeatureRules {
       ];
       return [
         { name: chainOf("report_to", peer), rules: report },
-        { name: chainOf("probe", peer), rules: [...noteQuestion(scope, peer), copyTo(scope, peer, hops.probe)] },
+        {
+          name: chainOf("probe", peer),
+          rules: [`${isFin} return`, ...noteQuestion(scope, peer), copyTo(scope, peer, hops.probe)],
+        },
       ];
     }),
   };

@@ -12,6 +12,7 @@ import {
   copyTo,
   type FeatureRules,
   fromPeer,
+  isFin,
   isTranslated,
   type RuledPeer,
   type Scope,
@@ -72,6 +73,7 @@ function sample(scope: Scope): string[] {
   const { words, peers, floating, sets } = scope;
   return [
     `${words.saddr} ${floating} return`,
+    `${isFin} return`,
     `${sets.sampled.note} ${sets.addressed.note} ${sets.bypassed.forget} ${sets.handed_here.forget}`,
     ...peers.flatMap((peer) => {
       const takesSamples = `${peer.sets.extended.has} ${isSteady(peer)}`;

@@ -77,6 +77,8 @@ export interface Places {
 
 export const opensConnection = "tcp flags & (syn | ack) == syn";
 export const withinConnection = "tcp flags & (syn | ack) != syn";
+/** A peer must get only one copy of such a packet. Its connection tracking takes a second FIN for that of the other end. */
+export const isFin = "tcp flags & fin == fin";
 /** A listener counts too. */
 export const hasSocket = "socket transparent { 0, 1 }";
 export const isTranslated = "ct status snat,dnat";
