@@ -65,9 +65,10 @@ describe.each([4, 6] as const)("a floating IPv%i address", { timeout: 180_000 },
   it("keeps the connections that a host opens from it, before the move and after it (Z1)", async () => {
     await using lan = new Lan(family);
     lan.move("lb1");
-    for (const host of lan.hosts) {
+    // With the same range, the hosts would choose the same port in some runs. The next test has that case.
+    for (const [host, ports] of Object.entries({ lb1: "32768 46999", lb2: "47000 60999" })) {
       lan.firewall(host);
-      lan.sh(host, "sysctl -qw net.ipv4.ip_nonlocal_bind=1");
+      lan.sh(host, `sysctl -qw net.ipv4.ip_nonlocal_bind=1 net.ipv4.ip_local_port_range='${ports}'`);
     }
     await Promise.all([lan.install(), lan.serve("far")]);
     const [first, second] = lan.hosts.map((host) => new Traffic(lan, { from: [host], outside: lan.at(2, 2) }));
@@ -78,6 +79,20 @@ describe.each([4, 6] as const)("a floating IPv%i address", { timeout: 180_000 },
     lan.move("lb1");
     await second?.close("holder");
     for (const group of ["before", "after"]) await first?.close(group);
+  });
+
+  it("lets the holder connect from a port that the old holder uses towards the same server (Z1)", async () => {
+    await using lan = new Lan(family);
+    lan.move("lb1");
+    await Promise.all([lan.install(), lan.serve("far")]);
+    const ends = { host: lan.at(2, 2), port: 7000, localAddress: lan.address, localPort: 20000 };
+    const connect = `require("node:net").connect(${JSON.stringify(ends)}, () => console.log("connected")).resume()`;
+    for (const host of lan.hosts) {
+      lan.move(host);
+      lan.start(`client-${host}`, host, process.execPath, "-e", connect);
+      await until(`${host} to connect`, withinMs, () => lan.log(`client-${host}`).includes("connected"));
+    }
+    expect(lan.sh("far", "ss -Htn state established dport = :20000").trim().split("\n")).toHaveLength(1);
   });
 
   it("keeps the flows of a QUIC server that listens on all addresses (Z1)", async () => {
