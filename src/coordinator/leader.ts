@@ -19,6 +19,7 @@ import { isAbort } from "../runtime/retry.ts";
 import { inSlices } from "../runtime/slices.ts";
 import { Adoption } from "./adoption/adoption.ts";
 import { ReceiptIssuer } from "./adoption/receipt-issuer.ts";
+import { RollCall } from "./adoption/roll-call.ts";
 import { Seal } from "./adoption/seal.ts";
 import type { Dependencies, EndedRemap, EventPublisher, RemapStore, TrackerQueries } from "./dependencies.ts";
 import { DriftWatch } from "./edges/drift-watch.ts";
@@ -80,6 +81,7 @@ export interface Leader {
   readonly inventory: InventoryRequests;
   readonly evacuations: Evacuations;
   readonly adoption: Adoption;
+  readonly rollCall: RollCall;
   readonly drift: DriftWatch;
   readonly failovers: Failovers;
   readonly returns: FailureReturns;
@@ -111,7 +113,7 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
     onAudit: (audit) => events.audit(audit),
     clock,
   });
-  const { cluster, states, ...adopting } = await loadCluster(term, recovered, store, options);
+  const { cluster, states, rollCall, ...adopting } = await loadCluster(term, recovered, store, options);
   const ended = await inSlices(endedOf(states), clock, signal);
   const calls = new DriverCalls({ drivers: options.drivers ?? new Map(), clock, leads: term.held, signal });
   const dependencies: Dependencies = {
@@ -150,7 +152,7 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const snapshots = new Snapshots({ ...options, cluster, nodes, signal });
   const failovers = new Failovers({ ...parts, nodes, brake: options.brake ?? defaultBrake, events, clock, log });
   const returns = new FailureReturns({ ...parts, clock, log });
-  return { term: term.term, ...parts, evacuations, adoption, drift, failovers, returns, snapshots };
+  return { term: term.term, ...parts, evacuations, adoption, rollCall, drift, failovers, returns, snapshots };
 }
 
 async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore, options: LeaderOptions) {
@@ -172,14 +174,16 @@ async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore,
     seal,
     clock,
   });
-  const leadership = { term: term.term, name: options.name, lease: term.lease, history, receipts };
+  const { restores } = recovered;
+  const rollCall: RollCall = new RollCall({ restores, cluster: () => cluster, store, log: options.log });
+  const leadership = { term: term.term, name: options.name, lease: term.lease, history, receipts, rollCall };
   const cluster = new ClusterState(options.projection, leadership);
   await inSlices(cluster.load(recovered.inventory, states), clock, term.signal);
   cluster.onRecord = (address, instances) => receipts.noteChange(address, instances);
   cluster.onGateways = () => receipts.noteGateways();
   for (const [index, { address }] of remaps.entries())
     if (remaps[index] !== recovered.remaps[index]) receipts.noteChange(address, []);
-  return { cluster, states, history, stored, seal };
+  return { cluster, states, rollCall, history, stored, seal };
 }
 
 /** Returns the newest record of every remap. */
@@ -243,15 +247,16 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
     const delayMs = 2 * paceOf(leader.cluster.nodes.size).reconnectWithinMs;
     void removeObsoleteKeys({ ...options, delayMs, signal });
     void paceNodes(leader.cluster, options.clock, signal);
-    for (;;) {
+    for (; ; await options.clock.sleep(tickMs, signal)) {
       await leader.adoption.advance();
+      if (leader.rollCall.review(leader.reconciler.ledMs)) await leader.reconciler.endRollCall();
+      if (leader.cluster.rollCall !== undefined) continue;
       await addFirstAddresses(options.firstAddresses, leader.cluster, leader.inventory);
       leader.reconciler.observeAll();
       leader.evacuations.advanceAll();
       leader.drift.advance();
       leader.failovers.advance();
       leader.returns.advance();
-      await options.clock.sleep(tickMs, signal);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;

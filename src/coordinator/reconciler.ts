@@ -162,6 +162,16 @@ export class Reconciler {
     return accept(released);
   }
 
+  /** Returns the names of the nodes that are no longer held back. */
+  async endRollCall(audit?: Audit): Promise<Result<readonly string[]>> {
+    const stored = await this.write(async () => await this.#cluster.rollCall?.end(audit));
+    if (!stored.ok) return stored;
+    if (this.#leadership.isOver()) return accept([]);
+    const released = this.#cluster.reconsider();
+    this.observeAll();
+    return accept(released);
+  }
+
   /** Keeps the leader from writing after its leadership, and ends the leadership if the write fails. */
   async write(put: () => Promise<unknown>): Promise<Result<void>> {
     if (this.#leadership.isOver()) return reject(noLongerLeader);

@@ -6,6 +6,8 @@
 import type { NodeListener, NodeStream } from "../../src/cluster/rpc/server/node-stream.ts";
 import type { Coordinator } from "../../src/coordinator/coordinator.ts";
 import type { TrackerQueries } from "../../src/coordinator/dependencies.ts";
+import type { Restore } from "../../src/coordinator/store/stored.ts";
+import { markRestored } from "../../src/coordinator/store/stored-restores.ts";
 import type { Result } from "../../src/core/api/result.ts";
 import { ReceiptBook } from "../../src/core/node/receipts.ts";
 import { heartbeatMs } from "../../src/core/node/state.ts";
@@ -111,11 +113,13 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
   }
 
   /** Crashes all coordinators, sets the store back to this revision, and starts a new coordinator. */
-  async cutPower(revision: number): Promise<SimulatedCoordinator> {
+  async cutPower(revision: number, restore?: Restore): Promise<SimulatedCoordinator> {
     for (const coordinator of this.coordinators) coordinator.crash();
     // Requests that are under way must not arrive afterwards.
     await this.clock.advance(exchangeMs);
     this.store.returnTo(revision);
+    if (restore !== undefined)
+      await this.clock.finish("the restore", markRestored(this.store.connect(), restore, new AbortController().signal));
     return this.start();
   }
 

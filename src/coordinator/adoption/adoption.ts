@@ -158,9 +158,10 @@ export class Adoption {
     for (const [node, { session, isUsable }] of answered)
       if (node.session === session) node.noteReceipts(isUsable ? "stored" : "unusable");
     const released = cluster.reconsider();
-    log.info({ nodes: released.length }, "the store has everything that these nodes know; they get orders again");
-    for (const { name, unexplained, awaitsReceipts } of answered.keys())
-      if (unexplained !== undefined && !awaitsReceipts)
+    if (released.length > 0)
+      log.info({ nodes: released.length }, "the store has everything that these nodes know; they get orders again");
+    for (const { name, unexplained, awaitsReceipts, awaitsOthers } of answered.keys())
+      if (unexplained !== undefined && !awaitsReceipts && !awaitsOthers)
         log.error({ node: name }, `a node is held back and gets no new state: ${unexplained}`);
     reconciler.observeAll();
   }

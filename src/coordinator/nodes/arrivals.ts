@@ -27,6 +27,9 @@ const lookMs = 50;
 /** A dead node must not keep a list from its caller. Those of version 0.1.0 give up after 15 s, the election included. */
 const listGraceMaxMs = 10_000;
 
+/** Time that a leader may need to end a roll call, after the nodes' time to connect. */
+const rollCallEndMs = 1_500;
+
 type Names = (cluster: ClusterState) => Iterable<string>;
 
 export interface AwaitedNodes {
@@ -108,6 +111,9 @@ export function reasonToWait(
   const unheard = early.find((name) => isUnheard(world, name) || nodes.get(name)?.awaitsReceipts);
   if (unheard !== undefined)
     return `this coordinator began to lead ${Math.round(ledMs / 1_000)} s ago, and ${unheard} has not connected yet`;
+  const rollCall = cluster.rollCall?.reason;
+  if (rollCall !== undefined && ledMs < Math.min(graceMaxMs, arrivalMs(nodes.size) + rollCallEndMs))
+    return "the store was restored, and the members are connecting";
   const graceMs = Math.min(graceMaxMs, returnMs(nodes.size));
   const returning = [...(needed?.(cluster) ?? [])].find((name) => (reconciler.absentMs(name) ?? graceMs) < graceMs);
   return returning && `${returning} has just disconnected, and may connect again`;

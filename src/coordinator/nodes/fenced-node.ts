@@ -6,7 +6,8 @@
  *   any other state that the node has reported, so a store that lost writes can't make it go back.
  * - A state is sent again only if its term or content is new to the node.
  * - While the node holds a state that the store can't explain, nothing is sent to it and its reports are ignored (SPEC
- *   F7). The same holds while it has receipts that are newer than the store, until the leader has read them (SPEC F12).
+ *   F7). The same holds while it has receipts that are newer than the store, until the leader has read them (SPEC F12),
+ *   and for all nodes during the roll call after a restore (SPEC Y4).
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -21,6 +22,7 @@ import type { DueReceipts, Receipts } from "../../core/node/receipts.ts";
 import type { AgentState, GatewayState, WatchOrder } from "../../core/node/state.ts";
 import { emptyStatus, type NodeHello, type NodeKind, type NodeStatus } from "../../core/node/status.ts";
 import type { NodeFacts } from "../../core/remap/world.ts";
+import type { Audit } from "../dependencies.ts";
 import type { FenceOrigin, OwnTerm, TermHistory } from "../election/term-history.ts";
 import { digestWithPosition, includesState, isSameContent, type WritePosition } from "../election/write-position.ts";
 import { describeHost, isSameHost } from "./same-host.ts";
@@ -48,6 +50,8 @@ export interface ReceiptSource {
 export interface Leadership extends OwnTerm {
   readonly history: TermHistory;
   readonly receipts?: ReceiptSource;
+  /** See ../adoption/roll-call.ts. */
+  readonly rollCall?: { readonly reason: string | undefined; end(audit?: Audit): Promise<void> };
 }
 
 /**
@@ -61,6 +65,8 @@ const receiptsPending = {
   reason: "its state is newer than the store, and the leader is adopting it: wait a few seconds",
   acceptable: true,
 } as const;
+
+const othersPending = { kind: "unexplained", reason: "the store was restored", acceptable: true } as const;
 
 export type Content =
   | { readonly kind: "agent"; readonly state: AgentState }
@@ -107,6 +113,7 @@ export class FencedNode {
 
   /** Why a connected node is held back: the store can't explain its state. Undefined if it is not held back. */
   get unexplained(): string | undefined {
+    if (this.awaitsOthers) return this.#leadership.rollCall?.reason ?? othersPending.reason;
     return this.#session === undefined ? undefined : this.#unexplained?.reason;
   }
 
@@ -121,6 +128,16 @@ export class FencedNode {
   /** The node is held back until the leader has compared its receipts with the store. */
   get awaitsReceipts(): boolean {
     return this.#session !== undefined && this.#unexplained === receiptsPending;
+  }
+
+  /** Only the roll call holds the node back. */
+  get awaitsOthers(): boolean {
+    return this.#session !== undefined && this.#unexplained === othersPending;
+  }
+
+  /** The node has connected to this leader, and has no receipts that the leader has yet to read. */
+  get hasAnswered(): boolean {
+    return this.#hello !== undefined && this.#unexplained !== receiptsPending;
   }
 
   /** Call {@link reconsider} afterwards. `stored`: the store has everything that the node's receipts say. */
@@ -250,10 +267,11 @@ export class FencedNode {
   }
 
   #judge(): FenceOrigin {
-    const { history } = this.#leadership;
-    const origin = this.#withReceipts(
+    const { history, rollCall } = this.#leadership;
+    const own = this.#withReceipts(
       this.#held === undefined ? { kind: "known" } : history.originOf(this.#held, this.#leadership),
     );
+    const origin = own.kind === "known" && rollCall?.reason !== undefined ? othersPending : own;
     this.#unexplained = origin.kind === "unexplained" ? origin : undefined;
     return origin;
   }

@@ -115,8 +115,8 @@ export class NodeStreams {
       node.end({ code: "NOT_LEADER", message: "this coordinator no longer leads: connect again" });
   }
 
-  #noteHeldBack({ name, unexplained, awaitsReceipts }: FencedNode, before: string | undefined): void {
-    if (unexplained !== undefined && unexplained !== before && !awaitsReceipts)
+  #noteHeldBack({ name, unexplained, awaitsReceipts, awaitsOthers }: FencedNode, before: string | undefined): void {
+    if (unexplained !== undefined && unexplained !== before && !awaitsReceipts && !awaitsOthers)
       this.#options.log.error({ node: name }, `a node is held back and gets no new state: ${unexplained}`);
   }
 

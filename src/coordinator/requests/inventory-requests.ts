@@ -167,6 +167,11 @@ export class InventoryRequests {
   /** Accepts the states of held-back nodes, so that the leader may replace them by what follows from the inventory. */
   beginAnew(by: string): Promise<Result<readonly string[]>> {
     return this.#turns.take(async () => {
+      if (this.#cluster.rollCall !== undefined) {
+        // This alone accepts no loss, so the leader still adopts the receipts of a member that comes later.
+        const ended = await this.#reconciler.endRollCall({ action: "roll-call-ended", entry: { by } });
+        if (!ended.ok || this.#cluster.unexplained().every(({ awaitsReceipts }) => awaitsReceipts)) return ended;
+      }
       const [first] = this.#cluster.unexplained();
       if (first === undefined)
         return refuse("WRONG_PHASE", "no connected node is held back, so there is nothing to accept");

@@ -140,6 +140,12 @@ export class ClusterState implements Holdings {
     return this.#leadership.history.accepted;
   }
 
+  /** Undefined unless the leader holds all nodes back after a restore. */
+  get rollCall(): Leadership["rollCall"] {
+    const { rollCall } = this.#leadership;
+    return rollCall?.reason === undefined ? undefined : rollCall;
+  }
+
   get term(): bigint {
     return this.#leadership.term;
   }
@@ -159,6 +165,7 @@ export class ClusterState implements Holdings {
 
   /** A gateway or an instance of the address is held back. It may have seen a later step of a remap than the store. */
   isInDoubt(address: IpAddress): boolean {
+    if (this.rollCall !== undefined) return true;
     if (this.#unexplained.size === 0) return false;
     return [...this.#gateways.keys(), ...this.#addresses.instancesAt(address)].some((name) => {
       const node = this.#nodes.get(name);

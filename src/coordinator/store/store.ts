@@ -16,6 +16,7 @@ import {
   inventoryKey,
   remapKey,
 } from "./stored.ts";
+import { restoreEndKey } from "./stored-restores.ts";
 
 export interface LeaderStoreOptions {
   readonly bucket: KvBucket;
@@ -78,6 +79,10 @@ export class LeaderStore implements RemapStore, EvacuationStore {
 
   async putAccepted(term: bigint, audit?: Audit): Promise<void> {
     await this.#create(acceptedKey(term), {}, audit);
+  }
+
+  async putRestoreEnd(id: string, audit?: Audit): Promise<void> {
+    await this.#create(restoreEndKey(id), {}, audit);
   }
 
   async #create<T>(key: string, value: T, audit?: Audit, encode: Encode<T> = encodeEntry): Promise<void> {

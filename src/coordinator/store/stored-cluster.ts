@@ -33,11 +33,13 @@ import {
   leaseKey,
   outlineOfEvacuation,
   outlineOfRemap,
+  type Restore,
   readEnvelope,
   StoredValueError,
   termOfWriter,
 } from "./stored.ts";
 import { type RecoveredPositions, StoredPositions } from "./stored-positions.ts";
+import { StoredRestores } from "./stored-restores.ts";
 import { endedEvacuationsMax, endedRemapsMax, type StoredStep, StoredSteps } from "./stored-steps.ts";
 
 /** Number of newest leases that are kept. If a node's state is from an older term, the store can't explain it. */
@@ -65,6 +67,8 @@ export interface Recovered extends RecoveredPositions, FirstRecords {
   readonly terms: ReadonlyMap<bigint, KnownTerm>;
   /** An operator accepted the node states of terms up to this one; 0: none. */
   readonly acceptedTerm: bigint;
+  /** Those whose roll call has not ended. */
+  readonly restores: readonly Restore[];
 }
 
 export class StoredCluster {
@@ -85,6 +89,7 @@ export class StoredCluster {
     ({ id }) => this.#isKeptForAudit(id),
   );
   readonly #positions = new StoredPositions((key) => this.#discard(key));
+  readonly #restores = new StoredRestores();
   readonly #faults = new Map<string, StoredValueError>();
   readonly #obsolete = new Set<string>();
   /** By the key of their record, oldest first. */
@@ -166,6 +171,7 @@ export class StoredCluster {
     }
     try {
       if (kind === "lease") this.#putLease(BigInt(name), value);
+      if (kind === "restore") this.#restores.put(key, value);
       return isOwnKey(key) ? this.#putRecord(key, value) : undefined;
     } catch (error) {
       if (!(error instanceof StoredValueError)) throw error;
@@ -231,7 +237,8 @@ export class StoredCluster {
     const terms = new Map([...this.#leases].map(([term, lease]) => [term, knownTerm(lease)] as const));
     const [lastEntry, acceptedTerm] = [this.#lastEntry, this.#acceptedTerm];
     const positions = this.#positions.recover(terms);
-    return { inventory: this.#inventory, remaps, ...first, evacuations, lastEntry, terms, acceptedTerm, ...positions };
+    const records = { inventory: this.#inventory, remaps, evacuations, restores: this.#restores.open };
+    return { ...records, ...first, lastEntry, terms, acceptedTerm, ...positions };
   }
 
   /**

@@ -220,6 +220,16 @@ const history = z.object({
 });
 export type History = z.infer<typeof history>;
 
+/** See stored-restores.ts. */
+const restore = z.object({
+  id: text,
+  /** Members find the restored host only after an operator has run `baton reconnect`. */
+  needsReconnect: z.boolean(),
+  /** Addresses of the control hosts that the restore replaces, and names of nodes on them. */
+  lost: z.array(text).readonly(),
+});
+export type Restore = z.infer<typeof restore>;
+
 /** The records about one address; see ../adoption/receipt.ts. */
 const addressRecords = z.object({
   entry: inventoryEntry,
@@ -332,6 +342,10 @@ export function decodeEvacuation(key: string, data: Uint8Array): EvacuationRecor
 
 export function decodeInventoryEntry(key: string, value: unknown): InventoryEntry {
   return readable(key, () => inventoryEntry.parse(value));
+}
+
+export function decodeRestore(key: string, data: Uint8Array): Restore {
+  return readable(key, () => restore.parse(readEnvelope(key, data).value));
 }
 
 export function decodeHistory(key: string, value: unknown): History {

@@ -31,6 +31,9 @@ const nodeRoles = ["agent", "gateway", "tracker", "coordinator"];
 
 export const storeLostAdvice = 'follow "The store was lost" in docs/runbook.md';
 
+/** The beginning of the reason for which nodes are held back during a roll call. */
+export const restoredCause = "the store was restored";
+
 /** Of the same severity, the earlier ones are shown first. */
 const checks: readonly Check[] = [
   ["no-leader", "failure", noLeader],
@@ -99,6 +102,11 @@ function controlHostsChange({ control: { controlChange } }: Facts): Observation 
 export function heldBack({ instances, gateways }: Pick<NodeFacts, "instances" | "gateways">): Observation | undefined {
   const names = [...gateways, ...instances].filter((node) => node.heldBack !== undefined).map(({ name }) => name);
   if (names.length === 0) return undefined;
+  const rollCall = [...gateways, ...instances].find((node) => node.heldBack?.startsWith(restoredCause))?.heldBack;
+  if (rollCall !== undefined) {
+    const [cause, next = ""] = rollCall.split(": ");
+    return { text: `No node gets orders, because ${cause}. The nodes keep their last rules.`, next };
+  }
   return {
     text: `${subject(names, "is", "are")} held back, because the store lacks what the nodes have. The store may be lost or outdated. The nodes keep their last rules, and remaps are refused.`,
     next: storeLostAdvice,

@@ -325,6 +325,67 @@ describe("a restored backup", () => {
   });
 });
 
+describe("the roll call after a restore", () => {
+  /** The address has moved to vm-b since the backup. vm-a and the gateway were on the lost host, and have no state. */
+  async function restored(away: string, needsReconnect: boolean, lost = ["vm-a", "gw1"]) {
+    const site = await Site.open({ gateways: 1 });
+    const backup = site.store.revision;
+    await site.complete(await site.move("vm-b"), "vm-a");
+    for (const { name } of site.nodes) site.cutOff.add(name);
+    await site.cutPower(backup, { id: "r1", needsReconnect, lost });
+    for (const name of lost) Object.assign(site.node(name), { held: undefined, receipts: new ReceiptBook() });
+    for (const { name } of site.nodes) if (name !== away) site.cutOff.delete(name);
+    const before = site.orders.length;
+    return { site, orders: () => site.orders.length - before };
+  }
+
+  it("orders nothing until a member has reconnected, also under the next leader (Y4)", async () => {
+    const { site, orders } = await restored("vm-b", true);
+    await site.clock.advance(2 * longMs);
+    await site.cutPower(site.store.revision);
+    await site.clock.advance(2 * longMs);
+    expect([orders(), site.heldBack]).toEqual([0, ["gw1", "vm-a", "vm-c"]]);
+    expect(site.state?.nodes.get("vm-a")?.unexplained).toContain("waits to hear from vm-b");
+    site.cutOff.clear();
+    await site.clock.advance(longMs);
+    expect([site.heldBack, await site.mappings()]).toEqual([[], { [publicA]: "vm-b" }]);
+    site.expectNoHarm();
+    expect(site.coordinators.flatMap(({ errors }) => errors)).toEqual([]);
+  });
+
+  it.each([
+    ["a member that knows the address", "vm-c", false],
+    ["a node of the lost host", "vm-a", true],
+  ])("waits 30 s for %s, and is not repeated", async (_what, away, needsReconnect) => {
+    const { site, orders } = await restored(away, needsReconnect);
+    await site.clock.advance(longMs);
+    expect(orders()).toBe(0);
+    await site.clock.advance(longMs);
+    expect([site.heldBack, orders() > 0]).toEqual([[], true]);
+    await site.cutPower(site.store.revision);
+    await site.clock.until("a leader", () => site.state);
+    expect(site.state?.rollCall).toBeUndefined();
+    site.expectNoHarm();
+  });
+
+  it("lets the gateways answer for an absent member", async () => {
+    const { site, orders } = await restored("vm-b", true, ["vm-a"]);
+    await site.clock.advance(longMs);
+    expect([site.heldBack, orders() > 0]).toEqual([[], true]);
+    site.expectNoHarm();
+  });
+
+  it("ends at begin-anew, and a member that comes later is still believed", async () => {
+    const { site } = await restored("vm-b", true);
+    await site.clock.advance(longMs);
+    const answer = site.leaders[0]?.coordinator.beginAnew("test") ?? expect.unreachable();
+    expect([(await site.clock.finish("begin-anew", answer)).ok, site.heldBack]).toEqual([true, []]);
+    site.cutOff.clear();
+    await site.clock.advance(longMs);
+    expect(await site.mappings()).toEqual({ [publicA]: "vm-b" });
+  });
+});
+
 describe("nodes that keep no receipts", () => {
   const all = ["gw1", "gw2", "vm-a", "vm-b"];
 
