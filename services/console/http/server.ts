@@ -64,6 +64,7 @@ export class ConsoleServer implements Disposable {
     for (const [name, value] of Object.entries(securityHeaders)) response.setHeader(name, value);
     const foreign = foreignFault(request.headers, hostNames);
     if (foreign !== undefined) return refuse(response, 403, { message: foreign });
+    if (Number(request.headers["content-length"]) > bodyBytesMax) return refuseOversized(response);
     const [path = ""] = (request.url ?? "").split("?");
     const route = `${request.method} ${path}`;
     if (request.method === "GET" && !path.startsWith("/api/")) return this.#sendFile(path, request, response);
@@ -109,7 +110,9 @@ export class ConsoleServer implements Disposable {
   ): Promise<void> {
     const { connection, mirror, isReadOnly } = this.#options;
     if (call.kind === "change" && isReadOnly) return refuse(response, 403, { message: "this console is read-only" });
-    const input = call.input.safeParse(await readJson(request));
+    const body = await readBody(request);
+    if (body === undefined) return refuseOversized(response);
+    const input = call.input.safeParse(jsonOf(body));
     if (!input.success) return refuse(response, 400, { message: "the request is not valid for this call" });
     const answer = await call.run(input.data, { ...connection, mirror, terms: { signal, timeoutMs: callTimeoutMs } });
     if (call.kind === "change") mirror.changed();
@@ -129,19 +132,30 @@ export class ConsoleServer implements Disposable {
   }
 }
 
-/** Undefined if the body is too long or not JSON. */
-async function readJson(request: IncomingMessage): Promise<unknown> {
+/** Undefined as soon as the body is too long. */
+async function readBody(request: IncomingMessage): Promise<Buffer | undefined> {
   const parts: Buffer[] = [];
   let bytes = 0;
-  for await (const part of request as AsyncIterable<Buffer>) {
+  for await (const part of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
     bytes += part.length;
-    if (bytes <= bodyBytesMax) parts.push(part);
+    if (bytes > bodyBytesMax) return undefined;
+    parts.push(part);
   }
+  return Buffer.concat(parts);
+}
+
+function jsonOf(body: Buffer): unknown {
   try {
-    return bytes > bodyBytesMax ? undefined : JSON.parse(Buffer.concat(parts).toString());
+    return JSON.parse(body.toString());
   } catch {
     return undefined;
   }
+}
+
+/** On a connection that stays open, Node.js would read the rest of the body. */
+function refuseOversized(response: ServerResponse): void {
+  response.setHeader("connection", "close");
+  refuse(response, 413, { message: `the request is larger than the limit of ${bodyBytesMax / 1_024} KiB` });
 }
 
 function refuse(response: ServerResponse, status: number, fault: Fault): void {

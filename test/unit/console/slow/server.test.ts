@@ -1,7 +1,7 @@
 /** `baton console` as a process, beside a cluster that does not answer: whom it serves, and what it refuses. */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { type IncomingHttpHeaders, request } from "node:http";
+import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -111,9 +111,20 @@ describe("baton console (A11)", () => {
     }
   });
 
-  it("refuses unknown calls and long requests", async () => {
+  it("refuses unknown calls", async () => {
     expect((await ask(url, "POST /api/calls/constructor", tokenOf(url), "{}")).status).toBe(404);
-    expect((await ask(url, "POST /api/calls/members", tokenOf(url), `{}${" ".repeat(300_000)}`)).status).toBe(400);
+  });
+
+  it.each([
+    [{ "content-length": "1000000000" }, 1],
+    [{ "transfer-encoding": "chunked" }, 262_145],
+  ])("refuses a long request with %j before its end, and names the limit", async (headers, bytes) => {
+    const options = { method: "POST", path: "/api/calls/members", headers: { ...tokenOf(url), ...headers } };
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(url, options, resolve).on("error", reject).write(" ".repeat(bytes));
+    });
+    expect([response.statusCode, response.headers.connection]).toEqual([413, "close"]);
+    expect(String(await buffer(response))).toContain("limit of 256 KiB");
   });
 
   it("tells the page why the cluster does not answer", async () => {
