@@ -54,7 +54,7 @@ export function registerDoctor(program: Command, host: Host): void {
         const checkServer = async (written: string): Promise<CheckResult[]> => {
           const server = withoutLogin(written);
           const reached = await clusterChecks.checkNats(server);
-          return reached.state === "ok" ? [reached, await checkStorage(server, signal)] : [reached];
+          return reached.state === "ok" ? [reached, await checkStorage(server, signal, network.services)] : [reached];
         };
         const named = endpointTexts(shell, options);
         const endpoints =

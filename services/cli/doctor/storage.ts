@@ -3,24 +3,30 @@
  * JetStream reports a server's limits only to the system account.
  */
 
+import { Identity } from "../../../src/cluster/authority/identity.ts";
 import { BusError } from "../../../src/cluster/bus/bus.ts";
 import { connectBus } from "../../../src/cluster/bus/nats.ts";
 import { newStreamBytesMax } from "../../../src/cluster/bus/stream-sizes.ts";
 import { flowStreamName } from "../../../src/core/flow/events.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import type { CheckResult } from "./check.ts";
+import type { HostServices } from "./network.ts";
 
 const timeoutMs = 5_000;
 const trial = { name: "BATON_DOCTOR", subjects: ["baton.doctor.trial"] };
 const limits = { maxAgeMs: 60_000, duplicateWindowMs: 60_000, replicas: 1 };
 const mebibyte = 1_048_576;
 
-export async function checkStorage(server: string, outer: AbortSignal): Promise<CheckResult> {
+export async function checkStorage(
+  server: string,
+  outer: AbortSignal,
+  services: HostServices = {},
+): Promise<CheckResult> {
   const name = "nats storage";
   const signal = systemClock.timeout(timeoutMs, outer);
   const maxBytes = Object.values(newStreamBytesMax).reduce((sum, bytes) => sum + bytes, 0);
   const needed = `${maxBytes / mebibyte} MiB`;
-  await using bus = connectBus({ servers: [server], name: "baton doctor" });
+  await using bus = connectBus({ servers: [server], name: "baton doctor", identity: identityOf(services) });
   try {
     const exists = await bus.streamRange(flowStreamName, signal).then(
       () => true,
@@ -39,5 +45,15 @@ export async function checkStorage(server: string, outer: AbortSignal): Promise<
       return { name, state: "unknown", found: `${server}: ${bus.trouble ?? found}` };
     const next = `give JetStream at least ${needed}: jetstream { store_dir: "/var/lib/nats", max_file_store: 1GB } in the configuration of nats-server, then restart it`;
     return { name, state: "failed", found, next };
+  }
+}
+
+/** That of a service on this host. Undefined if there is none, or the user may not read it. */
+function identityOf({ coordinator, agent }: HostServices): Identity | undefined {
+  const file = coordinator?.identity ?? agent?.identity;
+  try {
+    return file === undefined ? undefined : Identity.read(file);
+  } catch {
+    return undefined;
   }
 }
