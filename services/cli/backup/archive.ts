@@ -60,8 +60,10 @@ export interface Archive {
 
 const magic = "baton-backup ";
 const format = 1;
-const firstLineForm = /^baton-backup (\d{1,6}) (?:(\d{1,9}) ([0-9a-f]{64})\n)?/;
+const firstLineForm = /^baton-backup (\d{1,6}) (?:(\d{1,15}) ([0-9a-f]{64})\n)?/;
 const firstLineBytesMax = 128;
+/** Most of a manifest is access records, of about 300 bytes for each certificate. */
+const manifestBytesMax = 128 * 1_048_576;
 const chunkBytes = 262_144;
 const secretMode = 0o600;
 
@@ -74,6 +76,8 @@ export async function writeArchive(file: string, { snapshots, ...rest }: Backup,
     streams.push({ ...snapshot.saved, bytes, sha256: await copy(source, { start: 0, bytes }, undefined, signal) });
   }
   const manifest = Buffer.from(JSON.stringify({ ...rest, streams } satisfies Manifest));
+  if (manifest.length > manifestBytesMax)
+    throw new CommandFailed(exitCodes.failed, `the backup ${oversized(manifest.length)}`);
   await using target = await open(file, "wx", secretMode);
   await target.writeFile(`${magic}${format} ${manifest.length} ${sha256(manifest)}\n`);
   await target.writeFile(manifest);
@@ -110,12 +114,14 @@ export async function readArchive(file: string, signal: AbortSignal): Promise<Ar
       `${file} has the format ${number}, and this version of baton reads the format ${format}`,
       "install the version that has made the backup",
     );
+  if (Number(length) > manifestBytesMax) throw unusable(file, oversized(Number(length)));
   const start = line.length + Number(length ?? firstLineBytesMax);
   if (found.size < start) throw unusable(file, `is cut short after ${found.size} bytes`);
   const text = await readAt(handle, line.length, start - line.length);
   if (id === undefined || sha256(text) !== id) throw unusable(file, "is damaged: its first checksum does not match");
-  const parsed = manifestSchema.safeParse(JSON.parse(text.toString()));
-  if (!parsed.success) throw unusable(file, `is damaged: ${parsed.error.issues[0]?.path.join(".")} is not valid`);
+  const parsed = manifestSchema.safeParse(jsonOf(file, text));
+  if (!parsed.success)
+    throw unusable(file, `is damaged: ${parsed.error.issues[0]?.path.join(".") || "its manifest"} is not valid`);
   const size = parsed.data.streams.reduce((sum, { bytes }) => sum + bytes, start);
   if (found.size < size) throw unusable(file, `is cut short: it has ${found.size} of ${size} bytes`);
   const archive = { id, manifest: parsed.data, file, start };
@@ -167,6 +173,18 @@ async function copy(
 async function readAt(handle: FileHandle, position: number, bytes: number): Promise<Buffer> {
   const { buffer, bytesRead } = await handle.read(Buffer.alloc(bytes), 0, bytes, position);
   return buffer.subarray(0, bytesRead);
+}
+
+function jsonOf(file: string, manifest: Buffer): unknown {
+  try {
+    return JSON.parse(manifest.toString());
+  } catch {
+    throw unusable(file, "is damaged: its manifest is not JSON");
+  }
+}
+
+function oversized(bytes: number): string {
+  return `has a manifest of ${bytes} bytes, and the limit is ${manifestBytesMax / 1_048_576} MiB`;
 }
 
 function sha256(data: Uint8Array): string {

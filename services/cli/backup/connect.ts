@@ -1,4 +1,6 @@
 /** The connections of the commands: to NATS as a coordinator, and to coordinators as a guest. */
+import { once } from "node:events";
+import { connect } from "node:net";
 import type { NatsConnection } from "nats";
 import type { Identity, IdentityContent } from "../../../src/cluster/authority/identity.ts";
 import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
@@ -42,4 +44,18 @@ export function askCoordinator(
 ): Promise<Health> {
   useIdentity(member && guestIdentity(member.cluster, member.authority));
   return checkHealth(endpoint, { signal, deadlineMs: answerTimeoutMs });
+}
+
+/** Whether the host's kernel runs: it accepts or refuses a connection. */
+export async function hostAnswers(host: string, port: number, signal: AbortSignal): Promise<boolean> {
+  const socket = connect({ host, port });
+  try {
+    await once(socket, "connect", { signal: systemClock.timeout(answerTimeoutMs, signal) });
+    return true;
+  } catch (error) {
+    signal.throwIfAborted();
+    return (error as NodeJS.ErrnoException).code === "ECONNREFUSED";
+  } finally {
+    socket.destroy();
+  }
 }

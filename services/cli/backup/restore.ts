@@ -1,11 +1,14 @@
 /** `baton restore`: makes an empty host the control host of the cluster in a backup. */
 
+import { randomUUID } from "node:crypto";
 import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { Identity, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
+import { nodeRoles } from "../../../src/cluster/authority/role.ts";
 import { natsProgram, natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
 import type { AuthorityKeys } from "../../../src/coordinator/authority/cluster-authority.ts";
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
+import type { Restore } from "../../../src/coordinator/store/stored.ts";
 import { ports } from "../../../src/core/api/ports.ts";
 import { formatEndpoint, parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import type { HostFacts } from "../config/host-facts.ts";
@@ -23,6 +26,7 @@ import {
 import { publicDeviceOf } from "../setup/init.ts";
 import { natsCommand } from "../setup/nats-server.ts";
 import { type Archive, readArchive, type SavedHost } from "./archive.ts";
+import { hostAnswers } from "./connect.ts";
 import { type Credentials, renewCredentials } from "./credentials.ts";
 import { flush, flushTree } from "./disk.ts";
 import { hostNames, identitiesOf, type LostHosts, lostHosts } from "./lost-hosts.ts";
@@ -31,7 +35,8 @@ import type { HostMove } from "./relocate.ts";
 import { identityFile, type RestoredService, restoredServices } from "./restored-services.ts";
 import { checkVersion, restoreElsewhere, restoreOwnStore } from "./restored-store.ts";
 import { coordinatorOf } from "./saved-host.ts";
-import { addressOf, checkHost, markerFile, refuseIfRunning } from "./target.ts";
+import { forwardingRoles, nameOf, reasonToLeave, type Succession } from "./saved-nodes.ts";
+import { addressOf, checkHost, markerFile, ownNodes, refuseIfRunning, serviceMarkerFile } from "./target.ts";
 
 export interface RestoreOptions {
   readonly files: HostFiles;
@@ -56,6 +61,7 @@ export interface Restored {
 
 interface Plan {
   readonly archive: Archive;
+  /** With only the services that this host takes over. */
   readonly saved: SavedHost;
   readonly config: CoordinatorConfig;
   readonly lost: LostHosts;
@@ -63,6 +69,8 @@ interface Plan {
   readonly facts: HostFacts;
   readonly move: HostMove;
   readonly services: readonly RestoredService[];
+  readonly mark: Restore;
+  readonly notes: readonly string[];
 }
 
 const noGateway =
@@ -73,31 +81,53 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   const archive = await readArchive(options.file, signal);
   const { host, createdAtMs } = archive.manifest;
   const saved = { ...host, nats: host.nats ?? (hasNats ? { port: ports.nats } : undefined) };
-  const progress = checkHost(files, saved, archive.id);
-  const plan = planOf(archive, saved, options);
-  const { move, services, config } = plan;
-  const kept = progress === "empty" ? await write(plan, options) : [];
+  const plan = await planOf(archive, saved, options);
+  const { move, services, config, mark } = plan;
+  const kept = checkHost(files, plan.saved, archive.id) === "empty" ? await write(plan, options) : [];
   const notes = [
-    ...(saved.services.length > services.length ? [noGateway] : []),
+    ...plan.notes,
     ...(kept.length > 0 ? [`NATS still has ${kept.join(", ")}. These streams stay as they are.`] : []),
   ];
   const commands = services.map(({ role }) => [role, `baton ${role} --config ${configFile(files, role)}`] as const);
   const nats = saved.nats && { nats: natsCommand(files) };
   const started = startServices(files, { ...nats, ...Object.fromEntries(commands) });
   rmSync(markerFile(files));
-  const isKnown = move.from.includes(move.to) && saved.nats === host.nats;
-  return { createdAtMs, address: move.to, reconnect: isKnown ? undefined : placeOf(config, move.to), notes, started };
+  for (const role of nodeRoles) rmSync(serviceMarkerFile(files, role), { force: true });
+  const reconnect = mark.needsReconnect ? placeOf(config, move.to) : undefined;
+  return { createdAtMs, address: move.to, reconnect, notes, started };
 }
 
-function planOf(archive: Archive, saved: SavedHost, { files, address }: RestoreOptions): Plan {
+async function planOf(archive: Archive, saved: SavedHost, { files, address, signal }: RestoreOptions): Promise<Plan> {
   const config = coordinatorOf(saved);
   const lost = lostHosts(saved, config);
   const facts = lastingFacts(files, [saved.address, address ?? ""]);
   const own = addressOf(facts, config.fabric, lost.addresses, address);
   const move = { from: lost.addresses, to: own.address };
   const devices = { devices: readdirSync("/sys/class/net"), publicDevice: publicDeviceOf(facts, own.device) };
-  const services = restoredServices(saved, { files, move, fabricDevice: own.device, ...devices });
-  return { archive, saved, config, lost, facts: { ...facts, addresses: [own] }, move, services };
+  const nodes = saved.services.filter(({ role }) => forwardingRoles.includes(role));
+  const isReplaced = facts.addresses.some((one) => one.address === saved.address);
+  const answers = !isReplaced && nodes.length > 0 && (await hostAnswers(saved.address, portOf(config), signal));
+  const succession: Succession = {
+    own: ownNodes(files),
+    savedHost: isReplaced ? "replaced" : answers ? "answers" : "silent",
+  };
+  const wanted = saved.services.filter((service) => reasonToLeave(service, succession) === undefined);
+  const services = restoredServices(
+    { ...saved, services: wanted },
+    { files, move, fabricDevice: own.device, ...devices },
+  );
+  const needsReconnect = !move.from.includes(move.to) || saved.nats !== archive.manifest.host.nats;
+  return {
+    ...{ archive, config, lost, move, services },
+    saved: { ...saved, services: wanted.filter(({ role }) => services.some((service) => service.role === role)) },
+    facts: { ...facts, addresses: [own] },
+    mark: { id: randomUUID(), needsReconnect, lost: [...lost.addresses, ...nodes.map(nameOf)] },
+    notes: [
+      ...nodes.flatMap((service) => reasonToLeave(service, succession) ?? []),
+      ...(wanted.length > services.length ? [noGateway] : []),
+      ...(needsReconnect && succession.own.length > 0 ? ["Run `baton reconnect` on this host too."] : []),
+    ],
+  };
 }
 
 /** Returns the streams that NATS on other hosts still has. */
@@ -112,8 +142,9 @@ async function write(plan: Plan, { files, nowMs, signal }: RestoreOptions): Prom
   const credentials = earlier && (await renewCredentials(earlier, { move, places, nowMs }));
   prepareFiles(files);
   writeSecretFile(markerFile(files), "");
+  for (const { role } of plan.services) writeSecretFile(serviceMarkerFile(files, role), "");
   await flush(files.state);
-  const store = { archive, state: files.state, signal };
+  const store = { archive, mark: plan.mark, state: files.state, signal };
   let kept: readonly string[] = [];
   if (saved.nats !== undefined && program !== undefined) {
     await restoreOwnStore(store, { program, account: accountOf(credentials, nowMs) });
@@ -130,10 +161,13 @@ async function write(plan: Plan, { files, nowMs, signal }: RestoreOptions): Prom
 }
 
 /** The address, with the coordinator's port if that is not the usual one. */
-function placeOf({ advertise = "", listen }: CoordinatorConfig, address: string): string {
+function placeOf(config: CoordinatorConfig, address: string): string {
+  return portOf(config) === ports.coordinator ? address : formatEndpoint(address, portOf(config));
+}
+
+function portOf({ advertise = "", listen }: CoordinatorConfig): number {
   const endpoint = [advertise, ...listen].map(parseEndpoint).find((parsed) => parsed?.kind === "tcp");
-  const port = endpoint?.kind === "tcp" ? endpoint.port : ports.coordinator;
-  return port === ports.coordinator ? address : formatEndpoint(address, port);
+  return endpoint?.kind === "tcp" ? endpoint.port : ports.coordinator;
 }
 
 /** Returns the path of this host's nats-server. */

@@ -2,10 +2,13 @@
 import { mkdir, mkdtemp, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { NatsConnection } from "nats";
+import { NatsKvBucket } from "../../../src/cluster/bus/nats-kv.ts";
 import { natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
 import { isAtLeast } from "../../../src/cluster/bus/nats-version.ts";
 import { restoreStream, streamNames } from "../../../src/cluster/bus/stream-snapshot.ts";
 import { accessBucketName } from "../../../src/coordinator/authority/access-store.ts";
+import type { Restore } from "../../../src/coordinator/store/stored.ts";
+import { markRestored } from "../../../src/coordinator/store/stored-restores.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { type Archive, type Snapshot, unpack } from "./archive.ts";
@@ -16,6 +19,8 @@ import { type OfflineStore, writeStore } from "./offline-store.ts";
 
 export interface StoreRestore {
   readonly archive: Archive;
+  /** Makes the next leader hold a roll call. */
+  readonly mark: Restore;
   /** The host's directory for state. */
   readonly state: string;
   readonly signal: AbortSignal;
@@ -37,7 +42,7 @@ export async function restoreOwnStore(restore: StoreRestore, server: Omit<Offlin
   const { state, signal } = restore;
   await unpacked(restore, async (snapshots, directory) => {
     const store = await writeStore({ ...server, directory }, signal, async (connection) => {
-      await restoreMissing(connection, snapshots, 1, signal);
+      await restoreMissing(connection, snapshots, 1, restore);
       if (snapshots.some(({ saved }) => saved.config.name === `KV_${accessBucketName}`)) await dropPlans(connection);
     });
     await flushTree(store);
@@ -52,7 +57,7 @@ export function restoreElsewhere(restore: StoreRestore, access: NatsAccess, repl
   return unpacked(restore, (snapshots) =>
     withNats(access, signal, (connection) => {
       checkVersion(restore.archive, "its NATS server", connection.info?.version ?? "");
-      return restoreMissing(connection, snapshots, replicas, signal);
+      return restoreMissing(connection, snapshots, replicas, restore);
     }),
   );
 }
@@ -79,12 +84,13 @@ async function restoreMissing(
   connection: NatsConnection,
   snapshots: readonly Snapshot[],
   replicas: number,
-  signal: AbortSignal,
+  { mark, signal }: StoreRestore,
 ): Promise<string[]> {
   const existing = await streamNames(connection, signal);
   for (const snapshot of snapshots)
     if (!existing.includes(snapshot.saved.config.name))
       await restoreStream(connection, { ...snapshot, replicas }, signal);
+  await markRestored(await NatsKvBucket.bind(connection), mark, signal);
   return snapshots.map(({ saved }) => saved.config.name).filter((name) => existing.includes(name));
 }
 

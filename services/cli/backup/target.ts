@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { IdentityContent } from "../../../src/cluster/authority/identity.ts";
+import type { NodeRole } from "../../../src/cluster/authority/role.ts";
 import { formatPrefix, type Prefix, parseIpAddress, prefixContains } from "../../../src/core/flow/address.ts";
 import type { HostAddress, HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -11,10 +12,23 @@ import { natsConfFile } from "../setup/nats-server.ts";
 import type { SavedHost } from "./archive.ts";
 import { askCoordinator } from "./connect.ts";
 import { identityFile } from "./restored-services.ts";
+import { forwardingRoles } from "./saved-nodes.ts";
 
 /** Exists from the first change of a restore until the services are started. It gets the backup's id with the store. */
 export function markerFile(files: HostFiles): string {
   return join(files.state, "restore-unfinished");
+}
+
+/** Says that the service's files come from a restore that has not finished. */
+export function serviceMarkerFile(files: HostFiles, role: NodeRole): string {
+  return `${markerFile(files)}.${role}`;
+}
+
+/** The agent and the gateway that this host had before the restore. */
+export function ownNodes(files: HostFiles): readonly NodeRole[] {
+  return forwardingRoles.filter(
+    (role) => existsSync(configFile(files, role)) && !existsSync(serviceMarkerFile(files, role)),
+  );
 }
 
 /**

@@ -1,6 +1,6 @@
 /** The file of a backup, and what a restore makes of a saved host. */
 
-import { randomBytes } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,7 +17,8 @@ import { renewCredentials } from "../../../services/cli/backup/credentials.ts";
 import { movedEndpoint, moveEndpoints } from "../../../services/cli/backup/relocate.ts";
 import { type NewHost, restoredServices } from "../../../services/cli/backup/restored-services.ts";
 import { checkVersion } from "../../../services/cli/backup/restored-store.ts";
-import { addressOf, checkHost, markerFile } from "../../../services/cli/backup/target.ts";
+import { reasonToLeave, type Succession } from "../../../services/cli/backup/saved-nodes.ts";
+import { addressOf, checkHost, markerFile, ownNodes, serviceMarkerFile } from "../../../services/cli/backup/target.ts";
 import type { HostAddress } from "../../../services/cli/config/host-facts.ts";
 import { hostFiles, prepareFiles } from "../../../services/cli/setup/host-files.ts";
 import { Identity } from "../../../src/cluster/authority/identity.ts";
@@ -97,6 +98,8 @@ describe("the file of a backup", () => {
     ["", "is empty"],
     ["etc/baton/\0\0\0", "was not written by `baton backup`"],
     ["baton-backup 2 something new\n", "has the format 2"],
+    [`baton-backup 1 1000000000 ${"0".repeat(64)}\n`, "has a manifest of 1000000000 bytes, and the limit is 128 MiB"],
+    [`baton-backup 1 1 ${createHash("sha256").update("{").digest("hex")}\n{`, "its manifest is not JSON"],
   ])("with the content %j is refused: %s", async (content, message) => {
     const file = join(directory, "other");
     writeFileSync(file, content);
@@ -197,6 +200,25 @@ describe("the host of a restore", () => {
     expect(() => choose(undefined, "a 10.77.0.8", "b 10.77.0.9")).toThrow("several devices");
     expect(() => choose(undefined, "a 192.0.2.1")).toThrow("no address within the fabric");
     expect(() => choose("10.77.0.7", "a 10.77.0.9")).toThrow("does not have the address 10.77.0.7");
+  });
+
+  it.each<[Succession, string[]]>([
+    [{ own: [], savedHost: "replaced" }, ["tracker", "agent", "gateway"]],
+    [{ own: ["agent"], savedHost: "replaced" }, ["tracker", "gateway"]],
+    [{ own: [], savedHost: "silent" }, ["tracker", "gateway"]],
+    [{ own: [], savedHost: "answers" }, ["tracker"]],
+  ])("with %j takes over %j (Y2)", (succession, expected) => {
+    const roles = ["tracker", "agent", "gateway"] as const;
+    expect(roles.filter((role) => !reasonToLeave({ role, configuration: "name: a" }, succession))).toEqual(expected);
+  });
+
+  it("tells its own agent from one that an interrupted restore has written", () => {
+    const files = hostFiles(join(directory, "instance"));
+    prepareFiles(files);
+    writeFileSync(join(files.configuration, "agent.yaml"), "");
+    expect(ownNodes(files)).toEqual(["agent"]);
+    writeFileSync(serviceMarkerFile(files, "agent"), "");
+    expect(ownNodes(files)).toEqual([]);
   });
 
   it("may have the remains of an interrupted restore, and no other data", () => {
