@@ -25,6 +25,7 @@ export interface PolicyOptions {
   readonly steer?: "gateway" | "source";
   readonly port?: readonly Port[];
   readonly check?: readonly Check[];
+  readonly skipChecks?: true;
   readonly onFailure?: "wait" | "return";
   readonly share?: number;
   readonly ramp?: number;
@@ -79,6 +80,7 @@ function gradualOptions(): Option[] {
   const duration = (flags: string, what: string): Option => new Option(flags, what).argParser(durationArgument);
   return [
     checkOption("must pass at the target before the flip and at the end"),
+    new Option("--skip-checks", "leave out the checks that the address has from `baton addresses set`"),
     choice(
       "--on-failure <what>",
       "if a check fails after the flip, keep the remap open (wait, the default) or move the address back (return)",
@@ -178,6 +180,7 @@ export function policyOf(options: PolicyOptions): Partial<RemapPolicy> {
     ...(options.steer === "source" && { steer: "source" }),
     ...(options.port && { ports: options.port }),
     ...(options.check && { checks: options.check }),
+    ...(options.skipChecks && { skipChecks: true }),
     ...(options.onFailure === "return" && { onFailure: "return" }),
     ...(options.share !== undefined && { sharePercent: options.share }),
     ...(options.ramp !== undefined && { rampMs: options.ramp }),

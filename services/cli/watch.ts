@@ -7,10 +7,9 @@ import type { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
 import { hasReached, type RemapGoal } from "../../src/core/api/goal.ts";
 import type { Remap } from "../../src/core/api/remap.ts";
 import { remapToJson } from "../../src/core/api/remap-json.ts";
-import { placeOfPort } from "../../src/core/inventory/port-mappings.ts";
-import { onlyEndsRelay } from "../../src/core/remap/entry.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { CommandFailed } from "./failure.ts";
+import { expectFreeSources } from "./free.ts";
 import { advanceView, type LiveView, liveFrame, phaseChangeLine } from "./render/live.ts";
 import { Screen } from "./screen.ts";
 import type { Shell } from "./shell.ts";
@@ -46,7 +45,7 @@ export async function watchRemap(
       sink.show(remap);
       if (!hasReached(remap, goal)) continue;
       if (remap.phase === "aborted") return exitCodes.failed;
-      if (goal === "completed" && !onlyEndsRelay(remap)) await expectFreeSource(coordinators, remap);
+      if (goal === "completed") await expectFreeSources(coordinators, [remap]);
       return exitCodes.done;
     }
   } catch (error) {
@@ -75,22 +74,12 @@ export async function watchRemaps(
   return codes.find((code) => code !== exitCodes.done) ?? exitCodes.done;
 }
 
-async function expectFreeSource(coordinators: BatonClient, { address, source, policy }: Remap): Promise<void> {
-  const [addresses, remaps] = await Promise.all([
-    coordinators.listAddresses(),
-    coordinators.listRemaps({ address, openOnly: true }),
-  ]);
-  const holds = addresses.some(
-    (known) => known.address === address && placeOfPort(known, policy.ports?.[0]).instance === source,
-  );
-  const returning = remaps.find(({ target }) => target === source);
-  if (!holds && returning === undefined) return;
-  const how = holds ? `${address} is mapped to ${source} again` : `remap ${returning?.id} moves ${address} back to it`;
-  throw new CommandFailed(
-    exitCodes.failed,
-    `${source} is in use: ${how}`,
-    `see what has changed: baton remaps --address ${address}`,
-  );
+/** Prints each warning once. */
+export function warningPrinter({ terminal }: Pick<Shell, "terminal">): (warnings?: readonly string[]) => void {
+  const warned = new Set<string>();
+  return (warnings = []) => {
+    for (const warning of warnings) if (warned.size < warned.add(warning).size) terminal.note(`Warning: ${warning}.`);
+  };
 }
 
 function jsonSink({ terminal }: Shell): Sink {
@@ -99,11 +88,10 @@ function jsonSink({ terminal }: Shell): Sink {
 
 function lineSink({ terminal }: Shell): Sink {
   let last: string | undefined;
-  const warned = new Set<string>();
+  const warn = warningPrinter({ terminal });
   return {
     show: (remap) => {
-      for (const warning of remap.warnings ?? [])
-        if (warned.size < warned.add(warning).size) terminal.note(`Warning: ${warning}.`);
+      warn(remap.warnings);
       const state = `${remap.phase} ${remap.stall?.place}`;
       if (state !== last) terminal.lines([phaseChangeLine(remap)]);
       last = state;

@@ -5,6 +5,7 @@
  */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import type { DesiredStateOf } from "../cluster/rpc/codec/desired-state.ts";
 import type { BatonError } from "../core/api/error.ts";
 import type { ChannelKind } from "../core/api/policy.ts";
@@ -71,7 +72,10 @@ export interface AgentParts extends OwnConnectionsParts {
   /** Undefined if this agent does not host a tracker. */
   readonly hosting: Pick<Hosting, "report" | "vacate"> | undefined;
   readonly linkProbes: LinkProbes;
-  readonly services: Pick<ServiceWatch, "sync" | "watch" | "isWatching" | "tick" | "count" | "reports">;
+  readonly services: Pick<
+    ServiceWatch,
+    "sync" | "watch" | "isWatching" | "withoutSilent" | "tick" | "count" | "reports"
+  >;
   readonly orphans: Pick<Orphans, "sync" | "reports">;
   readonly edges: Pick<EdgeTasks, "sync" | "tick" | "reports">;
   /** Undefined if this host does not support channels of kind `ssh`. */
@@ -216,7 +220,7 @@ export class Agent {
     this.report();
     if (!applied) return;
     await nextTurn();
-    this.#distribute(withinFabric(desired.state));
+    this.#distribute(this.#usable(desired));
     this.report();
     this.#parts.kept.keep(desired);
   }
@@ -232,6 +236,7 @@ export class Agent {
     const isDue = (every: number): boolean => this.#ticks % every < ticks;
     this.restore(isDue(repairTicks) || this.#unrestored !== undefined ? "everything" : "sysctls");
     if (this.#pending !== undefined && isDue(resumeRetryTicks)) this.#resumePending();
+    this.#followSilence();
     const state = this.state;
     if (isDue(healthTicks) && this.#parts.health.check(state ?? { fabric: [], addresses: [] })) this.report();
     if (this.#parts.devices.check()) this.report();
@@ -339,7 +344,7 @@ export class Agent {
       return;
     }
     if (!this.#apply(stored)) return;
-    this.#distribute(withinFabric(stored.state));
+    this.#distribute(this.#usable(stored));
     this.report();
   }
 
@@ -353,10 +358,24 @@ export class Agent {
     return judgeFence(held ?? (pending !== undefined && offered.term <= pending.term ? pending : undefined), offered);
   }
 
+  #usable({ state }: AgentDesired): AgentState {
+    return this.#parts.services.withoutSilent(withinFabric(state));
+  }
+
+  /** Applies the held state again when an owner has stopped or begun to answer. */
+  #followSilence(): void {
+    const [held, fault] = [this.#held, this.#fault];
+    if (held === undefined || held.state.links.length === 0) return;
+    const state = this.#usable(held);
+    if (isDeepStrictEqual(state.addresses, this.#state?.addresses) || !this.#apply(held)) return;
+    this.#fault = fault;
+    this.#distribute(state);
+  }
+
   /** Returns whether the kernel has the state. */
   #apply(desired: AgentDesired): boolean {
     const { fence } = desired;
-    const state = withinFabric(desired.state);
+    const state = this.#usable(desired);
     const fault =
       checkAgentState(desired.state) ??
       this.#parts.tracking.refusal(state) ??

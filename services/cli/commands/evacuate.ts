@@ -1,4 +1,5 @@
 /** `baton evacuate`: moves every address of an instance. */
+
 import { type Command, Option } from "commander";
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { parallelDefault, parallelMax } from "../../../src/core/api/evacuation.ts";
@@ -6,6 +7,7 @@ import type { RemapGoal } from "../../../src/core/api/goal.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host, integerArgument } from "../command.ts";
 import { withEvacuations } from "../evacuation/calls.ts";
+import { previewMoves } from "../evacuation/preview.ts";
 import { watchEvacuation } from "../evacuation/watch.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { addPolicyOptions, choice, type PolicyOptions, policyOf } from "../policy-options.ts";
@@ -32,7 +34,7 @@ export function registerEvacuate(program: Command, host: Host): void {
       "The coordinators carry the evacuation out, so it continues after Ctrl-C: `baton evacuations stop` stops it. " +
       "The command also waits for remaps from the instance that are under way.",
     exitCodes:
-      "0 every address reached the phase of --wait, 1 an address did not or not confirmed, 3 impossible, 130 stopped by Ctrl-C (the evacuation continues)",
+      "0 every address reached the phase of --wait (with --wait completed: the instance is free), 1 an address did not or the instance is in use or not confirmed, 3 impossible (with --dry-run: a remap would be refused), 130 stopped by Ctrl-C (the evacuation continues)",
     examples: [
       { command: "baton evacuate vm-a", what: "spread the addresses over all other instances" },
       { command: "baton evacuate vm-a --to vm-b vm-c --dry-run", what: "show which one gets which address" },
@@ -76,15 +78,16 @@ async function run(
   const { moves } = plan;
   const isAsked = !options.json && terminal.interactive && !options.yes;
   if (options.dryRun || isAsked || (!options.json && moves.length === 0)) {
-    if (options.json) terminal.json(planJson(plan));
-    else terminal.lines(planLines(plan));
-    if (options.dryRun || moves.length + plan.underWay.length === 0) return exitCodes.done;
+    const findings = await previewMoves(coordinators, moves, request.policy);
+    if (options.json) terminal.json(planJson(plan, findings));
+    else terminal.lines(planLines(plan, findings));
+    if (options.dryRun) return findings.refusals.length > 0 ? exitCodes.refused : exitCodes.done;
     if (moves.length > 0 && !(await terminal.confirm("Move them?", signal))) {
       terminal.note("Nothing was started.");
       return exitCodes.failed;
     }
   }
-  const watch = { source, goal: options.wait ?? "draining", json: options.json === true };
+  const watch = { source, goal: options.wait ?? "draining", json: options.json === true, undo: plan.undo === true };
   if (moves.length === 0) return await watchEvacuation(shell, coordinators, { ...watch, underWay: plan.underWay });
   const { id } = await coordinators.evacuate({
     ...request,

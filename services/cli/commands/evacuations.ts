@@ -31,11 +31,12 @@ const commands: readonly OneCommand[] = [
   {
     usage: "watch",
     summary: "show the progress of an evacuation until all its remaps have ended",
-    exitCodes: "0 every remap is completed, 1 one is not, 130 stopped by Ctrl-C (the evacuation continues)",
+    exitCodes:
+      "0 every remap is completed and the instance is free, 1 otherwise, 130 stopped by Ctrl-C (the evacuation continues)",
     what: "wait until the instance is free",
     async run(shell, coordinators, id, json) {
-      const { source } = await coordinators.getEvacuation(id);
-      return await watchEvacuation(shell, coordinators, { id, source, goal: "completed", json });
+      const { source, undo = false } = await coordinators.getEvacuation(id);
+      return await watchEvacuation(shell, coordinators, { id, source, undo, goal: "completed", json });
     },
   },
   {

@@ -4,18 +4,26 @@ import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.t
 import type { Move } from "../../../src/core/api/evacuation.ts";
 import type { RemapGoal } from "../../../src/core/api/goal.ts";
 import { remapToJson } from "../../../src/core/api/remap-json.ts";
+import { endNote, phaseText } from "../../../src/core/api/report.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { expectFree, expectFreeSources } from "../free.ts";
 import { progressLines } from "../render/evacuation.ts";
 import { Screen } from "../screen.ts";
 import type { Shell } from "../shell.ts";
+import { warningPrinter } from "../watch.ts";
 import { type Followed, follow, type Progress } from "./follow.ts";
 
-export type WatchOptions = Followed & { readonly source: string; readonly goal: RemapGoal; readonly json: boolean };
+export type WatchOptions = Followed & {
+  readonly source: string;
+  readonly goal: RemapGoal;
+  readonly json: boolean;
+  readonly undo: boolean;
+};
 
 const redrawMs = 200;
 
-/** Returns `done` if every address has reached the goal, `interrupted` after Ctrl-C, and otherwise `failed`. */
+/** Returns `done` if every address has reached the goal, `interrupted` after Ctrl-C, and otherwise `failed`. Throws CommandFailed if the instance is in use. */
 export async function watchEvacuation(
   shell: Shell,
   coordinators: BatonClient,
@@ -47,7 +55,11 @@ export async function watchEvacuation(
     throw new CommandFailed(exitCodes.failed, message, "see all evacuations: baton evacuations");
   }
   const isAborted = [...all.values()].some((one) => one.kind === "moving" && one.remap.phase === "aborted");
-  return isAborted || count("refused") > 0 ? exitCodes.failed : exitCodes.done;
+  if (isAborted || count("refused") > 0) return exitCodes.failed;
+  if (options.goal !== "completed") return exitCodes.done;
+  const remaps = [...all.values()].flatMap((one) => (one.kind === "moving" ? one.remap : []));
+  await (options.undo ? expectFreeSources(coordinators, remaps) : expectFree(coordinators, options.source));
+  return exitCodes.done;
 }
 
 interface Sink extends Disposable {
@@ -69,6 +81,7 @@ function sinkOf({ terminal }: Shell, source: string, all: ReadonlyMap<Move, Prog
       },
     };
   }
+  const warn = warningPrinter({ terminal });
   return {
     show(progress, before) {
       const { address, target } = progress.move;
@@ -80,10 +93,11 @@ function sinkOf({ terminal }: Shell, source: string, all: ReadonlyMap<Move, Prog
       if (progress.kind === "gone" && !json) terminal.lines([[`${address}: ${where} ${source} already`]]);
       if (progress.kind !== "moving") return;
       const { remap } = progress;
+      if (!json) warn(remap.warnings);
       if (before?.kind === "moving" && before.remap.phase === remap.phase) return;
       const why = remap.phase === "aborted" && remap.error ? `, ${remap.error.code}: ${remap.error.message}` : "";
       if (json) terminal.json(remapToJson(remap));
-      else terminal.lines([[`${address} → ${remap.target}: ${remap.phase}${why}`]]);
+      else terminal.lines([[`${address} → ${remap.target}: ${phaseText(remap)}${why}${endNote(remap)}`]]);
     },
     [Symbol.dispose]: () => undefined,
   };

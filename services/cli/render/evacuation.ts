@@ -5,25 +5,32 @@ import type { Json } from "../../../src/core/api/json.ts";
 import { timeText } from "../../../src/core/api/json.ts";
 import { withOptionNames } from "../../../src/core/api/option-names.ts";
 import type { RemapPhase } from "../../../src/core/api/remap.ts";
+import { endNote } from "../../../src/core/api/report.ts";
 import { formatCount } from "../../../src/core/api/units.ts";
 import type { Progress } from "../evacuation/follow.ts";
-import { labelled, phasePiece } from "./remap.ts";
+import type { PlanFindings } from "../evacuation/preview.ts";
+import { errorJson, labelled, phasePiece, refusalLines, warningLines } from "./remap.ts";
 import { table } from "./table.ts";
 import { type Line, paint } from "./text.ts";
 
 /** Addresses that are shown by name, so that a live view fits a terminal. */
 const shownMax = 10;
 
-export function planJson({ source, moves, underWay, emptied }: EvacuationPlan): Json {
+export function planJson(
+  { source, moves, underWay, emptied }: EvacuationPlan,
+  { warnings, refusals }: PlanFindings,
+): Json {
   return {
     source,
     moves: moves.map(({ address, target }) => ({ address, target })),
     underWay: underWay.map(({ id, address, target, phase }) => ({ id, address, target, phase })),
     emptied: [...emptied],
+    ...(warnings.length > 0 && { warnings }),
+    ...(refusals.length > 0 && { refusals: refusals.map(errorJson) }),
   };
 }
 
-export function planLines({ source, moves, underWay, emptied, undo }: EvacuationPlan): Line[] {
+export function planLines({ source, moves, underWay, emptied, undo }: EvacuationPlan, findings: PlanFindings): Line[] {
   const byTarget = new Map<string, string[]>();
   for (const { address, target } of moves) byTarget.set(target, [...(byTarget.get(target) ?? []), address]);
   return [
@@ -36,6 +43,8 @@ export function planLines({ source, moves, underWay, emptied, undo }: Evacuation
     ...(emptied.length === 0 || moves.length === 0
       ? []
       : [labelled("emptied", `${listed(emptied)}: used only if no other instance has room, or with --to`)]),
+    ...warningLines(findings.warnings),
+    ...refusalLines(findings.refusals),
   ];
 }
 
@@ -46,14 +55,16 @@ function listed(addresses: readonly string[]): string {
 
 /** One view of all addresses. */
 export function progressLines(source: string, all: readonly Progress[]): Line[] {
+  const remaps = all.flatMap((one) => (one.kind === "moving" ? one.remap : []));
   const count = (holds: (phase: RemapPhase) => boolean): number =>
-    all.filter((one) => one.kind === "moving" && holds(one.remap.phase)).length;
+    remaps.filter(({ phase, returned }) => holds(phase) && returned === undefined).length;
   const failed = all.filter((one) => one.kind === "refused" || (one.kind === "moving" && isAborted(one.remap.phase)));
   const figures = [
     [all.filter(({ kind }) => kind === "waiting").length, "waiting"],
     [count((phase) => beforeDrain.has(phase)), "switching"],
     [count((phase) => phase === "draining" || phase === "finalizing"), "draining"],
     [count((phase) => phase === "completed") + all.filter(({ kind }) => kind === "gone").length, "completed"],
+    [remaps.filter(({ returned }) => returned !== undefined).length, "returned"],
     [failed.length, "failed"],
   ] as const;
   const text = figures.filter(([number]) => number > 0).map(([number, what]) => `${formatCount(number)} ${what}`);
@@ -64,6 +75,11 @@ export function progressLines(source: string, all: readonly Progress[]): Line[] 
       .slice(0, shownMax)
       .map(({ move, remap }) => labelled(move.address, [`→ ${move.target}  `, phasePiece(remap)])),
     ...failed.slice(0, shownMax).map((one) => labelled(one.move.address, paint(whyFailed(one), "red"))),
+    ...remaps
+      .filter((remap) => endNote(remap) !== "")
+      .slice(0, shownMax)
+      .map((remap) => labelled(remap.address, [phasePiece(remap), endNote(remap)])),
+    ...warningLines([...new Set(remaps.flatMap(({ warnings = [] }) => warnings))].slice(0, shownMax)),
   ];
 }
 
@@ -83,7 +99,7 @@ export function evacuationTable(evacuations: readonly Evacuation[]): Line[] {
   const rows = evacuations.map((one) => [
     one.id,
     one.undo ? `${one.source} (undo)` : one.source,
-    one.phase,
+    one.inUse === undefined ? one.phase : `${one.phase} (in use)`,
     statesText(one),
     timeText(one.startedAtMs),
   ]);
@@ -101,6 +117,7 @@ export function evacuationDetails(evacuation: Evacuation): Line[] {
     labelled("phase", stopReason === undefined ? phase : `${phase}: ${stopReason}`),
     labelled("requested", `${timeText(startedAtMs)} by ${requestedBy}`),
     labelled("addresses", statesText(evacuation)),
+    ...(evacuation.inUse === undefined ? [] : [labelled("at its end", paint(evacuation.inUse, "red"))]),
     ...(rows.length === 0 ? [] : [[], ...table(["ADDRESS", "TARGET", "STATE", "REMAP", "ERROR"], rows)]),
   ];
 }

@@ -6,6 +6,7 @@
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { hasEnded } from "../../../src/core/api/goal.ts";
 import { type Remap, remapPhases } from "../../../src/core/api/remap.ts";
+import { endNote } from "../../../src/core/api/report.ts";
 import { formatCount } from "../../../src/core/api/units.ts";
 import {
   drainLines,
@@ -62,14 +63,18 @@ export function phaseChangeLine(remap: Remap): Line {
   const open = flows.atSwitch > 0 ? `, ${formatCount(flows.remaining)} of ${formatCount(flows.atSwitch)} open` : "";
   const trouble = remap.stall ?? remap.error;
   const cause = trouble === undefined ? "" : `: ${trouble.message}`;
-  return [`${remap.address} ${remap.source} → ${remap.target}: `, phasePiece(remap), open, cause];
+  return [`${remap.address} ${remap.source} → ${remap.target}: `, phasePiece(remap), open, endNote(remap), cause];
 }
 
 function phaseLine(remap: Remap, nowMs: number): Line {
   const durations = phaseDurations(remap, nowMs);
   const done: Span[] = durations.flatMap(({ phase, ms }) => {
     if (phase !== remap.phase) return [paint("✓ ", "green"), `${phase} ${formatDuration(ms)}  `];
-    if (hasEnded(remap)) return [phase === "completed" ? paint("✓ ", "green") : paint("✗ ", "red"), phasePiece(remap)];
+    if (hasEnded(remap))
+      return [
+        phase === "completed" && remap.returned === undefined ? paint("✓ ", "green") : paint("✗ ", "red"),
+        phasePiece(remap),
+      ];
     return [paint(`${spinnerAt(nowMs)} `, "yellow"), phasePiece(remap), ` ${formatDuration(ms)}  `];
   });
   if (hasEnded(remap) || remap.phase === "aborting") return done;

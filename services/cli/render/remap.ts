@@ -14,6 +14,7 @@ import {
   remapPhases,
 } from "../../../src/core/api/remap.ts";
 import { channelToJson } from "../../../src/core/api/remap-json.ts";
+import { phaseText } from "../../../src/core/api/report.ts";
 import { udpText } from "../../../src/core/api/udp-policy.ts";
 import { counted, formatBytes, formatCount } from "../../../src/core/api/units.ts";
 import { busyRows, steeringRows } from "./drain.ts";
@@ -37,9 +38,8 @@ const phasePaint: Record<RemapPhase, Paint> = {
 
 export function phasePiece(remap: Remap): Piece {
   const { phase, outcome } = remap;
-  const text = outcome === undefined || outcome === phase ? phase : `${phase} (${outcome})`;
   const lost = outcome === "source-lost" || outcome === "target-lost";
-  return paint(text, lost ? "red" : phasePaint[phase]);
+  return paint(phaseText(remap), lost || remap.returned !== undefined ? "red" : phasePaint[phase]);
 }
 
 /**
@@ -65,7 +65,7 @@ export function remapTable(remaps: readonly Remap[], nowMs: number): Line[] {
     movedText(remap),
     `${remap.source} → ${remap.target}`,
     phasePiece(remap),
-    `${formatCount(remap.flows.remaining)}/${formatCount(remap.flows.atSwitch)}`,
+    remap.flowsUnknown ? "unknown" : `${formatCount(remap.flows.remaining)}/${formatCount(remap.flows.atSwitch)}`,
     startedText(remap, nowMs),
   ]);
   return table(["ID", "ADDRESS", "MOVE", "PHASE", "OPEN", "STARTED"], rows, ["OPEN"]);
@@ -114,7 +114,11 @@ export function drainLines(remap: Remap, nowMs: number): Line[] {
   return [...rows.map((row) => labelled(...row)), ...warningLines(remap.warnings)];
 }
 
-function warningLines(warnings: readonly string[] = []): Line[] {
+export function refusalLines(refusals: readonly BatonError[]): Line[] {
+  return refusals.map(({ code, message }) => labelled("refused", [paint(code, "red"), `: ${message}`]));
+}
+
+export function warningLines(warnings: readonly string[] = []): Line[] {
   return warnings.map((warning) => labelled("warning", paint(warning, "red")));
 }
 
@@ -134,7 +138,9 @@ export function remapTitle(remap: Remap): Line {
 export function remapFigures(remap: Remap, bytesPerSecond?: number): Line[] {
   const { flows, followed, channel } = remap;
   const lines: Line[] = [];
-  if (flows.atSwitch > 0 || remap.phase === "completed") lines.push(labelled("connections", flowsText(remap)));
+  if (remap.returned !== undefined) lines.push(labelled("returned", `to ${remap.source}, because ${remap.returned}`));
+  if (flows.atSwitch > 0 || remap.flowsUnknown || remap.phase === "completed")
+    lines.push(labelled("connections", flowsText(remap)));
   if (followed.packets > 0n) {
     const rate = bytesPerSecond === undefined ? "" : `, ${formatBytes(Math.round(bytesPerSecond))}/s`;
     lines.push(labelled("followed", `${formatBytes(followed.bytes)} in ${counted(followed.packets, "packet")}${rate}`));
@@ -160,9 +166,10 @@ function channelText({ kind, reason, mtu }: RemapChannel): string {
   return `${kind}${reason === undefined ? "" : ` (${reason})`}, packets of up to ${mtu} bytes`;
 }
 
-function flowsText({ flows }: Remap): string {
+function flowsText({ flows, flowsUnknown, source, returned }: Remap): string {
+  if (flowsUnknown) return `unknown, because ${source} has not reported them`;
   const parts: [number, string][] = [
-    [flows.remaining, "still open"],
+    [flows.remaining, returned === undefined ? "still open" : `stayed at ${source}`],
     [flows.closed, "closed by client or server"],
     [flows.superseded, "superseded"],
     [flows.cut, "cut"],
@@ -256,7 +263,7 @@ export function previewDetails(preview: RemapPreview): Line[] {
     ...(preview.companions === undefined ? [] : [labelled("group", `${preview.companions.join(", ")} would move too`)]),
     ...remarkLines(preview.remarks),
     ...warningLines(preview.warnings),
-    ...preview.refusals.map(({ code, message }) => labelled("refused", [paint(code, "red"), `: ${message}`])),
+    ...refusalLines(preview.refusals),
     ...(preview.refusals.length === 0 ? [labelled("result", [paint("the remap can start", "green"), ofChecks])] : []),
   ];
 }
@@ -272,6 +279,6 @@ function mtuText({ needed, carried, fits }: MtuVerdict): Span {
   return fits ? text : paint(`${text}, which is too small`, "red");
 }
 
-function errorJson({ code, message }: BatonError): Json {
+export function errorJson({ code, message }: BatonError): Json {
   return { code, message };
 }

@@ -1,4 +1,5 @@
 /** Answers which instances are free, and what keeps the others busy. Pure. */
+import { allUses, type Use } from "../../../src/core/api/use.ts";
 import { isEnded } from "./curve.ts";
 import type { AddressRow, InstanceRow, RemapRow, Tables } from "./tables.ts";
 
@@ -48,7 +49,7 @@ export function holdersOf({ addresses, remaps }: Pick<Tables, "addresses" | "rem
 
 /** Instances in trouble come first, then those that drain; otherwise by name. */
 export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
-  const holdings = holdingsOf(tables);
+  const uses = Map.groupBy(usesIn(tables), ({ instance }) => instance);
   const open = [...tables.remaps.values()].filter((remap) => !isEnded(remap));
   const [bySource, byTarget] = [Map.groupBy(open, ({ source }) => source), Map.groupBy(open, ({ target }) => target)];
   const standbys = [...tables.addresses.values()].flatMap(
@@ -60,9 +61,10 @@ export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
     for (const owner in owners) counts.set(owner, (counts.get(owner) ?? 0) + (owners[owner] ?? 0));
   const fleet = [...tables.instances.values()].map((row): FleetInstance => {
     const [leaving, arriving] = [bySource.get(row.name) ?? [], byTarget.get(row.name) ?? []];
+    const own = uses.get(row.name) ?? [];
     const known = {
       row,
-      holdings: holdings.get(row.name) ?? [],
+      holdings: holdingsOf(own, tables),
       leaving,
       arriving,
       troubles: troublesOf(row, leaving, arriving),
@@ -71,7 +73,7 @@ export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
     const standbyOf = (byStandby.get(row.name) ?? [])
       .map(({ address }) => address)
       .filter((address) => !held.has(address));
-    return { ...known, standbyOf, connections: counts.get(row.name) ?? 0, states: statesOf(known) };
+    return { ...known, standbyOf, connections: counts.get(row.name) ?? 0, states: statesOf(known, own) };
   });
   const rank = ({ states }: FleetInstance): number => ["draining", "trouble"].indexOf(states[0] ?? "");
   return fleet.sort((a, b) => rank(b) - rank(a) || byName(a.row.name, b.row.name));
@@ -79,23 +81,24 @@ export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
 
 const byName = new Intl.Collator("en", { numeric: true }).compare;
 
-function holdingsOf(tables: FleetTables): ReadonlyMap<string, readonly Holding[]> {
-  const holdings = new Map<string, Holding[]>();
-  const add = (instance: string, holding: Holding): void => {
-    if (holdings.get(instance)?.push(holding) === undefined) holdings.set(instance, [holding]);
-  };
+function usesIn(tables: FleetTables): readonly Use[] {
   const holderOf = holdersOf(tables);
-  for (const row of tables.addresses.values()) {
-    const { address, relay, ports = [] } = row;
-    add(holderOf(row), row);
-    for (const { instance, port } of ports) if (instance !== holderOf(row)) add(instance, { address, part: port });
-    for (const instance of new Set([relay, ...ports.map((port) => port.relay)]))
-      if (instance !== undefined && instance !== holderOf(row)) add(instance, { address, part: "relay" });
+  const addresses = Array.from(tables.addresses.values(), (row) => ({ ...row, instance: holderOf(row) }));
+  return allUses({ addresses, remaps: [...tables.remaps.values()], floating: [...tables.floating.values()] });
+}
+
+const partNames = { relays: "relay", floating: "floating", "floating-connections": "old connections" } as const;
+
+/** An instance that has an address is not listed for its parts too. */
+function holdingsOf(uses: readonly Use[], { addresses }: FleetTables): readonly Holding[] {
+  const holdings = new Map<string, Holding>();
+  for (const { address, kind, ports } of uses) {
+    if (kind === "arriving" || kind === "leaving" || holdings.has(address)) continue;
+    const part = kind === "holds" ? ports?.join() : partNames[kind];
+    if (part === undefined) holdings.set(address, addresses.get(address) ?? { address });
+    else holdings.set(`${address} ${part}`, { address, part });
   }
-  for (const { address, hosts } of tables.floating.values())
-    for (const { instance, holds, connectionsLeft } of hosts)
-      if (holds || connectionsLeft > 0) add(instance, { address, part: holds ? "floating" : "old connections" });
-  return holdings;
+  return [...holdings.values()];
 }
 
 function troublesOf(
@@ -114,14 +117,15 @@ function troublesOf(
   ];
 }
 
-function statesOf(instance: Omit<FleetInstance, "states" | "connections" | "standbyOf">): readonly InstanceState[] {
-  const { row, holdings, leaving, arriving, troubles } = instance;
-  const isServing = holdings.length + arriving.length > 0;
+function statesOf(
+  { row, troubles }: Pick<FleetInstance, "row" | "troubles">,
+  uses: readonly Use[],
+): readonly InstanceState[] {
   const applies: Record<InstanceState, boolean> = {
     trouble: troubles.length > 0,
-    draining: leaving.length > 0,
-    serving: isServing,
-    free: !isServing && leaving.length === 0 && troubles.length === 0,
+    draining: uses.some(({ kind }) => kind === "leaving"),
+    serving: uses.some(({ kind }) => kind !== "leaving"),
+    free: uses.length === 0 && troubles.length === 0,
     cordoned: row.cordoned === true,
   };
   return (Object.keys(applies) as InstanceState[]).filter((state) => applies[state]);

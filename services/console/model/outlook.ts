@@ -33,8 +33,8 @@ function outlookOfOne(remap: RemapRow, nowMs: number): Outlook {
   return "atMs" in own && own.atMs < atMs ? own : { kind: "deadline", atMs };
 }
 
-function outlookOfDrain({ phaseAtMs, policy, flows, estimate }: RemapRow, nowMs: number): Outlook {
-  if (phaseAtMs.draining === undefined) return { kind: "unknown" };
+function outlookOfDrain({ phaseAtMs, policy, flows, flowsUnknown, estimate }: RemapRow, nowMs: number): Outlook {
+  if (phaseAtMs.draining === undefined || flowsUnknown) return { kind: "unknown" };
   if ((policy.sharePercent ?? 100) < 100) return { kind: "shared" };
   if (flows.remaining === 0) return { kind: "ending" };
   if (estimate === undefined) return { kind: "unknown" };

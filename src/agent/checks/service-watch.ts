@@ -1,5 +1,6 @@
 /** What the agent finds out about the services of its host and their clients, and about the hosts that it watches. */
 
+import { bypassSilent } from "../../core/node/bypass.ts";
 import { type AgentState, type CheckRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
 import type { NodeStatus, SideReport } from "../../core/node/status.ts";
 import { answerCounter } from "../../host/dataplane/agent/share-rules.ts";
@@ -43,6 +44,11 @@ export class ServiceWatch {
     this.#order = order;
     this.#syncChecks();
     this.#parts.hosts.watch(order);
+  }
+
+  /** The state in which hosts that don't answer get no new flows. */
+  withoutSilent(state: AgentState): AgentState {
+    return bypassSilent(state, this.#parts.hosts.reports());
   }
 
   /** Whether a failover needs reports several times a second. */

@@ -34,11 +34,12 @@ export function recordsOf(cluster: ClusterState, address: IpAddress): AddressRec
 
 export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: NodeKind, seal: Seal): Uint8Array {
   const { entry = { kind: "address-removed", address, generation: 0n }, remaps: all } = recordsOf(cluster, address);
-  // Earlier versions refuse a record with warnings.
-  const remaps = remapsToKeep(all, generationOf(entry), kind).map(({ warnings: _warnings, ...record }) =>
-    withRetirementAsStage(record),
-  );
-  return seal.close(`receipt ${address}`, encode({ entry, remaps }));
+  const kept = remapsToKeep(all, generationOf(entry), kind);
+  // Earlier versions refuse a record with these fields.
+  const remaps = kept.map(({ warnings: _warnings, returned: _returned, ...record }) => withRetirementAsStage(record));
+  const reasons = kept.flatMap(({ id, returned }) => (returned === undefined ? [] : [[id, returned]]));
+  const more = reasons.length > 0 && { returned: Object.fromEntries(reasons) };
+  return seal.close(`receipt ${address}`, encode({ entry, remaps, ...more }));
 }
 
 /** Undefined if the receipt is not one of this cluster, or is from a later version. */

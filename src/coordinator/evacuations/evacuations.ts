@@ -18,6 +18,7 @@ import { accept, type Failure, type Result, refuse } from "../../core/api/result
 import { confirmPlan, planEvacuation } from "../../core/evacuation/plan.ts";
 import {
   beginEvacuation,
+  concluded,
   covers,
   dueMoves,
   type EvacuationRecord,
@@ -222,7 +223,7 @@ export class Evacuations {
   /** Stores the next step. A failure ends the leadership. */
   async #store(changed: EvacuationRecord, audit?: Audit): Promise<Result<Evacuation>> {
     const { reconciler, store, clock, log } = this.#options;
-    const record = { ...changed, step: changed.step + 1, storedAtMs: clock.nowMs() };
+    const record = { ...concluded(changed, this.#facts), step: changed.step + 1, storedAtMs: clock.nowMs() };
     const written = await reconciler.write(() => store.putEvacuation(record, audit));
     if (!written.ok) return written;
     const { id, source, phase } = record;

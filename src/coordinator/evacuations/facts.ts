@@ -1,6 +1,8 @@
 /** Presents the leader's state to the pure code of evacuations. */
+
 import type { Evacuation } from "../../core/api/evacuation.ts";
 import type { Remap } from "../../core/api/remap.ts";
+import { usesOf } from "../../core/api/use.ts";
 import type { PlanFacts } from "../../core/evacuation/plan.ts";
 import type { ProgressFacts } from "../../core/evacuation/progress.ts";
 import { sortedIpAddresses } from "../../core/flow/address.ts";
@@ -41,6 +43,12 @@ export function progressFacts({ cluster, inventory }: FactSources): ProgressFact
     remap: (id) => viewOf(cluster.remaps.get(id)),
     remapByKey: (key) => viewOf(cluster.remapByKey(key)),
     address: (address) => inventory.address(address),
+    usesOf: (instance) =>
+      usesOf(instance, {
+        addresses: cluster.addressesAt(instance).flatMap((address) => inventory.address(address) ?? []),
+        remaps: cluster.openRemapsAt(instance).map(remapOf),
+        floating: cluster.floating.views(instance),
+      }),
     openRemapsOf: (address) =>
       cluster
         .rememberedOf(address)

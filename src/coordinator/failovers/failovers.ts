@@ -1,10 +1,19 @@
 /** Starts a remap to a standby when the holder of a guarded address has failed. src/core/failover decides; this file acts. */
+
 import { defaultPolicy } from "../../core/api/policy.ts";
 import { Brake, type BrakeLimits } from "../../core/failover/brake.ts";
 import type { Guarded } from "../../core/failover/guarded.ts";
-import { type FailoverFacts, failureOf, obstacleAt, troubleOf, unheardMs } from "../../core/failover/verdict.ts";
+import {
+  candidatesOf,
+  type FailoverFacts,
+  failureOf,
+  obstacleAt,
+  troubleOf,
+  unheardMs,
+} from "../../core/failover/verdict.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
-import { placementOf } from "../../core/remap/address-remaps.ts";
+import { placementOf, relayOf } from "../../core/remap/address-remaps.ts";
+import { bypassWarnings } from "../../core/remap/bypass.ts";
 import type { Failover } from "../../core/remap/record.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -88,7 +97,7 @@ export class Failovers {
   async #failOver(guarded: Guarded, failover: Failover, tried: readonly string[], facts: FailoverFacts): Promise<void> {
     const { cluster, remaps, clock, log } = this.#parts;
     const { address, holder, checks } = guarded;
-    const healthy = guarded.standbys
+    const healthy = candidatesOf(guarded, facts)
       .filter((standby) => obstacleAt(standby, guarded, facts) === undefined)
       .map(({ instance }) => instance)
       .sort((a, b) => tried.indexOf(a) - tried.indexOf(b));
@@ -96,7 +105,9 @@ export class Failovers {
     this.#attempts.set(address, attempt);
     // A channel needs the holder's devices, which a leader learns when the agent connects.
     const follow = cluster.world.agents.get(holder.instance)?.hello !== undefined;
-    const policy = { ...defaultPolicy, follow, ...(checks.length > 0 && { checks }) };
+    const remapsNow = cluster.addressRemaps(address);
+    const keepsRelay = guarded.isImplicit && remapsNow && relayOf(remapsNow) && ({ steer: "source" } as const);
+    const policy = { ...defaultPolicy, follow, ...keepsRelay, ...(checks.length > 0 && { checks }) };
     for (const target of healthy) {
       const idempotencyKey = `failover.${clock.nowMs()}.${address}`;
       const request = { address, target, policy, failover, requestedBy, idempotencyKey };
@@ -105,7 +116,7 @@ export class Failovers {
         log.warn({ address, target, remap: created.value.id }, `failover: ${failover.reason}`);
         this.#attempts.set(address, { atMs: attempt.atMs, tried: [...tried.filter((one) => one !== target), target] });
         this.#brake.noteFailover(holder.instance, clock.monotonicMs());
-        this.#dropSilent(holder.instance);
+        if (target !== holder.instance) this.#dropSilent(holder.instance);
         return;
       }
       this.#attempts.set(address, { ...attempt, refusal: created.error.message });
@@ -148,6 +159,11 @@ export class Failovers {
       const known = troubles.get(holder.instance) ?? [];
       if (nowMs - (sinceMs.get(address) ?? nowMs) >= troubleMs && known.length < namedMax && !known.includes(trouble))
         troubles.set(holder.instance, [...known, trouble]);
+    }
+    for (const state of cluster.openRemaps()) {
+      const name = state.live.bypass?.instance;
+      if (name !== undefined)
+        troubles.set(name, [...(troubles.get(name) ?? []), ...bypassWarnings(state)].slice(0, namedMax));
     }
     this.#troubledSinceMs = sinceMs;
     cluster.failoverTroubles = troubles;

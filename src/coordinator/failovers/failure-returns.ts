@@ -1,5 +1,5 @@
 /** Moves an address back when a check of its remap fails, if the policy says so. */
-import { reasonToReturn } from "../../core/remap/checks.ts";
+import { reasonToReturn, requesterFor } from "../../core/remap/checks.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
@@ -33,7 +33,7 @@ export class FailureReturns {
       const failed = reasonToReturn(state);
       if (failed === undefined || this.#triedMs.has(id) || cluster.addressRemaps(address)?.pending) continue;
       for (const each of [id, ...companions]) this.#triedMs.set(each, nowMs);
-      const by = `check ${failed.check}`;
+      const by = requesterFor(failed.check);
       log.warn({ remap: id, address, ...failed }, "a check fails: moving the address back");
       void remaps.command(id, { kind: "abort", by }, by).then((back) => {
         if (!back.ok) log.error({ remap: id, address }, `the address can't move back: ${back.error.message}`);

@@ -1,24 +1,56 @@
 /** Finds the guarded addresses, and tells the nodes what to watch for them and which snapshots to publish. */
-import { type Guarded, watchOrders } from "../../core/failover/guarded.ts";
+import { fallbackOf } from "../../core/failover/fallback.ts";
+import { type FedSource, type Guarded, watchOrders } from "../../core/failover/guarded.ts";
 import { choosePrivate } from "../../core/inventory/inventory.ts";
 import { type BarrierRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
-import { placementOf } from "../../core/remap/address-remaps.ts";
+import { placementOf, relayOf } from "../../core/remap/address-remaps.ts";
+import { feedsSource, isShared } from "../../core/remap/bypass.ts";
 import type { NodeSession } from "../nodes/fenced-node.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
 export function guardedAddresses(cluster: ClusterState): Guarded[] {
   const { settings, nodes } = cluster.inventory;
-  return [...settings].flatMap(([address, { standbys: names = [], checks = [] }]) => {
+  const steered = [...cluster.remaps.values()].flatMap(({ record }) =>
+    record.relay || isShared(record) ? record.address : [],
+  );
+  return [...new Set([...settings.keys(), ...steered])].flatMap((address) => {
+    const { standbys: names = [], checks = [] } = settings.get(address) ?? {};
     const remaps = cluster.addressRemaps(address);
-    if (remaps === undefined || names.length === 0) return [];
+    const fallback = remaps && fallbackOf(remaps, checks, cluster.world);
+    const isImplicit = names.length === 0;
+    if (remaps === undefined || (isImplicit && fallback === undefined)) return [];
     const { instance: holder, private: own, generation, edge } = placementOf(remaps);
     const standbys = names.flatMap((instance) => {
       const node = instance === holder ? undefined : nodes.get(instance);
       const chosen = node && choosePrivate(node, address, edge?.onHost === true ? [] : cluster.reservedAt(instance));
       return chosen?.ok ? [{ instance, private: chosen.value }] : [];
     });
-    const hasGateways = edge === undefined;
-    return { address, holder: { instance: holder, private: own, generation }, standbys, checks, hasGateways };
+    if (fallback !== undefined && !standbys.some(({ instance }) => instance === fallback.instance))
+      standbys.push(fallback);
+    const relay = remaps.split?.ports === undefined ? relayOf(remaps) : undefined;
+    return {
+      ...{ address, holder: { instance: holder, private: own, generation }, standbys, fallback, isImplicit },
+      // A share bypasses a sick target without a move.
+      checks: isImplicit && fallback?.kind === "share" ? [] : checks,
+      // Only named standbys allow a change at the gateways of a relayed address.
+      hasGateways: edge === undefined && !(isImplicit && relay !== undefined),
+      relay: isImplicit ? undefined : relay,
+    };
+  });
+}
+
+function fedSources(cluster: ClusterState): FedSource[] {
+  return cluster.openRemaps().flatMap((state) => {
+    const { address, source, sourcePrivate } = state.record;
+    const view = cluster.addressRemaps(address) && cluster.view(state);
+    if (view === undefined || !feedsSource(state, view)) return [];
+    return {
+      address,
+      instance: source,
+      private: sourcePrivate,
+      entry: view.later.holder,
+      checks: view.ownChecks ?? [],
+    };
   });
 }
 
@@ -35,7 +67,7 @@ export class WatchedNodes {
   }
 
   order(guarded: readonly Guarded[]): void {
-    this.#orders = watchOrders(guarded, this.#cluster.world);
+    this.#orders = watchOrders(guarded, this.#cluster.world, fedSources(this.#cluster));
     for (const name of this.#cluster.nodes.keys()) this.#send(name);
   }
 

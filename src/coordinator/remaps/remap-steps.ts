@@ -227,12 +227,16 @@ export class RemapSteps {
   }
 
   /**
-   * A change in memory alone does not change any node's desired state, except `linksUp`: gateways are asked for proofs
+   * A change in memory alone does not change any node's desired state, except `bypass` and `linksUp`: gateways are asked for proofs
    * once both ends of the channels are up.
    */
   #commitIfChanged(before: RemapState, state: RemapState): void {
     if (before.record === state.record && isDeepStrictEqual(before.live, state.live)) return;
-    if (before.record === state.record && before.live.linksUp === state.live.linksUp) {
+    if (
+      before.record === state.record &&
+      before.live.linksUp === state.live.linksUp &&
+      before.live.bypass === state.live.bypass
+    ) {
       this.#cluster.putProgress(state);
       this.#progressed.add(state.record.id);
       return;

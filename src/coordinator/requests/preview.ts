@@ -1,9 +1,11 @@
 /** Answers what a remap would do, from the leader's plan and the trackers' flows. */
+
 import type { Remap, RemapPreview } from "../../core/api/remap.ts";
 import type { MoveRequest } from "../../core/api/requests.ts";
 import { accept, type Result, reject } from "../../core/api/result.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { PortSelection } from "../../core/flow/port.ts";
+import { resultsAt, withOwnChecks } from "../../core/remap/checks.ts";
 import { listenerWarnings } from "../../core/remap/listeners.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { RemapRequests } from "./remap-requests.ts";
@@ -46,13 +48,17 @@ export async function previewRemap(
   const ofCompanions = companions.flatMap((other) =>
     remaps.plan(other).refusals.map(({ code, message }) => ({ code, message: `${other.address}: ${message}` })),
   );
-  const { address, target, policy } = request;
+  const { address, target } = request;
+  const policy = withOwnChecks(request.policy, address, cluster.inventory);
   const snapshot = await snapshots.take(address);
   if (!snapshot.ok) return snapshot;
   const { ports = [], ...ages } = await countFlows(address, plan.source, signal, plan.moving);
   const { source, sourcePrivate, targetPrivate, channel, mtu, remarks, untrackedPorts } = plan;
   const route = sourcePrivate && targetPrivate && { address, source, sourcePrivate, target, targetPrivate };
-  const warnings = route ? listenerWarnings(route, ports, cluster.world) : [];
+  const failing = resultsAt(cluster.world.agents.get(target), address, policy.checks ?? [])
+    .filter(({ passing }) => !passing)
+    .map(({ check, message }) => `the check ${check} fails at ${target} (${message}), so the remap would abort`);
+  const warnings = [...(route ? listenerWarnings(route, ports, cluster.world) : []), ...failing];
   return accept({
     ...{ address, source, target, policy, remarks, ...ages },
     refusals: [...plan.refusals, ...ofCompanions.slice(0, 1)],

@@ -14,6 +14,7 @@ import { accept, type Failure, type Result, refuse, reject } from "../../core/ap
 import type { IpAddress } from "../../core/flow/address.ts";
 import { areSamePorts } from "../../core/flow/port.ts";
 import { companionsOf } from "../../core/inventory/settings.ts";
+import { withOwnChecks } from "../../core/remap/checks.ts";
 import { relayLinkOf } from "../../core/remap/entry.ts";
 import { hasEnded } from "../../core/remap/phase.ts";
 import { type Plan, planRemap, type RemapRequest, startRemap } from "../../core/remap/plan.ts";
@@ -132,13 +133,17 @@ export class RemapRequests {
     if (newest === undefined || newest.record.target !== target || hasEnded(newest.record)) return undefined;
     const endsRelay = relayLinkOf(newest.record) !== undefined && policy.steer === undefined;
     const wantsRelay = policy.steer === "source" && newest.record.policy.steer === undefined;
-    return endsRelay || wantsRelay || !haveSameOptions(newest.record.policy, policy) ? undefined : remapOf(newest);
+    const wanted = withOwnChecks(policy, address, this.#cluster.inventory);
+    return endsRelay || wantsRelay || !haveSameOptions(newest.record.policy, wanted) ? undefined : remapOf(newest);
   }
 
   plan(request: RemapRequest): Plan {
     const { inventory, world, config, recentLinks } = this.#cluster;
     const input = { inventory, holdings: this.#cluster, world, fabric: config.fabric, recentLinks };
-    const { draft, ...plan } = planRemap(request, input);
+    // A failover has chosen its target by the checks, and an adopted move has happened already.
+    const isDecided = request.failover !== undefined || request.adopted !== undefined;
+    const policy = isDecided ? request.policy : withOwnChecks(request.policy, request.address, inventory);
+    const { draft, ...plan } = planRemap({ ...request, policy }, input);
     const owners = draft?.owners.map(({ owner }) => owner) ?? [];
     const heldBack = this.#heldBack(
       [request.target, plan.source, draft?.relay?.instance ?? plan.source, ...owners],

@@ -3,6 +3,7 @@
  *
  * All methods are synchronous.
  */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import { changedLayouts, type LayoutMap } from "../../core/flow/layout.ts";
 import {
@@ -16,6 +17,7 @@ import { compareText, entriesAfter, mappingKey } from "../../core/node/gateway-c
 import type { LinkId } from "../../core/node/state.ts";
 import type { NodeKind } from "../../core/node/status.ts";
 import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../../core/remap/address-remaps.ts";
+import { ownChecks } from "../../core/remap/checks.ts";
 import { withCurrentLinks } from "../../core/remap/current-links.ts";
 import { type ProjectionConfig, projectAgent, withSpares } from "../../core/remap/projection.ts";
 import type { Holdings } from "../../core/remap/proposal.ts";
@@ -252,7 +254,14 @@ export class ClusterState implements Holdings {
     const remaps = this.addressRemaps(state.record.address);
     if (remaps === undefined) throw new Error(`the address of remap ${state.record.id} is not mapped`);
     const companions = state.record.companions?.flatMap((id) => this.#remaps.all.get(id) ?? []);
-    return { world: this.world, remaps, later: laterOf(remaps, state), ...(companions && { companions }) };
+    const checks = ownChecks(this.#inventory, state.record.address, state.record.policy.ports);
+    return {
+      world: this.world,
+      remaps,
+      later: laterOf(remaps, state),
+      ownChecks: checks,
+      ...(companions && { companions }),
+    };
   }
 
   apply(entry: InventoryEntry): void {

@@ -159,6 +159,7 @@ const evacuationRecord: z.ZodType<EvacuationRecord> = z.object({
       error: z.exactOptional(error),
     }),
   ),
+  inUse: z.exactOptional(z.string()),
   stopReason: z.exactOptional(z.string()),
   undo: trueOrAbsent,
 });
@@ -231,10 +232,20 @@ const restore = z.object({
 export type Restore = z.infer<typeof restore>;
 
 /** The records about one address; see ../adoption/receipt.ts. */
-const addressRecords = z.object({
-  entry: inventoryEntry,
-  remaps: z.array(remapRecord.transform(withRetirementInDrain)),
-});
+const addressRecords = z
+  .object({
+    entry: inventoryEntry,
+    remaps: z.array(remapRecord.transform(withRetirementInDrain)),
+    /** The field of each remap, by its id. Earlier versions refuse it in a record. */
+    returned: z.record(text, z.string()).default({}),
+  })
+  .transform(({ entry, remaps, returned }) => ({
+    entry,
+    remaps: remaps.map((record): RemapRecord => {
+      const why = returned[record.id];
+      return why === undefined ? record : { ...record, returned: why };
+    }),
+  }));
 
 export const leaseKey = (term: bigint): string => `lease.${term}`;
 export const acceptedKey = (term: bigint): string => `accepted.${term}`;
@@ -269,7 +280,7 @@ export function encodeEntry(value: unknown, writer: string, audit?: StoredAudit,
 
 /**
  * Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions ignore `group`,
- * `warnings` and `sourceRetiring`.
+ * `warnings`, `returned` and `sourceRetiring`.
  */
 export function encodeRemap(
   remap: RemapRecord,
@@ -278,7 +289,7 @@ export function encodeRemap(
   group?: readonly string[],
   write?: number,
 ): Uint8Array {
-  const { warnings, ...record } = withRetirementAsStage(remap);
+  const { warnings, returned, ...record } = withRetirementAsStage(remap);
   const value = compatibleRemap(record);
   return encode({
     writer,
@@ -287,6 +298,7 @@ export function encodeRemap(
     group,
     write,
     warnings,
+    returned,
     sourceRetiring: remap.sourceRetiring,
     ...(!isDeepStrictEqual(value, record) && { whole: record }),
   });
@@ -315,6 +327,7 @@ const envelopeForm = z
     /** Number of the write among those about addresses and remaps in its term. Versions up to 0.2.0 leave it out. */
     write: z.exactOptional(count),
     warnings: z.exactOptional(z.array(text)),
+    returned: z.exactOptional(z.string()),
     sourceRetiring: trueOrAbsent,
   })
   .transform(({ whole, ...envelope }) => ({ ...envelope, value: whole ?? envelope.value }));
@@ -331,9 +344,14 @@ export function decodeLease(key: string, data: Uint8Array): Lease {
 }
 
 export function decodeRemap(key: string, data: Uint8Array): RemapRecord {
-  const { value, warnings, sourceRetiring } = readEnvelope(key, data);
+  const { value, warnings, returned, sourceRetiring } = readEnvelope(key, data);
   const record = withRetirementInDrain(readable(key, () => remapRecord.parse(value)));
-  return { ...record, ...(warnings && { warnings }), ...(sourceRetiring && { sourceRetiring }) };
+  return {
+    ...record,
+    ...(warnings && { warnings }),
+    ...(returned && { returned }),
+    ...(sourceRetiring && { sourceRetiring }),
+  };
 }
 
 export function decodeEvacuation(key: string, data: Uint8Array): EvacuationRecord {

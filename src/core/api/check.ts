@@ -36,3 +36,9 @@ export function parseCheck(text: string): Check | undefined {
   if (parts === undefined || parts.kind === "command") return parts?.name;
   return parts.kind === "tcp" ? `tcp:${parts.port}` : `http:${parts.port}${parts.path}`;
 }
+
+/** "tcp/443"; undefined for a command. */
+export function portOfCheck(check: Check): string | undefined {
+  const parts = partsOfCheck(check);
+  return parts === undefined || parts.kind === "command" ? undefined : `tcp/${parts.port}`;
+}

@@ -97,6 +97,8 @@ export interface Evacuation {
   readonly moves: readonly EvacuationMove[];
   /** Why it was stopped. */
   readonly stopReason?: string;
+  /** Why the instance was not free when the last move ended. */
+  readonly inUse?: string;
   /** The moves bring addresses back to `source`. */
   readonly undo?: true;
 }
@@ -115,6 +117,7 @@ export function evacuationToJson(evacuation: Evacuation): JsonObject {
     ...{ id, source, phase, requestedBy, startedAt: timeText(startedAtMs), parallel, policy: policyToJson(policy) },
     moves: moves.map(({ error, ...move }) => ({ ...move, ...(error && { error: { ...error } }) })),
     ...(stopReason !== undefined && { stopReason }),
+    ...(evacuation.inUse !== undefined && { inUse: evacuation.inUse }),
     ...(undo && { undo }),
   };
 }

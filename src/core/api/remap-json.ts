@@ -28,6 +28,8 @@ const plainFields = z.object({
   busy: z.object({ ports: groups, networks: groups, ages: groups }).exactOptional().describe("the remaining flows"),
   companions: z.array(z.string()).readonly().exactOptional().describe("remaps of the other addresses of the group"),
   failover: z.string().exactOptional().describe("why the coordinators started the remap"),
+  returned: z.string().exactOptional().describe("why the address went back to the source, which is therefore not free"),
+  flowsUnknown: z.literal(true).exactOptional().describe("nobody has counted the source's connections"),
 });
 type PlainFields = z.infer<typeof plainFields>;
 const plainNames = Object.keys(plainFields.shape) as (keyof PlainFields)[];

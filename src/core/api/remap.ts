@@ -116,6 +116,10 @@ export interface Remap {
   readonly companions?: readonly string[];
   /** Why the coordinators started this remap as a failover. */
   readonly failover?: string;
+  /** Why the address went back to the source before this remap was completed. */
+  readonly returned?: string;
+  /** Nobody has counted the source's connections, so their zeros in `flows` mean nothing. */
+  readonly flowsUnknown?: true;
 }
 
 /** The expected effect of a remap. */

@@ -2,6 +2,7 @@
  * The record of an evacuation, and how it follows from the remaps. A move finds its remap by an idempotency key, so a
  * leader that reads an outdated record starts no remap twice.
  */
+
 import type { BatonError } from "../api/error.ts";
 import {
   type Evacuation,
@@ -16,6 +17,7 @@ import {
 } from "../api/evacuation.ts";
 import { policyToJson } from "../api/policy.ts";
 import type { Remap, RemapPhase } from "../api/remap.ts";
+import { type Use, useText } from "../api/use.ts";
 import type { AddressView } from "../api/views.ts";
 import type { IpAddress } from "../flow/address.ts";
 import { isBeforeFlip, isLeaving, obstacleAt } from "./plan.ts";
@@ -37,6 +39,7 @@ export interface ProgressFacts {
   remapByKey(idempotencyKey: string): Remap | undefined;
   address(address: IpAddress): AddressView | undefined;
   openRemapsOf(address: IpAddress): readonly Remap[];
+  usesOf(instance: string): readonly Use[];
 }
 
 /** Keeps a record with the maximum number of failed moves below the size of a value in the store. */
@@ -115,6 +118,23 @@ function observeMove(record: EvacuationRecord, move: EvacuationMove, facts: Prog
 export function withMoves(record: EvacuationRecord, moves: readonly EvacuationMove[]): EvacuationRecord {
   if (moves.every((move, index) => move === record.moves[index])) return record;
   return { ...record, moves, phase: isOpen(record) ? phaseOf(moves) : record.phase };
+}
+
+/** The last record of an evacuation whose moves have all ended. A move has failed if its address has gone back since. */
+export function concluded(record: EvacuationRecord, facts: ProgressFacts): EvacuationRecord {
+  if (isOpen(record) || record.phase === "stopped") return record;
+  const uses = record.undo ? [] : facts.usesOf(record.source);
+  const faultOf = ({ address }: Move): string | undefined => {
+    const holder = facts.address(address)?.instance ?? record.source;
+    if (record.undo) return holder === record.source ? undefined : `${address} has moved on to ${holder}`;
+    const use = uses.find((one) => one.address === address);
+    return use && useText(use);
+  };
+  const moves = record.moves.map((move) => {
+    const message = move.state === "completed" ? faultOf(move) : undefined;
+    return message === undefined ? move : failed(move, { code: "ADDRESS_BUSY", message });
+  });
+  return { ...record, moves, phase: phaseOf(moves), ...(uses[0] && { inUse: useText(uses[0]) }) };
 }
 
 /** The waiting moves whose turn has come. */

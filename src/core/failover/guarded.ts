@@ -2,6 +2,7 @@
  * An address with standbys is *guarded*. Its *witnesses* send echo requests to the holder from where its clients' packets
  * come: the gateways, or for other edges the standbys. The holder and the standbys run its checks.
  */
+
 import type { Check } from "../api/check.ts";
 import type { BatonError } from "../api/error.ts";
 import type { AddressView } from "../api/views.ts";
@@ -10,6 +11,7 @@ import type { Holder, Place } from "../inventory/inventory.ts";
 import type { CheckRequest, WatchOrder } from "../node/state.ts";
 import { checkRefusals } from "../remap/checks.ts";
 import { lackOf, type World } from "../remap/world.ts";
+import type { Fallback } from "./fallback.ts";
 
 export interface Guarded {
   readonly address: IpAddress;
@@ -18,6 +20,19 @@ export interface Guarded {
   readonly standbys: readonly Place[];
   readonly checks: readonly Check[];
   readonly hasGateways: boolean;
+  /** It is among `standbys`. */
+  readonly fallback?: Fallback | undefined;
+  /** Nobody has named a standby. */
+  readonly isImplicit?: boolean;
+  /** If it dies, the gateways send the address to the holder. */
+  readonly relay?: Place | undefined;
+}
+
+/** A source that still gets new flows, from the entry. */
+export interface FedSource extends Place {
+  readonly address: IpAddress;
+  readonly entry: string;
+  readonly checks: readonly Check[];
 }
 
 export function witnessesOf({ hasGateways, standbys }: Guarded, { gateways }: World): readonly string[] {
@@ -25,7 +40,11 @@ export function witnessesOf({ hasGateways, standbys }: Guarded, { gateways }: Wo
 }
 
 /** The order for each node that has something to watch. */
-export function watchOrders(all: readonly Guarded[], world: World): ReadonlyMap<string, WatchOrder> {
+export function watchOrders(
+  all: readonly Guarded[],
+  world: World,
+  fed: readonly FedSource[] = [],
+): ReadonlyMap<string, WatchOrder> {
   const drafts = new Map<string, { readonly hosts: Set<IpAddress>; readonly checks: CheckRequest[] }>();
   const draftOf = (name: string) => {
     const draft = drafts.get(name) ?? { hosts: new Set(), checks: [] };
@@ -33,11 +52,17 @@ export function watchOrders(all: readonly Guarded[], world: World): ReadonlyMap<
     return draft;
   };
   for (const guarded of all) {
-    const { address, holder, standbys, checks, hasGateways } = guarded;
+    const { address, holder, standbys, checks, hasGateways, relay } = guarded;
     for (const { instance, private: own } of [holder, ...standbys])
       draftOf(instance).checks.push(...checks.map((check) => ({ check, address, private: own })));
     for (const witness of witnessesOf(guarded, world))
-      for (const place of hasGateways ? [holder, ...standbys] : [holder]) draftOf(witness).hosts.add(place.private);
+      for (const place of hasGateways ? [holder, ...standbys, relay ?? holder] : [holder])
+        draftOf(witness).hosts.add(place.private);
+  }
+  for (const { address, instance, private: own, entry, checks } of fed) {
+    if (lackOf("failover", [instance, entry], world).length > 0) continue;
+    if (entry !== instance) draftOf(entry).hosts.add(own);
+    for (const check of checks) draftOf(instance).checks.push({ check, address, private: own });
   }
   return new Map(
     [...drafts].map(([name, { hosts, checks }]) => [name, { hosts: [...hosts], checks, heartbeat: true }]),

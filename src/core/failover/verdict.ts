@@ -32,16 +32,31 @@ export function failureOf(guarded: Guarded, facts: FailoverFacts): Failover | un
   // A standby reaches the holder by another path than clients do. So the coordinator must have lost contact too.
   if (isSilent && (hasGateways || facts.silentMs(holder.instance) >= unheardMs))
     return { reason: `${holder.instance} does not answer ${witnesses.join(", ")}`, unattended: true };
+  if (hasDeadRelay(guarded, facts))
+    return { reason: `the relay ${guarded.relay?.instance} does not answer ${all.join(", ")}`, unattended: true };
   if (!isHeard(holder.instance, facts)) return undefined;
   const failed = resultsAt(facts.world.agents.get(holder.instance), address, checks).find(({ passing }) => !passing);
   return failed && { reason: `the check ${failed.check} fails at ${holder.instance}: ${failed.message}` };
+}
+
+function hasDeadRelay({ relay }: Guarded, facts: FailoverFacts): boolean {
+  const { gateways } = facts.world;
+  if (relay === undefined || gateways.size === 0) return false;
+  return [...gateways.keys()].every((name) => answers(name, relay.private, facts) === false);
+}
+
+/** Where a failover may move the address, in order of preference. */
+export function candidatesOf(guarded: Guarded, facts: FailoverFacts): readonly Place[] {
+  return hasDeadRelay(guarded, facts) ? [guarded.holder, ...guarded.standbys] : guarded.standbys;
 }
 
 /** Why the address can't move to the standby; undefined if it is healthy. */
 export function obstacleAt(standby: Place, guarded: Guarded, facts: FailoverFacts): string | undefined {
   const { instance } = standby;
   const { address, checks, hasGateways } = guarded;
-  if (facts.cordoned.has(instance)) return `${instance} is cordoned`;
+  const { holder, fallback } = guarded;
+  const isServing = instance === holder.instance || (fallback?.kind === "share" && instance === fallback.instance);
+  if (facts.cordoned.has(instance) && !isServing) return `${instance} is cordoned`;
   if (!isHeard(instance, facts)) return `the agent of ${instance} does not report`;
   const gateways = hasGateways ? witnessesOf(guarded, facts.world) : [];
   const deaf = gateways.find((name) => answers(name, standby.private, facts) === false);
@@ -54,6 +69,7 @@ export function obstacleAt(standby: Place, guarded: Guarded, facts: FailoverFact
 /** What would keep the address from failing over, in words; undefined if nothing would. */
 export function troubleOf(guarded: Guarded, facts: FailoverFacts): string | undefined {
   const { address, holder, standbys } = guarded;
+  if (guarded.isImplicit) return undefined;
   const obstacles = standbys.map((standby) => obstacleAt(standby, guarded, facts));
   if (obstacles.every((obstacle) => obstacle !== undefined)) {
     const why = obstacles.join("; ") || "name one besides its holder, with a free private address of its family";

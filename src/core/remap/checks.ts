@@ -1,11 +1,15 @@
 /** The checks of a remap: what the target's agent is asked to run, what it has found, and what the remap then waits for. */
-import { type Check, type CheckResult, partsOfCheck } from "../api/check.ts";
+
+import { type Check, type CheckResult, partsOfCheck, portOfCheck } from "../api/check.ts";
 import type { BatonError } from "../api/error.ts";
+import type { RemapPolicy } from "../api/policy.ts";
 import type { IpAddress } from "../flow/address.ts";
+import type { Port } from "../flow/port.ts";
+import type { Inventory } from "../inventory/inventory.ts";
 import type { CheckRequest } from "../node/state.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
 import { hasEnded } from "./phase.ts";
-import type { RemapState, Wait } from "./record.ts";
+import type { RemapRecord, RemapState, Wait } from "./record.ts";
 import { amend } from "./transition.ts";
 import type { View } from "./waits.ts";
 import { type AgentFacts, lackOf, type World } from "./world.ts";
@@ -50,6 +54,34 @@ export function checkWaits({ record: { policy, target }, live: { checks } }: Rem
 export function reasonToReturn({ record: { policy, phase }, live }: RemapState): CheckResult | undefined {
   const isOpen = phase.kind === "draining" || (phase.kind === "finalizing" && phase.offline !== true);
   return isOpen && policy.onFailure === "return" ? live.checks?.find(({ passing }) => !passing) : undefined;
+}
+
+const requesterPrefix = "check ";
+
+/** Who requests the remap back when this check fails. */
+export const requesterFor = (check: Check): string => `${requesterPrefix}${check}`;
+
+export function failedCheckOf({ requestedBy }: RemapRecord): Check | undefined {
+  return requestedBy.startsWith(requesterPrefix) ? requestedBy.slice(requesterPrefix.length) : undefined;
+}
+
+/** The address's own checks that concern these ports. Without ports: the rest of the address. */
+export function ownChecks({ settings, addresses }: Inventory, address: IpAddress, ports?: readonly Port[]): Check[] {
+  const apart = addresses.get(address)?.ports ?? [];
+  return (settings.get(address)?.checks ?? []).filter((check) => {
+    const tested = portOfCheck(check);
+    return ports?.some((port) => port === tested) ?? !apart.some(({ port }) => port === tested);
+  });
+}
+
+/** The policy that a remap of the address gets. */
+export function withOwnChecks(
+  { skipChecks, ...policy }: RemapPolicy,
+  address: IpAddress,
+  inventory: Inventory,
+): RemapPolicy {
+  const own = skipChecks ? [] : ownChecks(inventory, address, policy.ports);
+  return own.length === 0 ? policy : { ...policy, checks: [...new Set([...(policy.checks ?? []), ...own])] };
 }
 
 /** A caller can only name a command. The agent's own configuration says what it is. */

@@ -11,11 +11,20 @@
 import { policyRefusals } from "../api/policy.ts";
 import type { DrainReport } from "../node/status.ts";
 import { stayingAt } from "./address-remaps.ts";
+import { noteBypass } from "./bypass.ts";
 import { edgeWaits, trackerNode } from "./checklist.ts";
 import { checkWaits, noteChecks } from "./checks.ts";
 import { beginCut, isCutGradually, isCutOrdered, noteCutsDone } from "./cuts.ts";
 import { noteDrainProgress } from "./drain-estimate.ts";
-import { drainReportOf, followingLink, linkReportOf, measure, ownerReportOf, withClosed } from "./figures.ts";
+import {
+  drainReportOf,
+  followingLink,
+  linkReportOf,
+  measure,
+  needsTrackersCount,
+  ownerReportOf,
+  withClosed,
+} from "./figures.ts";
 import { noteListeners } from "./listeners.ts";
 import type { RemapState, Wait } from "./record.ts";
 import { noteRetired, retirementWaits } from "./retirement.ts";
@@ -46,14 +55,14 @@ const releaseMaxMs = 10_000;
 export function observeDraining(state: Draining, _event: EventOf<"observed">, context: Context): Step {
   const { later } = context.view;
   if (later.returned) {
-    if (later.settled) return endAsReturned(state, context);
+    if (later.settled) return enter(state, { kind: "finalizing", outcome: endOutcome(state) }, context);
     return stay(awaiting(state, [{ node: later.holder, what: "to take the address over", kind: "node" }], context));
   }
   if (state.record.phase.retiring === true) return observeRetiring(state, context);
   if (state.record.phase.released === true) return observeReleased(state, context);
   const retired = noteRetired(state, context);
   if (retired !== undefined) return retired;
-  const watched = noteSilence(state, context);
+  const watched = noteBypass(noteSilence(state, context), context);
   const loss = lossOf(watched, context);
   if (loss !== undefined) return endAsLost(watched, loss, context);
   // Store the last figures of a silent source, because a later leader needs them if it declares the source lost.
@@ -74,7 +83,7 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
     return answersDirectly(state.record)
       ? beginRetiring(looked, state.record.phase.cut, context)
       : finish(looked, context);
-  const ask = looked.live.quiet !== undefined && awaitsTrackers(looked, context);
+  const ask = looked.live.quiet === undefined ? needsTrackersCount(looked, context) : awaitsTrackers(looked, context);
   return stay(awaiting(looked, waits, context), ask ? [{ kind: "count" }] : []);
 }
 
@@ -91,14 +100,6 @@ function steer(before: Draining, context: Context): Step {
   const cuts = isDue(state, context) && state.record.policy.onDeadline === "cut" && !isCutOrdered(state.record);
   if (cuts && checkWaits(state).length === 0) return beginCut(state, context);
   return noteCutsDone(state, context) ?? advanceRamp(state, context);
-}
-
-/** A remap with checks or a share is a trial of the target, so its report says that the address did not stay there. */
-function endAsReturned(state: RemapState, context: Context): Step {
-  const { address, source, policy, remarks = [] } = state.record;
-  const isTrial = policy.checks !== undefined || policy.sharePercent !== undefined;
-  const change = isTrial ? { remarks: [...remarks, `a later remap has moved ${address} back to ${source}`] } : {};
-  return enter(state, { kind: "finalizing", outcome: endOutcome(state) }, context, change);
 }
 
 function endAsLost(state: RemapState, why: string, context: Context): Step {
@@ -238,7 +239,9 @@ function isDue({ record }: RemapState, { now }: Context): boolean {
 }
 
 /** The linger time starts when the last of the three counts reaches zero. */
-export function noteCount(state: Draining, event: EventOf<"counted">, { now }: Context): Step {
+export function noteCount(state: Draining, event: EventOf<"counted">, { now, view }: Context): Step {
+  if (needsTrackersCount(state, { view }))
+    return stay(amend(state, { flows: { ...state.live.flows, atSwitch: event.flows, remaining: event.flows } }));
   const { quiet, tracked } = state.live;
   const late = event.flows === 0 && tracked !== 0 && quiet !== undefined;
   return stay(amend(state, { tracked: event.flows, ...(late && { quiet: { ...quiet, sinceMs: now.monotonicMs } }) }));

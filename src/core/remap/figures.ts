@@ -6,6 +6,8 @@
 import type { RemapFlows } from "../api/remap.ts";
 import type { LinkId } from "../node/state.ts";
 import type { DrainReport, LinkReport } from "../node/status.ts";
+import { onlyEndsRelay } from "./entry.ts";
+import { isFlipped } from "./phase.ts";
 import type { LinkTraffic, RemapLive, RemapState, RunCounts } from "./record.ts";
 import type { Context } from "./transition.ts";
 
@@ -18,6 +20,19 @@ export function drainReportOf(state: RemapState, { view }: Pick<Context, "view">
   const agent = view.world.agents.get(source);
   if (agent?.connected !== true) return undefined;
   return agent.status.drains.find((drain) => drain.address === address && drain.generation === sourceGeneration);
+}
+
+/** The switch is over, and neither the source nor the trackers have given a number. */
+export function areFlowsUnknown({ record, live }: RemapState): boolean {
+  if (!isFlipped(record) || record.phase.kind === "switching" || onlyEndsRelay(record)) return false;
+  return live.flows.atSwitch === 0 && !live.counts.some(({ node }) => node === record.source);
+}
+
+/** The trackers can count in place of a source that published its flows until it failed. */
+export function needsTrackersCount(state: RemapState, { view }: Pick<Context, "view">): boolean {
+  const source = view.world.agents.get(state.record.source);
+  if (source?.hello === undefined || source.connected || !areFlowsUnknown(state)) return false;
+  return source.status.tracking?.bySnapshot !== true && source.status.flowsUnpublished !== true;
 }
 
 export function measure<S extends RemapState>(state: S, { view }: Pick<Context, "view">): S {

@@ -6,10 +6,12 @@
  */
 
 import type { OfflineReport } from "../api/remap.ts";
+import { usesOf } from "../api/use.ts";
 import type { HostingReport } from "../node/status.ts";
 import { placementOf, predecessors } from "./address-remaps.ts";
 import { edgeWaits, removalWaits, trackerNode } from "./checklist.ts";
-import { checkWaits, noteChecks } from "./checks.ts";
+import { checkWaits, failedCheckOf, noteChecks } from "./checks.ts";
+import { onlyEndsRelay } from "./entry.ts";
 import { noteListeners } from "./listeners.ts";
 import { orphanWaits } from "./orphans.ts";
 import type { RemapState, Wait } from "./record.ts";
@@ -77,8 +79,13 @@ function beginOffline(state: RemapState, outcome: Finalizing["record"]["phase"][
   return isOverdue ? complete(waiting, outcome, context, unheard(source)) : stay(waiting);
 }
 
-function addressWaits({ name: node, applied }: AgentFacts): Wait[] {
-  const held = applied?.addresses ?? [];
+function addressWaits({ name: node, applied, status }: AgentFacts): Wait[] {
+  const floating = (status.floating ?? []).map((one) => ({
+    address: one.address,
+    hosts: [{ ...one, instance: node }],
+  }));
+  const addresses = (applied?.addresses ?? []).map(({ address }) => ({ address, instance: node }));
+  const held = usesOf(node, { addresses, floating, remaps: [] });
   if (applied !== undefined && held.length === 0 && applied.links.length === 0) return [];
   const names = held.map((entry) => entry.address).join(", ");
   const what = names === "" ? "to report its state" : `to hand over ${names} before it is taken offline`;
@@ -120,10 +127,22 @@ function complete(
   offline?: OfflineReport,
 ): Step {
   const { warnings } = state.live;
+  const returned = whyReturned(state, context);
   return enter(state, { kind: "completed", outcome }, context, {
     ...(offline && { offline }),
     ...(warnings && { warnings }),
+    ...(returned && { returned }),
   });
+}
+
+function whyReturned({ record }: RemapState, { view }: Context): string | undefined {
+  const back = view.remaps.flipped
+    .map((state) => state.record)
+    .findLast(({ generation, target }) => generation > record.generation && target === record.source);
+  if (back === undefined || onlyEndsRelay(record)) return undefined;
+  const check = failedCheckOf(back);
+  if (check !== undefined) return `the check ${check} failed at ${back.source}`;
+  return back.failover?.reason ?? `${back.requestedBy || "somebody"} moved it back`;
 }
 
 function noteConnection<S extends RemapState>(state: S, { view, now }: Context): S {

@@ -1,8 +1,10 @@
 /** Warns about ports at which the source has clients and the target has no listener. */
-import { partsOfCheck } from "../api/check.ts";
+
+import { portOfCheck } from "../api/check.ts";
 import { defaultUdpPolicy, staysWithOwner } from "../api/udp-policy.ts";
 import { familyOf, type IpAddress } from "../flow/address.ts";
 import { type Port, partsOfPort } from "../flow/port.ts";
+import type { Place } from "../inventory/inventory.ts";
 import type { Listener } from "../node/status.ts";
 import type { RemapRecord, RemapState, UnservedPort } from "./record.ts";
 import { amend } from "./transition.ts";
@@ -24,7 +26,7 @@ export function listenerWarnings(route: Route, clientPorts: readonly string[], w
 export function noteListeners<S extends RemapState>(state: S, { world, later }: View): S {
   const { record, live } = state;
   const summary = world.agents.get(record.source)?.status.censuses?.find(({ address }) => address === record.address);
-  const checked = new Set(live.checks?.flatMap(({ check, passing }) => (passing ? portOfCheck(check) : [])));
+  const checked = new Set(live.checks?.flatMap(({ check, passing }) => (passing && portOfCheck(check)) || []));
   const known = live.unserved ?? [];
   const ports = [...known.map(({ port }) => port), ...(summary?.ports.map(({ name }) => name) ?? [])];
   if (ports.length === 0) return state;
@@ -74,7 +76,13 @@ function takes(bound: IpAddress, addresses: readonly IpAddress[]): boolean {
   return addresses.some((address) => bound === address || bound === (familyOf(address) === 4 ? "0.0.0.0" : "::"));
 }
 
-function portOfCheck(check: string): string[] {
-  const parts = partsOfCheck(check);
-  return parts === undefined || parts.kind === "command" ? [] : [`tcp/${parts.port}`];
+/** Whether `other` listens at every port at which `holder` did at its last report. */
+export function servesAllPorts(other: Place, holder: Place, { agents }: World): boolean {
+  const portsAt = (place: Place): Port[] =>
+    (agents.get(place.instance)?.status.listeners ?? [])
+      .filter(({ address }) => takes(address, [place.private]))
+      .map(({ port }) => port);
+  const needed = portsAt(holder).filter((port) => partsOfPort(port).number < outgoingPortMin);
+  const served = new Set(portsAt(other));
+  return needed.length > 0 && needed.every((port) => served.has(port));
 }

@@ -27,6 +27,7 @@ import {
   movingAt,
   remapsInForce,
 } from "./address-remaps.ts";
+import { withBypasses } from "./bypass.ts";
 import { checkRequests } from "./checks.ts";
 import { isCutGradually } from "./cuts.ts";
 import type { AgentOrders } from "./edge.ts";
@@ -198,7 +199,7 @@ function agentAddress(name: string, remaps: AddressRemaps): AgentAddress | undef
     ...shareAt(name, remaps),
     ...(link !== undefined && cutsOf(name, remaps, link)),
   };
-  return withinPart(address, name, remaps);
+  return withinPart(withBypasses(address, remaps), name, remaps);
 }
 
 /** Limits a role to the part that moves. Only the instance with the rest of the address gets answers to what it opens. */

@@ -127,6 +127,14 @@ export interface RemapRecord {
   readonly failover?: Failover;
   /** The warnings that still held at the end. */
   readonly warnings?: readonly string[];
+  /** Why the address had gone back to the source at the end. */
+  readonly returned?: string;
+}
+
+/** A side that gets no new flows for now; see bypass.ts. */
+export interface Bypass {
+  readonly instance: string;
+  readonly reason: string;
 }
 
 export interface Failover {
@@ -227,6 +235,7 @@ export interface RemapLive {
   /** Fault that a node reports after the flip. */
   readonly trouble?: BatonError;
   readonly checks?: readonly CheckResult[] | undefined;
+  readonly bypass?: Bypass | undefined;
   readonly unserved?: readonly UnservedPort[];
   readonly warnings?: readonly string[] | undefined;
   /** When the ramp made its last step, monotonic milliseconds; absent while it pauses. */

@@ -62,7 +62,7 @@ export function absenceText(state: RemapState, context: Context): string {
   return hasAnswered(state, context) ? "; it is not connected, but its kernel answers" : "; it is not connected";
 }
 
-function isSilent(state: RemapState, context: Context): boolean {
+export function isSilent(state: RemapState, context: Context): boolean {
   const { silence } = state.live;
   const sent = linkReportOf(state, context.view)?.probesSent ?? 0n;
   const canAnswer = hasAnswered(state, context) || state.record.failover?.unattended === true;

@@ -8,7 +8,9 @@
  * already has its orders. Until all gateways have answered, it sends nothing to the source, the target and the other owners
  * (see {@link isHeldBack}).
  */
+
 import { type AddressRemaps, placementOf, remapsInForce } from "./address-remaps.ts";
+import { noteBypass } from "./bypass.ts";
 import {
   barrierWaits,
   edgeWaits,
@@ -23,7 +25,14 @@ import { onlyEndsRelay } from "./entry.ts";
 import { measure } from "./figures.ts";
 import { observeFlip } from "./flip.ts";
 import { hasReached } from "./phase.ts";
-import { type RemapRecord, type RemapState, type SwitchStage, switchBarrierId, type Wait } from "./record.ts";
+import {
+  type EndOutcome,
+  type RemapRecord,
+  type RemapState,
+  type SwitchStage,
+  switchBarrierId,
+  type Wait,
+} from "./record.ts";
 import { mayRetireInDrain } from "./retirement.ts";
 import {
   amend,
@@ -46,7 +55,8 @@ type Switching = StateIn<"switching">;
 /** A stage that lasts this long is stored, so that the next leader need not hold its nodes back. */
 const unstoredMaxMs = 200;
 
-export function observeSwitching(state: Switching, _event: EventOf<"observed">, context: Context): Step {
+export function observeSwitching(before: Switching, _event: EventOf<"observed">, context: Context): Step {
+  const state = noteBypass(before, context);
   const { later } = context.view;
   if (later.settled) return overtaken(state, context);
   // The later remap was armed at every gateway, so they all have had this flip. It needs the nodes that are held back.
@@ -102,8 +112,13 @@ function afterSwitch(state: RemapState, context: Context, more: Partial<RemapRec
   const effects: readonly Effect[] = [{ kind: "place", record }, { kind: "store" }];
   if (state.record.policy.follow && !onlyEndsRelay(state.record))
     return enter(state, { kind: "draining", cut: false }, context, more, effects);
-  const outcome = state.live.flows.cut > 0 ? "cut" : "completed";
-  return enter(state, { kind: "finalizing", outcome }, context, {}, effects);
+  return enter(state, { kind: "finalizing", outcome: outcomeWithoutDrain(state, context) }, context, {}, effects);
+}
+
+function outcomeWithoutDrain({ record, live }: RemapState, { view }: Context): EndOutcome {
+  if (live.flows.cut > 0) return "cut";
+  const isGone = record.failover?.unattended === true && view.world.agents.get(record.source)?.connected !== true;
+  return isGone && !onlyEndsRelay(record) ? "source-lost" : "completed";
 }
 
 /** A later remap has moved the address on and completed its switch, so this switch is obsolete. */
@@ -111,7 +126,7 @@ function overtaken(state: RemapState, context: Context): Step {
   if (!context.view.later.returned && !onlyEndsRelay(state.record))
     return state.record.policy.follow
       ? enter(state, { kind: "draining", cut: false }, context)
-      : enter(state, { kind: "finalizing", outcome: state.live.flows.cut > 0 ? "cut" : "completed" }, context);
+      : enter(state, { kind: "finalizing", outcome: outcomeWithoutDrain(state, context) }, context);
   const targetUp = context.view.world.agents.get(state.record.target)?.connected === true;
   return enter(state, { kind: "finalizing", outcome: targetUp ? "completed" : "target-lost" }, context);
 }

@@ -4,7 +4,9 @@ import type { Remap, RemapOutcome } from "../api/remap.ts";
 import type { AddressView } from "../api/views.ts";
 import { comparePorts } from "../flow/port.ts";
 import { type AddressRemaps, holderOf, placementOf, relayOf } from "./address-remaps.ts";
+import { bypassWarnings } from "./bypass.ts";
 import { relayLinkOf } from "./entry.ts";
+import { areFlowsUnknown } from "./figures.ts";
 import { stillHolds } from "./phase.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
 import { stallOf } from "./stall-watch.ts";
@@ -53,14 +55,17 @@ export function remapOf(state: RemapState): Remap {
     ...drainProgressOf(state),
     ...(record.companions && { companions: record.companions }),
     ...(record.failover && { failover: record.failover.reason }),
+    ...(record.returned !== undefined && { returned: record.returned }),
+    ...(areFlowsUnknown(state) && { flowsUnknown: true }),
   };
 }
 
 function drainProgressOf({ record, live }: RemapState): Partial<Remap> {
-  const { checks, sides, samples, warnings = record.warnings } = live;
+  const { checks, sides, samples } = live;
+  const warnings = [...bypassWarnings({ record, live }), ...(live.warnings ?? record.warnings ?? [])];
   const { busy, estimate } = record.phase.kind === "draining" ? live : {};
   return {
-    ...(warnings && { warnings }),
+    ...(warnings.length > 0 && { warnings }),
     ...(checks !== undefined && checks.length > 0 && { checks }),
     ...(record.ramp !== undefined && stillHolds(record) && { rampToPercent: record.ramp.toPercent }),
     ...(sides && { sides }),

@@ -1,4 +1,5 @@
 /** What checklists and edges share: the facts from which they compute, and the wait for one node. */
+import type { Check } from "../api/check.ts";
 import type { AgentAddress, AgentState } from "../node/state.ts";
 import type { AddressRemaps, Later } from "./address-remaps.ts";
 import type { RemapRecord, RemapState, Wait } from "./record.ts";
@@ -11,6 +12,8 @@ export interface View {
   readonly later: Later;
   /** The remaps that move the other addresses of the group. */
   readonly companions?: readonly RemapState[];
+  /** The address's own checks that concern what the remap moves. */
+  readonly ownChecks?: readonly Check[];
 }
 
 export type Test<Facts> = (facts: Facts) => boolean | undefined;

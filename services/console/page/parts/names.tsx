@@ -1,6 +1,8 @@
 /** Links and badges for instances, addresses and remaps. */
+
 import type { JSX } from "preact";
 import type { RemapPhase } from "../../../../src/core/api/remap.ts";
+import { endWord } from "../../../../src/core/api/report.ts";
 import { isEnded } from "../../model/curve.ts";
 import type { FleetInstance, InstanceState } from "../../model/fleet.ts";
 import type { RemapRow } from "../../model/tables.ts";
@@ -61,10 +63,12 @@ export function StateBadges({ instance }: { readonly instance: FleetInstance }):
   );
 }
 
-export function PhaseBadge({ remap: { phase, outcome, stall } }: { readonly remap: RemapRow }): JSX.Element {
+export function PhaseBadge({ remap }: { readonly remap: RemapRow }): JSX.Element {
+  const { phase, stall } = remap;
+  const word = endWord(remap);
   if (stall !== undefined) return <Badge tone="bad">stalled</Badge>;
-  if (outcome === undefined || outcome === phase) return <Badge tone={phaseTones[phase]}>{phase}</Badge>;
-  return <Badge tone={outcome === "cut" ? "warn" : "bad"}>{outcome.replace("-", " ")}</Badge>;
+  if (word === undefined) return <Badge tone={phaseTones[phase]}>{phase}</Badge>;
+  return <Badge tone={word === "cut" || word === "returned" ? "warn" : "bad"}>{word.replace("-", " ")}</Badge>;
 }
 
 export function RemapTags({ remap }: { readonly remap: RemapRow }): JSX.Element {

@@ -1,14 +1,15 @@
 /** A remap in words and figures: what it waits for, and how it has ended. */
+
 import type { JSX } from "preact";
 import { formatDuration } from "../../../../src/core/api/duration.ts";
-import type { RemapOutcome } from "../../../../src/core/api/remap.ts";
 import { counted, formatBytes, formatCount } from "../../../../src/core/api/units.ts";
 import { endMsOf, isEnded } from "../../model/curve.ts";
 import { hasFlipped } from "../../model/fleet.ts";
 import { deadlineAtMs } from "../../model/outlook.ts";
 import type { RemapRow } from "../../model/tables.ts";
+import { verdictOf } from "../../model/verdict.ts";
 import { useCluster } from "../cluster.ts";
-import { Card, Facts, Notice, type Tone } from "../parts/layout.tsx";
+import { Card, Facts, Notice } from "../parts/layout.tsx";
 import { DrainEnd } from "../parts/remap-table.tsx";
 import { Absolute, Relative, roughly } from "../parts/time.tsx";
 
@@ -18,29 +19,12 @@ interface Props {
 
 const waitsShownMax = 5;
 
-const verdicts: Readonly<Record<RemapOutcome, (remap: RemapRow) => readonly [Tone, string]>> = {
-  completed: ({ source, target, policy }) =>
-    policy.follow
-      ? ["good", `The address has moved to ${target}, and ${source} has finished its connections.`]
-      : ["warn", `The address has moved to ${target} at once, without its connections.`],
-  cut: ({ target, flows }) => [
-    "warn",
-    `The address has moved to ${target}. The cut has reset ${counted(flows.cut, "connection")}.`,
-  ],
-  "source-lost": ({ source, flows }) => [
-    "bad",
-    `${source} failed during the drain, with ${counted(flows.lost, "open connection")}.`,
-  ],
-  "target-lost": ({ target }) => ["bad", `${target} failed during the remap.`],
-  aborted: ({ source }) => ["plain", `The remap was aborted, and the address has stayed at ${source}.`],
-};
-
 export function Verdict({ remap }: Props): JSX.Element {
   const { remaps } = useCluster().tables;
   const later = [...remaps.values()].find(
     ({ address, generation }) => address === remap.address && generation > remap.generation,
   );
-  const [tone, text] = verdicts[remap.outcome ?? "completed"](remap);
+  const [tone, text] = verdictOf(remap);
   return (
     <Notice tone={tone}>
       <strong>{text}</strong>{" "}
@@ -85,13 +69,15 @@ export function Figures({ remap }: Props): JSX.Element {
   const { remaps } = useCluster().tables;
   const { flows, followed, channel, switchMs, longestSilenceMs, offline } = remap;
   const [startMs = 0, endMs] = [remap.phaseAtMs.preparing, endMsOf(remap)];
+  const ofSource = (count: number): string => (remap.flowsUnknown ? "unknown" : formatCount(count));
   const ofDrain = {
-    "Open at the switch": formatCount(flows.atSwitch),
-    "Still open": !isEnded(remap) && formatCount(flows.remaining),
-    "Ended by themselves": formatCount(flows.closed),
+    "Open at the switch": ofSource(flows.atSwitch),
+    "Still open": !isEnded(remap) && ofSource(flows.remaining),
+    [`Stayed at ${remap.source}`]: remap.returned !== undefined && ofSource(flows.remaining),
+    "Ended by themselves": ofSource(flows.closed),
     Superseded: flows.superseded > 0 && formatCount(flows.superseded),
     Cut: formatCount(flows.cut),
-    Lost: formatCount(flows.lost),
+    Lost: ofSource(flows.lost),
     [`New at ${remap.target}`]: formatCount(flows.newAtTarget),
     Forwarded: `${formatBytes(followed.bytes)} in ${counted(followed.packets, "packet")}`,
   };

@@ -10,8 +10,8 @@ interface Props {
   readonly remap: RemapRow;
 }
 
-export function Checks({ remap: { policy, checks = [], target } }: Props): JSX.Element | null {
-  if (policy.checks === undefined) return null;
+export function Checks({ remap: { policy, checks = [], target, outcome } }: Props): JSX.Element | null {
+  if (policy.checks === undefined || (outcome !== undefined && checks.length === 0)) return null;
   const resultOf = (name: string) => checks.find(({ check }) => check === name);
   const columns: readonly Column<string>[] = [
     { name: "Check", cell: (name) => <span class="mono">{name}</span> },

@@ -1,5 +1,7 @@
 /** The remaps that the leader remembers, open and ended. */
+
 import type { JSX } from "preact";
+import { endWord } from "../../../../src/core/api/report.ts";
 import { isNoOlder } from "../../model/curve.ts";
 import type { RemapRow } from "../../model/tables.ts";
 import { useCall, useCluster } from "../cluster.ts";
@@ -25,8 +27,8 @@ export function useHistory(address: string): Answer<readonly RemapRow[]> | undef
 
 export function HistoryView(): JSX.Element {
   const wanted = parameter("q").trim();
-  const matches = ({ id, address, source, target, requestedBy, phase, outcome }: RemapRow): boolean =>
-    [id, address, source, target, requestedBy, outcome ?? phase].some((text) => text.includes(wanted));
+  const matches = ({ id, address, source, target, requestedBy, ...rest }: RemapRow): boolean =>
+    [id, address, source, target, requestedBy, endWord(rest) ?? rest.phase].some((text) => text.includes(wanted));
   const empty = wanted ? (
     <>
       No remap matches. <a href="/remaps">Show all remaps</a>.

@@ -93,6 +93,7 @@ export function evacuationToProto(evacuation: Evacuation): proto.Evacuation {
       error: error && errorToProto(error),
     })),
     stopReason: evacuation.stopReason ?? "",
+    inUse: evacuation.inUse ?? "",
     undo: evacuation.undo ?? false,
   };
 }
@@ -107,6 +108,7 @@ export function evacuationFromProto(message: proto.Evacuation): Result<Evacuatio
     parallel: readInteger("parallel", message.parallel, 1, parallelMax),
     policy: readPolicy(message.policy),
     moves: readList("moves", message.moves, movesMax, readEvacuationMove),
+    ...(message.inUse !== "" && { inUse: readText("in_use", message.inUse) }),
     ...(message.stopReason !== "" && { stopReason: readText("stop_reason", message.stopReason) }),
     ...(message.undo && { undo: true }),
   }));

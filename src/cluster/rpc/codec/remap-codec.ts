@@ -86,6 +86,8 @@ export function remapToProto(remap: Remap): RemapMessage {
     warnings: [...(remap.warnings ?? [])],
     companions: [...(remap.companions ?? [])],
     failover: remap.failover ?? "",
+    returned: remap.returned ?? "",
+    flowsUnknown: remap.flowsUnknown ?? false,
     ...drainToProto(remap),
   };
 }
@@ -135,6 +137,8 @@ export function readRemap(message: RemapMessage): Remap {
       companions: readList("companions", message.companions, remapsPerPageMax, (id, field) => readId(field, id)),
     }),
     ...(message.failover !== "" && { failover: readText("failover", message.failover) }),
+    ...(message.returned !== "" && { returned: readText("returned", message.returned) }),
+    ...(message.flowsUnknown && { flowsUnknown: true }),
     ...readDrainFields(message),
     ...(message.stall && {
       stall: {

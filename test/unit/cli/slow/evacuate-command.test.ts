@@ -75,6 +75,45 @@ test("--wait completed waits for a drain that has begun before, and stores no ev
   expect(storedKeys(cluster, "evacuation.")).toEqual([]);
 });
 
+test("--wait completed fails if an address has returned, and so does the evacuation (V8)", async () => {
+  const cluster = await twoAddresses();
+  cluster.node("vm-a").open(publicA, 1);
+  const line = "evacuate vm-a --check tcp:443 --on-failure return --linger 0s --wait completed";
+  const ran = await run(cluster, line, (out) => {
+    if (out.includes("vm-b: draining")) Object.assign(cluster.node("vm-b"), { failsChecks: true }).report();
+    return true;
+  });
+  const inUse = `vm-a is in use: ${publicA} is mapped to vm-a`;
+  expect(ran).toMatchObject({ code: 1, err: expect.stringContaining(inUse) });
+  expect(ran.out).toContain("completed (returned), the address went back because the check tcp:443 failed at vm-b");
+  expect(JSON.parse((await run(cluster, "evacuations --json")).out)).toMatchObject([
+    { phase: "failed", inUse, moves: [{ state: "failed" }, { state: "completed" }] },
+  ]);
+});
+
+test("a watch fails if the instance has got another address (V8)", async () => {
+  const cluster = await twoAddresses();
+  const { id } = await cluster.ask((leader) => leader.evacuations.start(evacuationOrder()));
+  await cluster.clock.advance(10_000);
+  await cluster.ask((leader) => leader.addAddress({ address: ip("203.0.113.12"), instance: "vm-a" }, "test"));
+  expect(await run(cluster, `evacuations watch ${id}`)).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(/113.12/),
+  });
+});
+
+test("--dry-run has the warnings and the refusals of its remaps", async () => {
+  const cluster = await twoAddresses();
+  await cluster.ask((leader) => leader.updateAddress(publicA, { standbys: ["vm-b"], checks: ["tcp:443"] }, "ops"));
+  cluster.node("vm-b").failsChecks = true;
+  await cluster.clock.advance(2_000);
+  const { code, out } = await run(cluster, "evacuate vm-a --offline-source --dry-run");
+  expect([code, out]).toEqual([
+    3,
+    expect.stringMatching(/warning +the check tcp:443 fails at vm-b.*\nrefused +NO_OFF/),
+  ]);
+});
+
 test("an instance that drains gets no address, unless --to names it", async () => {
   const cluster = await moving("draining");
   const planned = async (line: string): Promise<unknown> =>

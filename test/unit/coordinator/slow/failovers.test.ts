@@ -1,9 +1,18 @@
 /** Failovers at real coordinators in simulated time. */
+
 import { describe, expect, it, onTestFinished } from "vitest";
+import type { RemapPolicy } from "../../../../src/core/api/policy.ts";
 import type { AddressUpdate } from "../../../../src/core/api/requests.ts";
 import { ip, publicA } from "../../../support/fake-cluster.ts";
 import { SimulatedCluster } from "../../../support/simulated-cluster.ts";
-import { allRemaps, answerTo, holders, storedAudits } from "../../../support/simulated-requests.ts";
+import {
+  allRemaps,
+  answerTo,
+  holders,
+  quickPolicy,
+  remapRequest,
+  storedAudits,
+} from "../../../support/simulated-requests.ts";
 
 const names = ["vm-a", "vm-b", "vm-c", "vm-d", "vm-e", "vm-f"];
 
@@ -145,5 +154,102 @@ describe("the brake (W5)", () => {
     }
     expect(await holdersAfter(cluster, 30_000)).toEqual(["vm-d", "vm-e", "vm-c"]);
     expect(await holdersAfter(cluster, 20_000)).toEqual(["vm-d", "vm-e", "vm-f"]);
+  });
+});
+
+describe("the report of a failover (W9)", () => {
+  it("has the connections that the trackers knew at the dead holder", async () => {
+    const cluster = await guarded({ standbys });
+    cluster.node("vm-a").open(publicA, 20);
+    kill(cluster, "vm-a");
+    await cluster.clock.advance(5_000);
+    await cluster.ask((leader) => leader.removeInstance("vm-a", "ops"));
+    await cluster.clock.advance(2_000);
+    const [remap] = await allRemaps(cluster);
+    expect([remap?.flows.lost, remap?.flowsUnknown]).toEqual([20, undefined]);
+  });
+
+  it("says that they are unknown if the leader has never heard the holder", async () => {
+    const cluster = await guarded({ standbys });
+    (await cluster.leader()).crash();
+    kill(cluster, "vm-a");
+    await cluster.clock.advance(20_000);
+    expect(await allRemaps(cluster)).toMatchObject([{ flowsUnknown: true }]);
+  });
+});
+
+describe("new connections (W8)", () => {
+  const checks = ["tcp:443"];
+  const shared = { sharePercent: 20, clientAffinityMs: 60_000 };
+
+  async function draining(policy: Partial<RemapPolicy>, update: AddressUpdate = {}): Promise<SimulatedCluster> {
+    const cluster = await guarded(update);
+    cluster.node("vm-a").open(publicA, 1);
+    const request = remapRequest(publicA, "vm-b", { policy: { ...quickPolicy, ...policy } });
+    await cluster.ask((leader) => leader.createRemap(request));
+    await cluster.clock.advance(3_000);
+    return cluster;
+  }
+
+  /** The share and the affinity at the entry, a second later. */
+  async function ordersAt(cluster: SimulatedCluster, entry: string): Promise<unknown[]> {
+    await cluster.clock.advance(1_000);
+    const address = cluster.node(entry).agentState?.addresses[0];
+    return [address?.share?.percent, address?.follows[0]?.clientAffinityMs];
+  }
+
+  it("avoid a dead source, also at the next leader, until it answers again", async () => {
+    const cluster = await draining(shared);
+    cluster.cutOff.add("vm-a");
+    expect(await ordersAt(cluster, "vm-b")).toEqual([20, 60_000]);
+    silence(cluster, "vm-a", ["vm-b"]);
+    expect(await ordersAt(cluster, "vm-b")).toEqual([100, undefined]);
+    await cluster.clock.advance(1_000);
+    expect(await troubles(cluster)).toContain("vm-a gets no new connections of 203.0.113.10");
+    (await cluster.leader()).crash();
+    await cluster.leader();
+    expect(await ordersAt(cluster, "vm-b")).toEqual([100, undefined]);
+    cluster.node("vm-b").silentHosts.clear();
+    expect(await ordersAt(cluster, "vm-b")).toEqual([20, 60_000]);
+  });
+
+  it.each([
+    ["vm-b", {}],
+    ["vm-a", { steer: "source" }],
+  ] as const)("at the entry %s avoid the one side that fails a check", async (entry, steering) => {
+    const cluster = await draining({ ...shared, ...steering }, { checks });
+    for (const [source, target, ...orders] of [
+      [true, false, 100, undefined],
+      [true, true, 20, 60_000],
+      [false, true, 0, undefined],
+      [false, false, 20, 60_000],
+    ] as const) {
+      Object.assign(cluster.node("vm-a"), { failsChecks: source }).report();
+      Object.assign(cluster.node("vm-b"), { failsChecks: target }).report();
+      expect(await ordersAt(cluster, entry)).toEqual(orders);
+    }
+  });
+
+  it.each<[string, Partial<RemapPolicy>, AddressUpdate, string]>([
+    ["the source of a share", shared, {}, "vm-a"],
+    ["a relay that passes the checks", { steer: "source" }, { checks }, "vm-a"],
+    ["no relay whose server may be stopped", { steer: "source" }, {}, "vm-b"],
+    ["no source of a plain drain", {}, { checks }, "vm-b"],
+  ])("go from a dead target to %s", async (_, policy, update, holder) => {
+    const cluster = await draining(policy, update);
+    kill(cluster, "vm-b");
+    silence(cluster, "vm-b", ["vm-a"]);
+    expect(await holdersAfter(cluster, 2_000)).toEqual([holder]);
+    await cluster.clock.advance(3_000);
+    expect((await allRemaps(cluster)).at(-1)).toMatchObject({ target: holder, phase: "draining" });
+  });
+
+  it("go past a dead relay to the holder, if the address has standbys", async () => {
+    const cluster = await draining({ steer: "source" }, { standbys: ["vm-c"] });
+    kill(cluster, "vm-a");
+    await cluster.clock.advance(1_500);
+    const [, failover] = await allRemaps(cluster);
+    expect(failover).toMatchObject({ target: "vm-b", failover: expect.stringContaining("the relay vm-a") });
+    expect(cluster.node("gw1").gatewayState?.mappings).toMatchObject([{ private: failover?.targetPrivate }]);
   });
 });

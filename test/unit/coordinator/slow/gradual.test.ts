@@ -70,9 +70,28 @@ describe("a check (R22)", () => {
     await cluster.clock.advance(2_000);
     setSick(cluster, true);
     expect(await remapsAfter(cluster, 10_000)).toMatchObject([
-      { remarks: ["a later remap has moved 203.0.113.10 back to vm-a"] },
+      { returned: "the check tcp:443 failed at vm-b" },
       { requestedBy: "check tcp:443", target: "vm-a", outcome: "completed" },
     ]);
+    (await cluster.leader()).crash();
+    expect((await allRemaps(cluster)).map(({ returned }) => returned)).toEqual([expect.any(String), undefined]);
+  });
+
+  it("of the address applies to remaps and evacuations, unless they skip it", async () => {
+    const cluster = await twoAddresses();
+    await cluster.ask((leader) => leader.updateAddress(publicA, { checks: ["tcp:443"] }, "ops"));
+    setSick(cluster, true);
+    await cluster.ask((leader) => leader.evacuations.start(evacuationOrder({ to: ["vm-b"] })));
+    expect(await remapsAfter(cluster, 30_000)).toMatchObject([{ phase: "aborted" }, { phase: "completed" }]);
+    expect((await start(cluster, { skipChecks: true })).policy).toEqual(quickPolicy);
+    await cluster.clock.advance(5_000);
+    expect(await holders(cluster)).toEqual(["vm-b", "vm-b"]);
+  });
+
+  it("of the address applies to a remap of ports only if it tests one of them", async () => {
+    const cluster = await twoAddresses();
+    await cluster.ask((leader) => leader.updateAddress(publicA, { checks: ["tcp:22", "tcp:443"] }, "ops"));
+    expect((await start(cluster, { ports: ["tcp/443"] })).policy.checks).toEqual(["tcp:443"]);
   });
 
   it.each([{ checks: ["tcp:443"] }, { sharePercent: 10 }, { cutOverMs: 1_000 }, { closeIdleMs: 60_000 }])(

@@ -58,7 +58,7 @@ export const MoveState = {
   DRAINING: 3,
   /** COMPLETED - The remap is completed, or the address had left the instance before its turn. */
   COMPLETED: 4,
-  /** FAILED - The remap was refused or aborted. */
+  /** FAILED - The remap was refused or aborted, or the address had moved back when the evacuation ended. */
   FAILED: 5,
 } as const;
 
@@ -152,6 +152,8 @@ export interface Evacuation {
   stopReason: string;
   /** The moves bring addresses back to `source`. */
   undo: boolean;
+  /** Why the instance was not free when the last move ended. It may have got another address meanwhile. */
+  inUse: string;
 }
 
 export interface GetEvacuationRequest {
@@ -721,6 +723,7 @@ function createBaseEvacuation(): Evacuation {
     moves: [],
     stopReason: "",
     undo: false,
+    inUse: "",
   };
 }
 
@@ -758,6 +761,9 @@ export const Evacuation: MessageFns<Evacuation> = {
     }
     if (message.undo !== false) {
       writer.uint32(80).bool(message.undo);
+    }
+    if (message.inUse !== "") {
+      writer.uint32(90).string(message.inUse);
     }
     return writer;
   },
@@ -855,6 +861,14 @@ export const Evacuation: MessageFns<Evacuation> = {
             message.undo = reader.bool();
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.inUse = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -886,6 +900,7 @@ export const Evacuation: MessageFns<Evacuation> = {
     message.moves = object.moves?.map((e) => EvacuationMove.fromPartial(e)) || [];
     message.stopReason = object.stopReason ?? "";
     message.undo = object.undo ?? false;
+    message.inUse = object.inUse ?? "";
     return message;
   },
 };

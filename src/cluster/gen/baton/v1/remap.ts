@@ -401,7 +401,11 @@ export interface RemapPolicy {
     | bigint
     | undefined;
   /** The source resets TCP connections that have carried no data for this time, milliseconds. */
-  closeIdleMs?: bigint | undefined;
+  closeIdleMs?:
+    | bigint
+    | undefined;
+  /** The address's own checks are not added to `checks`. A Remap leaves this out. */
+  skipChecks?: boolean | undefined;
 }
 
 export interface CreateRemapRequest {
@@ -461,6 +465,7 @@ export interface RemapPolicyRequest {
   rampMs?: bigint | undefined;
   cutOverMs?: bigint | undefined;
   closeIdleMs?: bigint | undefined;
+  skipChecks?: boolean | undefined;
 }
 
 export interface Remap {
@@ -541,6 +546,10 @@ export interface Remap {
   companions: string[];
   /** Why the coordinators started this remap as a failover; empty: they did not. */
   failover: string;
+  /** Why the address went back to the source before this remap was completed; empty: it did not. */
+  returned: string;
+  /** Nobody has counted the source's connections, so their zeros in `flows` mean nothing. */
+  flowsUnknown: boolean;
 }
 
 export interface CheckResult {
@@ -891,6 +900,7 @@ function createBaseRemapPolicy(): RemapPolicy {
     rampMs: undefined,
     cutOverMs: undefined,
     closeIdleMs: undefined,
+    skipChecks: undefined,
   };
 }
 
@@ -967,6 +977,9 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
         throw new globalThis.Error("value provided for field message.closeIdleMs of type uint64 too large");
       }
       writer.uint32(160).uint64(message.closeIdleMs);
+    }
+    if (message.skipChecks !== undefined) {
+      writer.uint32(168).bool(message.skipChecks);
     }
     return writer;
   },
@@ -1128,6 +1141,14 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
             message.closeIdleMs = reader.uint64() as bigint;
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.skipChecks = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1171,6 +1192,7 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
     message.closeIdleMs = (object.closeIdleMs !== undefined && object.closeIdleMs !== null)
       ? BigInt(object.closeIdleMs)
       : undefined;
+    message.skipChecks = object.skipChecks ?? undefined;
     return message;
   },
 };
@@ -1515,6 +1537,7 @@ function createBaseRemapPolicyRequest(): RemapPolicyRequest {
     rampMs: undefined,
     cutOverMs: undefined,
     closeIdleMs: undefined,
+    skipChecks: undefined,
   };
 }
 
@@ -1591,6 +1614,9 @@ export const RemapPolicyRequest: MessageFns<RemapPolicyRequest> = {
         throw new globalThis.Error("value provided for field message.closeIdleMs of type uint64 too large");
       }
       writer.uint32(160).uint64(message.closeIdleMs);
+    }
+    if (message.skipChecks !== undefined) {
+      writer.uint32(168).bool(message.skipChecks);
     }
     return writer;
   },
@@ -1752,6 +1778,14 @@ export const RemapPolicyRequest: MessageFns<RemapPolicyRequest> = {
             message.closeIdleMs = reader.uint64() as bigint;
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.skipChecks = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1797,6 +1831,7 @@ export const RemapPolicyRequest: MessageFns<RemapPolicyRequest> = {
     message.closeIdleMs = (object.closeIdleMs !== undefined && object.closeIdleMs !== null)
       ? BigInt(object.closeIdleMs)
       : undefined;
+    message.skipChecks = object.skipChecks ?? undefined;
     return message;
   },
 };
@@ -1834,6 +1869,8 @@ function createBaseRemap(): Remap {
     samples: [],
     companions: [],
     failover: "",
+    returned: "",
+    flowsUnknown: false,
   };
 }
 
@@ -1934,6 +1971,12 @@ export const Remap: MessageFns<Remap> = {
     }
     if (message.failover !== "") {
       writer.uint32(250).string(message.failover);
+    }
+    if (message.returned !== "") {
+      writer.uint32(258).string(message.returned);
+    }
+    if (message.flowsUnknown !== false) {
+      writer.uint32(264).bool(message.flowsUnknown);
     }
     return writer;
   },
@@ -2199,6 +2242,22 @@ export const Remap: MessageFns<Remap> = {
             message.failover = reader.string();
             continue;
           }
+          case 32: {
+            if (tag !== 258) {
+              break;
+            }
+
+            message.returned = reader.string();
+            continue;
+          }
+          case 33: {
+            if (tag !== 264) {
+              break;
+            }
+
+            message.flowsUnknown = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2269,6 +2328,8 @@ export const Remap: MessageFns<Remap> = {
     message.samples = object.samples?.map((e) => DrainSample.fromPartial(e)) || [];
     message.companions = object.companions?.map((e) => e) || [];
     message.failover = object.failover ?? "";
+    message.returned = object.returned ?? "";
+    message.flowsUnknown = object.flowsUnknown ?? false;
     return message;
   },
 };

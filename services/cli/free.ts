@@ -1,0 +1,35 @@
+/** Fails a command while an instance is in use, so that a script does not stop it. */
+import type { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
+import type { Remap } from "../../src/core/api/remap.ts";
+import { type Use, type UseFacts, usesOf, usesOfSource, useText } from "../../src/core/api/use.ts";
+import { exitCodes } from "./exit-code.ts";
+import { CommandFailed } from "./failure.ts";
+
+/** The instance has no part in any address. */
+export async function expectFree(coordinators: BatonClient, instance: string): Promise<void> {
+  const [facts, floating] = await Promise.all([readFacts(coordinators), coordinators.listFloatingAddresses()]);
+  expectNone(usesOf(instance, { ...facts, floating }));
+}
+
+/** The sources serve nothing of what these remaps have moved. */
+export async function expectFreeSources(coordinators: BatonClient, remaps: readonly Remap[]): Promise<void> {
+  const facts = await readFacts(coordinators, remaps.length === 1 ? remaps[0]?.address : undefined);
+  expectNone(remaps.flatMap((remap) => usesOfSource(remap, facts)));
+}
+
+/** An address may move between two calls, so the remaps are read before and after the addresses. */
+async function readFacts(coordinators: BatonClient, address?: Remap["address"]): Promise<UseFacts> {
+  const open = () =>
+    coordinators.listRemaps({ ...(address && { address }), openOnly: true, limit: Number.MAX_SAFE_INTEGER });
+  const before = await open();
+  const addresses = await coordinators.listAddresses();
+  return { addresses, remaps: [...before, ...(await open())] };
+}
+
+function expectNone([use]: readonly Use[]): void {
+  if (use === undefined) return;
+  const next = use.kind.startsWith("floating")
+    ? `run baton floating on ${use.instance}`
+    : `see what has changed: baton remaps --address ${use.address}`;
+  throw new CommandFailed(exitCodes.failed, useText(use), next);
+}

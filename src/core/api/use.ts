@@ -1,0 +1,99 @@
+/** Decides whether an instance is free: it is if it has no use. Commands, evacuations and the console all ask here. */
+
+/** Why clients of an address depend on an instance. */
+export interface Use {
+  readonly instance: string;
+  readonly address: string;
+  readonly kind: "holds" | "relays" | "arriving" | "leaving" | "floating" | "floating-connections";
+  /** Absent: the address, without the ports that have a mapping of their own. */
+  readonly ports?: readonly string[] | undefined;
+  readonly remap?: string;
+}
+
+interface Mapping {
+  readonly instance: string;
+  readonly relay?: string;
+}
+
+interface MappedAddress extends Mapping {
+  readonly address: string;
+  readonly ports?: readonly (Mapping & { readonly port: string })[];
+}
+
+interface Move {
+  readonly id: string;
+  readonly address: string;
+  readonly source: string;
+  readonly target: string;
+  readonly phase: string;
+  readonly policy: { readonly ports?: readonly string[] };
+}
+
+interface FloatingAddress {
+  readonly address: string;
+  readonly hosts: readonly { readonly instance: string; readonly holds: boolean; readonly connectionsLeft: number }[];
+}
+
+export interface UseFacts {
+  readonly addresses: readonly MappedAddress[];
+  /** At least the open ones. */
+  readonly remaps: readonly Move[];
+  readonly floating?: readonly FloatingAddress[];
+}
+
+export function allUses({ addresses, remaps, floating = [] }: UseFacts): Use[] {
+  return [...addresses.flatMap(usesByMappings), ...remaps.flatMap(usesByRemap), ...floating.flatMap(usesByFloating)];
+}
+
+/** Empty: the instance is free. */
+export function usesOf(instance: string, facts: UseFacts): Use[] {
+  return allUses(facts).filter((use) => use.instance === instance);
+}
+
+/** Empty: the source serves nothing of what the remap has moved. It may still be the relay. */
+export function usesOfSource({ address, source, target, policy }: Move, facts: UseFacts): Use[] {
+  if (source === target) return [];
+  const own = facts.addresses.filter((one) => one.address === address);
+  const apart = own.flatMap(({ ports = [] }) => ports.map(({ port }) => port));
+  const isMoved = ({ ports }: Use): boolean =>
+    policy.ports?.some((port) => ports?.includes(port) ?? !apart.includes(port)) ?? ports === undefined;
+  const remaps = facts.remaps.filter((one) => one.address === address);
+  return usesOf(source, { addresses: own, remaps }).filter((use) => use.kind !== "relays" && isMoved(use));
+}
+
+function usesByMappings(mapped: MappedAddress): Use[] {
+  const { address } = mapped;
+  const usesBy = ({ instance, relay }: Mapping, ports?: readonly string[]): Use[] => [
+    { instance, address, ports, kind: "holds" },
+    ...(relay === undefined ? [] : [{ instance: relay, address, ports, kind: "relays" } as const]),
+  ];
+  return [...usesBy(mapped), ...(mapped.ports ?? []).flatMap((mapping) => usesBy(mapping, [mapping.port]))];
+}
+
+/** After the switch, the mapping says whether the target still has the address. */
+function usesByRemap({ id, address, source, target, phase, policy }: Move): Use[] {
+  const use = { address, ports: policy.ports, remap: id };
+  const leaving: Use = { ...use, instance: source, kind: "leaving" };
+  if (["preparing", "arming", "switching"].includes(phase))
+    return [leaving, { ...use, instance: target, kind: "arriving" }];
+  return phase === "draining" || phase === "finalizing" ? [leaving] : [];
+}
+
+function usesByFloating({ address, hosts }: FloatingAddress): Use[] {
+  return hosts
+    .filter(({ holds, connectionsLeft }) => holds || connectionsLeft > 0)
+    .map(({ instance, holds }) => ({ instance, address, kind: holds ? "floating" : "floating-connections" }));
+}
+
+export function useText({ instance, address, kind, ports, remap }: Use): string {
+  const part = ports === undefined ? address : `${ports.join(", ")} of ${address}`;
+  const texts: Record<Use["kind"], string> = {
+    holds: `${part} is mapped to ${instance}`,
+    relays: `it relays ${part}`,
+    arriving: `remap ${remap} moves ${part} to it`,
+    leaving: `remap ${remap} still drains its connections of ${part}`,
+    floating: `it holds the floating address ${part}`,
+    "floating-connections": `it has connections of the floating address ${part}`,
+  };
+  return `${instance} is in use: ${texts[kind]}`;
+}
