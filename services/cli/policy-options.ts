@@ -76,8 +76,9 @@ export function addPolicyOptions(command: Command): Command {
     .option("--offline-source", "run the source agent's offlineHook at the end of the remap");
 }
 
+const duration = (flags: string, what: string): Option => new Option(flags, what).argParser(durationArgument);
+
 function gradualOptions(): Option[] {
-  const duration = (flags: string, what: string): Option => new Option(flags, what).argParser(durationArgument);
   return [
     checkOption("must pass at the target before the flip and at the end"),
     new Option("--skip-checks", "leave out the checks that the address has from `baton addresses set`"),
@@ -90,6 +91,12 @@ function gradualOptions(): Option[] {
       percentArgument,
     ),
     duration("--ramp <duration>", "raise the share to 100% over this time, while the checks pass"),
+    ...cutOptions(),
+  ];
+}
+
+export function cutOptions(): Option[] {
+  return [
     duration("--cut-over <duration>", "spread a cut over this time, idle connections first (default: all at once)"),
     duration("--close-idle <duration>", "reset old TCP connections that have carried no data for this time"),
   ];

@@ -122,6 +122,13 @@ export async function usableEndpoints(shell: Shell, options: CommonOptions): Pro
   return endpoints;
 }
 
+/** This host has floating addresses, and neither it nor the user knows a cluster. */
+export async function hasOnlyFloating(shell: Shell, options: CommonOptions): Promise<boolean> {
+  if (endpointTexts(shell, options).length > 0) return false;
+  if ((await import("./host-kind.ts")).hostKind(shell.env).kind !== "floating") return false;
+  return defaultEndpoints(await adoptOwnIdentity(shell.env)).length === 0;
+}
+
 /** On a coordinator's host, root administers the cluster through this socket. */
 const localSocket = "/run/baton/coordinator.sock";
 

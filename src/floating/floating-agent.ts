@@ -15,6 +15,8 @@ import { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
 import { DatabaseWarnings } from "./databases.ts";
 import { FloatingKernel, type KernelSettings } from "./floating-kernel.ts";
+import { HistoryFile } from "./history/history-file.ts";
+import { MoveRecorder } from "./history/recorder.ts";
 import { Ledger } from "./letting-go/ledger.ts";
 import { LostFlows } from "./letting-go/lost-flows.ts";
 import { StallWatch } from "./letting-go/stall-watch.ts";
@@ -50,6 +52,7 @@ export class FloatingAgent implements Disposable {
   readonly #list: AddressList;
   readonly databases: DatabaseWarnings;
   readonly ledger: Ledger;
+  readonly #moves: MoveRecorder;
   readonly #stalls: StallWatch;
   #hasCut = false;
   #nextCountMs = 0;
@@ -68,7 +71,8 @@ export class FloatingAgent implements Disposable {
     );
     this.#list = new AddressList(config.floating, new AddressStateFiles(config), this.census, log);
     this.databases = new DatabaseWarnings(this.census, log);
-    this.ledger = new Ledger(config, log);
+    this.#moves = new MoveRecorder(new HistoryFile(config, (message) => log.warn(message)), this.census, this.roles);
+    this.ledger = new Ledger(config, log, (losses) => this.#moves.noteLosses(losses));
     this.#stalls = this.#resources.use(
       new StallWatch({
         census: this.census,
@@ -208,6 +212,7 @@ export class FloatingAgent implements Disposable {
       this.#log.info({ address, role: roles.of(address), left: roles.left(address) }, "the role has changed");
     if (layout !== undefined) tables.setClients(layout, (address) => roles.connections(address));
     if (changed.length > 0) this.#reconcile(false);
+    this.#moves.noteRoles(this.addresses, beganMs);
   }
 
   #tellLosses(): void {

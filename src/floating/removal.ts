@@ -10,6 +10,7 @@ import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { SavedSysctls } from "../host/kernel/sysctl.ts";
 import type { FloatingConfig } from "./config.ts";
+import { historyPath } from "./history/history-file.ts";
 import { ledgerFile } from "./letting-go/ledger.ts";
 import { applyRouting } from "./routing.ts";
 import { removeTable } from "./tables.ts";
@@ -35,6 +36,7 @@ export function removeFloating(
   applyRouting(routes, { addresses: [], peers: [], served: [], marks: defaultMarks });
   removeTunnels(routes, listDevices(routes), []);
   new SavedSysctls(sysctlFile(config), onSysctlsLost).restore();
+  rmSync(historyPath(config), { force: true });
   rmSync(ledgerFile(config), { force: true });
   rmSync(sysctlFile(config), { force: true });
 }

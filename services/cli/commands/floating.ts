@@ -4,7 +4,8 @@ import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.t
 import type { ChannelSettings } from "../../../src/host/dataplane/floating/layout.ts";
 import { tunnelKinds } from "../../../src/host/dataplane/floating/tunnel.ts";
 import { catalogue } from "../catalogue.ts";
-import { action, addGroup, type CommandText, durationArgument, type Host, removeAliases } from "../command.ts";
+import { action, addGroup, type CommandText, type Host, removeAliases } from "../command.ts";
+import { drainOptions } from "../floating/drain-options.ts";
 import type { RemoveOptions } from "../floating/edit.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
 import { type PortOptions, portOptions } from "../floating/port-options.ts";
@@ -54,7 +55,7 @@ export function registerFloating(program: Command, host: Host): void {
       ),
     );
 
-  command({
+  const wait = command({
     usage: "wait",
     summary: "wait until this host neither holds a floating address nor has a connection of one",
     exitCodes: "0 this host is free, 1 the deadline has passed",
@@ -66,18 +67,20 @@ export function registerFloating(program: Command, host: Host): void {
       ...earlier,
       floatingArgument(text),
     ])
-    .option("--deadline <duration>", "stop waiting after this time (default: no limit)", durationArgument)
-    .addOption(
-      choice("--on-deadline <what>", "exit with 1 (fail, the default), or reset the connections (cut)", [
-        "fail",
-        "cut",
-      ]),
-    )
     .action(
       action(host, async (addresses: readonly IpAddress[], options: WaitOptions) =>
         (await import("../floating/wait.ts")).wait(shell, addresses, options),
       ),
     );
+  for (const option of drainOptions()) wait.addOption(option);
+
+  command({
+    usage: "history",
+    summary: "list the last moves, with the connections that were kept, cut and let go",
+    examples: [{ command: "baton floating history", what: "the newest move is last" }],
+  }).action(
+    action(host, async (options: FloatingOptions) => (await import("../floating/history.ts")).history(shell, options)),
+  );
 
   command({
     usage: "rm",

@@ -7,8 +7,8 @@ import type { Flow } from "../../../src/core/flow/flow.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addressArgument, type Host, integerArgument } from "../command.ts";
 import { exitCodes } from "../exit-code.ts";
-import { flowJson, flowTable } from "../render/flows.ts";
-import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
+import { flowJson, flowTable, limitNote } from "../render/flows.ts";
+import { type CommonOptions, hasOnlyFloating, type Shell, withCoordinators } from "../shell.ts";
 
 interface FlowsOptions extends CommonOptions {
   readonly owner?: string;
@@ -42,15 +42,17 @@ export function registerFlows(program: Command, host: Host): void {
       integerArgument(limitMax),
     )
     .action(
-      action(host, (address: IpAddress, options: FlowsOptions) =>
-        withCoordinators(host.shell, options, async (coordinators) => {
-          const limit = options.limit ?? (options.json ? 0 : tableRowsDefault);
-          const filter: FlowFilter = {
-            address,
-            limit,
-            ...(options.owner !== undefined && { owner: options.owner }),
-            ...(options.peer !== undefined && { peer: options.peer }),
-          };
+      action(host, async (address: IpAddress, options: FlowsOptions) => {
+        const limit = options.limit ?? (options.json ? 0 : tableRowsDefault);
+        const filter: FlowFilter = {
+          address,
+          limit,
+          ...(options.owner !== undefined && { owner: options.owner }),
+          ...(options.peer !== undefined && { peer: options.peer }),
+        };
+        if (await hasOnlyFloating(host.shell, options))
+          return (await import("../floating/flows.ts")).listFlows(host.shell, { ...filter, address }, options);
+        return withCoordinators(host.shell, options, async (coordinators) => {
           const unknown = await unknownInstances(coordinators, address, options.owner);
           const pages = coordinators.listFlows(filter);
           const count = await (options.json
@@ -58,8 +60,8 @@ export function registerFlows(program: Command, host: Host): void {
             : printTable(host.shell, pages, limit, unknown.length > 0));
           for (const reason of unknown) host.shell.terminal.note(reason);
           return count === 0 && unknown.length > 0 ? exitCodes.failed : exitCodes.done;
-        }),
-      ),
+        });
+      }),
     );
 }
 
@@ -109,7 +111,6 @@ async function printTable(
   for await (const page of pages) flows.push(...page);
   if (flows.length > 0 || !isIncomplete) terminal.lines(flowTable(flows, clock.nowMs()));
   else terminal.lines([["The open connections are not known."]]);
-  if (limit > 0 && flows.length >= limit)
-    terminal.note(`Only the first ${limit} connections are shown. Use --limit to show more.`);
+  if (limit > 0 && flows.length >= limit) terminal.note(limitNote(limit));
   return flows.length;
 }

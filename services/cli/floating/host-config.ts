@@ -14,7 +14,7 @@ import { configFile, hostFiles } from "../setup/host-files.ts";
 
 export interface FloatingOptions {
   readonly json?: true;
-  readonly directory?: string;
+  readonly directory?: string | undefined;
 }
 
 export const addHint = "baton floating add ADDRESS --peer PEER";
@@ -22,7 +22,7 @@ export const addHint = "baton floating add ADDRESS --peer PEER";
 export const agentFile = ({ directory }: FloatingOptions): string => configFile(hostFiles(directory), "agent");
 
 /** The settings that both kinds of an agent's configuration have. */
-export interface HostConfig extends Pick<FloatingConfig, "stateDirectory" | "floating"> {
+export interface HostConfig extends Pick<FloatingConfig, "name" | "stateDirectory" | "floating"> {
   readonly isInCluster: boolean;
   /** `floating`, with the removed addresses and peers that still drain. */
   readonly served: readonly FloatingAddress[];
@@ -31,7 +31,11 @@ export interface HostConfig extends Pick<FloatingConfig, "stateDirectory" | "flo
 /** The schema that the agent reads this host's file with. */
 export async function schemaOf(
   isInCluster: boolean,
-): Promise<z.ZodType<{ readonly stateDirectory: string; readonly floating?: FloatingConfig["floating"] | undefined }>> {
+): Promise<
+  z.ZodType<
+    Pick<HostConfig, "name" | "stateDirectory"> & { readonly floating?: FloatingConfig["floating"] | undefined }
+  >
+> {
   return isInCluster ? (await import("../../../src/agent/config.ts")).agentConfigSchema : floatingConfigSchema;
 }
 
@@ -43,9 +47,10 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
   const isInCluster = hasSetting(file, "coordinators");
   const loaded = loadConfig(await schemaOf(isInCluster), file, {});
   if (!loaded.ok) throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"), `correct ${file}`);
-  const { stateDirectory, floating = [] } = loaded.value;
+  const { name, stateDirectory, floating = [] } = loaded.value;
   const files = new AddressStateFiles(loaded.value);
   return {
+    name,
     stateDirectory,
     floating,
     served: union(floating, files.withoutForced(files.read()?.served ?? [])),

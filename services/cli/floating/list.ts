@@ -1,17 +1,37 @@
 /** `baton floating list` */
+
+import type { Json } from "../../../src/core/api/json.ts";
 import { Census, countOf } from "../../../src/floating/census.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
 import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { table } from "../render/table.ts";
-import { paint } from "../render/text.ts";
+import { type Line, paint } from "../render/text.ts";
 import type { Shell } from "../shell.ts";
-import { addHint, type FloatingOptions, readFloating } from "./host-config.ts";
+import { addHint, type FloatingOptions, type HostConfig, readFloating } from "./host-config.ts";
 
 export async function list({ terminal }: Shell, options: FloatingOptions): Promise<ExitCode> {
-  const config = await readFloating(options);
+  const { views, lines, troubles } = describeHost(await readFloating(options));
+  const remedies = Object.values(troubles)
+    .flat()
+    .flatMap(({ found, next }) => [[], [paint(found, "red")], [`next: ${next}`]]);
+  if (options.json) terminal.json(views);
+  else if (views.length === 0) terminal.lines([[`No floating addresses. Add one: ${addHint}`]]);
+  else terminal.lines([...lines, ...remedies]);
+  return exitCodes.done;
+}
+
+export interface HostDescription {
+  readonly views: readonly Json[];
+  readonly lines: readonly Line[];
+  /** By the id that `baton status` gives them. */
+  readonly troubles: Readonly<Record<string, readonly Trouble[]>>;
+}
+
+export function describeHost(config: HostConfig | undefined): HostDescription {
   const { floating: wanted = [], served: addresses = [] } = config ?? {};
   const losses = config === undefined ? [] : recentLosses(config, addresses);
   using census = new Census();
@@ -37,26 +57,17 @@ export async function list({ terminal }: Shell, options: FloatingOptions): Promi
       })),
     };
   });
-  if (options.json) terminal.json(views);
-  else if (views.length === 0) terminal.lines([[`No floating addresses. Add one: ${addHint}`]]);
-  else {
-    const rows = views.map(({ address, holdsHere, holders, connectionsHere, peers, letGo }) => [
-      address,
-      [...(holdsHere ? ["this host"] : []), ...holders].join(", ") || "not known",
-      String(connectionsHere),
-      peers.map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}`).join(", ") +
-        (letGo.length > 0 ? "; connections were LET GO" : ""),
-    ]);
-    const troubles = [...troublesOf(surveyed), ...databases, ...losses].flatMap(({ found, next }) => [
-      [],
-      [paint(found, "red")],
-      [`next: ${next}`],
-    ]);
-    terminal.lines([
-      ...table(["ADDRESS", "HOLDER", "CONNECTIONS HERE", "PEERS"], rows, ["CONNECTIONS HERE"]),
-      ...describeDrains(wanted, addresses).map((sentence) => [sentence]),
-      ...troubles,
-    ]);
-  }
-  return exitCodes.done;
+  const rows = views.map(({ address, holdsHere, holders, connectionsHere, peers, letGo }) => [
+    address,
+    [...(holdsHere ? ["this host"] : []), ...holders].join(", ") || "not known",
+    String(connectionsHere),
+    peers.map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}`).join(", ") +
+      (letGo.length > 0 ? "; connections were LET GO" : ""),
+  ]);
+  const lines = [
+    ...table(["ADDRESS", "HOLDER", "CONNECTIONS HERE", "PEERS"], rows, ["CONNECTIONS HERE"]),
+    ...describeDrains(wanted, addresses).map((sentence) => [sentence]),
+  ];
+  const troubles = { "floating-peer": troublesOf(surveyed), "floating-database": databases, "floating-let-go": losses };
+  return { views, lines, troubles };
 }

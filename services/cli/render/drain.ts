@@ -29,7 +29,7 @@ function sideRow(instance: string, { accepted, refused, resets }: SideCounts): R
   return [`at ${instance}`, parts.join(", ")];
 }
 
-export function busyRows({ busy, estimate }: Remap, nowMs: number): Row[] {
+export function busyRows({ busy, estimate }: Pick<Remap, "busy" | "estimate">, nowMs: number): Row[] {
   const groups: Row[] =
     busy === undefined
       ? []

@@ -40,3 +40,6 @@ export function flowTable(flows: readonly Flow[], nowMs: number): Line[] {
   const header = ["PROTO", "PEER", "PEER PORT", "PORT", "OWNER", "VIA", "STATE", "AGE", "GENERATION"];
   return table(header, rows, ["PEER PORT", "PORT", "AGE", "GENERATION"]);
 }
+
+export const limitNote = (limit: number): string =>
+  `Only the first ${limit} connections are shown. Use --limit to show more.`;

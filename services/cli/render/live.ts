@@ -87,7 +87,11 @@ function spinnerAt(nowMs: number): string {
 }
 
 function progressLine({ phase, flows }: Remap): Line[] {
-  if (flows.atSwitch === 0 || (phase !== "draining" && phase !== "finalizing")) return [];
+  return phase === "draining" || phase === "finalizing" ? progressBar(flows) : [];
+}
+
+export function progressBar(flows: Pick<Remap["flows"], "atSwitch" | "remaining">): Line[] {
+  if (flows.atSwitch === 0) return [];
   const ended = Math.min(1, Math.max(0, 1 - flows.remaining / flows.atSwitch));
   const filled = Math.floor(ended * barWidth);
   const bar: Span[] = [paint("█".repeat(filled), "green"), paint("░".repeat(barWidth - filled), "dim")];
@@ -104,7 +108,10 @@ function deadlineLine(remap: Remap, nowMs: number): Line[] {
   const { deadlineMs, onDeadline } = remap.policy;
   const startedMs = remap.phaseAtMs.draining;
   if (deadlineMs === undefined || startedMs === undefined || remap.phase !== "draining") return [];
-  const leftMs = startedMs + deadlineMs - nowMs;
+  return timeLeftLine(startedMs + deadlineMs - nowMs, onDeadline);
+}
+
+export function timeLeftLine(leftMs: number, onDeadline: string): Line[] {
   if (leftMs > 0) return [labelled("deadline", `in ${formatDuration(leftMs)}, then ${onDeadline}`)];
   return [labelled("deadline", paint(`passed ${formatDuration(-leftMs)} ago (${onDeadline})`, "yellow"))];
 }

@@ -6,6 +6,7 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import { createFlowScope, isTranslated, ListingObserver, type ObservedChange } from "../../core/flow/observe.ts";
 import type { Census, UdpFlow } from "../../floating/census.ts";
+import { udpKey } from "../../floating/drain/flows.ts";
 import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { HostListings } from "../flows/host-listings.ts";
@@ -52,7 +53,6 @@ export class FloatingFlows implements ListedFlows {
   }
 }
 
-function changeOf({ address, client, clientPort, port }: UdpFlow): ObservedChange {
-  const key = { address, protocol: "udp", peer: client, peerPort: clientPort, port } as const;
-  return { key, state: "open", generation, forgotten: false };
+function changeOf(flow: UdpFlow): ObservedChange {
+  return { key: udpKey(flow), state: "open", generation, forgotten: false };
 }

@@ -301,7 +301,7 @@ export function isExternal(
   return !flowScope.owned.has(peer) && !(isOnHost ? flowScope.neverClients : flowScope.internal).contains(peer);
 }
 
-function flowStateOfConntrack(record: ConntrackRecord): FlowState | undefined {
+export function flowStateOfConntrack(record: ConntrackRecord): FlowState | undefined {
   if (record.event === "destroy") return "closed";
   if (record.protocol === "udp") return (record.status & seenReply) === 0 ? undefined : "open";
   switch (record.tcpState) {
@@ -335,7 +335,7 @@ function endedBefore(record: ConntrackRecord): boolean {
   return record.protocol === "udp" || isEndedConnection(record);
 }
 
-function flowStateOfSocket(state: TcpSocketState): FlowState | undefined {
+export function flowStateOfSocket(state: TcpSocketState): FlowState | undefined {
   switch (state) {
     case "LISTEN":
       return undefined;

@@ -61,11 +61,13 @@ interface Tally {
 export class Ledger {
   readonly #file: string;
   readonly #log: Pick<Logger, "warn">;
+  readonly #onLosses: ((losses: readonly Loss[]) => void) | undefined;
   readonly #tallies = new Map<string, Tally>();
   #entries: readonly Entry[];
   #isSaved = true;
 
-  constructor(directory: Directory, log: Pick<Logger, "warn">) {
+  constructor(directory: Directory, log: Pick<Logger, "warn">, onLosses?: (losses: readonly Loss[]) => void) {
+    this.#onLosses = onLosses;
     this.#file = ledgerFile(directory);
     this.#log = log;
     this.#entries = readEntries(directory);
@@ -89,6 +91,7 @@ export class Ledger {
       this.#entries = [...recent.filter((each) => each !== same), entry].slice(-entriesMax);
     }
     if (losses.length > 0) this.#save();
+    this.#onLosses?.(losses);
   }
 
   /** Writes the log lines that are due, and drops the counters of other addresses. */

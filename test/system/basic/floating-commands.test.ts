@@ -57,7 +57,7 @@ describe("baton floating", { timeout: 180_000 }, () => {
       () => !lan.sh("lb2", "nft list set ip baton_floating strays").includes(lan.address),
     );
     const cut = await lan.floating("lb2", "wait", "--deadline", "1s", "--on-deadline", "cut", "--json");
-    expect(JSON.parse(cut.stdout.trim().split("\n").at(-1) ?? "")).toEqual({ free: true, cut: 31 });
+    expect(JSON.parse(cut.stdout.trim().split("\n").at(-1) ?? "")).toMatchObject({ free: true, cut: 31 });
     await traffic.expectReset("cut");
 
     lan.move("lb2");

@@ -1,0 +1,36 @@
+/** The options of the commands that wait for a host's drain. */
+import { Option } from "commander";
+import { policyRefusals } from "../../../src/core/api/policy.ts";
+import { durationArgument } from "../command.ts";
+import { exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { choice, cutOptions } from "../policy-options.ts";
+
+/** Durations in milliseconds. */
+export interface DrainOptions {
+  readonly deadline?: number;
+  readonly onDeadline?: "fail" | "cut";
+  /** Begins at the deadline. */
+  readonly cutOver?: number;
+  readonly closeIdle?: number;
+}
+
+export function drainOptions(): Option[] {
+  return [
+    new Option("--deadline <duration>", "stop waiting after this time (default: no limit)").argParser(durationArgument),
+    choice("--on-deadline <what>", "exit with 1 (fail, the default), or reset the connections (cut)", ["fail", "cut"]),
+    ...cutOptions(),
+  ];
+}
+
+export function checkDrainOptions({ deadline, onDeadline, cutOver, closeIdle }: DrainOptions): void {
+  if (onDeadline !== undefined && deadline === undefined)
+    throw new CommandFailed(exitCodes.wrongUsage, "--on-deadline needs a --deadline");
+  if (cutOver !== undefined && onDeadline !== "cut")
+    throw new CommandFailed(exitCodes.wrongUsage, "--cut-over needs a --deadline and --on-deadline cut");
+  const [refusal] = policyRefusals({
+    ...(cutOver !== undefined && { cutOverMs: cutOver }),
+    ...(closeIdle !== undefined && { closeIdleMs: closeIdle }),
+  });
+  if (refusal !== undefined) throw new CommandFailed(exitCodes.wrongUsage, refusal.message);
+}

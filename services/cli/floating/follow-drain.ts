@@ -1,0 +1,94 @@
+/** Waits until this host is free of some floating addresses, cuts as the options say, and reports. */
+import { counted } from "../../../src/core/api/units.ts";
+import { Drain } from "../../../src/floating/drain/drain.ts";
+import type { Progress } from "../../../src/floating/drain/progress.ts";
+import { HistoryFile } from "../../../src/floating/history/history-file.ts";
+import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
+import { exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { moveJson, moveReport } from "../render/moves.ts";
+import type { Shell } from "../shell.ts";
+import type { DrainOptions } from "./drain-options.ts";
+import { openDrainView } from "./drain-view.ts";
+import type { FloatingOptions, HostConfig } from "./host-config.ts";
+
+const pollMs = { waiting: 500, cutting: 100 } as const;
+/** The report includes a drain that has ended this long before the wait began. */
+const reportedMs = 60_000;
+
+type Watch = () => void | Promise<void>;
+
+/**
+ * @param watch runs before each look, and may throw to end the wait
+ * @throws CommandFailed if the host is not free at the deadline
+ */
+export async function followDrain(
+  shell: Shell,
+  config: HostConfig,
+  addresses: readonly FloatingAddress[],
+  options: DrainOptions & FloatingOptions,
+  watch?: Watch,
+): Promise<void> {
+  const { terminal, clock, signal } = shell;
+  const sinceMs = clock.nowMs() - reportedMs;
+  const history = new HistoryFile(config, (message) => terminal.note(`warning: ${message}`));
+  using drain = new Drain(shell, addresses, history);
+  try {
+    await untilFree(shell, drain, options, watch);
+  } finally {
+    for (const { found, next } of recentLosses(config, addresses)) terminal.note(`warning: ${found}\nnext: ${next}`);
+  }
+  while (!history.note([])) await clock.sleep(pollMs.cutting, signal);
+  const [{ cut, unanswered }, letGo, all] = [drain, recentLosses(config, addresses), history.moves()];
+  if (unanswered > 0)
+    terminal.note(`warning: ${counted(unanswered, "connection")} got no reset, because the ends did not answer`);
+  const moves = addresses
+    .flatMap(({ address }) => all.findLast((move) => move.address === address) ?? [])
+    .filter(({ endedAtMs = 0 }) => endedAtMs >= sinceMs);
+  const ofCut = cut === 0 ? "" : `: ${counted(cut, "connection")} ${cut === 1 ? "was" : "were"} cut`;
+  if (options.json) terminal.json({ free: true, cut, ...(letGo.length > 0 && { letGo }), moves: moves.map(moveJson) });
+  else terminal.lines([...moves.map(moveReport), [`This host is free${ofCut}.`]]);
+}
+
+async function untilFree(
+  shell: Shell,
+  drain: Drain,
+  options: DrainOptions & FloatingOptions,
+  watch?: Watch,
+): Promise<void> {
+  const { clock, signal } = shell;
+  const { deadline = Number.POSITIVE_INFINITY, cutOver = 0, closeIdle } = options;
+  const deadlineMs = clock.monotonicMs() + deadline;
+  const idle = closeIdle === undefined ? undefined : { closeIdleMs: closeIdle };
+  using view = openDrainView(shell, options);
+  for (;;) {
+    await watch?.();
+    const progress = drain.look();
+    const leftMs = deadlineMs - clock.monotonicMs();
+    if (progress.busy.length === 0) return view.clear();
+    view.show(progress, leftMs);
+    if (leftMs <= 0) expectCutToFree(progress, options);
+    const isLast = leftMs + cutOver <= 0;
+    const orders = leftMs > 0 ? idle : { ...idle, cuts: [{ id: 1, overMs: leftMs + cutOver }] };
+    if (orders !== undefined && !(await drain.reset(isLast ? "all" : orders)))
+      throw new CommandFailed(exitCodes.failed, "this kernel can't reset connections", "stop the application instead");
+    if (isLast) return view.clear();
+    await clock.sleep(leftMs > 0 ? Math.min(pollMs.waiting, leftMs) : pollMs.cutting, signal);
+  }
+}
+
+/** Throws unless a cut is allowed and would free the host. */
+function expectCutToFree({ busy }: Progress, { onDeadline }: DrainOptions): void {
+  const late = (more: string, next: string) =>
+    new CommandFailed(exitCodes.failed, `the deadline has passed${more}`, next);
+  const held = busy.find(({ holdsHere }) => holdsHere);
+  if (held !== undefined) throw late(`, and this host still holds ${held.address}`, "move the address first");
+  const stray = busy.find(({ stillAddressed }) => stillAddressed);
+  if (stray !== undefined)
+    throw late(
+      `, and a neighbour still sends packets for ${stray.address} to this host`,
+      "let the holder announce the address again",
+    );
+  if (onDeadline !== "cut") throw late("", "wait longer, or reset the connections with --on-deadline cut");
+}

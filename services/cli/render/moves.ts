@@ -1,0 +1,58 @@
+/** Renders the moves of floating addresses as a table, as a drain's report and as JSON. */
+import { formatDuration } from "../../../src/core/api/duration.ts";
+import { type Json, timeText } from "../../../src/core/api/json.ts";
+import { counted, formatCount } from "../../../src/core/api/units.ts";
+import { keptOf, lostOf, type Move } from "../../../src/floating/history/moves.ts";
+import { table } from "./table.ts";
+import type { Line } from "./text.ts";
+
+const took = ({ atMs, endedAtMs = atMs }: Move): string => formatDuration(Math.max(0, endedAtMs - atMs));
+
+const stateTexts: Readonly<Record<Move["state"], (move: Move) => string>> = {
+  arrived: () => "see the old holder",
+  draining: ({ remaining }) => `${formatCount(remaining)} still open`,
+  drained: (move) => `ended after ${took(move)}`,
+  returned: (move) => `the address returned after ${took(move)}`,
+  rebooted: (move) => `${formatCount(lostOf(move))} lost in a reboot`,
+};
+
+export function moveJson(move: Move): Json {
+  const { address, state, peer, atMs, endedAtMs, connections, remaining, cut, letGo } = move;
+  const kept = keptOf(move);
+  return {
+    address,
+    state,
+    ...(peer !== undefined && { peer }),
+    at: timeText(atMs),
+    ...(endedAtMs !== undefined && { endedAt: timeText(endedAtMs) }),
+    ...(state !== "arrived" && { connections, remaining, cut, lost: lostOf(move) }),
+    ...(kept !== undefined && { kept }),
+    letGo,
+  };
+}
+
+export function moveTable(moves: readonly Move[]): Line[] {
+  if (moves.length === 0) return [["This host has seen no move of a floating address."]];
+  const rows = moves.map((move) => {
+    const { address, state, peer = "not known", atMs, cut, letGo } = move;
+    const kept = keptOf(move);
+    const cells =
+      state === "arrived"
+        ? [peer, "this host", "-", "-"]
+        : ["this host", peer, kept === undefined ? "?" : formatCount(kept), formatCount(cut)];
+    return [timeText(atMs).replace(/\.\d+/, ""), address, ...cells, formatCount(letGo), stateTexts[state](move)];
+  });
+  const counts = ["KEPT", "CUT", "LET GO"];
+  return table(["TIME", "ADDRESS", "FROM", "TO", ...counts, "DRAIN"], rows, counts);
+}
+
+/** For a drain that has ended. */
+export function moveReport(move: Move): Line {
+  const { address, peer, cut, letGo } = move;
+  const kept = keptOf(move);
+  const ofKept = kept === undefined ? "an unknown number of connections" : counted(kept, "connection");
+  const counts = `${ofKept} kept, ${formatCount(cut)} cut, ${formatCount(letGo)} let go`;
+  return [
+    `${address} ${peer === undefined ? "left this host" : `moved to ${peer}`} and drained in ${took(move)}: ${counts}.`,
+  ];
+}

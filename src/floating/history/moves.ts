@@ -1,0 +1,98 @@
+/** Derives the moves of floating addresses from what the agent and the commands of one host observe. Pure. */
+import { z } from "zod";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { floatingAddressesMax } from "../../host/dataplane/floating/layout.ts";
+import { addressField } from "../../runtime/config-fields.ts";
+
+/** All addresses of a host can leave and return. */
+export const movesMax = 2 * floatingAddressesMax;
+/** A peer that reports itself as the holder within this time has taken the address over. */
+const takeoverMs = 10_000;
+
+const moveSchema = z.object({
+  address: addressField,
+  /** All but `arrived` are moves away. `returned` and `rebooted` name what has ended the drain early. */
+  state: z.enum(["arrived", "draining", "drained", "returned", "rebooted"]),
+  /** The other host, if its agent has reported. */
+  peer: addressField.optional(),
+  /** Milliseconds since the Unix epoch. */
+  atMs: z.number(),
+  endedAtMs: z.number().optional(),
+  /** The largest count of this host's connections and UDP flows since the move. */
+  connections: z.int(),
+  remaining: z.int(),
+  cut: z.int(),
+  letGo: z.int(),
+});
+
+export const historySchema = z.object({
+  /** Changes when the host reboots. */
+  boot: z.string(),
+  looks: z.record(z.string(), z.object({ holds: z.boolean(), uptimeMs: z.number(), peer: addressField.optional() })),
+  /** The oldest first. */
+  moves: z.array(moveSchema),
+});
+
+export type Move = Readonly<z.infer<typeof moveSchema>>;
+export type History = Readonly<z.infer<typeof historySchema>>;
+
+export interface Look {
+  readonly kind: "look";
+  readonly address: IpAddress;
+  /** Clients send to this host. */
+  readonly holds: boolean;
+  /** A peer that reports that it holds the address. */
+  readonly peer: IpAddress | undefined;
+  readonly remaining: number;
+  readonly atMs: number;
+  /** When the look began. It orders the looks of different processes. */
+  readonly uptimeMs: number;
+}
+
+export type Observation =
+  | Look
+  | { readonly kind: "cut" | "letGo"; readonly address: IpAddress; readonly count: number };
+
+export function inBoot(history: History, boot: string): History {
+  if (history.boot === boot) return history;
+  const moves = history.moves.map((move): Move => (move.state === "draining" ? { ...move, state: "rebooted" } : move));
+  return { boot, looks: {}, moves };
+}
+
+export function observe(history: History, seen: Observation): History {
+  const { address } = seen;
+  const last = history.moves.findLast((move) => move.address === address);
+  const amended = (change: (move: Move) => Partial<Move>): Move[] =>
+    history.moves.map((move) => (move === last ? { ...move, ...change(move) } : move));
+  if (seen.kind !== "look")
+    return { ...history, moves: amended((move) => ({ [seen.kind]: move[seen.kind] + seen.count })) };
+  const { holds, uptimeMs, atMs, remaining } = seen;
+  const before = history.looks[address];
+  if (before !== undefined && uptimeMs < before.uptimeMs) return history;
+  const peer = seen.peer ?? (before?.holds ? undefined : before?.peer);
+  const looks = { ...history.looks, [address]: { holds, uptimeMs, peer } };
+  const hasMoved = before === undefined ? !holds && remaining > 0 : before.holds !== holds;
+  if (!hasMoved) return { ...history, looks, moves: amended((move) => (holds ? {} : progress(move, seen))) };
+  const counts = { connections: 0, remaining: 0, cut: 0, letGo: 0 };
+  const begun: Move = { address, state: holds ? "arrived" : "draining", peer, atMs, ...counts };
+  const earlier = amended(({ state }) => (state === "draining" ? { state: "returned", endedAtMs: atMs } : {}));
+  return { ...history, looks, moves: [...earlier, { ...begun, ...progress(begun, seen) }].slice(-movesMax) };
+}
+
+function progress(move: Move, { peer, remaining, atMs }: Look): Partial<Move> {
+  const taker = move.peer === undefined && atMs - move.atMs <= takeoverMs ? { peer } : {};
+  if (move.state !== "draining") return taker;
+  const connections = Math.max(move.connections, remaining);
+  return { ...taker, connections, remaining, ...(remaining === 0 && { state: "drained", endedAtMs: atMs }) };
+}
+
+/** Connections that were open at the last count before a reboot. */
+export function lostOf({ state, remaining }: Move): number {
+  return state === "rebooted" ? remaining : 0;
+}
+
+/** Undefined if this host can't know: it had not the connections, or the new holder may have reset them. */
+export function keptOf(move: Move): number | undefined {
+  const kept = Math.max(0, move.connections - move.cut - move.letGo - lostOf(move));
+  return move.state === "arrived" || (move.peer === undefined && kept > 0) ? undefined : kept;
+}

@@ -1,0 +1,45 @@
+/** Notes in the history what the agent knows of its roles and its losses. */
+import type { IpAddress } from "../../core/flow/address.ts";
+import { type FloatingAddress, peersOf } from "../../host/dataplane/floating/layout.ts";
+import type { Census } from "../census.ts";
+import type { Loss } from "../letting-go/causes.ts";
+import type { Roles } from "../roles.ts";
+import { type HistoryFile, lookTime } from "./history-file.ts";
+import type { Look } from "./moves.ts";
+
+/** A peer for each address that one has reported to hold. */
+export function holdingPeers(census: Census, addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, IpAddress> {
+  return new Map(
+    peersOf(addresses).flatMap((peer) =>
+      Array.from(census.ofPeer("holding", peer) ?? [], (address) => [address, peer]),
+    ),
+  );
+}
+
+export class MoveRecorder {
+  readonly #file: HistoryFile;
+  readonly #census: Census;
+  readonly #roles: Roles;
+
+  constructor(file: HistoryFile, census: Census, roles: Roles) {
+    this.#file = file;
+    this.#census = census;
+    this.#roles = roles;
+  }
+
+  /** @param countedMs `performance.now()` before the roles' last update */
+  noteRoles(addresses: readonly FloatingAddress[], countedMs: number): void {
+    const [roles, { atMs, uptimeMs }] = [this.#roles, lookTime()];
+    const time = { atMs, uptimeMs: Math.floor(uptimeMs - (performance.now() - countedMs)) };
+    const peers = holdingPeers(this.#census, addresses);
+    const lookAt = ({ address }: FloatingAddress): Look => {
+      const holds = roles.of(address) === "holder" && !roles.isBypassed(address);
+      return { kind: "look", address, holds, peer: peers.get(address), remaining: roles.left(address), ...time };
+    };
+    this.#file.note(addresses.map(lookAt));
+  }
+
+  noteLosses(losses: readonly Loss[]): void {
+    this.#file.note(losses.map(({ address, count }) => ({ kind: "letGo", address, count })));
+  }
+}
