@@ -5,7 +5,10 @@ import type { FloatingAgent } from "../../src/floating/floating-agent.ts";
 const peersWaitMs = 2_000;
 
 /** After a boot the kernel must first find the peers. Until then this host would refuse the packets of their connections. */
-export async function awaitPeers(agent: Pick<FloatingAgent, "troubles">, tick: () => Promise<void>): Promise<void> {
+export async function awaitPeers(
+  agent: Pick<FloatingAgent, "troubles" | "isResting">,
+  tick: () => Promise<void>,
+): Promise<void> {
   const endMs = performance.now() + peersWaitMs;
-  while (agent.troubles().length > 0 && performance.now() < endMs) await tick();
+  while (!agent.isResting && agent.troubles().length > 0 && performance.now() < endMs) await tick();
 }

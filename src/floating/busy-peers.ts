@@ -14,11 +14,13 @@ export interface BusyPeer {
 /** Includes a peer that has paused, and one that has not had the time to answer. */
 export function busyPeers(
   census: Census,
-  { addresses, peers }: Pick<FloatingLayout, "addresses" | "peers">,
+  { addresses, peers, resting }: Pick<FloatingLayout, "addresses" | "peers" | "resting">,
   roles: Roles,
 ): BusyPeer[] {
   return peers.flatMap((peer) => {
-    const served = sharedWith(peer.address, addresses).filter((address) => roles.of(address) !== "idle");
+    const served = sharedWith(peer.address, addresses).filter(
+      (address) => roles.of(address) !== "idle" && !resting?.includes(address),
+    );
     const idle = served.length === 0 ? undefined : census.ofPeer("idle", peer.address);
     const others = served.filter((address) => !idle?.has(address));
     if (others.length === 0) return [];

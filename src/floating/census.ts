@@ -5,10 +5,18 @@ import type { ConntrackRecord } from "../core/flow/observe.ts";
 import { listConnections, type TcpConnections } from "../host/connections/open-connections.ts";
 import { type FloatingAddress, familiesOf, floatingTable } from "../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../host/dataplane/floating/ports.ts";
-import { type HostSet, type PeerSet, peerSet, sharedDevicesSet, udpSet } from "../host/dataplane/floating/sets.ts";
+import {
+  type HostSet,
+  type PeerSet,
+  peerSet,
+  restingSet,
+  sharedDevicesSet,
+  udpSet,
+} from "../host/dataplane/floating/sets.ts";
 import { openConntrack } from "../host/kernel/conntrack/conntrack.ts";
 import { findDevice } from "../host/kernel/devices/device.ts";
 import { KernelError } from "../host/kernel/kernel-error.ts";
+import { viewOf } from "../host/kernel/netlink/attributes.ts";
 import { streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
 import { isLocal, pathTowards } from "../host/kernel/routing/route.ts";
 import { addressFromRaw, openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
@@ -111,6 +119,16 @@ export class Census implements Disposable {
 
   ofPeer(kind: PeerSet, peer: IpAddress): ReadonlySet<IpAddress> | undefined {
     return this.addressesIn(familyOf(peer), peerSet(kind, peer));
+  }
+
+  /** The elements of a set of acknowledgement numbers. */
+  numbersOfPeer(kind: PeerSet, peer: IpAddress): number[] {
+    return this.keysIn(familyOf(peer), peerSet(kind, peer))?.map((key) => viewOf(key).getUint32(0)) ?? [];
+  }
+
+  /** Whether the rules leave the address's clients alone, because no drain is planned. */
+  isResting({ address, keep }: FloatingAddress): boolean {
+    return keep === "planned" && this.addressesIn(familyOf(address), restingSet)?.has(address) === true;
   }
 
   /**

@@ -25,6 +25,7 @@ const entry = z.strictObject({
   ports: z.array(portRangeField).min(1).max(portsPerAddressMax).optional(),
   except: z.array(portRangeField).max(portsPerAddressMax).optional(),
   affinity: z.enum(["client"]).optional(),
+  keep: z.enum(["all", "planned"]).optional(),
 });
 
 export const floatingFields = {

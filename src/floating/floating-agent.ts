@@ -21,6 +21,7 @@ import { Ledger } from "./letting-go/ledger.ts";
 import { LostFlows } from "./letting-go/lost-flows.ts";
 import { StallWatch } from "./letting-go/stall-watch.ts";
 import { hasNewLinkAddress } from "./peers.ts";
+import { Plans } from "./planned/plans.ts";
 import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
 import type { AddressSource } from "./sources/source.ts";
@@ -43,8 +44,13 @@ export class FloatingAgent implements Disposable {
   readonly census = this.#resources.use(new Census());
   readonly #kernel: FloatingKernel;
   readonly #events = this.#resources.use(new RoutingEvents());
-  readonly roles = new Roles(this.census, () => this.addresses);
-  readonly #reporter = this.#resources.use(new Reporter(this.census, this.roles));
+  readonly roles: Roles = new Roles(
+    this.census,
+    () => this.addresses,
+    (address) => this.#plans.resting.includes(address),
+  );
+  readonly #plans: Plans;
+  readonly #reporter: Reporter;
   readonly #lostFlows = new LostFlows(this.census);
   readonly #countCost = new WorkCost();
   readonly #config: FloatingSettings;
@@ -53,6 +59,7 @@ export class FloatingAgent implements Disposable {
   readonly databases: DatabaseWarnings;
   readonly ledger: Ledger;
   readonly #moves: MoveRecorder;
+  readonly #doubts: Ledger;
   readonly #stalls: StallWatch;
   #hasCut = false;
   #nextCountMs = 0;
@@ -72,12 +79,17 @@ export class FloatingAgent implements Disposable {
     this.#list = new AddressList(config.floating, new AddressStateFiles(config), this.census, log);
     this.databases = new DatabaseWarnings(this.census, log);
     this.#moves = new MoveRecorder(new HistoryFile(config, (message) => log.warn(message)), this.census, this.roles);
-    this.ledger = new Ledger(config, log, (losses) => this.#moves.noteLosses(losses));
+    this.ledger = new Ledger(config, log, { onLosses: (losses) => this.#moves.noteLosses(losses) });
+    this.#doubts = new Ledger(config, log, { kind: "doubts" });
+    this.#plans = new Plans(config, this.census, log);
+    this.#reporter = this.#resources.use(new Reporter(this.census, this.roles, this.#plans));
     this.#stalls = this.#resources.use(
       new StallWatch({
         census: this.census,
         roles: this.roles,
         ledger: this.ledger,
+        doubts: this.#doubts,
+        isPlanned: (address) => this.#plans.has(address),
         log,
         onDoubt: () => this.#attempt(() => this.#reconcile(this.#kernel.tables.check() === "damaged")),
         onCut: () => {
@@ -85,6 +97,7 @@ export class FloatingAgent implements Disposable {
         },
       }),
     );
+    this.#plans.update(this.addresses, this.roles);
     this.#reconcile(true);
     this.#updateRoles(true);
     this.#list.save(this.#fault);
@@ -93,6 +106,11 @@ export class FloatingAgent implements Disposable {
   /** Includes removed addresses and peers until they have drained. */
   get addresses(): readonly FloatingAddress[] {
     return this.#list.served;
+  }
+
+  /** No rule applies to any client. */
+  get isResting(): boolean {
+    return this.#plans.resting.length === this.addresses.length;
   }
 
   /** With one peer for each address there is no search to save. */
@@ -137,7 +155,7 @@ export class FloatingAgent implements Disposable {
     if (this.addresses.length > 0 || this.#fault !== undefined) this.#attempt(() => this.#keepKernel(ticks));
     if (ticks % every.report === 0) this.#changeList(() => this.#list.checkDrains(this.roles));
     this.#stalls.tick(this.addresses);
-    this.ledger.flush(this.addresses);
+    for (const ledger of [this.ledger, this.#doubts]) ledger.flush(this.addresses);
     if (isCheck) this.databases.update(this.addresses);
     if (isCheck) this.#attempt(() => this.#logTroubles());
   }
@@ -151,6 +169,7 @@ export class FloatingAgent implements Disposable {
     this.#attempt(() => {
       change();
       if (this.addresses === before) return;
+      this.#plans.update(this.addresses, this.roles);
       this.#reconcile(before.length > 0 && this.#kernel.tables.check() === "damaged");
       this.#updateRoles(true);
     });
@@ -177,13 +196,16 @@ export class FloatingAgent implements Disposable {
     const needsCount = this.#hasCut || ticks % every.count === 0 || (mayBeBypassed && this.roles.hasNewBypass());
     if (isRerouted || (needsCount && performance.now() >= this.#nextCountMs)) this.#updateRoles(isRerouted);
     const peers = kernel.layout?.peers ?? [];
+    const hasNewPlans = isReport && this.#plans.update(this.addresses, this.roles);
     const isStale =
+      hasNewPlans ||
       tables === "disturbed" ||
       isRerouted ||
       (isReport && (peers.length !== this.#list.numbers.size || kernel.hasOtherBusyPeers())) ||
       (ticks % every.neighbours === 0 && hasNewLinkAddress(this.census.routes, peers));
     if (isCheck || (isStale && mayTry)) this.#reconcile(false);
     if (isReport && kernel.layout?.isFollowing) this.#tellLosses();
+    if (this.#plans.isActive && kernel.layout !== undefined) this.#reporter.sendLetters(kernel.layout, isReport);
   }
 
   #reconcile(isDamaged: boolean): void {
@@ -192,6 +214,8 @@ export class FloatingAgent implements Disposable {
       addresses,
       hasOwnerSets,
       numbers: this.#list.numbers,
+      resting: this.#plans.resting,
+      isPlanned: this.#plans.isActive,
       doubtedReplies: this.#stalls.doubtedReplies,
     };
     const hasNewSets = isDamaged || addresses !== this.#kernel.layout?.addresses;
@@ -219,7 +243,8 @@ export class FloatingAgent implements Disposable {
     const { layout } = this.#kernel;
     if (layout === undefined) return;
     const { losses, notices } = this.#lostFlows.take(layout.peers);
-    for (const { hash, ...to } of notices) this.#reporter.sendOne(layout, to, { notice: hash });
+    for (const { hash, ...to } of notices)
+      this.#reporter.sendOne(layout, to, { message: { kind: "notice", value: hash } });
     this.ledger.note(losses);
   }
 

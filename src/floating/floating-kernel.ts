@@ -2,7 +2,8 @@
 import { existsSync } from "node:fs";
 import { addressFamilies, type IpAddress } from "../core/flow/address.ts";
 import { canTakeFastPath } from "../host/dataplane/floating/fast-path.ts";
-import type { FloatingLayout, Peer } from "../host/dataplane/floating/layout.ts";
+import { type FloatingLayout, type Peer, partOf } from "../host/dataplane/floating/layout.ts";
+import { restingSet } from "../host/dataplane/floating/sets.ts";
 import { defaultMarks, markLayout } from "../host/dataplane/nft/mark.ts";
 import { findDevice, listDevices } from "../host/kernel/devices/device.ts";
 import { readForeignTracking } from "../host/kernel/nftables/tracking-rules.ts";
@@ -35,6 +36,9 @@ interface Parts {
 
 export interface WantedKernel extends Pick<FloatingLayout, "addresses" | "hasOwnerSets"> {
   readonly numbers: PeerNumbers;
+  readonly resting: readonly IpAddress[];
+  /** A drain is planned, so its rules must be in place before the move. */
+  readonly isPlanned: boolean;
   /** Addresses whose direct replies don't seem to arrive. */
   readonly doubtedReplies: ReadonlySet<IpAddress>;
 }
@@ -73,8 +77,9 @@ export class FloatingKernel implements Disposable {
     const layout = this.#layoutOf(wanted, peers);
     const isInUse = ({ address }: Peer): boolean =>
       this.busy.some(({ peer }) => peer.address === address) || layout.served.some((each) => roles.isDraining(each));
-    sysctls.apply(floatingSysctls(layout, (peer) => isInUse(peer) || !facesClients(census, peer)));
-    applyRouting(census.routes, layout, this.#replyPaths.choose(layout, roles, wanted.doubtedReplies));
+    const followed = partOf(layout, "followed");
+    sysctls.apply(floatingSysctls(followed, (peer) => isInUse(peer) || !facesClients(census, peer)));
+    applyRouting(census.routes, followed, this.#replyPaths.choose(followed, roles, wanted.doubtedReplies));
     const isStale = isDamaged || JSON.stringify(layout) !== JSON.stringify(this.layout);
     if (isStale) {
       const unguarded = isDamaged ? this.tables.restore(layout, roles.udpFlows) : this.tables.update(layout);
@@ -86,7 +91,7 @@ export class FloatingKernel implements Disposable {
       if (isDamaged && this.layout !== undefined) log.warn("another program changed baton's rules: they are restored");
       this.layout = layout;
     }
-    this.#setFastPath(layout);
+    this.#setFastPath(followed);
     return isStale;
   }
 
@@ -102,7 +107,7 @@ export class FloatingKernel implements Disposable {
     this.tables[Symbol.dispose]();
   }
 
-  #layoutOf({ addresses, hasOwnerSets }: WantedKernel, peers: readonly Peer[]): FloatingLayout {
+  #layoutOf({ addresses, hasOwnerSets, resting, isPlanned }: WantedKernel, peers: readonly Peer[]): FloatingLayout {
     const [{ census, roles }, { udpIdleMs, peerTimeoutMs, markMask }] = [this.#parts, this.#config];
     const floating = addresses.map(({ address }) => address);
     const devices = listDevices(census.routes);
@@ -111,6 +116,7 @@ export class FloatingKernel implements Disposable {
     const shared = [...earlier, ...sharedDevicesOf(devices, floating)];
     return {
       addresses,
+      resting,
       peers,
       marks: markLayout(markMask) ?? defaultMarks,
       udpIdleMs,
@@ -121,9 +127,10 @@ export class FloatingKernel implements Disposable {
       hasOwnerSets,
       served: floating.filter((address) => roles.of(address) !== "idle"),
       isFollowing:
+        isPlanned ||
         this.busy.length > 0 ||
         performance.now() < this.#followsUntilMs ||
-        floating.some((address) => !roles.hasSettled(address)),
+        floating.some((address) => !resting.includes(address) && !roles.hasSettled(address)),
       sharedDevices: devices.map(({ name }) => name).filter((name) => shared.includes(name)),
     };
   }
@@ -143,7 +150,8 @@ export class FloatingKernel implements Disposable {
   }
 
   #remove(): boolean {
-    if (this.layout === undefined && !existsSync(sysctlFile(this.#config))) return false;
+    const hasRules = addressFamilies.some((family) => this.#parts.census.keysIn(family, restingSet) !== undefined);
+    if (this.layout === undefined && !hasRules && !existsSync(sysctlFile(this.#config))) return false;
     // Only the socket that has written the guard can remove it.
     if (this.layout !== undefined) this.tables.restore({ ...this.layout, addresses: [], peers: [] }, []);
     this.#parts.sysctls.restore();

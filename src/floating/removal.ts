@@ -12,6 +12,8 @@ import { SavedSysctls } from "../host/kernel/sysctl.ts";
 import type { FloatingConfig } from "./config.ts";
 import { historyPath } from "./history/history-file.ts";
 import { ledgerFile } from "./letting-go/ledger.ts";
+import { plansFile } from "./planned/plans.ts";
+import { WishFile } from "./planned/wish.ts";
 import { applyRouting } from "./routing.ts";
 import { removeTable } from "./tables.ts";
 import { removeTunnels } from "./tunnels.ts";
@@ -36,7 +38,13 @@ export function removeFloating(
   applyRouting(routes, { addresses: [], peers: [], served: [], marks: defaultMarks });
   removeTunnels(routes, listDevices(routes), []);
   new SavedSysctls(sysctlFile(config), onSysctlsLost).restore();
-  rmSync(historyPath(config), { force: true });
-  rmSync(ledgerFile(config), { force: true });
+  for (const file of [
+    historyPath(config),
+    ledgerFile(config),
+    ledgerFile(config, "doubts"),
+    plansFile(config),
+    new WishFile(config).path,
+  ])
+    rmSync(file, { force: true });
   rmSync(sysctlFile(config), { force: true });
 }

@@ -7,18 +7,25 @@ import { detourMark, relayedReplyMark } from "../host/dataplane/nft/mark.ts";
 import { RawIpSocket } from "../host/kernel/sockets/raw-socket.ts";
 import type { BusyPeer } from "./busy-peers.ts";
 import type { Census } from "./census.ts";
+import type { Plans } from "./planned/plans.ts";
+import { type Letter, lettersOf } from "./planned/questions.ts";
 import type { Roles } from "./roles.ts";
 
 /** Reports for each call of {@link Reporter.sendToBusy}. With more busy peers and addresses, these take turns. */
 const busyReportsMax = 16;
+/** For each peer and call of {@link Reporter.sendLetters}. */
+const lettersMax = 128;
 
 export class Reporter implements Disposable {
   readonly #socket = new RawIpSocket();
-  readonly #census: Pick<Census, "ofPeer">;
+  readonly #census: Census;
+  readonly #plans: Plans;
   readonly #roles: Roles;
   #turn = 0;
+  #letters: Letter[] = [];
 
-  constructor(census: Pick<Census, "ofPeer">, roles: Roles) {
+  constructor(census: Census, roles: Roles, plans: Plans) {
+    this.#plans = plans;
     this.#census = census;
     this.#roles = roles;
   }
@@ -30,7 +37,9 @@ export class Reporter implements Disposable {
       const shared = sharedWith(peer.address, layout.addresses).filter((address) => wanted.has(address));
       for (const address of shared) this.sendOne(layout, { peer, address });
       for (const address of shared.slice(0, 1)) this.sendOne(layout, { peer, address }, { isFullSize: true });
-      const held = shared.filter((address) => this.#roles.of(address) === "holder");
+      const held = shared.filter(
+        (address) => this.#roles.of(address) === "holder" && !layout.resting?.includes(address),
+      );
       // This mark keeps a packet out of the tunnel.
       for (const address of this.#heldByBoth(peer, held))
         this.#socket.send(buildSourceTest(address, peer), peer.address, relayedReplyMark(layout.marks));
@@ -44,19 +53,38 @@ export class Reporter implements Disposable {
     this.#turn += busyReportsMax;
   }
 
-  sendOne(layout: FloatingLayout, { peer, address }: BusyPeer, more: Pick<Report, "isFullSize" | "notice"> = {}): void {
-    const roles = this.#roles;
+  /** Sends some of the questions and answers about listeners. @param isDue begin again when all are sent */
+  sendLetters(layout: FloatingLayout, isDue: boolean): void {
+    if (isDue && this.#letters.length === 0) this.#letters = lettersOf(this.#census, layout, this.#plans.services);
+    for (const { message, ...to } of this.#letters.splice(0, lettersMax * layout.peers.length))
+      this.sendOne(layout, to, { message });
+  }
+
+  sendOne(
+    layout: FloatingLayout,
+    { peer, address }: BusyPeer,
+    more: Pick<Report, "isFullSize" | "message"> = {},
+  ): void {
+    const [roles, plans] = [this.#roles, this.#plans];
+    const rests = layout.resting?.includes(address) === true;
     const role = roles.of(address);
     const flags = {
-      extended: true,
-      confirms: layout.isFollowing,
+      extended: !rests,
+      confirms: layout.isFollowing && !rests,
       no_udp: role !== "idle" && roles.connections(address)?.udp.length === 0,
       // Also for an idle address, because the servers reply through another address than the one that clients use.
-      proxies: layout.isTransparent && layout.served.length > 0,
+      proxies: layout.isTransparent && layout.served.length > 0 && !rests,
       drains: role === "holder" && roles.isDraining(address),
+      negotiates: true,
+      leaves: plans.ticket !== undefined,
+      plans: plans.needs(address),
+      prepared: plans.isPrepared(address) && layout.isFollowing && !rests,
+      rests,
     };
-    const mark = peer.tunnel === undefined ? 0 : detourMark(layout.marks, peer.index);
-    this.#socket.send(buildReport({ address, role, flags, ...more }, peer), peer.address, mark);
+    const report = buildReport({ address, role, flags, ticket: plans.ticket, ...more }, peer);
+    // At rest no routing rule leads a mark into the tunnel.
+    if (peer.tunnel === undefined || rests) this.#socket.send(report, peer.tunnel?.nextHop ?? peer.address);
+    else this.#socket.send(report, peer.address, detourMark(layout.marks, peer.index));
   }
 
   [Symbol.dispose](): void {

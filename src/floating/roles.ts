@@ -14,18 +14,25 @@ const settlingMs = 2_000;
 export class Roles {
   readonly #census: Kernel;
   readonly #addresses: () => readonly FloatingAddress[];
+  readonly #isResting: (address: IpAddress) => boolean;
   /** Until the first count, the host may have connections of every address. */
   readonly #roles = new Map<IpAddress, Role>();
   readonly #changedMs = new Map<IpAddress, number>();
   #left: ReadonlyMap<IpAddress, Connections> = new Map();
 
-  constructor(census: Kernel, addresses: () => readonly FloatingAddress[]) {
+  /** @param isResting such an address never drains */
+  constructor(
+    census: Kernel,
+    addresses: () => readonly FloatingAddress[],
+    isResting = (_: IpAddress): boolean => false,
+  ) {
+    this.#isResting = isResting;
     this.#census = census;
     this.#addresses = addresses;
   }
 
   of(address: IpAddress): Role {
-    return this.#roles.get(address) ?? "draining";
+    return this.#roles.get(address) ?? (this.#isResting(address) ? "idle" : "draining");
   }
 
   /** Whether this host has held the address long enough to know its peers' roles. */
@@ -77,8 +84,14 @@ export class Roles {
       if (entryOf(address, addresses) === undefined)
         for (const map of [this.#roles, this.#changedMs]) map.delete(address);
     const held = new Set(addresses.filter(({ address }) => this.#census.holds(address)));
-    const doubtful = addresses.filter((each) => !held.has(each) && (mayHaveHeld || this.of(each.address) !== "idle"));
-    doubtful.push(...this.#census.bypassed([...held], "quick"));
+    const followed = addresses.filter(({ address }) => !this.#isResting(address));
+    const doubtful = followed.filter((each) => !held.has(each) && (mayHaveHeld || this.of(each.address) !== "idle"));
+    doubtful.push(
+      ...this.#census.bypassed(
+        followed.filter((each) => held.has(each)),
+        "quick",
+      ),
+    );
     const left = this.#census.connections(doubtful);
     // Another program has just removed the rules, so this count may lack the UDP flows. The last one restores them.
     if (familiesOf(doubtful).some((family) => this.#census.addressesIn(family, "strays") === undefined)) return [];

@@ -119,6 +119,7 @@ export function floatingSysctls(
   { addresses, peers }: Pick<FloatingLayout, "addresses" | "peers">,
   isOffPath: (peer: Peer) => boolean,
 ): Sysctl[] {
+  if (addresses.length === 0) return [];
   const ipv4Peers = peers.filter(({ address }) => familyOf(address) === 4);
   const on = [
     "net/ipv4/ip_early_demux",

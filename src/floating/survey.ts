@@ -18,7 +18,7 @@ export interface PeerView {
   readonly trouble?: Trouble;
 }
 
-const surveyed = ["asking", "answering", "full_size", "holding", "idle", "sample_4"] as const;
+const surveyed = ["asking", "answering", "full_size", "holding", "idle", "sample_4", "rests", "released"] as const;
 type PeerSets = Readonly<Record<(typeof surveyed)[number], ReadonlySet<IpAddress> | undefined>> & {
   readonly passesAnyPort: boolean;
 };
@@ -27,6 +27,7 @@ type PeerSets = Readonly<Record<(typeof surveyed)[number], ReadonlySet<IpAddress
 export function surveyPeers(census: Census, addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, PeerView[]> {
   const host = readHostNetwork(census.routes);
   const views = new Map<IpAddress, PeerView[]>(addresses.map(({ address }) => [address, []]));
+  const resting = addresses.filter((entry) => census.isResting(entry));
   for (const peer of peersOf(addresses)) {
     const entries = surveyed.map((kind) => [kind, census.ofPeer(kind, peer)]);
     const sets = { ...Object.fromEntries(entries), passesAnyPort: census.passesAnyPort(peer) } as PeerSets;
@@ -37,9 +38,14 @@ export function surveyPeers(census: Census, addresses: readonly FloatingAddress[
         ? Boolean(findNeighbour(census.routes, path.value)?.linkAddress)
         : host.devices.some(({ name }) => name === path.value.device));
     const channel = path.ok ? { channel: path.value.tunnel?.kind ?? "direct" } : {};
-    for (const { address, peers } of addresses) {
+    for (const entry of addresses) {
+      const { address, peers } = entry;
       if (!peers.includes(peer)) continue;
-      const trouble = path.ok ? troubleOf(address, path.value, sets, isPrepared) : path.error;
+      const isResting = resting.includes(entry);
+      const trouble = path.ok
+        ? (troubleOf(address, path.value, sets, { isPrepared, isResting }) ??
+          keepTroubleOf(entry, peer, sets, isResting))
+        : path.error;
       const role = sets.holding?.has(address) ? "holder" : sets.idle?.has(address) ? "idle" : "busy";
       views.get(address)?.push({ address: peer, role, ...channel, ...(trouble && { trouble }) });
     }
@@ -51,7 +57,7 @@ function troubleOf(
   address: IpAddress,
   { address: peer, local, device, tunnel, mtu }: PeerPath,
   { asking, answering, full_size: fullSize, sample_4: lostSamples, passesAnyPort }: PeerSets,
-  isPrepared: boolean,
+  { isPrepared, isResting }: Readonly<Record<"isPrepared" | "isResting", boolean>>,
 ): Trouble | undefined {
   if (asking === undefined)
     return { found: `baton has no rules for the peer ${peer}`, next: "start or restart baton's agent" };
@@ -65,7 +71,8 @@ function troubleOf(
       found: `no host answers at ${peer}`,
       next: "start the peer, or correct its address with baton floating add",
     };
-  if (!asking.has(address))
+  // At rest no rule sees the test packets leave.
+  if (!asking.has(address) && !isResting)
     return {
       found: `baton's agent does not run here, or its test packets for ${address} don't leave this host`,
       next: "start or restart the agent; if it runs, let this host's firewall send TCP packets to port 9 of the address, and untracked packets",
@@ -73,7 +80,8 @@ function troubleOf(
   if (!answering?.has(address)) {
     const options = tunnel === undefined ? "" : ` --channel ${tunnel.kind} --local ${peer}`;
     const steps = [
-      `run  baton floating add ${address} --peer ${local}${options}  there`,
+      ...(isResting ? ["check that baton's agent runs here, and may send TCP packets to port 9 of the address"] : []),
+      `run  baton floating add ${address} --peer ${local}${options}${isResting ? " --keep planned" : ""}  there`,
       `both hosts need the same --channel${tunnel?.kind === "wireguard" ? " and key file" : ""}`,
       ...(tunnel === undefined ? [] : [`let both firewalls accept ${tunnelTraffic(tunnel, familyOf(peer))}`]),
       "a firewall that drops outgoing packets needs  ct state untracked accept",
@@ -92,11 +100,27 @@ function troubleOf(
       found: `only test packets pass between this host and ${peer}: a firewall would drop those of clients`,
       next: "let both hosts' firewalls send untracked packets:  ct state untracked accept",
     };
-  if (lostSamples?.has(address))
+  if (lostSamples?.has(address) && !isResting)
     return {
       found: `${peer} does not return copies of clients' packets for ${address}`,
       next: `exempt the device ${device} from both firewalls' reverse-path filters; if the network checks source addresses, use --channel vxlan`,
     };
+  return undefined;
+}
+
+function keepTroubleOf(
+  { address, keep }: FloatingAddress,
+  peer: IpAddress,
+  { rests, holding, released }: PeerSets,
+  isResting: boolean,
+): Trouble | undefined {
+  if (keep !== "planned" && rests?.has(address))
+    return {
+      found: `${peer} keeps the connections of ${address} only in a planned drain`,
+      next: "give all hosts the same --keep",
+    };
+  if (isResting && !holding?.has(address) && !released?.has(address))
+    return { found: `baton's agent at ${peer} does not report, so it can't prepare for a drain`, next: "start it" };
   return undefined;
 }
 

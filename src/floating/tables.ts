@@ -9,9 +9,10 @@ import {
   floatingTable,
   ofFamily,
   type Peer,
+  partOf,
 } from "../host/dataplane/floating/layout.ts";
 import { floatingRules } from "../host/dataplane/floating/ruleset.ts";
-import { clientsSet, sharedDevicesSet, udpSet } from "../host/dataplane/floating/sets.ts";
+import { clientsSet, restingSet, sharedDevicesSet, udpSet } from "../host/dataplane/floating/sets.ts";
 import { gateTableName, removeGate } from "../host/dataplane/nft/boot-gate.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../host/dataplane/nft/table-update.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
@@ -44,6 +45,7 @@ export class FloatingTables implements Disposable {
   #fastPeers: string | undefined;
   /** What this process has last written. */
   #written = new Map<AddressFamily, TableObjects>();
+  #resting: readonly IpAddress[] = [];
   #clients: string | undefined;
 
   constructor(netfilter: NetlinkSocket, opensGate: boolean) {
@@ -85,7 +87,8 @@ export class FloatingTables implements Disposable {
   /** Like {@link restore}, for tables that no other program has changed. It writes only the chains that differ. */
   update(layout: FloatingLayout): string | undefined {
     // The guard drops all refusals unless the table allows them.
-    if (!layout.isFollowing) this.#setGuard(layout);
+    const hasNewRest = layout.resting?.some((address) => !this.#resting.includes(address));
+    if (!layout.isFollowing || hasNewRest) this.#setGuard(layout);
     this.#write(layout, setRefusals(layout));
     const unguarded = this.#setGuard(layout);
     this.#watch.acceptPart();
@@ -122,7 +125,7 @@ export class FloatingTables implements Disposable {
   }
 
   #setGuard(layout: FloatingLayout): string | undefined {
-    return this.#guard.set(floatingGuard(layout));
+    return this.#guard.set(floatingGuard(partOf(layout, "followed")));
   }
 
   #write(layout: FloatingLayout, further: string): void {
@@ -133,15 +136,23 @@ export class FloatingTables implements Disposable {
       const [table, content] = [floatingTable(family), floatingRules(layout, family)];
       const present = this.#written.get(family) ?? listObjects(this.#netfilter, table);
       written.set(family, objectsOf(content));
-      return renderUpdate(table, content, present) + addElements(family, sharedDevicesSet, devices);
+      const resting = layout.resting?.filter((address) => familyOf(address) === family) ?? [];
+      return [
+        renderUpdate(table, content, present),
+        addElements(family, sharedDevicesSet, devices),
+        `flush set ${table} ${restingSet}\n`,
+        addElements(family, restingSet, resting),
+      ].join("");
     });
     this.#written.clear();
     this.#commit(commands.join("") + further);
     this.#written = written;
+    this.#resting = layout.resting ?? [];
     this.#fastPeers = undefined;
   }
 
   #commit(commands: string): void {
+    if (commands === "") return;
     const outcome = this.#watch.run(commands);
     if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
   }
@@ -156,7 +167,7 @@ function addElements(family: AddressFamily, set: string, elements: readonly stri
 }
 
 function setRefusals(layout: FloatingLayout): string {
-  return familiesOf(layout.addresses)
+  return familiesOf(partOf(layout, "followed").addresses)
     .map((family) => `flush chain ${floatingTable(family)} ${refusalsChain}\n${allowRefusals(layout, family)}`)
     .join("");
 }

@@ -4,7 +4,7 @@ import type { Json } from "../../../src/core/api/json.ts";
 import { Census, countOf } from "../../../src/floating/census.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
-import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import { recentDoubts, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -35,6 +35,7 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
   const { floating: wanted = [], served: addresses = [] } = config ?? {};
   const losses = config === undefined ? [] : recentLosses(config, addresses);
   using census = new Census();
+  const resting = addresses.filter((entry) => census.isResting(entry)).map(({ address }) => address);
   const surveyed = surveyPeers(census, addresses);
   const databases = findDatabaseWarnings(census, wanted);
   const views = [...census.connections(addresses)].map(([address, connections]) => {
@@ -44,6 +45,7 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
     return {
       address,
       ...(kept === undefined && { removed: true }),
+      ...(resting.includes(address) && { resting: true }),
       holdsHere: census.holds(address),
       holders,
       connectionsHere: countOf(connections),
@@ -67,7 +69,15 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
   const lines = [
     ...table(["ADDRESS", "HOLDER", "CONNECTIONS HERE", "PEERS"], rows, ["CONNECTIONS HERE"]),
     ...describeDrains(wanted, addresses).map((sentence) => [sentence]),
+    ...resting.map((address) => [
+      `No drain is planned, so a move of ${address} breaks its connections, as without baton.`,
+    ]),
   ];
-  const troubles = { "floating-peer": troublesOf(surveyed), "floating-database": databases, "floating-let-go": losses };
+  const troubles = {
+    "floating-peer": troublesOf(surveyed),
+    "floating-database": databases,
+    "floating-let-go": losses,
+    "floating-doubt": config === undefined ? [] : recentDoubts(config, addresses),
+  };
   return { views, lines, troubles };
 }

@@ -7,6 +7,7 @@ export interface PortOptions {
   readonly ports?: readonly PortRange[];
   readonly except?: readonly PortRange[];
   readonly affinity?: "client" | "none";
+  readonly keep?: "all" | "planned";
 }
 
 export const allPorts: PortRange = "1-65535";
@@ -22,6 +23,10 @@ export function portOptions(): Option[] {
     choice("--affinity <kind>", "a client's new connections join its old ones (client), or not (none, the default)", [
       "client",
       "none",
+    ]),
+    choice("--keep <moves>", "keep connections in every move (all, the default), or only in a drain (planned)", [
+      "all",
+      "planned",
     ]),
   ];
 }

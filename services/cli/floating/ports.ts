@@ -1,4 +1,4 @@
-/** What `--ports`, `--except` and `--affinity` of `baton floating add` make of an entry. */
+/** What `--ports`, `--except`, `--affinity` and `--keep` of `baton floating add` make of an entry. */
 import type { PortRange } from "../../../src/core/flow/port-range.ts";
 import { databaseWarnings } from "../../../src/floating/databases.ts";
 import type { DatabaseSearch } from "../../../src/host/databases/search.ts";
@@ -13,7 +13,7 @@ export interface PortChoice {
 
 /** Options that are not given keep their values. The ports of databases are left out unless `ports` names them. */
 export function choosePorts(earlier: FloatingAddress, given: PortOptions, search: DatabaseSearch): PortChoice {
-  const { ports: oldPorts = [allPorts], except: oldExcept = [], affinity: oldAffinity, ...rest } = earlier;
+  const { ports: oldPorts = [allPorts], except: oldExcept = [], affinity: oldAffinity, keep, ...rest } = earlier;
   const isNamed = (range: PortRange) => given.ports?.some((named) => range === named || range.endsWith(`/${named}`));
   const { ports = oldPorts, except = oldExcept.filter((range) => !isNamed(range)), affinity = oldAffinity } = given;
   const databases = databaseWarnings(search, [{ ...rest, ports, except }]);
@@ -24,6 +24,7 @@ export function choosePorts(earlier: FloatingAddress, given: PortOptions, search
       ...(ports.join() !== allPorts && { ports }),
       ...(leftOut.length > 0 && { except: leftOut }),
       ...(affinity === "client" && { affinity }),
+      ...((given.keep ?? keep) === "planned" && { keep: "planned" }),
     },
     notes: databases.flatMap(({ server, port }) => [
       `Left out tcp/${port}, because ${server} listens there. Clients that stay at an old primary would lose their writes.`,
@@ -33,11 +34,12 @@ export function choosePorts(earlier: FloatingAddress, given: PortOptions, search
 }
 
 /** The options that give a peer the same settings, and unset there what was unset here. */
-export function portArguments({ ports, except, affinity }: FloatingAddress, given: PortOptions): string[] {
+export function portArguments({ ports, except, affinity, keep }: FloatingAddress, given: PortOptions): string[] {
   return [
     ...(ports || given.ports ? [`--ports ${portsText(ports ?? [allPorts])}`] : []),
     ...(except || given.except ? [`--except ${except?.join(",") ?? "none"}`] : []),
     ...(affinity || given.affinity ? [`--affinity ${affinity ?? "none"}`] : []),
+    ...(keep || given.keep ? [`--keep ${keep ?? "all"}`] : []),
   ];
 }
 

@@ -53,3 +53,11 @@ export function describeLoss(loss: Loss): Trouble {
   const { found, next } = table[loss.cause](loss);
   return { found: `baton let go of ${counted(loss.count, "connection")} of ${loss.address}: ${found}`, next };
 }
+
+export function describeDoubt(doubt: Loss): Trouble {
+  const { found, next } = table[doubt.cause](doubt);
+  return {
+    found: `connections of ${doubt.address} stalled, and baton kept them because the drain is planned: ${found}`,
+    next,
+  };
+}

@@ -10,6 +10,8 @@ import type { Ledger } from "./ledger.ts";
 
 export interface CutsParts {
   readonly ledger: Ledger;
+  readonly doubts: Ledger;
+  isPlanned(address: IpAddress): boolean;
   readonly log: Logger;
   /** The last count is out of date. */
   onCut(): void;
@@ -45,6 +47,14 @@ export class Cuts {
     // First, so that `baton floating wait` finds the record when the connections are gone.
     if (reason !== undefined) this.#parts.ledger.note([{ address, ...reason, count }]);
     void this.#cut(address, fresh);
+  }
+
+  /** For connections that may recover. A planned drain only reports them, because no failure has moved the address. */
+  suspect(address: IpAddress, chosen: Partial<Connections>, reason: Pick<Loss, "cause" | "port">): void {
+    const count = countOf({ sockets: [], translated: [], udp: [], ...chosen });
+    if (!this.#parts.isPlanned(address)) this.start(address, chosen, reason);
+    else if (count > 0 && this.#choose(`${address} ${reason.cause} ${reason.port}`))
+      this.#parts.doubts.note([{ address, ...reason, count }]);
   }
 
   /** A connection that has survived its cut can then be chosen again. */

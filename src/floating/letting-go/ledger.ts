@@ -1,4 +1,4 @@
-/** Records what this host has let go: in the log, in counters, and in a file for the command line. */
+/** Records what this host has let go, or has only doubted: in the log, in counters, and in a file for the command line. */
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
@@ -7,7 +7,7 @@ import { addressField } from "../../runtime/config-fields.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Trouble } from "../peer-paths.ts";
-import { type Cause, causes, describeLoss, type Loss } from "./causes.ts";
+import { type Cause, causes, describeDoubt, describeLoss, type Loss } from "./causes.ts";
 
 type Directory = { readonly stateDirectory: string };
 type Addresses = readonly { readonly address: IpAddress }[];
@@ -29,13 +29,17 @@ const entriesSchema = z.array(
   }),
 );
 
-export const ledgerFile = ({ stateDirectory }: Directory): string => join(stateDirectory, "floating-let-go.json");
+const descriptions = { "let-go": describeLoss, doubts: describeDoubt } as const;
+type Kind = keyof typeof descriptions;
+
+export const ledgerFile = ({ stateDirectory }: Directory, kind: Kind = "let-go"): string =>
+  join(stateDirectory, `floating-${kind}.json`);
 const isRecent = ({ lastAt }: Entry, nowMs: number): boolean => nowMs - Date.parse(lastAt) < recentMs;
 
 /** A crash of the host may leave the file empty. */
-function readEntries(directory: Directory): Entry[] {
+function readEntries(directory: Directory, kind: Kind): Entry[] {
   try {
-    return entriesSchema.parse(JSON.parse(readDurableFile(ledgerFile(directory)) ?? "[]"));
+    return entriesSchema.parse(JSON.parse(readDurableFile(ledgerFile(directory, kind)) ?? "[]"));
   } catch {
     return [];
   }
@@ -46,9 +50,18 @@ export function recentLosses(
   addresses: Addresses,
   nowMs = Date.now(),
 ): (Entry & Readonly<Trouble>)[] {
-  return readEntries(directory)
+  return recentEntries("let-go", directory, addresses, nowMs);
+}
+
+/** What baton would have let go outside a planned drain. */
+export function recentDoubts(directory: Directory, addresses: Addresses, nowMs = Date.now()): Trouble[] {
+  return recentEntries("doubts", directory, addresses, nowMs).map(({ found, next }) => ({ found, next }));
+}
+
+function recentEntries(kind: Kind, directory: Directory, addresses: Addresses, nowMs: number): (Entry & Trouble)[] {
+  return readEntries(directory, kind)
     .filter((entry) => isRecent(entry, nowMs) && addresses.some(({ address }) => address === entry.address))
-    .map((entry) => ({ ...entry, ...describeLoss(entry) }));
+    .map((entry) => ({ ...entry, ...descriptions[kind](entry) }));
 }
 
 interface Tally {
@@ -58,7 +71,13 @@ interface Tally {
   logDueMs: number;
 }
 
+interface LedgerOptions {
+  readonly kind?: Kind;
+  readonly onLosses?: (losses: readonly Loss[]) => void;
+}
+
 export class Ledger {
+  readonly #kind: Kind;
   readonly #file: string;
   readonly #log: Pick<Logger, "warn">;
   readonly #onLosses: ((losses: readonly Loss[]) => void) | undefined;
@@ -66,11 +85,12 @@ export class Ledger {
   #entries: readonly Entry[];
   #isSaved = true;
 
-  constructor(directory: Directory, log: Pick<Logger, "warn">, onLosses?: (losses: readonly Loss[]) => void) {
+  constructor(directory: Directory, log: Pick<Logger, "warn">, { kind = "let-go", onLosses }: LedgerOptions = {}) {
     this.#onLosses = onLosses;
-    this.#file = ledgerFile(directory);
+    this.#kind = kind;
+    this.#file = ledgerFile(directory, kind);
     this.#log = log;
-    this.#entries = readEntries(directory);
+    this.#entries = readEntries(directory, kind);
   }
 
   /** Since the agent has started. */
@@ -100,7 +120,7 @@ export class Ledger {
       const loss = { ...tally.last, count: tally.total - tally.logged };
       if (loss.count === 0 && !addresses.some(({ address }) => address === loss.address)) this.#tallies.delete(key);
       if (loss.count === 0 || monotonicMs < tally.logDueMs) continue;
-      const { found, next } = describeLoss(loss);
+      const { found, next } = descriptions[this.#kind](loss);
       this.#log.warn({ ...loss, next }, found);
       tally.logged = tally.total;
       tally.logDueMs = monotonicMs + logEveryMs;

@@ -108,12 +108,12 @@ export class StallWatch implements Disposable {
     if (roles.left(address) === 0 || judges !== drain.judges || nowMs - this.#tickedMs > pauseMs) return;
     this.#cuts.start(address, { udp: udp.gone });
     for (const [port, flows] of Map.groupBy(udp.hung, (flow) => flow.port))
-      this.#cuts.start(address, { udp: flows }, { cause: "server-hung", port });
+      this.#cuts.suspect(address, { udp: flows }, { cause: "server-hung", port });
     for (const [port, hung] of Map.groupBy(judges.tcp.judge(sample, nowMs), (each) => each.port ?? 0))
-      this.#cuts.start(address, connectionsOf(hung), { cause: "server-hung", port });
+      this.#cuts.suspect(address, connectionsOf(hung), { cause: "server-hung", port });
     if (!this.#isSteady(entry)) judges.replies = new LostReplies();
     const { isSuspect, lost } = judges.replies.judge(sample, nowMs, drain.doubtedMs);
-    this.#cuts.start(address, connectionsOf(lost), { cause: "replies-lost" });
+    this.#cuts.suspect(address, connectionsOf(lost), { cause: "replies-lost" });
     if (!isSuspect || drain.doubtedMs !== undefined) return;
     drain.doubtedMs = nowMs;
     this.#parts.log.warn({ address }, "replies don't seem to reach the clients, so they now go through the holder");

@@ -155,7 +155,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-function bootId(): string {
+export function bootId(): string {
   return readSysctl(bootIdPath) ?? "";
 }
 

@@ -1,10 +1,12 @@
 /** A pair whose agents change between version 0.3.0 and this one, under live connections. */
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
+import { WishFile } from "../../../src/floating/planned/wish.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { unpackCheckout } from "../../support/checkout.ts";
 import { until } from "../lab-fixture.ts";
 import { Lan } from "./lan.ts";
+import { configOf, untilReadiness } from "./readiness.ts";
 import { withinMs } from "./site.ts";
 import { Traffic } from "./traffic.ts";
 
@@ -65,6 +67,12 @@ describe("a pair with version 0.3.0", { timeout: 300_000 }, () => {
       await moveTo("lb1");
       await moveTo("lb2");
       await change(first, current);
+      new WishFile(configOf(lan, first)).announce({ held: [], services: [] });
+      await untilReadiness(lan, first, {
+        isPrepared: true,
+        peers: [{ isOlder: true, isPrepared: true, wantsToDrain: false }],
+      });
+      new WishFile(configOf(lan, first)).withdraw();
       await moveTo("lb1");
       await moveTo("lb2");
       await change(second, current);

@@ -34,6 +34,8 @@ export interface FloatingAddress extends ChannelSettings {
   readonly except?: readonly PortRange[] | undefined;
   /** `client`: a client's new connections go to the host that has its old ones. */
   readonly affinity?: "client" | undefined;
+  /** `planned`: baton follows only the moves of a planned drain. Without it, all moves. */
+  readonly keep?: "all" | "planned" | undefined;
 }
 
 /** The way from this host to a peer. */
@@ -58,6 +60,8 @@ export interface Peer extends PeerPath {
 
 export interface FloatingLayout {
   readonly addresses: readonly FloatingAddress[];
+  /** Those of them whose moves baton does not follow now. */
+  readonly resting?: readonly IpAddress[];
   /** The peers that have a tunnel or a known link-layer address. */
   readonly peers: readonly Peer[];
   readonly marks: MarkLayout;
@@ -80,6 +84,15 @@ export interface FloatingLayout {
   readonly isTransparent: boolean;
   /** Devices on whose networks an address floats. */
   readonly sharedDevices: readonly string[];
+}
+
+/** The layout with only the addresses that baton follows, or only those that rest, and with their peers. */
+export function partOf(layout: FloatingLayout, part: "followed" | "resting"): FloatingLayout {
+  const isIn = (address: IpAddress): boolean => (layout.resting?.includes(address) ? "resting" : "followed") === part;
+  const addresses = layout.addresses.filter(({ address }) => isIn(address));
+  const named = peersOf(addresses);
+  const peers = layout.peers.filter(({ address }) => named.includes(address));
+  return { ...layout, addresses, peers, served: layout.served.filter(isIn) };
 }
 
 /** The statement `dup` exists only in tables of one family. */

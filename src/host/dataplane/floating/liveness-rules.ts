@@ -9,6 +9,19 @@ import { chainOf, copyTo, type FeatureRules, isFin, type RuledPeer, type Scope, 
 import type { KernelSet } from "./sets.ts";
 
 const tunnelAnswerMs = 250;
+const messageWindows = `${windows.notice}-${windows.answer}`;
+/** A reader that finds a peer prepared, or finds its role, must also find the wish from the same report. */
+const notedFlags = [
+  "leaves",
+  "negotiates",
+  "plans",
+  "prepared",
+  "rests",
+  "extended",
+  "confirms",
+  "no_udp",
+  "proxies",
+] as const;
 
 /** A timer for the peer's answer. A peer behind a tunnel may be far away. */
 export const answerTimer = (set: KernelSet, { tunnel }: RuledPeer): KernelSet =>
@@ -51,7 +64,10 @@ export function livenessRules(scope: Scope): FeatureRules {
   return {
     fromPeer: (peer) => [`${words.ttl} ${hops.probe} ${copyTo(scope, peer, hops.probeReturned)} drop`],
     report: (peer) => noteReport(scope, peer),
-    returned: (peer) => [`${isOwnReport(scope, peer)} ${answered(peer)} drop`],
+    returned: (peer) => [
+      `${isOwnReport(scope, peer)} ${noteEcho(peer)}`,
+      `${isOwnReport(scope, peer)} ${answered(peer)} drop`,
+    ],
     probeReturned: (peer) => [answered(peer), `${host.away.lacks} ${peer.sets.holding.lacks} ${survived(scope, peer)}`],
     handed: peers.map(
       (peer) => `${isOwnReport(scope, peer)} tcp sport ${sourcePortOf(peer.index)} goto ${chainOf("report_to", peer)}`,
@@ -74,7 +90,10 @@ export function livenessRules(scope: Scope): FeatureRules {
   };
 }
 
-function answered({ sets }: RuledPeer): string {
+export const noteEcho = ({ sets }: RuledPeer): string =>
+  `tcp window != ${messageWindows} tcp ackseq & ${reportFlags.leaves} != 0 ${sets.echoes.note}`;
+
+export function answered({ sets }: RuledPeer): string {
   return `${sets.answering.note} ${sets.known.note} ${sets.unanswered.forget} ${sets.missed.forget}`;
 }
 
@@ -93,22 +112,24 @@ function noteQuestion({ layout, sets: host }: Scope, peer: RuledPeer): string[] 
   ];
 }
 
-function noteReport(scope: Scope, peer: RuledPeer): string[] {
+export function noteReport(scope: Scope, peer: RuledPeer): string[] {
   const { sets } = peer;
   const { idle, holder, draining } = roleNumbers;
   const flag = (name: ReportFlag): string => `tcp ackseq & ${reportFlags[name]}`;
   const isHolder = scope.sets.away.lacks;
   return [
     `tcp window ${windows.notice} ${scope.sets.notices.note}`,
-    `tcp window ${windows.notice} return`,
+    `tcp window ${windows.question} ${sets.questions.note}`,
+    `tcp window ${windows.answer} ${sets.answers.note}`,
+    `tcp window ${messageWindows} return`,
+    ...notedFlags.flatMap((name) => [
+      `${flag(name)} != 0 ${sets[name].note}`,
+      `${flag(name)} == 0 ${sets[name].forget}`,
+    ]),
     `tcp sequence ${idle} ${sets.idle.note}`,
     `tcp sequence != ${idle} ${sets.idle.forget}`,
     `tcp sequence ${holder} ${sets.holding.note} ${sets.released.forget}`,
     `tcp sequence != ${holder} ${sets.released.note} ${sets.holding.forget}`,
-    ...(["extended", "confirms", "no_udp", "proxies"] as const).flatMap((name) => [
-      `${flag(name)} != 0 ${sets[name].note}`,
-      `${flag(name)} == 0 ${sets[name].forget}`,
-    ]),
     `tcp sequence ${draining} ${isHolder} ${survived(scope, peer)}`,
     `${flag("drains")} != 0 ${isHolder} ${survived(scope, peer)}`,
     `tcp sequence != ${draining} ${flag("drains")} == 0 ${sets.survived.forget} ${sets.pausing.forget}`,

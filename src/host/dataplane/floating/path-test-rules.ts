@@ -23,7 +23,11 @@ import {
 import type { KernelSet } from "./sets.ts";
 
 /** No service has this port. */
-const otherPort = 10;
+export const otherPort = 10;
+
+/** For a report of full size that has come back. */
+export const testAnyPort = (scope: Scope, peer: RuledPeer): string =>
+  `${peer.sets.full_size.note} tcp dport set ${otherPort} ${copyTo(scope, peer, hops.probe)} tcp dport set ${reportPort} ${peer.sets.any_port_sent.note}`;
 
 export function pathTestRules(scope: Scope): FeatureRules {
   const { words, layout, peers, sets: host } = scope;
@@ -57,10 +61,7 @@ export function pathTestRules(scope: Scope): FeatureRules {
         { name: chainOf("count_sample", peer), rules: countSample(peer) },
         {
           name: chainOf("test_any_port", peer),
-          rules: [
-            `${peer.sets.any_port_sent.lacks} ${peer.sets.any_port_awaited.note}`,
-            `${peer.sets.full_size.note} tcp dport set ${otherPort} ${copyTo(scope, peer, hops.probe)} tcp dport set ${reportPort} ${peer.sets.any_port_sent.note}`,
-          ],
+          rules: [`${peer.sets.any_port_sent.lacks} ${peer.sets.any_port_awaited.note}`, testAnyPort(scope, peer)],
         },
       ]),
     ],

@@ -29,7 +29,7 @@ import {
 import { udpSet } from "./sets.ts";
 
 /** The source does not count, because a peer may have several addresses on the segment. */
-const isReport = `tcp dport ${reportPort} tcp sequence <= ${roleNumbers.idle}`;
+export const isReport: string = `tcp dport ${reportPort} tcp sequence <= ${roleNumbers.idle}`;
 const askedByHolder = `${hops.offered}-${hops.askedByHolder}`;
 /**
  * A peer that has lost its rules may route a packet back, which lowers its code by one. Handed on again, it would circle.

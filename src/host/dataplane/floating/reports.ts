@@ -15,8 +15,14 @@ export type Role = "holder" | "draining" | "idle";
 export const roleNumbers: Readonly<Record<Role, number>> = { holder: 1, draining: 2, idle: 3 };
 /** The port of the discard service. */
 export const reportPort = 9;
-/** The window of a report of full size, and of one that names a flow which the sender has let go. */
-export const windows = { fullSize: 1, notice: 2 } as const;
+/** The window of a report of full size, and of one with each kind of {@link Message}. */
+export const windows = { fullSize: 1, notice: 2, question: 3, answer: 4 } as const;
+
+/** A number in place of a report's flags. A notice names a flow that the sender has let go. Questions are about listeners. */
+export interface Message {
+  readonly kind: Exclude<keyof typeof windows, "fullSize">;
+  readonly value: number;
+}
 
 /** Bits of a report's acknowledgement number. Version 0.3.0 neither sets nor reads them. */
 export const reportFlags = {
@@ -30,8 +36,21 @@ export const reportFlags = {
   proxies: 8,
   /** It has the address and connections of it, but clients send to another host. */
   drains: 16,
+  /** It knows the following flags. */
+  negotiates: 32,
+  /** It wants to drain. The upper half of the number is the ticket of that wish. */
+  leaves: 64,
+  /** It needs its peers to be prepared for a planned drain. */
+  plans: 128,
+  /** It is prepared for one. */
+  prepared: 256,
+  /** It follows no move of the address now. */
+  rests: 512,
 } as const;
 export type ReportFlag = keyof typeof reportFlags;
+
+export const ticketsMax = 65_536;
+export const ticketOf = (acknowledgement: number): number => Math.floor(acknowledgement / ticketsMax);
 
 /** The time to live with which a packet arrives from a peer says what the peer wants. In other packets it means nothing. */
 export const hops = {
@@ -70,14 +89,14 @@ export interface Report {
   readonly role: Role;
   readonly flags: Readonly<Record<ReportFlag, boolean>>;
   readonly isFullSize?: boolean;
-  /** The hash of a flow that this host has let go. It replaces the flags. */
-  readonly notice?: number;
+  readonly ticket?: number | undefined;
+  readonly message?: Message;
 }
 
-export function buildReport({ address, role, flags, isFullSize, notice }: Report, peer: Peer): Uint8Array {
+export function buildReport({ address, role, flags, isFullSize, ticket = 0, message }: Report, peer: Peer): Uint8Array {
   const room = Math.min(peer.mtu, 65_535) - tcpPacketHeaderBytes(familyOf(address));
   const bits = Object.entries(reportFlags).reduce((sum, [name, bit]) => sum + (flags[name as ReportFlag] ? bit : 0), 0);
-  const window = isFullSize ? windows.fullSize : notice !== undefined && windows.notice;
+  const window = isFullSize ? windows.fullSize : message && windows[message.kind];
   return buildTcpPacket(
     {
       source: peer.local,
@@ -85,7 +104,7 @@ export function buildReport({ address, role, flags, isFullSize, notice }: Report
       sourcePort: sourcePortOf(peer.index),
       destinationPort: reportPort,
       sequence: roleNumbers[role],
-      acknowledgement: notice ?? bits,
+      acknowledgement: message?.value ?? ticket * ticketsMax + bits,
       flags: tcpFlags.syn,
       payload: new Uint8Array(isFullSize ? room : 0),
     },

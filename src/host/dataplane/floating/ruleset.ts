@@ -14,7 +14,7 @@ import { claimRules } from "./claim-rules.ts";
 import { deliveryRules } from "./delivery-rules.ts";
 import { passingRules, portRules, routerRules } from "./exemption-rules.ts";
 import { refusals, refusalsChain } from "./guard.ts";
-import { type FloatingLayout, handedCounter, ofFamily, peersOf, sharedWith } from "./layout.ts";
+import { type FloatingLayout, handedCounter, ofFamily, partOf, peersOf, sharedWith } from "./layout.ts";
 import { isDead, livenessRules } from "./liveness-rules.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { pathTestRules } from "./path-test-rules.ts";
@@ -22,6 +22,7 @@ import { answerUnknown, peerChains } from "./peer-rules.ts";
 import { proxyRules } from "./proxy-rules.ts";
 import { relayRules, translatedReplyRules } from "./relay-rules.ts";
 import { hops } from "./reports.ts";
+import { restingChains } from "./resting-rules.ts";
 import {
   carries,
   chainOf,
@@ -41,7 +42,7 @@ import {
   withinConnection,
 } from "./scope.ts";
 import { agentSets, setsOfHost, setsOfPeer, udpSet } from "./sets.ts";
-import { tunnelRules, viaRules } from "./tunnel-rules.ts";
+import { disguise, tunnelRules, viaRules } from "./tunnel-rules.ts";
 
 /** At each place in the chains, the features' rules stand in this order. */
 const features: readonly ((scope: Scope) => FeatureRules)[] = [
@@ -76,6 +77,23 @@ const inversion: Readonly<Record<AddressFamily, string>> = { 4: "255.255.255.255
 
 /** The content of the family's table. The layout must have an address of the family. */
 export function floatingRules(layout: FloatingLayout, family: AddressFamily): TableContent {
+  const whole = scopeOf(layout, family);
+  const { words, addresses } = whole;
+  const chainsOf = (part: FloatingLayout, render: (scope: Scope) => Chain[]): Chain[] =>
+    ofFamily(part.addresses, family).length === 0 ? [] : render(scopeOf(part, family));
+  const sets = [whole.sets, ...peersOf(addresses).map((peer) => setsOfPeer(words, peer))].flatMap(Object.values);
+  return {
+    chains: [
+      ...chainsOf(partOf(layout, "followed"), followingChains),
+      ...chainsOf(partOf(layout, "resting"), restingChains),
+      ...disguise(whole),
+    ],
+    sets: new Map([...agentSets(words), ...sets.map(({ name, definition }) => [name, definition] as const)]),
+    counters: peersOf(addresses).map(handedCounter),
+  };
+}
+
+function scopeOf(layout: FloatingLayout, family: AddressFamily): Scope {
   const words = familyWords[family];
   const addresses = ofFamily(layout.addresses, family);
   const peers = layout.peers
@@ -83,21 +101,19 @@ export function floatingRules(layout: FloatingLayout, family: AddressFamily): Ta
     .map((peer) => ({ ...peer, addresses: sharedWith(peer.address, addresses), sets: setsOfPeer(words, peer.address) }))
     .map((peer) => ({ ...peer, shared: oneOf(peer.addresses) }));
   const floating = oneOf(addresses.map(({ address }) => address));
-  const scope = { words, layout, addresses, peers, floating, sets: setsOfHost(words) };
+  return { words, layout, addresses, peers, floating, sets: setsOfHost(words) };
+}
+
+function followingChains(scope: Scope): Chain[] {
   const all = features.map((feature) => feature(scope));
   const places: Places = {
     at: (place) => all.flatMap((rules) => rules[place] ?? []),
     of: (peer, place) => all.flatMap((rules) => rules[place]?.(peer) ?? []),
   };
-  const sets = [scope.sets, ...peersOf(addresses).map((peer) => setsOfPeer(words, peer))].flatMap(Object.values);
-  return {
-    chains: [
-      ...[incoming, afterNat, connections, outgoing, peerChains].flatMap((chainsOf) => chainsOf(scope, places)),
-      ...all.flatMap(({ chains }) => chains ?? []),
-    ],
-    sets: new Map([...agentSets(words), ...sets.map(({ name, definition }) => [name, definition] as const)]),
-    counters: peersOf(addresses).map(handedCounter),
-  };
+  return [
+    ...[incoming, afterNat, connections, outgoing, peerChains].flatMap((chainsOf) => chainsOf(scope, places)),
+    ...all.flatMap(({ chains }) => chains ?? []),
+  ];
 }
 
 /**

@@ -71,6 +71,16 @@ const peerSets = {
   confirms: ["address", 1_250],
   no_udp: ["address", dayMs],
   proxies: ["address", dayMs],
+  negotiates: ["address", 3_000],
+  leaves: ["address", dayMs],
+  plans: ["address", dayMs],
+  prepared: ["address", 2_000],
+  rests: ["address", 2_000],
+  /** Its messages about listeners. */
+  questions: ["notice", 2_000],
+  answers: ["notice", 2_000],
+  /** The flags of the reports that it has returned while this host wants to drain. */
+  echoes: ["notice", 1_250],
   /** It has sent a sample, so clients send to it. */
   serving: ["address", 3_000],
 
@@ -213,6 +223,8 @@ export const udpSet = "udp_flows";
 export const clientsSet = "clients";
 /** Devices on whose networks an address floats, so that machines there may reply to the holder. The agent writes it. */
 export const sharedDevicesSet = "shared_devices";
+/** The addresses that rest. The agent writes it for the command line. */
+export const restingSet = "resting";
 
 /** The definitions of the sets that the agent writes. */
 export function agentSets({ addressType: address }: FamilyWords): [name: string, definition: string][] {
@@ -220,5 +232,6 @@ export function agentSets({ addressType: address }: FamilyWords): [name: string,
     [udpSet, `type ${address} . ${address} . inet_service . inet_service; size ${flowsMax}; flags dynamic,timeout`],
     [clientsSet, `type ${address} . ${address}`],
     [sharedDevicesSet, "type ifname"],
+    [restingSet, `type ${address}`],
   ];
 }

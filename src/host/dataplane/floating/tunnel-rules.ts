@@ -48,7 +48,7 @@ export function tunnelRules(scope: Scope): FeatureRules {
       // The tunnel's own packet inherits the mark, which would lead it into the tunnel again.
       `oifname ${devicesOf(peers)} ${setMark(layout.marks, 0)}`,
     ],
-    chains: [{ name: "relay", rules: relay }, ...when(detours.length > 0, ...detour(scope)), ...disguise(scope)],
+    chains: [{ name: "relay", rules: relay }, ...when(detours.length > 0, ...detour(scope))],
   };
 }
 
@@ -65,7 +65,7 @@ function sourceTestsOf({ words: { saddr, daddr } }: Scope, peer: RuledPeer): str
  * The kernel's IPv6 tunnels of the kinds gre and ipip refuse a packet whose source is their other end. A returned report is
  * such a packet, and so are those of the peer's own clients. Within the tunnel they have another source.
  */
-function disguise(scope: Scope): Chain[] {
+export function disguise(scope: Scope): Chain[] {
   const peers = tunnelled(scope).filter(({ tunnel }) => tunnel?.kind === "gre" || tunnel?.kind === "ipip");
   if (scope.words.family === 4 || peers.length === 0) return [];
   const replace = (from: string, to: string): string => `ip6 saddr ${from} ip6 saddr set ${to}`;

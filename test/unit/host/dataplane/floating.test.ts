@@ -64,6 +64,15 @@ describe.each([4, 6] as const)("the rules for floating IPv%i addresses", (family
     await expect(render(tunnelled)).toMatchFileSnapshot(`./golden/floating-tunnels.ipv${family}.nft`);
   });
 
+  test("are those of the other addresses, and one more hook, if an address rests", () => {
+    const [others, resting] = [layout.addresses, ip(family === 4 ? "10.0.1.102" : "2001:db8:1::102")];
+    const entry = { address: resting, peers: [ip(family === 4 ? "10.0.1.12" : "2001:db8:1::12")] };
+    const { chains } = floatingRules({ ...layout, addresses: [...others, entry], resting: [resting] }, family);
+    const followed = floatingRules(layout, family).chains;
+    expect(chains.slice(0, followed.length)).toEqual(followed);
+    expect(chains.slice(followed.length).flatMap(({ hook, rules }) => (hook ? rules : []))).toHaveLength(1);
+  });
+
   test("don't turn on connection tracking", () => {
     for (const each of [layout, tunnelled])
       expect(render({ ...each, isTracking: false })).not.toMatch(/\bct\b|\bdnat\b|type nat/);

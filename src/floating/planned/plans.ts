@@ -1,0 +1,177 @@
+/**
+ * Decides which addresses are in a planned drain. One begins with a host's wish. It lasts through the address's return, until no
+ * host has followed connections. Outside it, an address with `keep: planned` *rests*: no rule applies to its clients.
+ */
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import { type FloatingAddress, peersOf } from "../../host/dataplane/floating/layout.ts";
+import type { PeerSet } from "../../host/dataplane/floating/sets.ts";
+import { addressField } from "../../runtime/config-fields.ts";
+import { writeDurableFile } from "../../runtime/durable-file.ts";
+import type { Logger } from "../../runtime/log.ts";
+import type { Census } from "../census.ts";
+import type { Roles } from "../roles.ts";
+import { readRecord } from "./record.ts";
+import { type Service, type Wish, WishFile } from "./wish.ts";
+
+type Directory = { readonly stateDirectory: string };
+type Kernel = Pick<Census, "ofPeer" | "addressesIn">;
+type OwnRoles = Pick<Roles, "of" | "isDraining">;
+
+/** An address does not come back if its mover does not preempt. */
+const returnMs = 600_000;
+/** Updates between one host's last need and the next host's report. A pause of the agent must not count. */
+const lingerUpdates = 10;
+/** New rules need this time to test the path and to learn the UDP flows. */
+const learningMs = 1_000;
+const askingMs = 60_000;
+
+const stateSchema = z.object({
+  planned: z.array(addressField),
+  /** The ticket of the last wish whose addresses have come back. */
+  returned: z.int().optional(),
+  /** All addresses rest. baton-agent-gate.service reads this. */
+  isResting: z.boolean(),
+});
+
+export const plansFile = ({ stateDirectory }: Directory): string => join(stateDirectory, "floating-plans.json");
+
+export class Plans {
+  readonly #file: string;
+  readonly #wishes: WishFile;
+  readonly #kernel: Kernel;
+  readonly #log: Pick<Logger, "info" | "error">;
+  /** For each address in a planned drain, the updates since it was last needed. */
+  #ages: ReadonlyMap<IpAddress, number>;
+  #ownNeeds: ReadonlySet<IpAddress> = new Set();
+  #addresses: readonly FloatingAddress[] = [];
+  #resting: readonly IpAddress[] = [];
+  #wish: Wish | undefined;
+  #returned: number | undefined;
+  #wishedMs = 0;
+  #begunMs = performance.now();
+  #saved: string | undefined;
+
+  constructor(directory: Directory, kernel: Kernel, log: Pick<Logger, "info" | "error">) {
+    this.#file = plansFile(directory);
+    this.#wishes = new WishFile(directory);
+    this.#kernel = kernel;
+    this.#log = log;
+    const saved = readRecord(this.#file, stateSchema);
+    this.#ages = new Map(saved?.planned.map((address) => [address, 0]));
+    this.#returned = saved?.returned;
+  }
+
+  get resting(): readonly IpAddress[] {
+    return this.#resting;
+  }
+
+  /** Whether any address is in a planned drain. */
+  get isActive(): boolean {
+    return this.#ages.size > 0;
+  }
+
+  /** Defined while this host wants to drain. */
+  get ticket(): number | undefined {
+    return this.#wish?.phase === "leaving" ? this.#wish.ticket : undefined;
+  }
+
+  /** What to ask the peers about. */
+  get services(): readonly Service[] {
+    return performance.now() - this.#wishedMs < askingMs ? (this.#wish?.services ?? []) : [];
+  }
+
+  has(address: IpAddress): boolean {
+    return this.#ages.has(address);
+  }
+
+  /** This host needs its peers to stay prepared. It never repeats a peer's need, or two hosts would keep each other prepared. */
+  needs(address: IpAddress): boolean {
+    return this.#ownNeeds.has(address);
+  }
+
+  isPrepared(address: IpAddress): boolean {
+    return this.has(address) && performance.now() - this.#begunMs >= learningMs;
+  }
+
+  /** Call it twice a second. Returns whether a planned drain has begun or ended. */
+  update(addresses: readonly FloatingAddress[], roles: OwnRoles): boolean {
+    const before = this.#ages;
+    const isWished = this.#readWish(addresses, roles);
+    const planning = new Map(peersOf(addresses).map((peer) => [peer, this.#kernel.ofPeer("plans", peer)]));
+    const [ages, ownNeeds] = [new Map<IpAddress, number>(), new Set<IpAddress>()];
+    for (const entry of addresses) {
+      const { address, peers } = entry;
+      const age = this.#hasNewKeep(entry) ? 0 : before.get(address);
+      const isIn = (peer: IpAddress, ...kinds: PeerSet[]): boolean =>
+        kinds.some((kind) => this.#kernel.ofPeer(kind, peer)?.has(address));
+      const isNeededBy = (peer: IpAddress): boolean =>
+        (planning.get(peer)?.has(address) === true && isIn(peer, "leaves", "answering", "pausing")) ||
+        (age !== undefined && isIn(peer, "survived"));
+      if (isWished || (age !== undefined && (roles.isDraining(address) || this.#isShared(entry))))
+        ownNeeds.add(address);
+      if (ownNeeds.has(address) || peers.some(isNeededBy)) ages.set(address, 0);
+      else if (age !== undefined && age < lingerUpdates) ages.set(address, age + 1);
+    }
+    this.#ages = ages;
+    this.#ownNeeds = ownNeeds;
+    this.#addresses = addresses;
+    this.#resting = addresses.flatMap(({ address, keep }) => (keep === "planned" && !this.has(address) ? address : []));
+    this.#save();
+    const changed = addresses.filter(({ address }) => before.has(address) !== this.has(address));
+    for (const { address } of changed) {
+      if (this.has(address)) this.#begunMs = performance.now();
+      this.#log.info({ address }, this.has(address) ? "preparing for a planned drain" : "the planned drain has ended");
+    }
+    return changed.length > 0;
+  }
+
+  /** Returns whether this host wants to drain, or waits for its addresses. */
+  #readWish(addresses: readonly FloatingAddress[], roles: OwnRoles): boolean {
+    const wish = this.#wishes.read();
+    if (wish?.ticket !== this.#wish?.ticket) this.#wishedMs = performance.now();
+    this.#wish = wish;
+    if (wish?.phase !== "returning") return wish !== undefined;
+    if (wish.ticket === this.#returned) return false;
+    const isBack = (entry: FloatingAddress): boolean =>
+      roles.of(entry.address) === "holder" &&
+      (this.#isAddressed(entry) || (this.#anyPeer("released", entry) && !this.#anyPeer("holding", entry)));
+    const isLate = Date.now() - Date.parse(wish.since) > returnMs;
+    if (isLate || addresses.filter(({ address }) => wish.held.includes(address)).every(isBack))
+      this.#returned = wish.ticket;
+    return !isLate;
+  }
+
+  /** The address has followed all moves until now, so it may have a drain. */
+  #hasNewKeep({ address, keep }: FloatingAddress): boolean {
+    return keep === "planned" && this.#addresses.some((each) => each.address === address && each.keep !== keep);
+  }
+
+  /** Clients send to several holders, as with ECMP. No host can tell then which of its connections come through a peer. */
+  #isShared(entry: FloatingAddress): boolean {
+    return entry.keep === "planned" && this.#isAddressed(entry) && this.#anyPeer("serving", entry);
+  }
+
+  #isAddressed({ address }: FloatingAddress): boolean {
+    return this.#kernel.addressesIn(familyOf(address), "addressed")?.has(address) === true;
+  }
+
+  #anyPeer(kind: PeerSet, { address, peers }: FloatingAddress): boolean {
+    return peers.some((peer) => this.#kernel.ofPeer(kind, peer)?.has(address));
+  }
+
+  #save(): void {
+    const isResting = this.#resting.length > 0 && this.#resting.length === this.#addresses.length;
+    const text = JSON.stringify({ planned: [...this.#ages.keys()], returned: this.#returned, isResting });
+    if (text === this.#saved) return;
+    this.#saved = text;
+    try {
+      if (isResting || this.isActive || this.#wish !== undefined) writeDurableFile(this.#file, `${text}\n`);
+      else rmSync(this.#file, { force: true });
+    } catch (error) {
+      this.#log.error({ error }, `could not write ${this.#file}, so a restart of the agent may end a planned drain`);
+    }
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * A host that wants to drain asks whether its peers listen at its ports. Questions and answers are numbers in reports, which the
+ * receiver's kernel stores. The agent answers, because a NAT rule for local addresses does not match before the move.
+ */
+import type { IpAddress } from "../../core/flow/address.ts";
+import { fnv1a32 } from "../../core/flow/shard.ts";
+import { type FloatingLayout, sharedWith } from "../../host/dataplane/floating/layout.ts";
+import type { Message } from "../../host/dataplane/floating/reports.ts";
+import type { BusyPeer } from "../busy-peers.ts";
+import type { Census } from "../census.ts";
+import { listenersOf } from "./listeners.ts";
+import { type Service, servicesMax } from "./wish.ts";
+
+export type Letter = BusyPeer & { readonly message: Message };
+
+/** A question has 15 bits of the address's hash, this bit and the port. */
+const udpBit = 1 << 16;
+const addressShift = 17;
+const tagOf = (address: IpAddress): number => fnv1a32(address) % 2 ** (32 - addressShift);
+
+const questionOf = ({ address, protocol, port }: Service): number =>
+  ((tagOf(address) << addressShift) | (protocol === "udp" ? udpBit : 0) | port) >>> 0;
+
+export const answerOf = ({ address, protocol, port }: Service, listens: boolean): number =>
+  fnv1a32(`${address} ${protocol} ${port} ${listens}`);
+
+/** This host's questions about the services, and its answers to the peers' recent questions. */
+export function lettersOf(census: Census, layout: FloatingLayout, services: readonly Service[]): Letter[] {
+  let listens: ReturnType<typeof listenersOf> | undefined;
+  return layout.peers.flatMap((peer) => {
+    const shared = sharedWith(peer.address, layout.addresses);
+    const tagged = Map.groupBy(shared, tagOf);
+    const asked = census.numbersOfPeer("questions", peer.address).slice(0, servicesMax);
+    const answers = asked.flatMap((question) =>
+      (tagged.get(question >>> addressShift) ?? []).map((address): Letter => {
+        const service: Service = { address, protocol: question & udpBit ? "udp" : "tcp", port: question % udpBit };
+        listens ??= listenersOf(census);
+        return { peer, address, message: { kind: "answer", value: answerOf(service, listens(service)) } };
+      }),
+    );
+    const questions = services
+      .filter(({ address }) => shared.includes(address))
+      .map((each): Letter => ({ peer, address: each.address, message: { kind: "question", value: questionOf(each) } }));
+    return [...answers, ...questions];
+  });
+}

@@ -1,0 +1,75 @@
+/**
+ * Reads from this host's kernel whether the hosts are ready for its drain.
+ *
+ * A peer's kernel notes a wish before it returns the report. A host looks for the peer's wish only after its own has come back.
+ * So if two hosts begin at once, at least one of them finds the other's wish.
+ */
+import type { IpAddress } from "../../core/flow/address.ts";
+import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
+import { reportFlags, ticketOf } from "../../host/dataplane/floating/reports.ts";
+import type { Census } from "../census.ts";
+import { pathToPeer, type Trouble } from "../peer-paths.ts";
+import { readHostNetwork } from "../peers.ts";
+import { surveyPeers } from "../survey.ts";
+import { answerOf } from "./questions.ts";
+import type { Service, Wish } from "./wish.ts";
+
+export interface PeerReadiness {
+  readonly address: IpAddress;
+  readonly peer: IpAddress;
+  /** Its kernel has noted this wish. */
+  readonly hasHeard: boolean;
+  /** It has heard, its agent runs and has the rules of a drain, and the path to it has no trouble. */
+  readonly isPrepared: boolean;
+  /** Stays true while the peer's agent does not run. */
+  readonly wantsToDrain: boolean;
+  /** If both want to drain, this host should withdraw its wish. */
+  readonly goesFirst: boolean;
+  /** Version 0.3.0 follows all moves, and answers no question. */
+  readonly isOlder: boolean;
+  /** It does not listen there. */
+  readonly missing: readonly Service[];
+  /** The agent asks only for a minute after each announcement. */
+  readonly unanswered: readonly Service[];
+  readonly trouble?: Trouble;
+}
+
+export interface Readiness {
+  /** This host's agent announces the wish, and has the rules of a drain. Only a returned report shows that. */
+  readonly isPrepared: boolean;
+  /** One for each address and peer. */
+  readonly peers: readonly PeerReadiness[];
+}
+
+export function readReadiness(census: Census, addresses: readonly FloatingAddress[], wish: Wish): Readiness {
+  const [views, host] = [surveyPeers(census, addresses), readHostNetwork(census.routes)];
+  let isPrepared = false;
+  const peers = peersOf(addresses).flatMap((peer) => {
+    const echoes = census.numbersOfPeer("echoes", peer).filter((bits) => ticketOf(bits) === wish.ticket);
+    isPrepared ||= echoes.some((bits) => bits & reportFlags.prepared);
+    // The order matters: the peer's wish comes last.
+    const kinds = ["prepared", "holding", "released", "negotiates", "leaves"] as const;
+    const [prepared, holding, released, negotiates, leaves] = kinds.map((kind) => census.ofPeer(kind, peer));
+    const answers = new Set(census.numbersOfPeer("answers", peer));
+    const path = pathToPeer(peer, addresses, host);
+    return sharedWith(peer, addresses).map((address): PeerReadiness => {
+      const trouble = views.get(address)?.find((view) => view.address === peer)?.trouble;
+      const hasHeard = echoes.length > 0 && leaves !== undefined;
+      const isOlder = [holding, released].some((set) => set?.has(address)) && negotiates?.has(address) === false;
+      const own = wish.services.filter((service) => service.address === address);
+      return {
+        address,
+        peer,
+        hasHeard,
+        isPrepared: hasHeard && trouble === undefined && (isOlder || prepared?.has(address) === true),
+        wantsToDrain: (leaves?.size ?? 0) > 0,
+        goesFirst: !path.ok || peer < path.value.local,
+        isOlder,
+        missing: own.filter((service) => answers.has(answerOf(service, false))),
+        unanswered: own.filter((service) => ![true, false].some((listens) => answers.has(answerOf(service, listens)))),
+        ...(trouble && { trouble }),
+      };
+    });
+  });
+  return { isPrepared, peers };
+}

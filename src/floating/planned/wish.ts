@@ -1,0 +1,69 @@
+/** The file in which a command tells the agent that this host wants to drain. Only commands write it. */
+import { randomInt } from "node:crypto";
+import { uptime } from "node:os";
+import { join } from "node:path";
+import { z } from "zod";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { ticketsMax } from "../../host/dataplane/floating/reports.ts";
+import { bootId } from "../../host/kernel/sysctl.ts";
+import { addressField } from "../../runtime/config-fields.ts";
+import { writeDurableFile } from "../../runtime/durable-file.ts";
+import { readRecord } from "./record.ts";
+
+export const servicesMax = 1_024;
+
+const serviceSchema = z.object({ address: addressField, protocol: z.enum(["tcp", "udp"]), port: z.int() });
+const wishSchema = z.object({
+  /** `returning`: the wish is withdrawn, and the addresses may come back. */
+  phase: z.enum(["leaving", "returning"]),
+  /** When the phase began. */
+  since: z.string(),
+  boot: z.string(),
+  /** Tells the answers to this wish from those to an earlier one. */
+  ticket: z.int().min(0).lt(ticketsMax),
+  /** The addresses that this host held before the drain. */
+  held: z.array(addressField),
+  /** The agent asks whether the peers listen there. */
+  services: z.array(serviceSchema),
+});
+
+export type Service = Readonly<z.infer<typeof serviceSchema>>;
+export type Wish = Readonly<z.infer<typeof wishSchema>>;
+
+export class WishFile {
+  readonly path: string;
+
+  constructor({ stateDirectory }: { readonly stateDirectory: string }) {
+    this.path = join(stateDirectory, "floating-wish.json");
+  }
+
+  /** A reboot withdraws the wish. */
+  read(): Wish | undefined {
+    const wish = readRecord(this.path, wishSchema);
+    if (wish?.phase !== "leaving" || wish.boot === bootId()) return wish;
+    return { ...wish, phase: "returning", services: [], since: new Date(Date.now() - uptime() * 1_000).toISOString() };
+  }
+
+  /** @throws RangeError for more than {@link servicesMax} services */
+  announce({ held, services }: { readonly held: readonly IpAddress[]; readonly services: readonly Service[] }): Wish {
+    if (services.length > servicesMax) throw new RangeError(`baton can ask a peer about at most ${servicesMax} ports`);
+    const earlier = this.read();
+    return this.#write({
+      phase: "leaving",
+      ticket: earlier === undefined ? randomInt(ticketsMax) : (earlier.ticket + 1) % ticketsMax,
+      held: [...new Set([...(earlier?.phase === "leaving" ? earlier.held : []), ...held])],
+      services: [...services],
+    });
+  }
+
+  withdraw(): void {
+    const wish = this.read();
+    if (wish?.phase === "leaving") this.#write({ ...wish, phase: "returning", services: [] });
+  }
+
+  #write(fields: Omit<Wish, "since" | "boot">): Wish {
+    const wish = { ...fields, boot: bootId(), since: new Date().toISOString() };
+    writeDurableFile(this.path, `${JSON.stringify(wish)}\n`);
+    return wish;
+  }
+}

@@ -1,0 +1,113 @@
+/** What the hosts of a floating address tell each other for a planned drain, and `--keep planned`. */
+import { join } from "node:path";
+import { describe, expect, it, vi } from "vitest";
+import { serverProgram } from "../../../services/lab/traffic/driver.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { type Service, WishFile } from "../../../src/floating/planned/wish.ts";
+import { repositoryRoot } from "../../check/files.ts";
+import { until } from "../lab-fixture.ts";
+import { patiently } from "./databases.ts";
+import { Lan } from "./lan.ts";
+import { configOf, untilReadiness } from "./readiness.ts";
+import { withinMs } from "./site.ts";
+import { Traffic } from "./traffic.ts";
+
+const wishes = (lan: Lan, host: string) => new WishFile(configOf(lan, host));
+const ready = { isPrepared: true, peers: [{ isPrepared: true, wantsToDrain: false, isOlder: false }] };
+
+const hooksOf = (lan: Lan, host: string) => lan.sh(host, "nft list chains").match(/hook \w+/g) ?? [];
+const routingOf = (lan: Lan, host: string): string =>
+  lan.sh(host, `ip -${lan.family} rule; sysctl net.ipv4.conf.all net.ipv4.conf.eth0 net.ipv6.ip_nonlocal_bind`);
+
+async function needsGate(lan: Lan, host: string): Promise<boolean> {
+  const script = join(repositoryRoot, "packaging/systemd/agent-gate-needed.sh");
+  return (await lan.run(host, "sh", script, join(lan.directory(host), "agent.yaml"))).code === 0;
+}
+
+describe.concurrent("a planned drain", { timeout: 240_000 }, () => {
+  it.each([
+    { family: 4, channel: "direct" },
+    { family: 6, channel: "vxlan" },
+  ] as const)(
+    "is the only time in which --keep planned has rules for clients: IP version $family, $channel (Z11)",
+    async ({ family, channel }) => {
+      await using lan = new Lan(family);
+      const address = lan.address as IpAddress;
+      lan.move("lb1");
+      await Promise.all(lan.hosts.map((host) => lan.serve(host, { bound: true })));
+      const before = routingOf(lan, "lb1");
+      const untilResting = () =>
+        vi.waitFor(async () => {
+          for (const host of lan.hosts) {
+            expect(hooksOf(lan, host)).toEqual(["hook prerouting"]);
+            expect(routingOf(lan, host)).toBe(before);
+            expect(await needsGate(lan, host)).toBe(false);
+          }
+        }, patiently);
+      await lan.install("--keep", "planned", "--channel", channel);
+      await untilResting();
+      const traffic = new Traffic(lan, { from: ["far"], udp: false });
+      await traffic.open("old", "lb1");
+
+      const at = (tcp: number, udp = tcp): Service[] =>
+        (["tcp", "udp"] as const).map((protocol) => ({ address, protocol, port: { tcp, udp }[protocol] }));
+      wishes(lan, "lb1").announce({ held: [address], services: [...at(7000, 7003), ...at(65_535)] });
+      await untilReadiness(lan, "lb1", {
+        ...ready,
+        peers: [{ ...ready.peers[0], missing: at(65_535), unanswered: [] }],
+      });
+      lan.move("lb2");
+      await traffic.open("new", "lb2");
+      await traffic.close("old");
+
+      await lan.kill("agent-lb1", "SIGKILL");
+      lan.sh("lb1", "nft flush ruleset");
+      expect(await needsGate(lan, "lb1")).toBe(true);
+      wishes(lan, "lb1").withdraw();
+      lan.startAgent("lb1");
+      await lan.untilHealthy("lb1");
+      lan.move("lb1");
+      await traffic.expectProgress();
+      await lan.kill("agent-lb2", "SIGKILL");
+      lan.startAgent("lb2");
+      await lan.untilHealthy("lb2");
+      await traffic.close("new");
+
+      await traffic.open("last", "lb1");
+      await untilResting();
+      await traffic.expectProgress();
+      lan.move("lb2");
+      await traffic.expectReset("last");
+    },
+  );
+
+  it("shows each host the other's wish, and only reports a server that pauses (Z12)", async () => {
+    await using lan = new Lan(4);
+    await using cleanUp = new AsyncDisposableStack();
+    lan.move("lb1");
+    lan.start("server", "lb1", process.execPath, serverProgram, "lb1", lan.address);
+    cleanUp.defer(() => lan.kill("server", "SIGKILL"));
+    await lan.install();
+    await until("the server", withinMs, () => lan.log("server") !== "");
+    const traffic = new Traffic(lan, { from: ["far"] });
+    await traffic.open("old", "lb1");
+
+    for (const host of lan.hosts) wishes(lan, host).announce({ held: [], services: [] });
+    await untilReadiness(lan, "lb2", { peers: [{ isPrepared: true, wantsToDrain: true, goesFirst: true }] });
+    await lan.kill("agent-lb2", "SIGKILL");
+    await untilReadiness(lan, "lb1", {
+      peers: [{ hasHeard: true, isPrepared: false, wantsToDrain: true, goesFirst: false }],
+    });
+    wishes(lan, "lb2").withdraw();
+    lan.startAgent("lb2");
+    await untilReadiness(lan, "lb1", ready);
+
+    lan.move("lb2");
+    lan.signal("server", "SIGSTOP");
+    await until("the doubt", withinMs, () => lan.log("agent-lb1").includes("baton kept them"));
+    expect((await lan.floating("lb1", "list")).stdout).toMatch(/baton kept them.* read nothing/);
+    lan.signal("server", "SIGCONT");
+    await traffic.close("old");
+    expect(await lan.listed("lb1")).toMatchObject({ letGo: [] });
+  });
+});
