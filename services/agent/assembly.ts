@@ -52,6 +52,7 @@ import {
   openConntrack,
   setConntrackMark,
 } from "../../src/host/kernel/conntrack/conntrack.ts";
+import { directRouting } from "../../src/host/kernel/ipvs.ts";
 import { networkIdentity } from "../../src/host/kernel/network-identity.ts";
 import { Removals } from "../../src/host/kernel/removals.ts";
 import { defaultHops } from "../../src/host/kernel/routing/default-route.ts";
@@ -343,6 +344,7 @@ function translatedResetsOf({ kernel: { marks } }: Surroundings, resources: Asyn
   const raw = resources.use(new RawIpSocket());
   return resources.use(
     new TranslatedResets({
+      directRouting,
       intercept: (record) => setConntrackMark(conntrack, record, cutMark(marks), marks.mask) === "done",
       close: (record) => closeConntrack(conntrack, record),
       // A segment that the host refuses leaves its connection unanswered, which the report shows.

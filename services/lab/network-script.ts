@@ -6,7 +6,7 @@
  */
 import type { Cable, Host, LabPlan, NetworkName } from "./plan.ts";
 
-const bridgeOf: Readonly<Record<NetworkName, string>> = { fabric: "br-fabric", clients: "br-clients" };
+export const bridgeOf: Readonly<Record<NetworkName, string>> = { fabric: "br-fabric", clients: "br-clients" };
 
 const childSocketTable = "/proc/sys/net/ipv4/tcp_child_ehash_entries";
 

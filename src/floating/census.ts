@@ -21,6 +21,8 @@ import { streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
 import { isLocal, pathTowards } from "../host/kernel/routing/route.ts";
 import { addressFromRaw, openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { openSockDiag } from "../host/kernel/sockets/sock-diag.ts";
+import { withBalanced } from "./ipvs/connections.ts";
+import { listBalanced } from "./ipvs/listing.ts";
 
 export interface UdpFlow {
   readonly address: IpAddress;
@@ -70,10 +72,8 @@ export class Census implements Disposable {
 
   /** Omits the ports that are left out. Reads each of the kernel's tables once, however many addresses there are. */
   connections(addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, Connections> {
-    const tcp = listConnections(
-      this,
-      addresses.map(({ address }) => address),
-    );
+    const floating = addresses.map(({ address }) => address);
+    const [tcp, ipvs] = [listConnections(this, floating), listBalanced(this, floating)];
     const udp = Map.groupBy(
       familiesOf(addresses).flatMap((family) => [...this.udpFlows(family)]),
       ({ address }) => address,
@@ -82,7 +82,9 @@ export class Census implements Disposable {
       addresses.map((entry) => {
         const { address } = entry;
         const { sockets = [], translated = [] } = tcp.get(address) ?? {};
-        const own = { sockets, translated: this.#withoutRouted(address, translated), udp: udp.get(address) ?? [] };
+        const { others, balanced } = withBalanced({ sockets, translated }, ipvs.get(address) ?? []);
+        const passed = this.#withoutRouted(address, others).concat(balanced);
+        const own = { sockets, translated: passed, udp: udp.get(address) ?? [] };
         return [address, followedOf(entry, own)];
       }),
     );

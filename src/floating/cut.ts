@@ -1,12 +1,14 @@
 /** Ends connections and UDP flows of floating addresses, with or without a running agent. */
 import { familyOf, type IpAddress } from "../core/flow/address.ts";
+import { isBalanced } from "../core/flow/observe.ts";
 import { type CutContext, type CutOutcome, cutTcp } from "../host/connections/cut.ts";
 import { floatingTable } from "../host/dataplane/floating/layout.ts";
 import { udpSet } from "../host/dataplane/floating/sets.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
 import { eachInSlices } from "../runtime/slices.ts";
-import type { Connections } from "./census.ts";
+import { Census, type Connections } from "./census.ts";
+import { disown } from "./ipvs/takeover.ts";
 import { udpElement } from "./tables.ts";
 
 const flowsPerTransaction = 1_000;
@@ -21,7 +23,18 @@ export async function cutConnections(
   context: CutContext,
 ): Promise<CutOutcome> {
   const [outcome] = await Promise.all([cutTcp(chosen, context), endFlows(chosen, context)]);
+  disownBalanced(chosen);
   return outcome;
+}
+
+/** IPVS keeps the entry of a connection whose ends have not answered. */
+function disownBalanced(chosen: ReadonlyMap<IpAddress, Connections>): void {
+  for (const [address, { translated }] of chosen) {
+    const balanced = translated.filter(isBalanced).map(({ original }) => original);
+    if (balanced.length === 0) continue;
+    using census = new Census();
+    if (census.keysIn(familyOf(address), "ipvs_listed") !== undefined) disown(address, balanced);
+  }
 }
 
 async function endFlows(chosen: ReadonlyMap<IpAddress, Connections>, { signal }: CutContext): Promise<void> {

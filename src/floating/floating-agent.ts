@@ -17,6 +17,7 @@ import { DatabaseWarnings } from "./databases.ts";
 import { FloatingKernel, type KernelSettings } from "./floating-kernel.ts";
 import { HistoryFile } from "./history/history-file.ts";
 import { MoveRecorder } from "./history/recorder.ts";
+import { IpvsTakeover } from "./ipvs/takeover.ts";
 import { Ledger } from "./letting-go/ledger.ts";
 import { LostFlows } from "./letting-go/lost-flows.ts";
 import { StallWatch } from "./letting-go/stall-watch.ts";
@@ -52,6 +53,7 @@ export class FloatingAgent implements Disposable {
   readonly #plans: Plans;
   readonly #reporter: Reporter;
   readonly #lostFlows = new LostFlows(this.census);
+  readonly #takeover = new IpvsTakeover(this.census, this.roles);
   readonly #countCost = new WorkCost();
   readonly #config: FloatingSettings;
   readonly #log: Logger;
@@ -206,6 +208,7 @@ export class FloatingAgent implements Disposable {
     if (isCheck || (isStale && mayTry)) this.#reconcile(false);
     if (isReport && kernel.layout?.isFollowing) this.#tellLosses();
     if (this.#plans.isActive && kernel.layout !== undefined) this.#reporter.sendLetters(kernel.layout, isReport);
+    if (isReport) this.#takeover.step(kernel.layout);
   }
 
   #reconcile(isDamaged: boolean): void {

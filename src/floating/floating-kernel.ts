@@ -13,6 +13,7 @@ import { type BusyPeer, busyPeers } from "./busy-peers.ts";
 import type { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
 import { hasTransparentProxy, sharedDevicesOf } from "./gateway-traits.ts";
+import { readIpvsLayout } from "./ipvs/listing.ts";
 import type { PeerNumbers } from "./peer-numbers.ts";
 import { preparePeers } from "./peers.ts";
 import { removeFloating, sysctlFile } from "./removal.ts";
@@ -124,6 +125,7 @@ export class FloatingKernel implements Disposable {
       // A firewall that reloads its rules tracks nothing for a moment.
       isTracking: this.layout?.isTracking === true || readForeignTracking(census.netfilter).needs,
       isTransparent: hasTransparentProxy(census.routes),
+      ipvs: readIpvsLayout(floating),
       hasOwnerSets,
       served: floating.filter((address) => roles.of(address) !== "idle"),
       isFollowing:

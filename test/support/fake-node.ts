@@ -63,6 +63,7 @@ export class FakeNode {
   interruption: string | undefined;
   offlineHook = false;
   resetsConnections = true;
+  listeners: NodeStatus["listeners"];
   /** Result of the offline hook. If undefined, the hook never reports one. */
   hookOutcome: HookReport["outcome"] | undefined = "done";
   /** Report about the hosted tracker. Undefined if the node hosts none. */
@@ -213,6 +214,7 @@ export class FakeNode {
       ...emptyStatus,
       ...(this.held && { applied: this.held }),
       faults: this.faults,
+      ...(this.listeners && { listeners: this.listeners }),
       ...(checks.length > 0 && {
         checks: checks.map(({ check, address }) => ({ check, address, passing: !this.failsChecks, message: "said" })),
       }),

@@ -5,6 +5,7 @@ import type { Protocol } from "../../core/flow/flow.ts";
 import { type Port, partsOfPort, sortedPorts } from "../../core/flow/port.ts";
 import { type Listener, listenersMax } from "../../core/node/status.ts";
 import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
+import { routesDirectly } from "../../host/dataplane/nft/virtual-services.ts";
 import { listIpvsServices } from "../../host/kernel/ipvs.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
 import {
@@ -77,9 +78,9 @@ function ofSockets(protocol: Protocol, sockets: readonly TcpListener[]): Listene
 }
 
 function ofIpvs(): Listener[] {
-  return listIpvsServices().flatMap(({ service }): Listener[] =>
-    "port" in service && service.port > 0
-      ? [{ port: `${service.protocol}/${service.port}`, address: service.address }]
-      : [],
-  );
+  return listIpvsServices().flatMap((each): Listener[] => {
+    if ("mark" in each.service || each.service.port === 0) return [];
+    const { protocol, port, address } = each.service;
+    return [{ port: `${protocol}/${port}`, address, ...(routesDirectly(each) && { directRouting: true }) }];
+  });
 }

@@ -15,6 +15,7 @@ import type { OpenConnections } from "../../host/connections/open-connections.ts
 import { PartialCuts, type PartialCutsParts } from "../../host/connections/partial-cuts.ts";
 import { Timeouts, type TimeoutsParts } from "../../host/connections/timeouts.ts";
 import type { TranslatedResets } from "../../host/connections/translated-resets.ts";
+import { directRouting } from "../../host/kernel/ipvs.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -230,7 +231,9 @@ export class DrainWatch {
     if (address.cut) return await this.#cutTranslated(address.private, translated, drain);
     const chosen = new Set(cutsSome(address) ? drain.partial.translated(translated, address) : []);
     if (cutsSome(address)) await this.#cutTranslated(address.private, [...chosen], drain);
-    if (hasSwitched(address.egress)) await drain.timeouts.noteTranslated(translated.filter((one) => !chosen.has(one)));
+    const isDirect = directRouting();
+    if (hasSwitched(address.egress))
+      await drain.timeouts.noteTranslated(translated.filter((one) => !chosen.has(one) && !isDirect(one)));
     drain.translated = translated.length;
   }
 

@@ -7,6 +7,8 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import { createFlowScope, isTranslated, ListingObserver, type ObservedChange } from "../../core/flow/observe.ts";
 import type { Census, UdpFlow } from "../../floating/census.ts";
 import { udpKey } from "../../floating/drain/flows.ts";
+import { recordOf } from "../../floating/ipvs/connections.ts";
+import { type IpvsCensus, listBalanced } from "../../floating/ipvs/listing.ts";
 import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { HostListings } from "../flows/host-listings.ts";
@@ -19,13 +21,13 @@ const slices = { sliceMs: 4, itemsPerLook: 32 } as const;
 export class FloatingFlows implements ListedFlows {
   readonly #floating: () => readonly FloatingAddress[];
   readonly #listings: Pick<HostListings, "walk">;
-  readonly #census: Pick<Census, "udpFlows">;
+  readonly #census: Pick<Census, "udpFlows"> & IpvsCensus;
 
   /** Nobody else may use `census`, because other tasks run while it lists. */
   constructor(
     floating: () => readonly FloatingAddress[],
     listings: Pick<HostListings, "walk">,
-    census: Pick<Census, "udpFlows">,
+    census: Pick<Census, "udpFlows"> & IpvsCensus,
   ) {
     this.#floating = floating;
     this.#listings = listings;
@@ -42,6 +44,8 @@ export class FloatingFlows implements ListedFlows {
     const owned = new Map(this.addresses.map((address) => [address, { address, generation }]));
     const observer = new ListingObserver(createFlowScope(owned, []));
     const take = (flow: ObservedChange | undefined): void => flow && note(flow);
+    const balanced = [...listBalanced(this.#census, this.addresses).values()].flat();
+    await eachInSlices(balanced, (entry) => take(observer.connection(recordOf(entry))), slices);
     await this.#listings.walk(this.addresses.length === 1 ? this.addresses[0] : undefined, {
       connection(record) {
         if (record.protocol === "tcp" && isTranslated(record)) take(observer.connection(record));

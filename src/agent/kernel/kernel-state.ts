@@ -118,7 +118,7 @@ export class KernelState implements Disposable {
     this.#network = this.#resources.use(new HostNetwork(this.#routes));
     this.#passing = this.#resources.use(new PassingFacts(this.#routes, this.#network));
     const tracking = (state: AgentState | undefined) => this.tracking.plan(state).sysctls;
-    const balances = (): boolean => this.#passing.balanced.length > 0;
+    const balances = (): boolean => this.#passing.translates;
     this.#neighbours = new PeerNeighbours(this.#routes);
     this.#routing = this.#resources.use(
       new RoutingState({ marks: options.marks, sockets, network: this.#network, sysctls, balances, tracking }),
@@ -234,7 +234,7 @@ export class KernelState implements Disposable {
     this.#followed = network;
   }
 
-  /** The private addresses whose connections IPVS may translate. */
+  /** The private addresses that IPVS may serve. */
   balancedAddresses(): readonly IpAddress[] {
     return this.#passing.balanced;
   }

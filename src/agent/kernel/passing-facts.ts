@@ -3,7 +3,8 @@
 import { type IpAddress, prefixContains } from "../../core/flow/address.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { NearbyNetworks, PassingHost } from "../../host/dataplane/agent/rule-scope.ts";
-import { type IpvsService, listIpvsServices } from "../../host/kernel/ipvs.ts";
+import { type IpvsService, mayServe, routesDirectly } from "../../host/dataplane/nft/virtual-services.ts";
+import { listIpvsServices } from "../../host/kernel/ipvs.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { readNearbyRoutes } from "../../host/kernel/routing/nearby-networks.ts";
 import { RoutingEvents } from "../../host/kernel/routing/routing-events.ts";
@@ -17,30 +18,39 @@ export class PassingFacts implements Disposable {
   #services: readonly IpvsService[] = listIpvsServices();
   #state: AgentState | undefined;
   #balanced: readonly IpAddress[] = [];
+  #translates = false;
 
   constructor(routes: NetlinkSocket, network: HostNetwork) {
     this.#routes = routes;
     this.#network = network;
   }
 
-  /** The private addresses whose connections IPVS may translate. */
+  /** The private addresses that IPVS may serve. */
   get balanced(): readonly IpAddress[] {
     return this.#balanced;
   }
 
-  /** Takes the addresses of a new state. Returns whether {@link balanced} has changed. */
+  /** Whether it uses NAT for one of them. */
+  get translates(): boolean {
+    return this.#translates;
+  }
+
+  /** Takes the addresses of a new state. Returns whether {@link translates} has changed. */
   watch(state: AgentState | undefined): boolean {
-    const before = this.#balanced;
-    const translating = this.#services.filter(({ translates }) => translates);
+    const before = this.#translates;
+    const servicesOf = (own: IpAddress) => this.#services.filter(({ service }) => mayServe(service, own));
     this.#state = state;
     this.#balanced = (state?.addresses ?? [])
       .map((address) => address.private)
-      .filter((own) => translating.some(({ service }) => "mark" in service || service.address === own));
-    return before.join() !== this.#balanced.join();
+      .filter((own) => servicesOf(own).length > 0);
+    this.#translates = this.#balanced
+      .flatMap(servicesOf)
+      .some(({ servers }) => servers.some(({ translates }) => translates));
+    return before !== this.#translates;
   }
 
   /**
-   * Takes note of changed routes and services, and returns whether {@link balanced} has changed. A very large routing
+   * Takes note of changed routes and services, and returns whether {@link translates} has changed. A very large routing
    * table is not read again during a remap.
    */
   refresh(): boolean {
@@ -53,10 +63,9 @@ export class PassingFacts implements Disposable {
   /** Undefined without a channel, because no rule needs the facts then. @throws KernelError */
   of(state: AgentState): PassingHost | undefined {
     if (state.links.length === 0) return undefined;
-    const virtualServices = this.#services.flatMap(({ service }) =>
-      "mark" in service || state.addresses.some((own) => own.private === service.address) ? [service] : [],
-    );
-    return { ...this.#networks(state), virtualServices };
+    const own = this.#services.filter(({ service }) => state.addresses.some((each) => mayServe(service, each.private)));
+    const directServices = own.filter(routesDirectly).map(({ service }) => service);
+    return { ...this.#networks(state), virtualServices: own.map(({ service }) => service), directServices };
   }
 
   [Symbol.dispose](): void {

@@ -60,7 +60,7 @@ export async function previewRemap(
     .map(({ check, message }) => `the check ${check} fails at ${target} (${message}), so the remap would abort`);
   const warnings = [...(route ? listenerWarnings(route, ports, cluster.world) : []), ...failing];
   return accept({
-    ...{ address, source, target, policy, remarks, ...ages },
+    ...{ address, source, target, policy: plan.draft?.policy ?? policy, remarks, ...ages },
     refusals: [...plan.refusals, ...ofCompanions.slice(0, 1)],
     ...(warnings.length > 0 && { warnings }),
     ...(companions.length > 0 && { companions: companions.map((other) => other.address) }),

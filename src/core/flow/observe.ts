@@ -46,6 +46,7 @@ export interface ConntrackRecord {
   /** IPS_* bits of the kernel. */
   readonly status: number;
   readonly mark: number;
+  /** Negative for a connection of IPVS that has no entry. */
   readonly id: number;
   /** Time until the kernel removes the entry; absent if the kernel does not report it. */
   readonly timeoutSeconds?: number | undefined;
@@ -283,6 +284,8 @@ export function isBalanced({ original, reply, status }: ConntrackRecord): boolea
   const translated = original.destination !== reply.source || original.destinationPort !== reply.sourcePort;
   return translated && (status & destinationNat) === 0;
 }
+
+export const hasTrackingEntry = ({ id }: ConntrackRecord): boolean => id >= 0;
 
 export function isUnanswered({ status }: ConntrackRecord): boolean {
   return (status & seenReply) === 0;

@@ -121,6 +121,8 @@ export interface Listener {
   readonly port: Port;
   /** "0.0.0.0" and "::" stand for all addresses of their family. */
   readonly address: IpAddress;
+  /** An IPVS service whose real servers reply to the clients themselves. */
+  readonly directRouting?: true;
 }
 
 /** Maximum number of listeners that an agent reports. A host with more reports none. */

@@ -14,6 +14,7 @@ import { choosePrivate, type Inventory, type NodeRecord } from "../inventory/inv
 import type { LinkId } from "../node/state.ts";
 import { holderOf, movingAt, remapsOfPart } from "./address-remaps.ts";
 import type { ChosenChannel } from "./channel.ts";
+import { directRoutingRefusals, withReturnPath } from "./direct-routing.ts";
 import { chooseEdge } from "./edges/edges.ts";
 import { type PlannedOwner, planOwners, type Route } from "./owner-plan.ts";
 import type { Holdings } from "./proposal.ts";
@@ -68,16 +69,17 @@ export type RemapDraft = Omit<RemapRecord, "id" | "phaseAtMs" | "owners"> & {
 };
 
 export function planRemap(request: RemapRequest, input: PlanInput): Plan {
-  const { address, target, policy } = request;
+  const { address, target } = request;
   const { inventory, holdings, world } = input;
   const present = holdings.addressRemaps(address);
   const remaps =
-    present && remapsOfPart(present.split?.whole ?? present.base, holdings.rememberedOf(address), policy.ports);
+    present && remapsOfPart(present.split?.whole ?? present.base, holdings.rememberedOf(address), request.policy.ports);
   const source = remaps === undefined ? "" : holderOf(remaps).instance;
   const first = requestRefusals(request, remaps, inventory);
   const node = inventory.nodes.get(target);
   if (remaps === undefined || node?.kind !== "agent") return { source, refusals: first, remarks: [] };
-  const { edge, relay } = chooseEdge(policy, target, remaps);
+  const { edge, relay } = chooseEdge(request.policy, target, remaps);
+  const policy = withReturnPath({ policy: request.policy, remaps, world }, edge);
   const entry = edge.entry === "same" ? (relay?.instance ?? source) : target;
   const proposal = {
     address,
@@ -110,10 +112,10 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
     targetPrivate: chosen.value,
     ...(channel && { channel }),
     ...(mtu && { mtu }),
-    refusals: [...refusals, ...ofChannels],
+    refusals: [...refusals, ...directRoutingRefusals(proposal, chosen.value), ...ofChannels],
     remarks,
   };
-  return plan.refusals.length > 0 ? plan : { ...plan, draft: draftOf(request, route, owners) };
+  return plan.refusals.length > 0 ? plan : { ...plan, draft: draftOf({ ...request, policy }, route, owners) };
 }
 
 /** A private address that its host has lost is chosen only if no other one is free. */

@@ -1,10 +1,13 @@
 /** Finds the UDP flows of one address whose socket is gone, or whose server reads nothing. */
+
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { type ConntrackRecord, isTranslated } from "../../core/flow/observe.ts";
 import { eachEntry } from "../../host/connections/kernel-samples.ts";
 import { floatingTable } from "../../host/dataplane/floating/layout.ts";
 import { udpSet } from "../../host/dataplane/floating/sets.ts";
+import { mayTake } from "../../host/dataplane/nft/virtual-services.ts";
 import { conntrackUsage, openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
+import { listIpvsServices } from "../../host/kernel/ipvs.ts";
 import { type SetElement, streamSetElements } from "../../host/kernel/nftables/set-elements.ts";
 import { type ProcSocket, socketsBeside } from "../../host/kernel/sockets/proc-sockets.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
@@ -51,7 +54,9 @@ export class UdpServers {
     const nowMs = performance.now();
     const servers = flows.length === 0 ? [] : await this.#servers(flows);
     const boundMs = new Map<string, number>();
+    const virtual = servers.length === 0 ? [] : listIpvsServices();
     const gone = servers.flatMap((server) => {
+      if (virtual.some(({ service }) => mayTake(service, server.address, "udp", server.port))) return [];
       const lastMs = this.#boundMs.get(textOf(server));
       const isBound = server.sockets.length > 0;
       if (isBound || lastMs !== undefined || server.address === this.#address)

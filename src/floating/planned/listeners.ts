@@ -1,6 +1,8 @@
 /** Finds out where this host would accept clients if it held an address. */
 import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { Protocol } from "../../core/flow/flow.ts";
+import { mayTake } from "../../host/dataplane/nft/virtual-services.ts";
+import { listIpvsServices } from "../../host/kernel/ipvs.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
 import { readPublishedPorts } from "../../host/kernel/nftables/published-ports.ts";
 import { listTcpListeners, listUdpListeners, type TcpListener } from "../../host/kernel/sockets/sock-diag.ts";
@@ -35,6 +37,8 @@ const sources: readonly ((kernel: Kernel) => string[])[] = [
 /** Reads the kernel once. @throws KernelError */
 export function listenersOf(kernel: Kernel): (service: Service) => boolean {
   const keys = new Set(sources.flatMap((source) => source(kernel)));
+  const virtual = listIpvsServices();
   return ({ address, protocol, port }) =>
+    virtual.some(({ service }) => mayTake(service, address, protocol, port)) ||
     [address, familyOf(address)].some((at) => keys.has(keyOf(protocol, at, port)));
 }

@@ -1,10 +1,11 @@
 /** Resets any choice of this host's TCP connections at both ends. It needs no agent, and several cuts may run at once. */
 import type { IpAddress } from "../../core/flow/address.ts";
-import type { ConntrackRecord } from "../../core/flow/observe.ts";
+import { type ConntrackRecord, hasTrackingEntry } from "../../core/flow/observe.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { catchConnections, cutGroups, cutTable } from "../dataplane/nft/cut-table.ts";
 import { closeConntrack, deleteConntrack, openConntrack } from "../kernel/conntrack/conntrack.ts";
+import { directRouting } from "../kernel/ipvs.ts";
 import { KernelError } from "../kernel/kernel-error.ts";
 import { NflogSubscription } from "../kernel/nftables/nflog.ts";
 import type { LoggedPacket } from "../kernel/nftables/nflog-source.ts";
@@ -67,9 +68,10 @@ async function cutTranslated(chosen: ByAddress, context: CutContext): Promise<nu
     intercept: () => true,
     close(record) {
       left.delete(record);
-      closeConntrack(conntrack, record);
+      if (hasTrackingEntry(record)) closeConntrack(conntrack, record);
     },
     send: (packet, destination) => raw.send(packet, destination),
+    directRouting,
     clock,
   });
   await using resources = new AsyncDisposableStack();
@@ -85,7 +87,8 @@ async function cutTranslated(chosen: ByAddress, context: CutContext): Promise<nu
     // Also after the last round, because an end may still answer that it expects another sequence number.
     await clock.sleep(roundMs, signal);
   }
-  await eachInSlices(context.forgets ? all : left, (record) => deleteConntrack(conntrack, record), { sliceMs, signal });
+  const forgotten = [...(context.forgets ? all : left)].filter(hasTrackingEntry);
+  await eachInSlices(forgotten, (record) => deleteConntrack(conntrack, record), { sliceMs, signal });
   return left.size;
 }
 

@@ -4,6 +4,8 @@
  *
  * Once its sysctl `conntrack` is set, IPVS keeps the entries of new connections itself. This class adds entries for
  * older connections, and deletes them when IPVS has dropped the connection. Their packets keep them up to date.
+ *
+ * With direct routing no reply passes this host, so every connection needs an added entry. It names the real server, as with NAT.
  */
 
 import type { IpAddress } from "../../core/flow/address.ts";
@@ -13,12 +15,19 @@ import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
 import { adoptedMark, type MarkLayout } from "../dataplane/nft/mark.ts";
-import { createConntrack, deleteConntrack, openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
-import { type IpvsConnection, listIpvsConnections } from "../kernel/ipvs.ts";
+import { routesDirectly } from "../dataplane/nft/virtual-services.ts";
+import {
+  createConntrack,
+  deleteConntrack,
+  openConntrack,
+  renewConntrack,
+  streamConntrack,
+} from "../kernel/conntrack/conntrack.ts";
+import { type IpvsConnection, listIpvsConnections, listIpvsServices, realServerOf } from "../kernel/ipvs.ts";
 
 export interface IpvsKernel {
   readonly marks: MarkLayout;
-  /** The private addresses whose connections IPVS may translate. */
+  /** The private addresses that IPVS may serve. */
   balancedAddresses(): readonly IpAddress[];
   /** Whether IPVS would bypass connection tracking without baton. */
   ipvsWasUntracked(): boolean;
@@ -36,6 +45,10 @@ const sliceMs = 4;
 const intervalMs = { moving: 1_000, steady: 60_000 } as const;
 /** Largest share of the time that comparisons may take. */
 const comparingShare = 0.05;
+/** An entry with unacknowledged data expires early. One with less than this time left gets twice this time. */
+const renewalSeconds = 70;
+/** IPVS lists whole seconds, and a listing takes time. */
+const expiryErrorMs = 3_000;
 
 export class IpvsEntries implements Disposable {
   readonly #kernel: IpvsKernel;
@@ -45,6 +58,8 @@ export class IpvsEntries implements Disposable {
   readonly #conntrack = this.#resources.use(openConntrack());
   readonly #closed = new AbortController();
   readonly #cost = new WorkCost();
+  /** By private address: when the UDP flows with direct routing expire in IPVS, as of the last comparison. */
+  readonly #expiries = new Map<IpAddress, ReadonlyMap<string, number>>();
   #running = false;
   #last = { subject: "", startMs: 0, periodMs: 0, added: 0 };
 
@@ -86,9 +101,10 @@ export class IpvsEntries implements Disposable {
     return nowMs - startMs >= Math.max(intervalMs[moving ? "moving" : "steady"], periodMs);
   }
 
-  /** Returns the number of entries that baton has added and that still exist. */
+  /** Returns the number of entries that baton has added and that still exist, and at least 1 with direct routing. */
   async #compareAll(addresses: readonly IpAddress[]): Promise<number> {
-    let added = 0;
+    for (const own of this.#expiries.keys()) if (!addresses.includes(own)) this.#expiries.delete(own);
+    let added = Number(listIpvsServices().some(routesDirectly));
     for (const own of addresses) added += await this.#compare(own);
     return added;
   }
@@ -106,22 +122,42 @@ export class IpvsEntries implements Disposable {
     // On other hosts the entry may have had a source translation, which IPVS does not know.
     const adopts = this.#kernel.ipvsWasUntracked();
     let added = 0;
+    const [services, expiries, nowMs] = [listIpvsServices(), new Map<string, number>(), this.#clock.monotonicMs()];
     const match = (connection: IpvsConnection): void => {
       if (connection.original.destination !== own || !isTranslated(connection)) return;
       const entry = entries.get(keyOf(connection));
       entries.delete(keyOf(connection));
+      if (realServerOf(services, connection)?.translates === false) {
+        const expiryMs = nowMs + connection.expiresSeconds * 1_000;
+        if (connection.protocol === "udp") expiries.set(keyOf(connection), expiryMs);
+        // IPVS keeps a UDP flow that a drain has ended. It gets a new entry only after a further datagram.
+        const isSilent = expiryMs - (this.#expiries.get(own)?.get(keyOf(connection)) ?? -Infinity) < expiryErrorMs;
+        if (!isSilent || entry !== undefined) this.#keepDirect(connection, entry);
+        return;
+      }
       // The flow's first packet went into a channel. IPVS can't add its translation to an entry that exists.
       const blocks = entry !== undefined && !isTranslated(entry) && isUnanswered(entry);
       if (blocks) deleteConntrack(this.#conntrack, entry);
       else if (entry !== undefined) added += Number(isAdded(entry));
-      else if (adopts && connection.established) {
+      else if (adopts && (connection.tcpState ?? "ESTABLISHED") === "ESTABLISHED") {
         const timeoutSeconds = connection.expiresSeconds;
         added += Number(createConntrack(this.#conntrack, { ...connection, mark: adoptedMark(marks), timeoutSeconds }));
       }
     };
     await eachInSlices(await listIpvsConnections(slices.signal), match, slices);
     await eachInSlices(entries.values(), (entry) => isAdded(entry) && deleteConntrack(this.#conntrack, entry), slices);
+    this.#expiries.set(own, expiries);
     return added;
+  }
+
+  #keepDirect(connection: IpvsConnection, entry: ConntrackRecord | undefined): void {
+    if ((connection.tcpState ?? "ESTABLISHED") !== "ESTABLISHED") return;
+    if (entry === undefined || isUnanswered(entry)) {
+      if (entry !== undefined) deleteConntrack(this.#conntrack, entry);
+      const [mark, timeoutSeconds] = [adoptedMark(this.#kernel.marks), connection.expiresSeconds];
+      createConntrack(this.#conntrack, { ...connection, mark, timeoutSeconds, isAnswered: true });
+    } else if (entry.tcpState === "ESTABLISHED" && (entry.timeoutSeconds ?? 0) < renewalSeconds)
+      renewConntrack(this.#conntrack, entry, 2 * renewalSeconds);
   }
 }
 

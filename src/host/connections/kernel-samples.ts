@@ -10,6 +10,7 @@ import {
 import type { SocketProgress, TranslatedEntry } from "../../core/flow/progress.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
+import { directRouting } from "../kernel/ipvs.ts";
 import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
 import { streamTcpProgress } from "../kernel/sockets/tcp-progress.ts";
 
@@ -48,10 +49,12 @@ export async function sampleEntries(
 ): Promise<TranslatedEntry[]> {
   using netlink = openConntrack();
   const found: TranslatedEntry[] = [];
+  // This host sees no acknowledgement of such a server.
+  const isDirect = directRouting();
   const take = (records: Iterable<ConntrackRecord>) => {
     for (const record of records) {
       const flow = record.tcpState === "ESTABLISHED" && isTranslated(record) && observeConntrack(record, flowScope);
-      if (flow) found.push({ record, peer: flow.direction === "in" ? "original" : "reply" });
+      if (flow && !isDirect(record)) found.push({ record, peer: flow.direction === "in" ? "original" : "reply" });
     }
   };
   const table = streamConntrack(netlink, { protocol: "tcp", localAddress: own });

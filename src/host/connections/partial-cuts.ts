@@ -1,7 +1,7 @@
 /** Presents the connections of one drain to cut-choice.ts, and remembers those that it has chosen. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
-import type { ConntrackRecord } from "../../core/flow/observe.ts";
+import { type ConntrackRecord, hasTrackingEntry } from "../../core/flow/observe.ts";
 import type { EntryTimeouts } from "../../core/flow/progress.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { TcpActivity, TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
@@ -22,6 +22,8 @@ export class PartialCuts {
   /** Chosen before, and still in the last listing: sockets by cookie, translated connections by the id of their entry. */
   #sockets: ReadonlySet<bigint> = new Set();
   #entries: ReadonlySet<number> = new Set();
+  /** The longest time that an established connection of IPVS has had left. Its timeout is at least this long. */
+  #ipvsSeconds = 0;
 
   constructor(parts: PartialCutsParts) {
     this.#parts = parts;
@@ -56,10 +58,14 @@ export class PartialCuts {
 
   /** The translated connections to reset. That takes several steps, so each is returned until it has ended. */
   translated(records: readonly ConntrackRecord[], address: OrderedAddress): readonly ConntrackRecord[] {
-    const established = records.length === 0 ? 0 : this.#parts.timeouts.entryTimeouts().established;
+    const trackedSeconds = records.some(hasTrackingEntry) ? this.#parts.timeouts.entryTimeouts().established : 0;
+    for (const record of records)
+      if (!hasTrackingEntry(record) && record.tcpState === "ESTABLISHED")
+        this.#ipvsSeconds = Math.max(this.#ipvsSeconds, record.timeoutSeconds ?? 0);
     const open = records
       .filter(({ id }) => !this.#entries.has(id))
       .map((record) => {
+        const established = hasTrackingEntry(record) ? trackedSeconds : this.#ipvsSeconds;
         const { original, reply, tcpState, unacknowledged, timeoutSeconds = established } = record;
         const { source: peer, destinationPort: port } = original.destination === address.private ? original : reply;
         // Every packet renews the timeout. In other states the kernel uses shorter ones.

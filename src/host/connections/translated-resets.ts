@@ -6,11 +6,19 @@
  */
 import { randomInt } from "node:crypto";
 import type { IpAddress } from "../../core/flow/address.ts";
-import { type ConntrackRecord, isBalanced, openerEnds, type Tuple } from "../../core/flow/observe.ts";
+import { type ConntrackRecord, isBalanced, openerEnds, reversed, type Tuple } from "../../core/flow/observe.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { buildTcpPacket, parseTcpPacket, type TcpPacket } from "../dataplane/packets/packet.ts";
-import { answer, type End, otherEnd, probe, resetAsSent, type Segment } from "../dataplane/packets/resets.ts";
+import {
+  answer,
+  type End,
+  type Ends,
+  otherEnd,
+  probe,
+  resetAsSent,
+  type Segment,
+} from "../dataplane/packets/resets.ts";
 
 export interface TranslatedResetsParts {
   /** Makes the rules catch the connection's packets. False if the connection no longer exists. */
@@ -18,6 +26,8 @@ export interface TranslatedResetsParts {
   /** Gives a tracking entry the state of a connection that was reset. */
   close(record: ConntrackRecord): void;
   send(packet: Uint8Array, destination: IpAddress, end: "peer" | "backend"): void;
+  /** Asked anew for each round. */
+  directRouting(): (record: ConntrackRecord) => boolean;
   readonly clock: Clock;
 }
 
@@ -37,6 +47,10 @@ const slices = { sliceMs: 4, itemsPerLook: 16 } as const;
 
 interface Connection {
   readonly record: ConntrackRecord;
+  /** The tuples of the ends' packets. A real server with direct routing has the client's destination itself. */
+  readonly ends: Ends;
+  /** The backend's packets bypass this host. */
+  readonly isDirect: boolean;
   readonly cut: Cut;
   readonly backend: End;
   /** Ends that have shown that they don't have the connection. */
@@ -67,9 +81,10 @@ export class TranslatedResets implements Disposable {
     const cut = this.#cuts.get(own) ?? { connections: new Map(), reset: 0 };
     this.#cuts.set(own, cut);
     const listed: Connection[] = [];
+    const isDirect = this.#parts.directRouting();
     const take = (record: ConntrackRecord): void => {
       const known = cut.connections.get(textOf(record.original));
-      const connection = known?.record.id === record.id ? known : this.#begin(own, cut, record);
+      const connection = known?.record.id === record.id ? known : this.#begin(own, cut, record, isDirect(record));
       if (connection === undefined) return;
       listed.push(connection);
       this.#probe(connection);
@@ -95,12 +110,12 @@ export class TranslatedResets implements Disposable {
     const text = textOf(packet);
     const connection = [...this.#cuts.values()].find(({ connections }) => connections.has(text))?.connections.get(text);
     if (connection === undefined) return;
-    const { record, absent } = connection;
+    const { record, ends, absent, isDirect } = connection;
     const from = textOf(record.original) === text ? "original" : "reply";
-    const { finding, segments } = answer(record, from, packet, !connection.isReset);
+    const { finding, segments } = answer(ends, from, packet, !connection.isReset);
     for (const segment of segments) this.#send(connection, segment);
     if (finding === "absent") absent.add(from);
-    if (connection.isReset || (finding === "absent" && !absent.has(otherEnd[from]))) return;
+    if (connection.isReset || (finding === "absent" && !isDirect && !absent.has(otherEnd[from]))) return;
     connection.isReset = true;
     connection.cut.reset++;
     this.#close(connection);
@@ -110,11 +125,22 @@ export class TranslatedResets implements Disposable {
     this.#closed.abort(new Error("the agent is stopping"));
   }
 
-  #begin(own: IpAddress, cut: Cut, record: ConntrackRecord): Connection | undefined {
+  #begin(own: IpAddress, cut: Cut, record: ConntrackRecord, isDirect: boolean): Connection | undefined {
     if (!this.#parts.intercept(record)) return undefined;
     const backend = record.original.destination === own ? "reply" : "original";
     const probedMs = Number.NEGATIVE_INFINITY;
-    const connection: Connection = { record, cut, backend, absent: new Set(), probes: 0, probedMs, isReset: false };
+    const ends = isDirect ? { original: record.original, reply: reversed(record.original) } : record;
+    const connection: Connection = {
+      record,
+      ends,
+      isDirect,
+      cut,
+      backend,
+      absent: new Set(),
+      probes: 0,
+      probedMs,
+      isReset: false,
+    };
     for (const tuple of [record.original, record.reply]) cut.connections.set(textOf(tuple), connection);
     return connection;
   }
@@ -123,9 +149,10 @@ export class TranslatedResets implements Disposable {
   #probe(connection: Connection): void {
     const nowMs = this.#parts.clock.monotonicMs();
     if (connection.isReset || nowMs - connection.probedMs < probeIntervalMs) return;
-    const { record, backend } = connection;
-    for (const end of connection.probes === 0 ? [backend] : [backend, otherEnd[backend]])
-      this.#send(connection, probe(record, end, randomInt(2 ** 32)));
+    const { ends, backend, isDirect } = connection;
+    const both = connection.probes === 0 ? [backend] : [backend, otherEnd[backend]];
+    for (const end of isDirect ? [otherEnd[backend]] : both)
+      this.#send(connection, probe(ends, end, randomInt(2 ** 32)));
     connection.probes++;
     connection.probedMs = nowMs;
   }

@@ -4,8 +4,11 @@
  */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import type { RemapJson } from "../../../services/lab/demo/baton.ts";
+import { hostOf } from "../../../services/lab/lab.ts";
+import { bridgeOf } from "../../../services/lab/network-script.ts";
 import { protocols } from "../../../src/core/flow/flow.ts";
 import { families } from "../../system/dual-lab.ts";
+import { Namespace } from "../../system/kernel/namespace.ts";
 import { addressesOf } from "../../system/lab-fixture.ts";
 import {
   Conversations,
@@ -31,19 +34,46 @@ const realPortOffset = 1_000;
 const realServer = { host: "tracker1", ipv4: "10.77.0.31", ipv6: "fd77::31" } as const;
 const patience = { withinMs: 60_000 };
 
+const directServer = { port: 6_004, ipv4: "10.77.0.99", ipv6: "fd77::99", linkAddress: "02:00:00:00:00:99" } as const;
+const virtualAddresses = families.map((family) => addressesOf[family].privateOf["vm-b"]);
+
 const keepalivedConfig = families.flatMap((family) =>
   protocols.flatMap((protocol) =>
-    Object.values(ports).map(
-      (port) => `virtual_server ${addressesOf[family].privateOf["vm-b"]} ${port} {
+    [
+      ...Object.values(ports).map((port) => [port, "NAT", `${realServer[family]} ${port + realPortOffset}`]),
+      [directServer.port, "DR", `${directServer[family]} ${directServer.port}`],
+    ].map(
+      ([port, method, server]) => `virtual_server ${addressesOf[family].privateOf["vm-b"]} ${port} {
   lb_algo rr
-  lb_kind NAT
+  lb_kind ${method}
   protocol ${protocol.toUpperCase()}
-  real_server ${realServer[family]} ${port + realPortOffset} {
+  real_server ${server} {
   }
 }`,
     ),
   ),
 );
+
+/** The server has the director's only address too, so it can't answer the director's neighbour requests. */
+async function startDirectServer({ fixture, machine }: LabMachine, resources: AsyncDisposableStack): Promise<Ends> {
+  const [namespace, { linkAddress }] = [resources.use(new Namespace("ipvs-server")), directServer];
+  const { cables, defaultVia } = hostOf(fixture.lab, "vm-b");
+  const fabric = fixture.lab.plan.fabricNamespace;
+  const script = [
+    "sysctl -qw net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2 net.ipv6.conf.default.accept_dad=0",
+    `ip link add eth0 up address ${linkAddress} type veth peer name direct netns ${fabric}`,
+    ...cables.map(({ network }) => `ip -n ${fabric} link set direct master ${bridgeOf[network]} up`),
+    `ip address add ${directServer.ipv4}/24 dev eth0; ip address add ${directServer.ipv6}/64 dev eth0`,
+    ...virtualAddresses.map((address) => `ip address add ${address} dev lo`),
+    ...families.map((family) => `ip route add default via ${defaultVia[0]?.[family]}`),
+  ];
+  namespace.exec("sh", "-ec", script.join("\n"));
+  for (const family of families)
+    await machine.run(`ip neighbour replace ${directServer[family]} lladdr ${linkAddress} dev eth0`);
+  const server = resources.use(await startEnds(namespace.name));
+  await server.call("serve", "direct", directServer.port, virtualAddresses);
+  return server;
+}
 
 /** Under emulation a remap takes longer than the 30 s for which connection tracking keeps a short UDP flow. */
 const directorScript = `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
@@ -85,6 +115,7 @@ describe("an instance with IPVS", () => {
       await backend.call("serve", name, port + realPortOffset, everywhere);
       await other.call("serve", "vm-a", port, everywhere);
     }
+    await other.call("serve", "vm-a", directServer.port, everywhere);
     await lab.fixture.exec(realServer.host, "sh", "-ec", realServerScript);
     await lab.machine.run(directorScript);
     await lab.startInstance("vm-b");
@@ -139,5 +170,24 @@ describe("an instance with IPVS", () => {
     for (const group of old) await group.expectReset();
     for (const name of Object.keys(ports)) await expectServerReset(backend, name);
     expect(await lab.machine.run("cat /proc/net/ip_vs_conn")).not.toContain("ESTABLISHED");
+  });
+
+  it("keeps, counts and cuts connections with direct routing (D33, D35)", async () => {
+    const server = await startDirectServer(lab, resources);
+    await remapBoth("vm-b");
+    for (const remap of remaps) await lab.completed(remap);
+    const group = await Conversations.open(client, new Map([[directServer.port, "direct"]]), patience);
+    await group.expectAnswers("hello");
+    await remapBoth("vm-a");
+    const ids = remaps.map(({ id }) => id);
+    for (const id of ids) await lab.fixture.follow(id, ({ flows }) => flows.remaining === protocols.length);
+    await untilUdpSettled(() => lab.fixture.exec("vm-a", "nft", "list", "sets", "inet"));
+    await server.call("push", "news");
+    await group.expectHeard("news");
+    await group.expectAnswers("after");
+    for (const report of await cutAll(lab.fixture, ids, eventually.timeout))
+      expect(report.flows).toMatchObject({ cut: protocols.length, lost: 0 });
+    await group.expectReset();
+    await expectServerReset(server, "direct");
   });
 });

@@ -14,7 +14,15 @@ export function startEnds(namespace: string): Promise<Ends> {
   return Actor.start<EndCalls>({ name: namespace }, "../translated/ends.script.ts");
 }
 
-/** One conversation for each family, protocol and port. */
+const publicAddresses = families.map((family) => addressesOf[family].publicAddress);
+
+interface OpenOptions {
+  readonly over?: readonly Protocol[];
+  readonly withinMs?: number;
+  readonly to?: readonly string[];
+}
+
+/** One conversation for each address, protocol and port. */
 export class Conversations {
   readonly #client: Ends;
   readonly #patience: { readonly timeout: number; readonly interval: number };
@@ -30,15 +38,15 @@ export class Conversations {
   static async open(
     client: Ends,
     servers: ReadonlyMap<number, string>,
-    { over = protocols, withinMs = 15_000 }: { readonly over?: readonly Protocol[]; readonly withinMs?: number } = {},
+    { over = protocols, withinMs = 15_000, to = publicAddresses }: OpenOptions = {},
   ): Promise<Conversations> {
     const self = new Conversations(client, withinMs);
     const group = ++groups;
     for (const [port, server] of servers)
-      for (const family of families)
+      for (const address of to)
         for (const protocol of over) {
-          const key = `${protocol} ${family} ${port} #${group}`;
-          await client.call("open", key, protocol, addressesOf[family].publicAddress, port);
+          const key = `${protocol} ${address} ${port} #${group}`;
+          await client.call("open", key, protocol, address, port);
           self.#servers.set(key, server);
         }
     return self;

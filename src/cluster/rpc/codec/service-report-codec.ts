@@ -14,7 +14,7 @@ export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus
   const { checks = [], listeners, censuses = [], sides = [], hosts = [] } = status;
   return {
     checks: checks.map(({ address, ...result }) => ({ address, result })),
-    listeners: listeners && { listeners: [...listeners] },
+    listeners: listeners && { listeners: listeners.map((each) => ({ directRouting: false, ...each })) },
     censuses: censuses.map((summary) => ({ address: summary.address, groups: groupsToProto(summary) })),
     sides: sides.map((side) => ({ address: side.address, counts: sideToProto(side) })),
     hosts: [...hosts],
@@ -32,6 +32,7 @@ export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, 
   const listeners = readList("listeners", message.listeners?.listeners ?? [], listenersMax, (report, field) => ({
     ...addressOf(report, field),
     port: readServicePort(report.port, `${field}.port`),
+    ...(report.directRouting && { directRouting: true as const }),
   }));
   const censuses = readList("censuses", message.censuses, addressesMax, (report, field) => ({
     ...addressOf(report, field),

@@ -1,6 +1,8 @@
 /** Matches for a host that passes traffic on: the networks of its backends, and its IPVS services. */
+
 import { formatPrefix, type IpAddress, type Prefix, prefixesOf } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
+import { serviceMatches } from "../nft/virtual-services.ts";
 import type { PassingHost, RuleScope } from "./rule-scope.ts";
 
 const passesNothing: PassingHost = { attached: [], routed: [], virtualServices: [] };
@@ -43,18 +45,9 @@ export function throughGateway(scope: RuleScope): string | undefined {
   return `${daddr} != ${scope.fabric}${nearby === undefined ? "" : ` ${daddr} != ${nearby}`}`;
 }
 
-/** Matches for the packets to a private address that IPVS takes. It does so in the input hook, and has no socket. */
+/** Matches for the packets to a private address that IPVS takes. */
 export function forVirtualServices(scope: RuleScope, own: IpAddress, protocol: Protocol): string[] {
-  const services = passingOf(scope).virtualServices;
-  const marks = services.flatMap((service) => ("mark" in service ? [service.mark] : []));
-  const ports = services.flatMap((service) =>
-    "port" in service && service.address === own && service.protocol === protocol ? [service.port] : [],
-  );
-  if (ports.includes(0)) return [`meta l4proto ${protocol}`];
-  return [
-    ...(ports.length === 0 ? [] : [`${protocol} dport { ${ports.join(", ")} }`]),
-    ...(marks.length === 0 ? [] : [`meta l4proto ${protocol} meta mark { ${[...new Set(marks)].join(", ")} }`]),
-  ];
+  return serviceMatches(passingOf(scope).virtualServices, own, protocol);
 }
 
 function passingOf({ host }: RuleScope): PassingHost {

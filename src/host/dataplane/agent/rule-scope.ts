@@ -1,4 +1,5 @@
 /** Shared parts of the agent's rules: the desired state, indexed, and common match expressions. */
+
 import {
   type AddressFamily,
   familyOf,
@@ -10,7 +11,6 @@ import {
   type Prefix,
   prefixesOf,
 } from "../../../core/flow/address.ts";
-import type { Protocol } from "../../../core/flow/flow.ts";
 import type { Port } from "../../../core/flow/port.ts";
 import type { AgentAddress, AgentState, Link, LinkId } from "../../../core/node/state.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
@@ -18,6 +18,7 @@ import { formatMark, hasMark, keptMark, type MarkLayout, setMark } from "../nft/
 import { channelDeviceName } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
+import type { VirtualService } from "../nft/virtual-services.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
 
 export type { Chain } from "../nft/table-update.ts";
@@ -30,13 +31,10 @@ export interface NearbyNetworks {
   readonly routed: readonly Prefix[] | undefined;
 }
 
-/** A service of IPVS that has real servers. It takes the packets for an address and port (0: all ports), or with a mark. */
-export type VirtualService =
-  | { readonly protocol: Protocol; readonly address: IpAddress; readonly port: number }
-  | { readonly mark: number };
-
 export interface PassingHost extends NearbyNetworks {
   readonly virtualServices: readonly VirtualService[];
+  /** Those of them whose replies may bypass this host. */
+  readonly directServices?: readonly VirtualService[];
 }
 
 /** A port that the agent or its tracker listens on. */

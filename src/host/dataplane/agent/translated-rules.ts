@@ -11,7 +11,7 @@ import { newFlowRules } from "./new-flow-rules.ts";
 import { translatedOpens } from "./own-opens.ts";
 import { mayTranslate, throughGateway } from "./passing-host.ts";
 import { type Chain, isTracked, type RuleScope } from "./rule-scope.ts";
-import { noteAdoptedDatagrams } from "./udp-rules.ts";
+import { noteAdoptedDatagrams, renewDirectDatagrams } from "./udp-rules.ts";
 
 /** Base chains that run after the host's NAT has changed the destination or the source. */
 export function afterTranslation(scope: RuleScope): Chain[] {
@@ -37,7 +37,7 @@ export function afterTranslation(scope: RuleScope): Chain[] {
     {
       name: "prerouting_translated",
       hook: "type filter hook prerouting priority dstnat + 10",
-      rules: [...delivered, ...prerouting],
+      rules: [...addresses.flatMap((address) => renewDirectDatagrams(scope, address)), ...delivered, ...prerouting],
     },
     { name: "output_opens", hook: "type route hook output priority -80", rules: translatedOpens(scope) },
     { name: "postrouting_restored", hook: "type filter hook postrouting priority srcnat + 5", rules: postrouting },

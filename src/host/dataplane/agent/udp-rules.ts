@@ -11,8 +11,9 @@ import { defaultUdpPolicy } from "../../../core/api/udp-policy.ts";
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { type AgentAddress, hasSwitched, type Link, type LinkId } from "../../../core/node/state.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
-import { adoptedMark, connectionMark, formatMark, packetMark } from "../nft/mark.ts";
+import { adoptedMark, arrivedMark, connectionMark, formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
+import { serviceMatches } from "../nft/virtual-services.ts";
 import { followedPorts } from "./followed-ports.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { holderBehind, previousHolder } from "./new-flows.ts";
@@ -220,6 +221,21 @@ export function noteAdoptedDatagrams(scope: RuleScope, { private: own, egress }:
   const flow = `ct original ${saddr} . ct original proto-src . ct original proto-dst`;
   const note = `update @${setName.ofLink("udp_heard", egress.link)} { ${flow} timeout ${idleOf(scope.linkOf(egress.link))} }`;
   return [`meta l4proto udp ct direction reply ${adopted} ${note}`];
+}
+
+/** Owner: the replies of IPVS's direct routing bypass this host, so the client's datagrams renew the flow. */
+export function renewDirectDatagrams(scope: RuleScope, { private: own, egress, cut }: AgentAddress): string[] {
+  const { daddr, inboundDatagram } = scope.words;
+  const ports = hasSwitched(egress) ? followedPorts(scope, egress.link) : undefined;
+  if (!hasSwitched(egress) || ports === undefined) return [];
+  const timeout = idleOf(scope.linkOf(egress.link));
+  const action = cut
+    ? "drop"
+    : `update @${setName.ofLink("udp_sent", egress.link)} { ${inboundDatagram} timeout ${timeout} }`;
+  const isFollowed = egress.kind === "relay" ? "ct status seen-reply" : scope.hasMark(arrivedMark(scope.host.marks));
+  return serviceMatches(scope.host.passing?.directServices ?? [], own, "udp").map(
+    (match) => `${daddr} ${own} ${match} ${ports}${isFollowed} ${action}`,
+  );
 }
 
 /**

@@ -119,5 +119,10 @@ function ifRouted({ words: { ip, daddr }, layout, floating }: Scope, name: strin
     ];
   });
   // If both addresses are translated, the replies come to this host.
-  return { name, rules: ["meta l4proto != { tcp, udp } return", "ct status snat ct status dnat return", ...tests] };
+  const masqueraded = [
+    "ct status snat ct status dnat return",
+    // IPVS translates the destination without setting its status.
+    ...when(layout.ipvs !== undefined, "ct status snat ct direction original return"),
+  ];
+  return { name, rules: ["meta l4proto != { tcp, udp } return", ...masqueraded, ...tests] };
 }

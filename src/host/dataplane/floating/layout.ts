@@ -4,6 +4,7 @@ import type { PortRange } from "../../../core/flow/port-range.ts";
 import type { MarkLayout } from "../nft/mark.ts";
 import { addressKey } from "../nft/names.ts";
 import { familyWords } from "../nft/rule-family.ts";
+import type { IpvsService } from "../nft/virtual-services.ts";
 import type { Tunnel, TunnelKind } from "./tunnel.ts";
 
 export const floatingAddressesMax = 256;
@@ -84,6 +85,8 @@ export interface FloatingLayout {
   readonly isTransparent: boolean;
   /** Devices on whose networks an address floats. */
   readonly sharedDevices: readonly string[];
+  /** Absent unless IPVS may serve one of the addresses. `isTracked`: it keeps entries in connection tracking. */
+  readonly ipvs?: { readonly services: readonly IpvsService[]; readonly isTracked: boolean } | undefined;
 }
 
 /** The layout with only the addresses that baton follows, or only those that rest, and with their peers. */

@@ -5,6 +5,7 @@
  * agent. So no host opens a port for them.
  */
 import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
+import type { Tuple } from "../../../core/flow/observe.ts";
 import { buildTcpPacket, tcpFlags, tcpPacketHeaderBytes } from "../packets/packet.ts";
 import type { Peer } from "./layout.ts";
 
@@ -79,6 +80,11 @@ export const hops = {
   /** A copy of a checked packet that has passed the peer's firewall. */
   delivered: 236,
   probeReturned: 234,
+  /** A real server's reply: does your IPVS know it? */
+  reply: 231,
+  replyReturned: 229,
+  /** The holder can serve the connection of an inquiry. */
+  inquiryAnswered: 226,
 } as const;
 
 /** The source port of the reports for a peer. */
@@ -127,4 +133,21 @@ export function buildSourceTest(address: IpAddress, peer: Peer): Uint8Array {
     flags: tcpFlags.syn,
     payload: new Uint8Array(0),
   });
+}
+
+/** The fields by which the rules know an inquiry. */
+export const inquiry = { sequence: 0xba70ba70, window: 0xba70 } as const;
+
+/** An inquiry looks like a client's acknowledgement. The holder returns it if its own IPVS knows the connection. */
+export function buildInquiry(connection: Tuple, number: number): Uint8Array {
+  return buildTcpPacket(
+    {
+      ...connection,
+      sequence: inquiry.sequence,
+      acknowledgement: number,
+      flags: tcpFlags.ack,
+      payload: new Uint8Array(0),
+    },
+    { timeToLive: hops.askedByOther, window: inquiry.window },
+  );
 }

@@ -3,6 +3,7 @@
  * They need no routing rule and no sysctl, and other packets meet one comparison.
  */
 import type { Chain } from "../nft/table-update.ts";
+import { restingIpvsChains } from "./ipvs-rules.ts";
 import { answered, isOwnReport, noteEcho, noteReport } from "./liveness-rules.ts";
 import { otherPort, testAnyPort } from "./path-test-rules.ts";
 import { isReport } from "./peer-rules.ts";
@@ -26,6 +27,7 @@ export function restingChains(scope: Scope): Chain[] {
         `${ttl} ${hops.askedByHolder} ${isReport} drop`,
       ],
     },
+    ...restingIpvsChains(scope),
     ...peers.flatMap((peer) => [
       { name: chainOf("resting", peer), rules: answer(scope, peer) },
       { name: chainOf("resting_report", peer), rules: noteReport(scope, peer) },

@@ -14,6 +14,7 @@ import { claimRules } from "./claim-rules.ts";
 import { deliveryRules } from "./delivery-rules.ts";
 import { passingRules, portRules, routerRules } from "./exemption-rules.ts";
 import { refusals, refusalsChain } from "./guard.ts";
+import { ipvsRules } from "./ipvs-rules.ts";
 import { type FloatingLayout, handedCounter, ofFamily, partOf, peersOf, sharedWith } from "./layout.ts";
 import { isDead, livenessRules } from "./liveness-rules.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
@@ -27,10 +28,12 @@ import {
   carries,
   chainOf,
   copyTo,
+  dnsPort,
   type FeatureRules,
+  findSocket,
   flowKey,
   fromPeer,
-  hasSocket,
+  invertDestination,
   isKnownFlow,
   mark,
   opensConnection,
@@ -41,7 +44,7 @@ import {
   when,
   withinConnection,
 } from "./scope.ts";
-import { agentSets, setsOfHost, setsOfPeer, udpSet } from "./sets.ts";
+import { agentSets, setsOfHost, setsOfIpvs, setsOfPeer, udpSet } from "./sets.ts";
 import { disguise, tunnelRules, viaRules } from "./tunnel-rules.ts";
 
 /** At each place in the chains, the features' rules stand in this order. */
@@ -52,6 +55,7 @@ const features: readonly ((scope: Scope) => FeatureRules)[] = [
   routerRules,
   viaRules,
   claimRules,
+  ipvsRules,
   newFlowRules,
   deliveryRules,
   relayRules,
@@ -61,8 +65,6 @@ const features: readonly ((scope: Scope) => FeatureRules)[] = [
   livenessRules,
 ];
 
-/** Each DNS question stands alone, so it goes to the holder. */
-const dnsPort = 53;
 const errorLimit = "limit rate 1000/second burst 1000 packets";
 /** After the rules of other programs, which may replace the mark. */
 const beforeRouting = "type filter hook prerouting priority 500";
@@ -72,8 +74,6 @@ const beforeRouting = "type filter hook prerouting priority 500";
  * computes later for packets of this host and its containers.
  */
 const setOnlyAck = "@th,104,8 set 0x10";
-/** Turns an address into one that no host has, and back. */
-const inversion: Readonly<Record<AddressFamily, string>> = { 4: "255.255.255.255", 6: "ffff:ffff::" };
 
 /** The content of the family's table. The layout must have an address of the family. */
 export function floatingRules(layout: FloatingLayout, family: AddressFamily): TableContent {
@@ -82,6 +82,7 @@ export function floatingRules(layout: FloatingLayout, family: AddressFamily): Ta
   const chainsOf = (part: FloatingLayout, render: (scope: Scope) => Chain[]): Chain[] =>
     ofFamily(part.addresses, family).length === 0 ? [] : render(scopeOf(part, family));
   const sets = [whole.sets, ...peersOf(addresses).map((peer) => setsOfPeer(words, peer))].flatMap(Object.values);
+  if (layout.ipvs !== undefined) sets.push(...Object.values(setsOfIpvs(words)));
   return {
     chains: [
       ...chainsOf(partOf(layout, "followed"), followingChains),
@@ -224,8 +225,7 @@ function afterNat(scope: Scope, places: Places): Chain[] {
  */
 function connections(scope: Scope, places: Places): Chain[] {
   const { words, floating } = scope;
-  const { family, saddr, daddr } = words;
-  const invert = `${daddr} set ${daddr} ^ ${inversion[family]}`;
+  const { daddr } = words;
   const unconnected = places.at("input");
   const input = [
     `${daddr} != ${floating} accept`,
@@ -234,18 +234,12 @@ function connections(scope: Scope, places: Places): Chain[] {
     "meta skuid >= 0 accept",
     ...unconnected,
     `${opensConnection} accept`,
-    `iif lo ${saddr} ${floating} accept`,
-    // Finds sockets without an owner, such as closed ones that still send. If the kernel has found none, `socket` searches
-    // again. With another destination it can find only a listener on all addresses.
-    invert,
-    "socket wildcard 1 goto unknown",
-    `${hasSocket} ${invert} accept`,
-    "goto unknown",
+    ...findSocket(scope),
   ];
   return [
     { name: "input", hook: "type filter hook input priority mangle", rules: input },
     { name: "unconnected", rules: unconnected },
-    { name: "unknown", rules: [invert, ...answerUnknown(scope), "goto search"] },
+    { name: "unknown", rules: [invertDestination(scope), ...answerUnknown(scope), "goto search"] },
   ];
 }
 

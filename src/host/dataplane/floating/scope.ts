@@ -1,5 +1,5 @@
 /** What the rules of one address family are rendered from, and the matches and statements that they share. */
-import type { IpAddress } from "../../../core/flow/address.ts";
+import type { AddressFamily, IpAddress } from "../../../core/flow/address.ts";
 import { formatMark, keptMark } from "../nft/mark.ts";
 import { addressKey } from "../nft/names.ts";
 import type { FamilyWords } from "../nft/rule-family.ts";
@@ -141,4 +141,26 @@ export const isKnownFlow = (words: FamilyWords): string => `${carries(words, "ud
  */
 export function carries({ family }: FamilyWords, protocol: string): string {
   return `${family === 4 ? "ip protocol" : "meta l4proto"} ${protocol}`;
+}
+
+/** Each DNS question stands alone, so it goes to the holder. */
+export const dnsPort = 53;
+
+/** Turns an address into one that no host has, and back. */
+const inversion: Readonly<Record<AddressFamily, string>> = { 4: "255.255.255.255", 6: "ffff:ffff::" };
+export const invertDestination = ({ words: { daddr, family } }: Scope): string =>
+  `${daddr} set ${daddr} ^ ${inversion[family]}`;
+
+/** In the input hook: accepts a packet within a TCP connection if this host has its socket, and asks the peers otherwise. */
+export function findSocket(scope: Scope): string[] {
+  const [{ saddr }, { floating }, invert] = [scope.words, scope, invertDestination(scope)];
+  return [
+    `iif lo ${saddr} ${floating} accept`,
+    // Finds sockets without an owner, such as closed ones that still send. If the kernel has found none, `socket` searches
+    // again. With another destination it can find only a listener on all addresses.
+    invert,
+    "socket wildcard 1 goto unknown",
+    `${hasSocket} ${invert} accept`,
+    "goto unknown",
+  ];
 }

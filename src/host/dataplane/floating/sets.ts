@@ -162,6 +162,18 @@ const peerSets = {
   unproxied: ["flow", 60_000],
 } as const satisfies Record<string, SetKind>;
 
+/** Sets that only a host with IPVS has. src/floating/ipvs/takeover.ts explains them. */
+const ipvsSets = {
+  /** The copies of the sync daemon that this host had when an address left, and the addresses for which it has listed them. */
+  ipvs_inherited: ["flow", 0],
+  ipvs_listed: ["address", 0],
+  /** The holder serves these connections, or this host has cut them. */
+  ipvs_disowned: ["flow", 0],
+  /** The numbers of the inquiries that a holder has answered. */
+  ipvs_answers: ["notice", 10_000],
+} as const satisfies Record<string, SetKind>;
+
+export type IpvsSet = keyof typeof ipvsSets;
 export type HostSet = keyof typeof hostSets;
 export type PeerSet = keyof typeof peerSets;
 
@@ -214,6 +226,7 @@ function setsOf<Kind extends string>(
 }
 
 export const setsOfHost = (words: FamilyWords): Record<HostSet, KernelSet> => setsOf(hostSets, words, (kind) => kind);
+export const setsOfIpvs = (words: FamilyWords): Record<IpvsSet, KernelSet> => setsOf(ipvsSets, words, (kind) => kind);
 export const setsOfPeer = (words: FamilyWords, peer: IpAddress): Record<PeerSet, KernelSet> =>
   setsOf(peerSets, words, (kind) => peerSet(kind, peer));
 

@@ -3,7 +3,7 @@
  * so it needs no marks and no other table. The kernel removes it when the process closes its socket or dies.
  */
 import { addressFamilies, familyOf } from "../../../core/flow/address.ts";
-import type { Ends } from "../packets/resets.ts";
+import { type ConntrackRecord, isBalanced, type Tuple } from "../../../core/flow/observe.ts";
 import { familyWords } from "./rule-family.ts";
 
 /** Each cut that runs on a host takes one of these nflog groups. */
@@ -16,7 +16,7 @@ const tableOf = (group: number): string => `inet baton_cut_${group}`;
 
 /**
  * Packets of both ends go to the group, because the process needs their sequence numbers. The process's own segments have
- * their final addresses, so the host must not translate them.
+ * their final addresses, so the host must not translate them. Those that it sends through IPVS have the client's addresses.
  */
 export function cutTable(group: number): string {
   const table = tableOf(group);
@@ -25,7 +25,10 @@ export function cutTable(group: number): string {
     const { saddr, daddr, addressType } = familyWords[family];
     const [source, destination, set] = [`${saddr} . tcp sport`, `${daddr} . tcp dport`, `ends${family}`];
     return [
-      `add set ${table} ${set} { type ${addressType} . inet_service . ${addressType} . inet_service; }`,
+      ...[set, `balanced${family}`].map(
+        (name) => `add set ${table} ${name} { type ${addressType} . inet_service . ${addressType} . inet_service; }`,
+      ),
+      `add rule ${table} output ${source} . ${destination} @balanced${family} notrack accept`,
       ...hooks.map((hook) => `add rule ${table} ${hook} ${source} . ${destination} @${set} log group ${group} drop`),
       `add rule ${table} output ${destination} . ${source} @${set} notrack`,
     ];
@@ -35,11 +38,16 @@ export function cutTable(group: number): string {
 }
 
 /** Adds connections to the group's table. */
-export function catchConnections(group: number, connections: readonly Ends[]): string {
-  const tuples = connections.flatMap(({ original, reply }) => [original, reply]);
+export function catchConnections(group: number, connections: readonly ConntrackRecord[]): string {
+  const ends = connections.flatMap(({ original, reply }) => [original, reply]);
+  const balanced = connections.filter(isBalanced).map(({ original }) => original);
+  return addTuples(group, "ends", ends) + addTuples(group, "balanced", balanced);
+}
+
+function addTuples(group: number, set: string, tuples: readonly Tuple[]): string {
   const commands = [...Map.groupBy(tuples, ({ source }) => familyOf(source))].map(([family, own]) => {
     const keys = own.map((one) => `${one.source} . ${one.sourcePort} . ${one.destination} . ${one.destinationPort}`);
-    return `add element ${tableOf(group)} ends${family} { ${keys.join(", ")} }\n`;
+    return `add element ${tableOf(group)} ${set}${family} { ${keys.join(", ")} }\n`;
   });
   return commands.join("");
 }

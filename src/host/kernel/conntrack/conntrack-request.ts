@@ -67,14 +67,16 @@ export function setMarkRequest(key: ConntrackKey, mark: number, mask: number): U
 /** An entry for a connection in progress. */
 export interface NewEntry extends Pick<ConntrackRecord, "protocol" | "original" | "reply" | "mark"> {
   readonly timeoutSeconds: number;
+  /** Otherwise a UDP entry still waits for a reply. */
+  readonly isAnswered?: boolean;
 }
 
-/** A TCP entry is established, and accepts any sequence numbers. A UDP entry still waits for a reply. */
+/** A TCP entry is established, and accepts any sequence numbers. */
 export function createRequest(entry: NewEntry): Uint8Array {
   const { protocol, reply, mark, timeoutSeconds } = entry;
   const liberal = Uint8Array.of(tcpInfo.liberal, tcpInfo.liberal);
+  const answered = [be32Attribute(conntrackAttribute.status, seenReply | assured | confirmed)];
   const established = [
-    be32Attribute(conntrackAttribute.status, seenReply | assured | confirmed),
     tcpBytes("ESTABLISHED", attribute(tcpInfo.originalFlags, liberal), attribute(tcpInfo.replyFlags, liberal)),
   ];
   return concatBytes([
@@ -82,8 +84,13 @@ export function createRequest(entry: NewEntry): Uint8Array {
     tupleBytes(conntrackAttribute.reply, protocol, reply),
     be32Attribute(conntrackAttribute.mark, mark),
     be32Attribute(conntrackAttribute.timeout, Math.max(1, timeoutSeconds)),
+    ...(protocol === "tcp" || entry.isAnswered ? answered : []),
     ...(protocol === "tcp" ? established : []),
   ]);
+}
+
+export function renewRequest(key: ConntrackKey, timeoutSeconds: number): Uint8Array {
+  return concatBytes([keyBytes(key), be32Attribute(conntrackAttribute.timeout, timeoutSeconds)]);
 }
 
 export function closeRequest(key: ConntrackKey): Uint8Array {

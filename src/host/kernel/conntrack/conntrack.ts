@@ -16,6 +16,7 @@ import {
   deleteRequest,
   listRequest,
   type NewEntry,
+  renewRequest,
   rowFilter,
   setMarkRequest,
 } from "./conntrack-request.ts";
@@ -77,6 +78,10 @@ export function setConntrackMark(
 /** Gives a TCP entry the state and the timeout that a reset would give it. */
 export function closeConntrack(netlink: NetlinkSocket, key: ConntrackKey): ConntrackOutcome {
   return change(netlink, conntrackMessage.new, closeRequest(key), "close a conntrack entry");
+}
+
+export function renewConntrack(netlink: NetlinkSocket, key: ConntrackKey, timeoutSeconds: number): ConntrackOutcome {
+  return change(netlink, conntrackMessage.new, renewRequest(key, timeoutSeconds), "renew a conntrack entry");
 }
 
 /** Returns false if an entry has one of the tuples already. */

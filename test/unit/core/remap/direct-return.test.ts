@@ -5,6 +5,7 @@ import { describe, expect, it } from "vitest";
 import type { Egress, GatewayState } from "../../../../src/core/node/state.ts";
 import { bigintText, type FakeCluster, publicA } from "../../../support/fake-cluster.ts";
 import { openWatched } from "../../../support/watched-cluster.ts";
+import { ip } from "../../host/dataplane/agent-states.ts";
 
 const direct = { returnPath: "direct" } as const;
 const sourceAddress = "10.77.0.11";
@@ -220,6 +221,20 @@ describe("a remap with direct return", () => {
       refusals: [],
       remarks: [expect.stringContaining("is reset")],
     });
+  });
+
+  it("is chosen for a source whose IPVS routes directly, and such a target gets no relay", async () => {
+    const cluster = await openWatched();
+    for (const [name, address] of Object.entries({ "vm-a": sourceAddress, "vm-b": "10.77.0.12" })) {
+      cluster.node(name).listeners = [{ port: "tcp/80", address: ip(address), directRouting: true }];
+      cluster.node(name).report();
+    }
+    await cluster.settle();
+    const plan = (policy: object) => cluster.remaps.plan(cluster.request(publicA, "vm-b", policy));
+    expect(plan({ ports: ["tcp/443"] }).draft?.policy.returnPath).toBe("channel");
+    expect(plan({ steer: "source" }).refusals).toMatchObject([{ message: expect.stringContaining("direct routing") }]);
+    await draining(cluster, "vm-b", {});
+    expect(acceptsOf(cluster)).toMatchObject([{ private: sourceAddress, retiring: false }]);
   });
 
   it("is the same as any other if connections are not followed", async () => {

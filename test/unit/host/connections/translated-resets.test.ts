@@ -41,6 +41,10 @@ describe("the resets of translated connections", () => {
   beforeEach(() => {
     [sent, closed, nowMs] = [[], 0, 0];
     resets = new TranslatedResets({
+      directRouting:
+        () =>
+        ({ id }) =>
+          id < 0,
       intercept: () => true,
       close: () => closed++,
       send: (packet) => sent.push(parseTcpPacket(packet)),
@@ -58,6 +62,18 @@ describe("the resets of translated connections", () => {
       { destination: client, flags: ack },
     ]);
     expect([await round(), closed]).toEqual([{ reset: 1, open: 0, unanswered: 0 }, 1]);
+  });
+
+  test("ask only the client if IPVS routes directly, and reach the real server through IPVS", async () => {
+    const direct = { ...record, status: 0, id: -1 };
+    await round(direct);
+    expect(sent.splice(0)).toMatchObject([{ source: own, destination: client, flags: ack }]);
+    receive(original, ack, 200, 100);
+    expect(sent.slice(0, 2)).toMatchObject([
+      { source: own, destination: client, flags: rst, sequence: 100 },
+      { ...original, flags: rst | ack, sequence: 200 },
+    ]);
+    expect(await round(direct)).toEqual({ reset: 1, open: 0, unanswered: 0 });
   });
 
   test("are repeated for an end that expects another number, and count once", async () => {

@@ -7,6 +7,7 @@ import { floatingRules } from "../../../../src/host/dataplane/floating/ruleset.t
 import { planTunnel } from "../../../../src/host/dataplane/floating/tunnel.ts";
 import { defaultMarks } from "../../../../src/host/dataplane/nft/mark.ts";
 import { noObjects, renderUpdate } from "../../../../src/host/dataplane/nft/table-update.ts";
+import type { IpvsService } from "../../../../src/host/dataplane/nft/virtual-services.ts";
 import { ip } from "./agent-states.ts";
 
 const peer = (address: string, local: string, index: number) => ({
@@ -73,8 +74,24 @@ describe.each([4, 6] as const)("the rules for floating IPv%i addresses", (family
     expect(chains.slice(followed.length).flatMap(({ hook, rules }) => (hook ? rules : []))).toHaveLength(1);
   });
 
+  const [address, server] =
+    family === 4 ? [ip("10.0.1.100"), ip("10.0.9.2")] : [ip("2001:db8:1::100"), ip("2001:db8:9::2")];
+  const services: IpvsService[] = [
+    { service: { protocol: "tcp", address, port: 80 }, servers: [{ address: server, port: 8080, translates: true }] },
+    { service: { protocol: "udp", address, port: 443 }, servers: [{ address: server, port: 443, translates: true }] },
+    { service: { mark: 1 }, servers: [{ address: server, port: 0, translates: true }] },
+  ];
+  const balancing = { ...layout, ipvs: { services, isTracked: true } };
+
+  test("only gain rules with IPVS, which equal their golden file", async () => {
+    const [without, all] = [render(layout).split("\n"), render(balancing).split("\n")];
+    expect(without.filter((line) => !all.includes(line))).toEqual([]);
+    const gained = all.filter((line) => !without.includes(line));
+    await expect(`${gained.join("\n")}\n`).toMatchFileSnapshot(`./golden/floating-ipvs.ipv${family}.txt`);
+  });
+
   test("don't turn on connection tracking", () => {
-    for (const each of [layout, tunnelled])
+    for (const each of [layout, tunnelled, balancing])
       expect(render({ ...each, isTracking: false })).not.toMatch(/\bct\b|\bdnat\b|type nat/);
   });
 });

@@ -598,6 +598,8 @@ export interface Listener {
   port: string;
   /** "0.0.0.0" and "::" stand for all addresses of their family. */
   address: string;
+  /** An IPVS service whose real servers reply to the clients themselves. */
+  directRouting: boolean;
 }
 
 export interface CensusReport {
@@ -4475,7 +4477,7 @@ export const Listeners: MessageFns<Listeners> = {
 };
 
 function createBaseListener(): Listener {
-  return { port: "", address: "" };
+  return { port: "", address: "", directRouting: false };
 }
 
 export const Listener: MessageFns<Listener> = {
@@ -4485,6 +4487,9 @@ export const Listener: MessageFns<Listener> = {
     }
     if (message.address !== "") {
       writer.uint32(18).string(message.address);
+    }
+    if (message.directRouting !== false) {
+      writer.uint32(24).bool(message.directRouting);
     }
     return writer;
   },
@@ -4518,6 +4523,14 @@ export const Listener: MessageFns<Listener> = {
             message.address = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.directRouting = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4537,6 +4550,7 @@ export const Listener: MessageFns<Listener> = {
     const message = createBaseListener();
     message.port = object.port ?? "";
     message.address = object.address ?? "";
+    message.directRouting = object.directRouting ?? false;
     return message;
   },
 };
