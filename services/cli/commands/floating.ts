@@ -1,18 +1,16 @@
 /** `baton floating`: addresses that other software moves between this host and its peers. These commands need no cluster. */
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
-import type { ChannelSettings } from "../../../src/host/dataplane/floating/layout.ts";
 import { tunnelKinds } from "../../../src/host/dataplane/floating/tunnel.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type CommandText, type Host, removeAliases } from "../command.ts";
 import { drainOptions } from "../floating/drain-options.ts";
-import type { RemoveOptions } from "../floating/edit.ts";
+import type { AddOptions } from "../floating/add.ts";
+import type { RemoveOptions } from "../floating/remove.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
-import { type PortOptions, portOptions } from "../floating/port-options.ts";
+import { portOptions } from "../floating/port-options.ts";
 import type { WaitOptions } from "../floating/wait.ts";
 import { choice } from "../policy-options.ts";
-
-type AddOptions = FloatingOptions & ChannelSettings & PortOptions & { readonly peer: readonly IpAddress[] };
 
 export function registerFloating(program: Command, host: Host): void {
   const { shell } = host;
@@ -45,13 +43,16 @@ export function registerFloating(program: Command, host: Host): void {
     command({
       usage: "add",
       summary: "add a floating address, or replace its peers, and start the agent",
-      examples: [{ command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "10.0.1.12 is the other host" }],
+      examples: [
+        { command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "10.0.1.12 is the other host" },
+        { command: "baton floating add --from keepalived --peer lb1,lb2", what: "all of keepalived's addresses" },
+      ],
     }),
   )
-    .argument("<address>", "the address that moves", floatingArgument)
+    .argument("[address]", "the address that moves; with --from, only this one", floatingArgument)
     .action(
-      action(host, async (address: IpAddress, { peer: peers, channel, return: way, local, ...options }: AddOptions) =>
-        (await import("../floating/edit.ts")).add(shell, { address, peers, channel, return: way, local }, options),
+      action(host, async (address: IpAddress | undefined, options: AddOptions) =>
+        (await import("../floating/add.ts")).add(shell, address, options),
       ),
     );
 
@@ -92,18 +93,20 @@ export function registerFloating(program: Command, host: Host): void {
     .option("--force", "remove it although that breaks connections")
     .action(
       action(host, async (address: IpAddress, options: RemoveOptions) =>
-        (await import("../floating/edit.ts")).remove(shell, address, options),
+        (await import("../floating/remove.ts")).remove(shell, address, options),
       ),
     );
 }
 
 function withAddOptions(command: Command): Command {
   command
-    .requiredOption(
-      "--peer <addresses>",
-      "own address of each other host that may hold it, separated by commas",
-      peersArgument,
+    .option("--peer <hosts>", "name or own address of each host that may hold it, separated by commas", peersArgument)
+    .addOption(
+      choice("--from <program>", "read the addresses and unicast peers from its configuration", ["keepalived"]),
     )
+    .option("--file <file>", "that configuration (default: the one that keepalived uses)")
+    .option("--config-id <name>", "the name in that file's conditions (default: the one that keepalived uses)")
+    .option("--dry-run", "show the result, and change nothing")
     .addOption(
       choice("--channel <kind>", "how packets reach the peers (default: direct on one segment, otherwise vxlan)", [
         "auto",
@@ -138,6 +141,11 @@ function floatingArgument(text: string): IpAddress {
   return address;
 }
 
-function peersArgument(text: string, earlier: readonly IpAddress[] = []): readonly IpAddress[] {
-  return [...new Set([...earlier, ...text.split(",").map(floatingArgument)])];
+function peersArgument(text: string, earlier: readonly string[] = []): readonly string[] {
+  const hosts = text.split(",").map((part) => part.trim().replace(/\/\d{1,3}$/, ""));
+  // The resolver would take 10.0.1 for 10.0.0.1.
+  const isName = (host: string): boolean => /^[\w.-]+$/.test(host) && !/^[\d.]+$/.test(host);
+  if (!hosts.every((host) => isName(host) || parseIpAddress(host) !== undefined))
+    throw new InvalidArgumentError("Expected IP addresses or host names, separated by commas.");
+  return [...new Set([...earlier, ...hosts])];
 }

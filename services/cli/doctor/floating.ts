@@ -7,6 +7,7 @@ import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import type { CheckResult } from "./check.ts";
+import { checkKeepalived } from "./keepalived.ts";
 
 export function checkFloating(file: string): CheckResult[] {
   const loaded = loadConfig(floatingConfigSchema, file, process.env);
@@ -32,13 +33,9 @@ export function checkPeers(
     const losses = recentLosses(config, addresses).map(
       ({ found, next }): CheckResult => ({ name: "floating connections", state: "failed", found, next }),
     );
-    if (troubles.length === 0)
-      return [{ name, state: "ok", found: "all return test packets of full size" }, ...databases, ...losses];
-    return [
-      ...troubles.map((trouble): CheckResult => ({ name, state: "failed", ...trouble })),
-      ...databases,
-      ...losses,
-    ];
+    const others = [...databases, ...losses, ...checkKeepalived(addresses, (address) => census.holds(address))];
+    if (troubles.length === 0) return [{ name, state: "ok", found: "all return test packets of full size" }, ...others];
+    return [...troubles.map((trouble): CheckResult => ({ name, state: "failed", ...trouble })), ...others];
   } catch (error) {
     const found = error instanceof Error ? error.message : String(error);
     return [{ name, state: "unknown", found, next: "run baton doctor as root" }];

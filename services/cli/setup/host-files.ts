@@ -23,6 +23,8 @@ import { type DraftedService, type DraftOptions, draftConfig } from "../config/d
 import { type HostFacts, readHostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import type { Terminal } from "../terminal.ts";
+import { untilStarted, type Waiter } from "./unit-start.ts";
 
 export interface HostFiles {
   /** Configurations of the services. */
@@ -195,12 +197,16 @@ const journalLinesMax = 12;
  * Enables and restarts the agent, and returns when it has written its rules. Returns false if systemd has no unit for it.
  * @throws CommandFailed with the agent's last messages
  */
-export function restartAgent(files: HostFiles): boolean {
+export async function restartAgent(shell: Waiter & { readonly terminal: Terminal }, files: HostFiles): Promise<boolean> {
   if (files !== systemFiles || !existsSync(systemdDirectory) || !systemctl("cat", "baton-agent")) return false;
   const since = `@${Date.now() / 1000}`;
+  const show = (): string =>
+    spawnSync("systemctl", ["show", "--property=SubState,InvocationID", "baton-agent"], { encoding: "utf8" }).stdout ??
+    "";
+  const onSlow = (): void => shell.terminal.note("The agent is still starting.");
   for (const verb of ["enable", "restart"]) {
     const { status, stderr } = spawnSync("systemctl", [verb, "baton-agent"], { encoding: "utf8" });
-    if (status === 0) continue;
+    if (status === 0 || (verb === "restart" && (await untilStarted(shell, show, onSlow)))) continue;
     spawnSync("journalctl", ["--sync"]);
     const options = [`--since=${since}`, `--lines=${journalLinesMax}`, "--output=cat", "--quiet"];
     const journal = spawnSync("journalctl", ["--unit=baton-agent", ...options], { encoding: "utf8" }).stdout ?? "";

@@ -1,0 +1,64 @@
+/** `baton floating rm` */
+import { apply, validText, without } from "./edit.ts";
+import { rmSync } from "node:fs";
+import { type IpAddress } from "../../../src/core/flow/address.ts";
+import { AddressStateFiles } from "../../../src/floating/address-state.ts";
+import { Census, countOf } from "../../../src/floating/census.ts";
+import { removeFloating } from "../../../src/floating/removal.ts";
+import { type PeerView, surveyPeers } from "../../../src/floating/survey.ts";
+import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
+import type { PeerSet } from "../../../src/host/dataplane/floating/sets.ts";
+import { claimHost } from "../../../src/host/kernel/host-claim.ts";
+import { prepareStateDirectory } from "../../../src/runtime/state-file.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { hostFiles, stopAgent } from "../setup/host-files.ts";
+import type { Shell } from "../shell.ts";
+import { agentFile, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
+
+export interface RemoveOptions extends FloatingOptions {
+  readonly force?: true;
+}
+
+export async function remove(shell: Shell, address: IpAddress, options: RemoveOptions): Promise<ExitCode> {
+  const config = await readFloating(options);
+  const entry = requireFloating(config, address);
+  if (config === undefined) return exitCodes.refused;
+  const agentStays = config.isInCluster || config.floating.some((other) => other.address !== address);
+  if (!options.force) for (const each of agentStays ? [entry] : config.served) expectNoDrain(each);
+  const state = new AddressStateFiles(config);
+  if (agentStays) {
+    const text = await validText(without([address], config, options), options);
+    if (options.force) state.force(address);
+    return apply(shell, text, options, { removed: address }, [`Removed ${address}.`]);
+  }
+  stopAgent(hostFiles(options.directory));
+  await using _claim = await claimHost("baton floating rm");
+  prepareStateDirectory(config.stateDirectory);
+  removeFloating(config, (message) => shell.terminal.note(message));
+  state.remove();
+  rmSync(agentFile(options), { force: true });
+  if (options.json) shell.terminal.json({ removed: address, agent: "stopped" });
+  else
+    shell.terminal.lines([
+      [`Removed ${address}, the agent's configuration, and everything that baton had added to the kernel.`],
+    ]);
+  return exitCodes.done;
+}
+
+/** Connections that are not at the holder need the rules of both hosts. */
+function expectNoDrain(entry: FloatingAddress): void {
+  const { address } = entry;
+  using census = new Census();
+  const own = census.connections([entry]).get(address);
+  const peers = surveyPeers(census, [entry]).get(address) ?? [];
+  const isIn = (set: PeerSet, peer: IpAddress): boolean => census.ofPeer(set, peer)?.has(address) === true;
+  // A peer also drains if it has paused, or if it has the address too and has reported that clients send here.
+  const drains = ({ address: peer, role }: PeerView): boolean =>
+    isIn("pausing", peer) || (isIn("answering", peer) && (role === "busy" || isIn("survived", peer)));
+  const isAddressed = census.holds(address) && census.bypassed([entry], "quick").length === 0;
+  const draining = isAddressed ? peers.find(drains)?.address : own && countOf(own) > 0 && "this host";
+  if (!draining) return;
+  const next = `run baton floating wait on ${draining}, or break the connections with --force`;
+  throw new CommandFailed(exitCodes.refused, `${draining} may still have connections of ${address}`, next);
+}
