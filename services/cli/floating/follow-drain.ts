@@ -3,7 +3,7 @@ import { counted } from "../../../src/core/api/units.ts";
 import { Drain } from "../../../src/floating/drain/drain.ts";
 import type { Progress } from "../../../src/floating/drain/progress.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
-import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import { recentDoubts, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -37,7 +37,8 @@ export async function followDrain(
   try {
     await untilFree(shell, drain, options, watch);
   } finally {
-    for (const { found, next } of recentLosses(config, addresses)) terminal.note(`warning: ${found}\nnext: ${next}`);
+    for (const { found, next } of [...recentLosses(config, addresses), ...recentDoubts(config, addresses)])
+      terminal.note(`warning: ${found}\nnext: ${next}`);
   }
   while (!history.note([])) await clock.sleep(pollMs.cutting, signal);
   const [{ cut, unanswered }, letGo, all] = [drain, recentLosses(config, addresses), history.moves()];

@@ -10,6 +10,7 @@ const took = ({ atMs, endedAtMs = atMs }: Move): string => formatDuration(Math.m
 
 const stateTexts: Readonly<Record<Move["state"], (move: Move) => string>> = {
   arrived: () => "see the old holder",
+  unplanned: () => "none: the move was not planned",
   draining: ({ remaining }) => `${formatCount(remaining)} still open`,
   drained: (move) => `ended after ${took(move)}`,
   returned: (move) => `the address returned after ${took(move)}`,
@@ -25,7 +26,7 @@ export function moveJson(move: Move): Json {
     ...(peer !== undefined && { peer }),
     at: timeText(atMs),
     ...(endedAtMs !== undefined && { endedAt: timeText(endedAtMs) }),
-    ...(state !== "arrived" && { connections, remaining, cut, lost: lostOf(move) }),
+    ...(state !== "arrived" && state !== "unplanned" && { connections, remaining, cut, lost: lostOf(move) }),
     ...(kept !== undefined && { kept }),
     letGo,
   };

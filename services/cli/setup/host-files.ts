@@ -197,7 +197,10 @@ const journalLinesMax = 12;
  * Enables and restarts the agent, and returns when it has written its rules. Returns false if systemd has no unit for it.
  * @throws CommandFailed with the agent's last messages
  */
-export async function restartAgent(shell: Waiter & { readonly terminal: Terminal }, files: HostFiles): Promise<boolean> {
+export async function restartAgent(
+  shell: Waiter & { readonly terminal: Terminal },
+  files: HostFiles,
+): Promise<boolean> {
   if (files !== systemFiles || !existsSync(systemdDirectory) || !systemctl("cat", "baton-agent")) return false;
   const since = `@${Date.now() / 1000}`;
   const show = (): string =>

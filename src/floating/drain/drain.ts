@@ -39,7 +39,16 @@ export class Drain implements Disposable {
     this.#progress = lookAtDrain(this.#census, this.#addresses, time.atMs, this.#progress);
     const peers = holdingPeers(this.#census, this.#addresses);
     this.#looks = Array.from(this.#progress.draining, ([address, own]): Look => {
-      return { kind: "look", address, holds: false, peer: peers.get(address), remaining: countOf(own), ...time };
+      const isResting = this.#addresses.some((entry) => entry.address === address && this.#census.isResting(entry));
+      return {
+        kind: "look",
+        address,
+        holds: false,
+        isResting,
+        peer: peers.get(address),
+        remaining: countOf(own),
+        ...time,
+      };
     });
     this.#history.note(this.#looks);
     return this.#progress;

@@ -12,7 +12,7 @@ const takeoverMs = 10_000;
 const moveSchema = z.object({
   address: addressField,
   /** All but `arrived` are moves away. `returned` and `rebooted` name what has ended the drain early. */
-  state: z.enum(["arrived", "draining", "drained", "returned", "rebooted"]),
+  state: z.enum(["arrived", "unplanned", "draining", "drained", "returned", "rebooted"]),
   /** The other host, if its agent has reported. */
   peer: addressField.optional(),
   /** Milliseconds since the Unix epoch. */
@@ -41,6 +41,8 @@ export interface Look {
   readonly address: IpAddress;
   /** Clients send to this host. */
   readonly holds: boolean;
+  /** The address is kept only in planned moves, and none is planned. */
+  readonly isResting?: boolean;
   /** A peer that reports that it holds the address. */
   readonly peer: IpAddress | undefined;
   readonly remaining: number;
@@ -74,7 +76,8 @@ export function observe(history: History, seen: Observation): History {
   const hasMoved = before === undefined ? !holds && remaining > 0 : before.holds !== holds;
   if (!hasMoved) return { ...history, looks, moves: amended((move) => (holds ? {} : progress(move, seen))) };
   const counts = { connections: 0, remaining: 0, cut: 0, letGo: 0 };
-  const begun: Move = { address, state: holds ? "arrived" : "draining", peer, atMs, ...counts };
+  const away = seen.isResting ? "unplanned" : "draining";
+  const begun: Move = { address, state: holds ? "arrived" : away, peer, atMs, ...counts };
   const earlier = amended(({ state }) => (state === "draining" ? { state: "returned", endedAtMs: atMs } : {}));
   return { ...history, looks, moves: [...earlier, { ...begun, ...progress(begun, seen) }].slice(-movesMax) };
 }
@@ -91,7 +94,7 @@ export function lostOf({ state, remaining }: Move): number {
   return state === "rebooted" ? remaining : 0;
 }
 
-/** Undefined if this host can't know: it had not the connections, or the new holder may have reset them. */
+/** Undefined if this host can't know: it did not have the connections, or the new holder may have reset them. */
 export function keptOf(move: Move): number | undefined {
   const kept = Math.max(0, move.connections - move.cut - move.letGo - lostOf(move));
   return move.state === "arrived" || (move.peer === undefined && kept > 0) ? undefined : kept;

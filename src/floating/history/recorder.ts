@@ -32,9 +32,19 @@ export class MoveRecorder {
     const [roles, { atMs, uptimeMs }] = [this.#roles, lookTime()];
     const time = { atMs, uptimeMs: Math.floor(uptimeMs - (performance.now() - countedMs)) };
     const peers = holdingPeers(this.#census, addresses);
-    const lookAt = ({ address }: FloatingAddress): Look => {
+    const lookAt = (entry: FloatingAddress): Look => {
+      const { address } = entry;
       const holds = roles.of(address) === "holder" && !roles.isBypassed(address);
-      return { kind: "look", address, holds, peer: peers.get(address), remaining: roles.left(address), ...time };
+      const isResting = !holds && this.#census.isResting(entry);
+      return {
+        kind: "look",
+        address,
+        holds,
+        isResting,
+        peer: peers.get(address),
+        remaining: roles.left(address),
+        ...time,
+      };
     };
     this.#file.note(addresses.map(lookAt));
   }

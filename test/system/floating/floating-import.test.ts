@@ -60,7 +60,11 @@ it("adds the addresses that keepalived takes, and doctor names later differences
     at("vrrp"),
   );
   const addresses = ["10.0.1.100", "10.0.1.101", "10.0.1.102", "2001:db8:1::100"];
-  const held = () => lan.sh("lb1", "ip -br address show scope global").match(/\S+10\d(?=\/)/g)?.sort();
+  const held = () =>
+    lan
+      .sh("lb1", "ip -br address show scope global")
+      .match(/\S+10\d(?=\/)/g)
+      ?.sort();
   await expect.poll(held, { timeout: withinMs }).toEqual(addresses);
   // `ip netns exec` has a mount namespace of its own.
   const command = `mount --bind ${at("hosts")} /etc/hosts; bin/baton floating add --directory ${lan.directory("lb1")}`;

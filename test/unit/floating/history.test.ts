@@ -50,6 +50,11 @@ it("ends a drain when the address returns, and ignores a look that another proce
   ]);
 });
 
+it("calls nothing kept in a move that was not planned", () => {
+  const { moves } = after(here(0), { ...away(1, 10), isResting: true }, away(2, 0));
+  expect(moves.map((move) => [move.state, keptOf(move)])).toEqual([["unplanned", 0]]);
+});
+
 it("forgets the oldest moves", () => {
   const { moves } = after(...Array.from({ length: movesMax + 9 }, (_, at) => (at % 2 ? here(at) : away(at, 0))));
   expect([moves.length, moves[0]?.atMs]).toEqual([movesMax, 9]);
