@@ -1,6 +1,7 @@
 /** Creates the agent's parts that watch its host's services, and that reset the clients of a lost host. */
 
 import { CheckRunner } from "../../src/agent/checks/check-runner.ts";
+import { Daemons } from "../../src/agent/checks/daemons.ts";
 import type { Listeners } from "../../src/agent/checks/listeners.ts";
 import { type ProbeHost, probe } from "../../src/agent/checks/probes.ts";
 import { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
@@ -38,12 +39,14 @@ export function serviceParts(
   const host: ProbeHost = {
     commands: config.checks ?? [],
     has: (address) => kernel.devices().some(({ addresses }) => addresses.some((own) => own.address === address)),
+    reach: (address) => kernel.checkRoutes.reach(address),
     isBound: (address, port) => listings.boundPorts(address).includes(port),
   };
   const checks = new CheckRunner({ probe: (request, signal) => probe(request, host, signal), onChange, clock, log });
   const services = new ServiceWatch({
     checks: resources.use(checks),
     listeners: listeners,
+    daemons: resources.use(new Daemons()),
     summaries: resources.use(
       new FlowSummaryWatch({ flowsOf: (address) => observer.flowsOf(address), onChange, clock }),
     ),

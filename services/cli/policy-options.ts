@@ -103,7 +103,8 @@ export function cutOptions(): Option[] {
 }
 
 export function checkOption(what: string): Option {
-  const forms = "tcp:5432, http:8080/healthz, or a name from the agent's configuration; can be repeated";
+  const forms =
+    "tcp:5432, http:8080/healthz, https://www.example.com/healthz, or a name from the agent's configuration; can be repeated";
   return new Option("--check <check>", `${what}: ${forms}`).argParser(
     (text, earlier: readonly Check[] | false = []) => {
       const check = parseCheck(text);

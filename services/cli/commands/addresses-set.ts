@@ -5,7 +5,7 @@ import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { action, addCommand, addressArgument, type Host } from "../command.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { checkOption } from "../policy-options.ts";
+import { checkOption, choice } from "../policy-options.ts";
 import { addressJson, addressTable } from "../render/inventory.ts";
 import { type CommonOptions, withCoordinators } from "../shell.ts";
 
@@ -13,6 +13,7 @@ import { type CommonOptions, withCoordinators } from "../shell.ts";
 interface SetOptions extends CommonOptions {
   readonly group?: string | false;
   readonly standby?: readonly string[] | false;
+  readonly onFailover?: "follow" | "cut";
   readonly check?: readonly string[] | false;
 }
 
@@ -35,15 +36,28 @@ export function addSet(group: Command, host: Host): void {
     .option("--no-group", "take the address out of its group")
     .option("--standby <instances>", "instances to fail over to, in order: vm-b,vm-c", namesArgument)
     .option("--no-standby", "never fail over")
-    .addOption(checkOption("fail over if it fails at the holder, and only to a standby at which it passes"))
+    .addOption(checkOption("fail over if it fails at the holder, and move only to an instance at which it passes"))
     .option("--no-check", "remove the checks")
+    .addOption(
+      choice("--on-failover <what>", "the holder's connections continue (follow, the default) or are reset (cut)", [
+        "follow",
+        "cut",
+      ]),
+    )
     .action(
       action(host, (address: IpAddress, options: SetOptions) => {
         const update = updateOf(options);
         return withCoordinators(shell, options, async (coordinators) => {
           const view = await coordinators.updateAddress(address, update);
+          if (update.onFailover === "cut" && view.onFailover !== "cut")
+            throw new CommandFailed(
+              exitCodes.failed,
+              "the coordinator's version has ignored --on-failover",
+              "upgrade all coordinators",
+            );
           if (options.json) shell.terminal.json(addressJson(view));
           else shell.terminal.lines(addressTable([view]));
+          for (const warning of view.warnings ?? []) shell.terminal.note(`warning: ${warning}`);
           return exitCodes.done;
         });
       }),
@@ -62,12 +76,17 @@ function namesArgument(text: string, earlier: readonly string[] | false = []): r
   return [...(earlier || []), ...names];
 }
 
-function updateOf({ group, standby, check }: SetOptions): AddressUpdate {
-  if ((group ?? standby ?? check) === undefined)
-    throw new CommandFailed(exitCodes.wrongUsage, "no setting is given", "add --group, --standby or --check");
+function updateOf({ group, standby, check, onFailover }: SetOptions): AddressUpdate {
+  if ((group ?? standby ?? check ?? onFailover) === undefined)
+    throw new CommandFailed(
+      exitCodes.wrongUsage,
+      "no setting is given",
+      "add --group, --standby, --check or --on-failover",
+    );
   return {
     ...(group !== undefined && { group: group || "" }),
     ...(standby !== undefined && { standbys: standby || [] }),
     ...(check !== undefined && { checks: check || [] }),
+    ...(onFailover && { onFailover }),
   };
 }

@@ -20,6 +20,8 @@ export function addressJson(view: AddressView): Json {
     ...(view.group !== undefined && { group: view.group }),
     ...(view.standbys && { standbys: view.standbys }),
     ...(view.checks && { checks: view.checks }),
+    ...(view.onFailover && { onFailover: view.onFailover }),
+    ...(view.warnings && { warnings: view.warnings }),
     ...(view.ports && { ports: view.ports.map((mapping) => ({ ...mapping })) }),
   };
 }
@@ -29,6 +31,7 @@ const settingTexts: Readonly<Record<string, (view: AddressView) => string>> = {
   GROUP: ({ group = "" }) => group,
   STANDBYS: ({ standbys = [] }) => standbys.join(","),
   CHECKS: ({ checks = [] }) => checks.join(" "),
+  "ON FAILOVER": ({ onFailover }) => onFailover ?? "",
 };
 
 export function addressTable(views: readonly AddressView[]): Line[] {

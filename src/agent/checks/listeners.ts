@@ -15,7 +15,7 @@ import {
   type TcpListener,
 } from "../../host/kernel/sockets/sock-diag.ts";
 
-const wildcards = { 4: "0.0.0.0" as IpAddress, 6: "::" as IpAddress } as const;
+export const wildcards: Readonly<Record<4 | 6, IpAddress>> = { 4: "0.0.0.0" as IpAddress, 6: "::" as IpAddress };
 
 /** UDP ports at which a host has sockets for its own needs: DHCP, NTP, multicast DNS and LLMNR. */
 const housekeepingPorts = [68, 123, 546, 5353, 5355];

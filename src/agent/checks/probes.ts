@@ -1,12 +1,13 @@
 /** Runs one check of this host once. */
 
-import { connect } from "node:net";
+import { connect, isIP } from "node:net";
 import { type CheckParts, type CheckResult, partsOfCheck } from "../../core/api/check.ts";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { CheckRequest } from "../../core/node/state.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import { get } from "../../runtime/http.ts";
 import { failureText, runProgram } from "../../runtime/program.ts";
+import { loopbackOf } from "../kernel/check-routes.ts";
 
 export type Finding = Omit<CheckResult, "check">;
 
@@ -23,6 +24,8 @@ export interface ProbeHost {
   has(address: IpAddress): boolean;
   /** Whether a TCP listener is bound to exactly this address. */
   isBound(address: IpAddress, port: number): boolean;
+  /** Makes connections from the loopback address to this one stay on the host. */
+  reach(address: IpAddress): void;
 }
 
 interface Endpoint {
@@ -40,22 +43,23 @@ export async function probe(request: CheckRequest, host: ProbeHost, signal: Abor
   if (parts.kind === "command") return await runCommand(parts.name, request, host, signal);
   const { address, private: own } = request;
   const isOnAddress = host.isBound(address, parts.port);
-  if (isOnAddress && !host.has(address))
-    return {
-      passing: true,
-      message: `a server waits for ${address}, and gets no request before this host has that address`,
-    };
+  if (isOnAddress) host.reach(address);
   if (!host.has(own)) return { passing: false, message: `no device of this host has ${own}` };
   // baton's rules leave packets from the loopback address alone, so another instance can't answer in this one's place.
-  const ends = isOnAddress ? { host: address, localAddress: familyOf(own) === 4 ? "127.0.0.1" : "::1" } : { host: own };
+  const ends = isOnAddress ? { host: address, localAddress: loopbackOf(familyOf(address)) } : { host: own };
   const limit = systemClock.timeout(timeoutMs);
   try {
     return await ask(parts, { ...ends, port: parts.port, signal: AbortSignal.any([signal, limit]) }, address);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (limit.aborted) return { passing: false, message: `no answer within ${timeoutMs / 1_000} s` };
-    return { passing: false, message: code === "ECONNREFUSED" ? "the connection was refused" : message };
+    return { passing: false, message: code === "ECONNREFUSED" ? "the connection was refused" : firstLine(message) };
   }
+}
+
+/** OpenSSL's messages end with a line break. */
+function firstLine(message: string): string {
+  return message.split("\n")[0] ?? "";
 }
 
 function ask(
@@ -71,13 +75,17 @@ function ask(
       }).on("error", reject);
       return;
     }
-    const name = `${familyOf(address) === 4 ? address : `[${address}]`}:${parts.port}`;
-    const headers = { host: name, "user-agent": "baton-check" };
-    get({ ...endpoint, path: parts.path, headers, agent: false }, (response) => {
+    const isTls = parts.kind === "https";
+    const name = parts.host ?? (familyOf(address) === 4 ? address : `[${address}]`);
+    const omitsPort = parts.host !== undefined && parts.port === (isTls ? 443 : 80);
+    const headers = { host: omitsPort ? name : `${name}:${parts.port}`, "user-agent": "baton-check" };
+    // The connection never leaves the host, and the agent may not know the authority of the certificate.
+    const tls = isTls && { rejectUnauthorized: false, servername: isIP(parts.host ?? address) === 0 ? name : "" };
+    const request = isTls ? process.getBuiltinModule("node:https").get : get;
+    request({ ...endpoint, ...tls, path: parts.path, headers, agent: false }, (response) => {
       const { statusCode = 0 } = response;
       resolve({ passing: statusCode >= 200 && statusCode < 400, message: `HTTP status ${statusCode}` });
-      // The time limit ends a body that does not end.
-      response.on("error", reject).resume();
+      response.on("error", reject).destroy();
     }).on("error", reject);
   });
 }

@@ -9,14 +9,16 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { FlowSummaryWatch } from "../drain/flow-summary-watch.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 import type { CheckRunner } from "./check-runner.ts";
+import { type Daemons } from "./daemons.ts";
 import type { Listeners } from "./listeners.ts";
 
 export interface ServiceWatchParts {
   readonly checks: CheckRunner;
   readonly listeners: Listeners;
+  readonly daemons: Daemons;
   readonly summaries: FlowSummaryWatch;
   readonly hosts: HostWatch;
-  readonly kernel: Pick<KernelState, "counters">;
+  readonly kernel: Pick<KernelState, "counters" | "checkRoutes">;
   readonly clock: Pick<Clock, "monotonicMs">;
 }
 
@@ -37,7 +39,12 @@ export class ServiceWatch {
     this.#ofRemaps = state.checks ?? [];
     this.#syncChecks();
     this.#parts.summaries.count(state);
-    if (state.links.length > 0) this.#listenersDueMs = 0;
+    if (state.links.length === 0) return;
+    this.#listenersDueMs = 0;
+    // A remap could flip before the next tick.
+    const isOnHost = state.links.some(({ hostAddress }) => hostAddress !== undefined);
+    if (isOnHost && this.#parts.daemons.report.bgpSessions === undefined)
+      this.#checkDaemons(state, this.#parts.clock.monotonicMs());
   }
 
   watch(order: WatchOrder): void {
@@ -63,7 +70,7 @@ export class ServiceWatch {
     const lists = nowMs >= this.#listenersDueMs;
     if (lists) this.#listenersDueMs = nowMs + listenersMs;
     if (state !== undefined) summaries.count(state);
-    return [hosts.tick(nowMs), lists && listeners.check()].includes(true);
+    return [hosts.tick(nowMs), lists && listeners.check(), lists && this.#checkDaemons(state, nowMs)].includes(true);
   }
 
   /** Reads the counters of answers. Returns whether they have changed. */
@@ -79,18 +86,30 @@ export class ServiceWatch {
     return JSON.stringify(before) !== JSON.stringify(this.#sides);
   }
 
-  reports(): Pick<NodeStatus, "checks" | "listeners" | "censuses" | "sides" | "hosts"> {
+  reports(): Pick<NodeStatus, "checks" | "listeners" | "censuses" | "sides" | "hosts" | "databases" | "bgpSessions"> {
     const { checks, listeners, summaries, hosts } = this.#parts;
     return {
       checks: checks.reports(),
       ...(listeners.report && { listeners: listeners.report }),
+      ...this.#parts.daemons.report,
       censuses: summaries.reports(),
       sides: this.#sides,
       hosts: hosts.reports(),
     };
   }
 
+  #checkDaemons(state: AgentState | undefined, nowMs: number): boolean {
+    const { addresses = [], links = [] } = state ?? {};
+    const mayAnnounce =
+      this.#order.hosts.length > 0 ||
+      links.some(({ hostAddress }) => hostAddress !== undefined) ||
+      addresses.some(({ onHost }) => onHost?.announce === "routed");
+    return this.#parts.daemons.check(nowMs, mayAnnounce);
+  }
+
   #syncChecks(): void {
-    this.#parts.checks.sync([...this.#ofRemaps, ...this.#order.checks]);
+    const requests = [...this.#ofRemaps, ...this.#order.checks];
+    this.#parts.checks.sync(requests);
+    this.#parts.kernel.checkRoutes.retain(requests.map(({ address }) => address));
   }
 }

@@ -38,6 +38,7 @@ import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
 import { separateLocalTable } from "../../host/kernel/routing/rule.ts";
 import { SavedSysctls } from "../../host/kernel/sysctl.ts";
 import { filteringBridges } from "./bridges.ts";
+import { CheckRoutes } from "./check-routes.ts";
 import { canForwardAtIngress, FastPathKernel } from "./fast-path-kernel.ts";
 import { HostNetwork, hasRecreatedDevice, type NetworkListing } from "./host-network.ts";
 import { HostTracking, type TrackingOptions } from "./host-tracking.ts";
@@ -74,6 +75,7 @@ export interface KernelDamage {
 
 export class KernelState implements Disposable {
   readonly tracking: HostTracking;
+  readonly checkRoutes: CheckRoutes;
   readonly #options: KernelStateOptions;
   readonly #resources = new DisposableStack();
   readonly #nftables: Nftables;
@@ -117,7 +119,11 @@ export class KernelState implements Disposable {
     this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, tableNames));
     this.#network = this.#resources.use(new HostNetwork(this.#routes));
     this.#passing = this.#resources.use(new PassingFacts(this.#routes, this.#network));
-    const tracking = (state: AgentState | undefined) => this.tracking.plan(state).sysctls;
+    this.checkRoutes = this.#resources.use(new CheckRoutes(this.#routes, () => this.restoreRouting()));
+    const tracking = (state: AgentState | undefined) => [
+      ...this.tracking.plan(state).sysctls,
+      ...this.checkRoutes.sysctls,
+    ];
     const balances = (): boolean => this.#passing.translates;
     this.#neighbours = new PeerNeighbours(this.#routes);
     this.#routing = this.#resources.use(
@@ -370,6 +376,7 @@ export class KernelState implements Disposable {
   /** Removes everything that baton added to the kernel, and restores the sysctls that it changed. */
   cleanup(): void {
     this.run(`${removeTables}${removeGate}`);
+    this.checkRoutes.retain([]);
     this.#routing.remove();
     this.#guard.set(undefined);
     this.#objects = noObjects;

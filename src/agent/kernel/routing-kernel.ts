@@ -2,7 +2,7 @@
 
 import { addressFamilies, type IpAddress, ipAddressFromBytes } from "../../core/flow/address.ts";
 import { vxlanPort } from "../../host/dataplane/agent/channel-ports.ts";
-import { localTable } from "../../host/dataplane/agent/on-host-routing.ts";
+import { checkTable, localTable } from "../../host/dataplane/agent/on-host-routing.ts";
 import { type ChannelDevice, isAgentTable, type Routing } from "../../host/dataplane/agent/routing.ts";
 import { isFloatingTable } from "../../host/dataplane/floating/layout.ts";
 import { isChannelDevice } from "../../host/dataplane/nft/names.ts";
@@ -107,13 +107,15 @@ export function removeRouting(
   if (listAllRules(socket).some(({ table }) => table === localTable) || wanted.hosted.length > 0)
     removeHosted(socket, wanted.hosted);
   for (const family of addressFamilies) {
-    const own = listRules(socket, family).filter((rule) => isOwn(rule) && isAgentTable(rule.table));
+    const own = listRules(socket, family).filter(
+      (rule) => isOwn(rule) && isAgentTable(rule.table) && rule.table !== checkTable,
+    );
     for (const table of new Set(own.map((rule) => rule.table))) {
       const routes = wanted.routes.filter((route) => route.table === table && route.family === family);
       reconcileRoutes(socket, table, routes, family);
     }
     const rules = wanted.rules.filter((rule) => rule.family === family);
-    reconcileRules(socket, rules, family, (table) => !isFloatingTable(table));
+    reconcileRules(socket, rules, family, (table) => !isFloatingTable(table) && table !== checkTable);
   }
   const names = new Set(wanted.devices.map((device) => device.name));
   for (const link of listBareDevices(socket))

@@ -1,4 +1,5 @@
 /** What receipts and their watermarks contain. A receipt has everything from which the nodes' orders for an address follow. */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { InventoryEntry } from "../../core/inventory/inventory.ts";
 import type { Receipt } from "../../core/node/receipts.ts";
@@ -8,6 +9,7 @@ import type { RemapRecord } from "../../core/remap/record.ts";
 import { withRetirementAsStage } from "../../core/remap/retirement.ts";
 import type { WritePosition } from "../election/write-position.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
+import { withEarlierPolicy } from "../store/later-settings.ts";
 import { decodeAddressRecords, encode, StoredValueError } from "../store/stored.ts";
 import { type AddressEntry, type AddressRecords, byGeneration, generationOf } from "./merge.ts";
 import type { Seal } from "./seal.ts";
@@ -36,7 +38,9 @@ export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: Nod
   const { entry = { kind: "address-removed", address, generation: 0n }, remaps: all } = recordsOf(cluster, address);
   const kept = remapsToKeep(all, generationOf(entry), kind);
   // Earlier versions refuse a record with these fields.
-  const remaps = kept.map(({ warnings: _warnings, returned: _returned, ...record }) => withRetirementAsStage(record));
+  const remaps = kept.map(({ warnings: _warnings, returned: _returned, ...record }) =>
+    withRetirementAsStage(hasEnded(record) ? withEarlierPolicy(record) : record),
+  );
   const reasons = kept.flatMap(({ id, returned }) => (returned === undefined ? [] : [[id, returned]]));
   const more = reasons.length > 0 && { returned: Object.fromEntries(reasons) };
   return seal.close(`receipt ${address}`, encode({ entry, remaps, ...more }));

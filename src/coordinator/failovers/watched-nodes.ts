@@ -34,6 +34,7 @@ export function guardedAddresses(cluster: ClusterState): Guarded[] {
       checks: isImplicit && fallback?.kind === "share" ? [] : checks,
       // Only named standbys allow a change at the gateways of a relayed address.
       hasGateways: edge === undefined && !(isImplicit && relay !== undefined),
+      isRouted: edge?.name === "routed",
       relay: isImplicit ? undefined : relay,
     };
   });

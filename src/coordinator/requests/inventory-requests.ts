@@ -3,7 +3,7 @@
 import type { AddressQuery, AddressRequest, AddressUpdate, Page, PageQuery } from "../../core/api/requests.ts";
 import { accept, type Result, refuse, reject } from "../../core/api/result.ts";
 import type { AddressView, GatewayView, InstanceView } from "../../core/api/views.ts";
-import { standbyRefusals } from "../../core/failover/guarded.ts";
+import { standbyRefusals, standbyWarnings } from "../../core/failover/guarded.ts";
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { type NodeRecord, unknownInstance } from "../../core/inventory/inventory.ts";
 import { planSettings } from "../../core/inventory/settings.ts";
@@ -60,11 +60,14 @@ export class InventoryRequests {
       const [refusal] =
         view && (update.standbys ?? update.checks) ? standbyRefusals({ ...view, ...update }, world) : [];
       if (refusal !== undefined) return reject(refusal);
-      const { group = null, standbys, checks } = settings;
+      const { group = null, standbys, checks, onFailover } = settings;
       const entry = { by, address, group, standbys: standbys?.join() ?? null, checks: checks?.join(" ") ?? null };
-      const audit = { action: "address-update", entry };
+      const audit = { action: "address-update", entry: { ...entry, ...(onFailover && { onFailover }) } };
       const changed = await this.#reconciler.change({ kind: "address-settings", address, settings }, audit);
-      return changed.ok ? accept(this.address(address) as AddressView) : changed;
+      if (!changed.ok) return changed;
+      const updated = this.address(address) as AddressView;
+      const warnings = standbyWarnings(updated, world);
+      return accept({ ...updated, ...(warnings.length > 0 && { warnings }) });
     });
   }
 

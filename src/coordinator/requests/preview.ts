@@ -54,7 +54,7 @@ export async function previewRemap(
   if (!snapshot.ok) return snapshot;
   const { ports = [], ...ages } = await countFlows(address, plan.source, signal, plan.moving);
   const { source, sourcePrivate, targetPrivate, channel, mtu, remarks, untrackedPorts } = plan;
-  const route = sourcePrivate && targetPrivate && { address, source, sourcePrivate, target, targetPrivate };
+  const route = sourcePrivate && targetPrivate && { address, source, sourcePrivate, target, targetPrivate, policy };
   const failing = resultsAt(cluster.world.agents.get(target), address, policy.checks ?? [])
     .filter(({ passing }) => !passing)
     .map(({ check, message }) => `the check ${check} fails at ${target} (${message}), so the remap would abort`);

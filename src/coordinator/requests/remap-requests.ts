@@ -13,6 +13,7 @@ import type { Page, RemapQuery } from "../../core/api/requests.ts";
 import { accept, type Failure, type Result, refuse, reject } from "../../core/api/result.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { areSamePorts } from "../../core/flow/port.ts";
+import { type Inventory } from "../../core/inventory/inventory.ts";
 import { companionsOf } from "../../core/inventory/settings.ts";
 import { withOwnChecks } from "../../core/remap/checks.ts";
 import { relayLinkOf } from "../../core/remap/entry.ts";
@@ -140,10 +141,7 @@ export class RemapRequests {
   plan(request: RemapRequest): Plan {
     const { inventory, world, config, recentLinks } = this.#cluster;
     const input = { inventory, holdings: this.#cluster, world, fabric: config.fabric, recentLinks };
-    // A failover has chosen its target by the checks, and an adopted move has happened already.
-    const isDecided = request.failover !== undefined || request.adopted !== undefined;
-    const policy = isDecided ? request.policy : withOwnChecks(request.policy, request.address, inventory);
-    const { draft, ...plan } = planRemap({ ...request, policy }, input);
+    const { draft, ...plan } = planRemap({ ...request, policy: policyOf(request, inventory) }, input);
     const owners = draft?.owners.map(({ owner }) => owner) ?? [];
     const heldBack = this.#heldBack(
       [request.target, plan.source, draft?.relay?.instance ?? plan.source, ...owners],
@@ -234,9 +232,23 @@ export class RemapRequests {
   }
 }
 
+/** Adds the address's settings. A failover has chosen its target by the checks, and an adopted move has happened already. */
+function policyOf({ address, policy, failover, adopted }: RemapRequest, inventory: Inventory): RemapPolicy {
+  if (failover === undefined) return adopted === undefined ? withOwnChecks(policy, address, inventory) : policy;
+  return inventory.settings.get(address)?.onFailover === "cut" ? { ...policy, follow: false } : policy;
+}
+
 /** Options that say how the target takes over don't apply to the way back. */
 function policyBack(policy: RemapPolicy, cut: boolean): RemapPolicy {
-  const ended: readonly OptionName[] = ["deadlineMs", "checks", "onFailure", "sharePercent", "rampMs", "closeIdleMs"];
+  const ended: readonly OptionName[] = [
+    "deadlineMs",
+    "checks",
+    "skipChecks",
+    "onFailure",
+    "sharePercent",
+    "rampMs",
+    "closeIdleMs",
+  ];
   const kept = policyFrom((name) => (ended.includes(name) || (cut && name === "cutOverMs") ? undefined : policy[name]));
   return { ...kept, follow: !cut, offlineSource: false };
 }

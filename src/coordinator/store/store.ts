@@ -1,11 +1,13 @@
 /** The leader's writes to the store. Each one creates a key that was never used before. */
 
 import type { KvBucket } from "../../cluster/bus/kv.ts";
+import { isOpen } from "../../core/api/evacuation.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
 import type { InventoryEntry } from "../../core/inventory/inventory.ts";
 import type { RemapRecord } from "../../core/remap/record.ts";
 import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import { type Audit, type EvacuationStore, type RemapStore, type StoredAudit, StoreFault } from "../dependencies.ts";
+import { withEarlierPolicy, withEarlierSettings } from "./later-settings.ts";
 import {
   acceptedKey,
   encodeEntry,
@@ -63,12 +65,16 @@ export class LeaderStore implements RemapStore, EvacuationStore {
   }
 
   async putEvacuation(record: EvacuationRecord, audit?: Audit): Promise<void> {
-    await this.#create(evacuationKey(record.id, record.step), record, audit);
+    const earlier = isOpen(record) ? record : withEarlierPolicy(record);
+    const encode: Encode<EvacuationRecord> = (value, writer, stored) =>
+      encodeEntry(value, writer, stored, undefined, earlier);
+    await this.#create(evacuationKey(record.id, record.step), record, audit, encode);
   }
 
   async putInventory(entry: InventoryEntry, audit?: Audit): Promise<void> {
     const write = entry.kind === "address-set" || entry.kind === "address-removed" ? ++this.#writesBegun : undefined;
-    const encode: Encode<InventoryEntry> = (value, writer, stored) => encodeEntry(value, writer, stored, write);
+    const encode: Encode<InventoryEntry> = (value, writer, stored) =>
+      encodeEntry(value, writer, stored, write, withEarlierSettings(value));
     await this.#create(inventoryKey(++this.#lastEntry), entry, audit, encode);
     this.#writes = Math.max(this.#writes, write ?? 0);
   }

@@ -7,6 +7,7 @@
  * the result of applying its entries in the order of n. `accepted.<term>` says that an operator accepted the node
  * states of all terms up to this one, so that leaders may replace them.
  */
+
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { errorCodes } from "../../core/api/error.ts";
@@ -17,10 +18,12 @@ import { hookOutcomes, remapPhases } from "../../core/api/remap.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
 import { type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
 import type { InventoryEntry } from "../../core/inventory/inventory.ts";
+import { hasEnded } from "../../core/remap/phase.ts";
 import { type RemapRecord, switchStages } from "../../core/remap/record.ts";
 import { withRetirementAsStage, withRetirementInDrain } from "../../core/remap/retirement.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import { compatibleRemap } from "./compatible-remap.ts";
+import { withEarlierPolicy } from "./later-settings.ts";
 import type { StoredStep } from "./stored-steps.ts";
 
 const address = z.string().transform((text, context): IpAddress => {
@@ -194,6 +197,7 @@ const inventoryEntry: z.ZodType<InventoryEntry> = z.discriminatedUnion("kind", [
       group: z.exactOptional(text),
       standbys: z.exactOptional(z.array(text)),
       checks: z.exactOptional(z.array(storedCheck)),
+      onFailover: z.exactOptional(z.literal("cut")),
     }),
   }),
   z.strictObject({ kind: z.literal("cordon"), name: text, cordoned: z.boolean() }),
@@ -274,8 +278,19 @@ export function termOfWriter(writer: string): bigint {
 }
 
 /** `writer` makes the value differ from that of any other coordinator that tries to create the same key. */
-export function encodeEntry(value: unknown, writer: string, audit?: StoredAudit, write?: number): Uint8Array {
-  return encode({ writer, value, audit, write });
+export function encodeEntry(
+  value: unknown,
+  writer: string,
+  audit?: StoredAudit,
+  write?: number,
+  earlier: unknown = value,
+): Uint8Array {
+  return encode({ writer, value: earlier, audit, write, ...laterForm(value, earlier) });
+}
+
+/** Version 0.3.0 reads `earlier`, and ignores `later`; see later-settings.ts. */
+function laterForm(later: unknown, earlier: unknown): { readonly later?: unknown } {
+  return isDeepStrictEqual(later, earlier) ? {} : { later };
 }
 
 /**
@@ -289,7 +304,8 @@ export function encodeRemap(
   group?: readonly string[],
   write?: number,
 ): Uint8Array {
-  const { warnings, returned, ...record } = withRetirementAsStage(remap);
+  const { warnings, returned, ...later } = withRetirementAsStage(remap);
+  const record = hasEnded(remap) ? withEarlierPolicy(later) : later;
   const value = compatibleRemap(record);
   return encode({
     writer,
@@ -301,6 +317,7 @@ export function encodeRemap(
     returned,
     sourceRetiring: remap.sourceRetiring,
     ...(!isDeepStrictEqual(value, record) && { whole: record }),
+    ...laterForm(later, record),
   });
 }
 
@@ -320,6 +337,7 @@ const envelopeForm = z
   .object({
     writer: z.string(),
     value: z.unknown(),
+    later: z.unknown().optional(),
     whole: z.unknown().optional(),
     audit: z.exactOptional(storedAudit),
     /** See src/core/remap/withdrawal.ts. */
@@ -330,7 +348,7 @@ const envelopeForm = z
     returned: z.exactOptional(z.string()),
     sourceRetiring: trueOrAbsent,
   })
-  .transform(({ whole, ...envelope }) => ({ ...envelope, value: whole ?? envelope.value }));
+  .transform(({ later, whole, ...envelope }) => ({ ...envelope, value: later ?? whole ?? envelope.value }));
 
 const utf8 = new TextDecoder();
 

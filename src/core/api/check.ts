@@ -1,12 +1,13 @@
 /** A check tells whether an instance can serve clients. The instance's own agent runs it. */
 import { namePattern } from "./name.ts";
 
-/** "tcp:5432", "http:8080/healthz", or the name of a command in the agent's configuration. */
+/** "tcp:5432", "http:8080/healthz", "https://www.example.com:443/healthz", or the name of a command in the agent's configuration. */
 export type Check = string;
 
 export type CheckParts =
   | { readonly kind: "tcp"; readonly port: number }
-  | { readonly kind: "http"; readonly port: number; readonly path: string }
+  /** `host` is only the name in the request. The agent always connects to its own host. */
+  | { readonly kind: "http" | "https"; readonly port: number; readonly path: string; readonly host?: string }
   | { readonly kind: "command"; readonly name: string };
 
 export interface CheckResult {
@@ -17,24 +18,34 @@ export interface CheckResult {
 
 /** Maximum number of checks of one remap or address. */
 export const checksMax = 8;
-export const checkForms = "tcp:PORT, http:PORT/PATH, or the name of a check in the agent's configuration";
+export const checkForms =
+  "tcp:PORT, http:PORT/PATH, https:PORT/PATH, a URL such as https://NAME/PATH, or the name of a check in the agent's configuration";
 
-const probeForm = /^(?:(tcp):(\d{1,5})|(http):(\d{1,5})(\/[\x21-\x7e]{0,255})?)$/i;
+const probeForm = /^(tcp|https?):(?:(\d{1,5})|\/\/([\w.-]{1,253})(?::(\d{1,5}))?)(\/[\x21-\x7e]{0,255})?$/i;
+const defaultPorts = { tcp: undefined, http: 80, https: 443 } as const;
 const commandForm = new RegExp(`^${namePattern}$`);
 
 export function partsOfCheck(text: string): CheckParts | undefined {
   if (commandForm.test(text)) return { kind: "command", name: text };
-  const [, tcp, tcpPort, , httpPort, path = "/"] = probeForm.exec(text) ?? [];
-  const port = Number(tcpPort ?? httpPort);
+  const [, scheme = "tcp", barePort, host, urlPort, path] = probeForm.exec(text) ?? [];
+  const kind = scheme.toLowerCase() as keyof typeof defaultPorts;
+  const port = Number(barePort ?? urlPort ?? defaultPorts[kind]);
   if (!(port >= 1 && port <= 65_535)) return undefined;
-  return tcp === undefined ? { kind: "http", port, path } : { kind: "tcp", port };
+  if (kind === "tcp") return (host ?? path) === undefined ? { kind, port } : undefined;
+  return { kind, port, path: path ?? "/", ...(host !== undefined && { host: host.toLowerCase() }) };
+}
+
+/** It has HTTPS or a host name, which version 0.3.0 can't read. */
+export function isUrlCheck(check: Check): boolean {
+  return check.startsWith("https:") || check.startsWith("http://");
 }
 
 /** The canonical form; undefined if the text is no check. */
 export function parseCheck(text: string): Check | undefined {
   const parts = partsOfCheck(text.trim());
   if (parts === undefined || parts.kind === "command") return parts?.name;
-  return parts.kind === "tcp" ? `tcp:${parts.port}` : `http:${parts.port}${parts.path}`;
+  if (parts.kind === "tcp") return `tcp:${parts.port}`;
+  return `${parts.kind}:${parts.host === undefined ? "" : `//${parts.host}:`}${parts.port}${parts.path}`;
 }
 
 /** "tcp/443"; undefined for a command. */

@@ -75,7 +75,7 @@ export const policyOptions = {
   cutOverMs: optional(duration("the time of a cut", dayMs), "cutOver", "milliseconds"),
   /** The source resets TCP connections that have carried no data for this time, milliseconds. */
   closeIdleMs: optional(duration("the idle time of connections", dayMs), "closeIdle", "milliseconds"),
-  /** The address's own checks are not added to `checks`. A remap's record leaves it out. */
+  /** The address's own checks are not added to `checks`. The target needs no BGP session. */
   skipChecks: { ...optional(flag, "skipChecks", "the address's own checks don't apply"), ignorable: true },
 } as const satisfies Record<string, Option>;
 

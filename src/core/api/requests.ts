@@ -115,6 +115,8 @@ export interface AddressUpdate {
   readonly standbys?: readonly string[];
   /** The holder fails if one of them does, and a standby is healthy if all pass there. */
   readonly checks?: readonly Check[];
+  /** What a failover does with the holder's connections. Default: `follow`. */
+  readonly onFailover?: "follow" | "cut";
 }
 
 export const standbysMax = 8;

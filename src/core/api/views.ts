@@ -29,6 +29,8 @@ export interface AddressView extends AddressUpdate {
   readonly edge?: AddressEdge;
   /** Id of the remap in progress. */
   readonly remap?: string;
+  /** What the settings may do to clients. Only the answer to an update has them. */
+  readonly warnings?: readonly string[];
 }
 
 /** An address that other software moves between instances. */

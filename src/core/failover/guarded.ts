@@ -3,13 +3,14 @@
  * come: the gateways, or for other edges the standbys. The holder and the standbys run its checks.
  */
 
-import type { Check } from "../api/check.ts";
+import { type Check, isUrlCheck } from "../api/check.ts";
 import type { BatonError } from "../api/error.ts";
 import type { AddressView } from "../api/views.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Holder, Place } from "../inventory/inventory.ts";
 import type { CheckRequest, WatchOrder } from "../node/state.ts";
 import { checkRefusals } from "../remap/checks.ts";
+import { writersAt } from "../remap/listeners.ts";
 import { lackOf, type World } from "../remap/world.ts";
 import type { Fallback } from "./fallback.ts";
 
@@ -20,6 +21,7 @@ export interface Guarded {
   readonly standbys: readonly Place[];
   readonly checks: readonly Check[];
   readonly hasGateways: boolean;
+  readonly isRouted?: boolean;
   /** It is among `standbys`. */
   readonly fallback?: Fallback | undefined;
   /** Nobody has named a standby. */
@@ -64,8 +66,14 @@ export function watchOrders(
     if (entry !== instance) draftOf(entry).hosts.add(own);
     for (const check of checks) draftOf(instance).checks.push({ check, address, private: own });
   }
+  // An older agent would refuse the whole order.
+  const readable = (name: string, all: readonly CheckRequest[]) =>
+    all.filter(({ check }) => !isUrlCheck(check) || lackOf("url-checks", [name], world).length === 0);
   return new Map(
-    [...drafts].map(([name, { hosts, checks }]) => [name, { hosts: [...hosts], checks, heartbeat: true }]),
+    [...drafts].map(([name, { hosts, checks }]) => [
+      name,
+      { hosts: [...hosts], checks: readable(name, checks), heartbeat: true },
+    ]),
   );
 }
 
@@ -75,4 +83,13 @@ export function standbyRefusals(view: AddressView, world: World): BatonError[] {
   const instances = [instance, ...standbys];
   const watching = standbys.length === 0 ? [] : [...instances, ...(edge === undefined ? world.gateways.keys() : [])];
   return [...lackOf("failover", watching, world), ...instances.flatMap((name) => checkRefusals(checks, name, world))];
+}
+
+/** What a failover with these settings may do to clients. */
+export function standbyWarnings(view: AddressView, world: World): string[] {
+  if (view.standbys === undefined || view.onFailover === "cut") return [];
+  return writersAt(view, view.address, world).map(
+    (writer) =>
+      `${view.instance} runs ${writer}. After a failover its clients would stay there, and their writes would be lost: run baton addresses set ${view.address} --on-failover cut`,
+  );
 }

@@ -4,10 +4,12 @@
  * Only fresh reports count, so a coordinator that is cut off concludes nothing. A kernel answers echo requests without its
  * agent, so a killed agent is no failure. A host that has never answered proves nothing, because a firewall may be the cause.
  */
+
 import type { IpAddress } from "../flow/address.ts";
 import type { Place } from "../inventory/inventory.ts";
 import type { HostReport } from "../node/status.ts";
 import { resultsAt } from "../remap/checks.ts";
+import { lacksBgpSession } from "../remap/edges/announcing.ts";
 import type { Failover } from "../remap/record.ts";
 import type { World } from "../remap/world.ts";
 import { type Guarded, witnessesOf } from "./guarded.ts";
@@ -61,6 +63,8 @@ export function obstacleAt(standby: Place, guarded: Guarded, facts: FailoverFact
   const gateways = hasGateways ? witnessesOf(guarded, facts.world) : [];
   const deaf = gateways.find((name) => answers(name, standby.private, facts) === false);
   if (deaf !== undefined) return `${instance} does not answer ${deaf}`;
+  if (guarded.isRouted && lacksBgpSession(instance, holder.instance, facts.world))
+    return `${instance} has no BGP session`;
   const results = resultsAt(facts.world.agents.get(instance), address, checks);
   const open = checks.find((check) => !results.some((result) => result.check === check && result.passing));
   return open && `the check ${open} does not pass at ${instance}`;

@@ -12,13 +12,14 @@ export function planSettings(inventory: Inventory, address: IpAddress, update: A
   if (!inventory.addresses.has(address)) return reject(unknownAddress(inventory, address));
   const unknown = update.standbys?.find((name) => inventory.nodes.get(name)?.kind !== "agent");
   if (unknown !== undefined) return reject(unknownInstance(inventory, unknown));
-  const { group = "", standbys = [], checks = [] } = { ...inventory.settings.get(address), ...update };
+  const { group = "", standbys = [], checks = [], onFailover } = { ...inventory.settings.get(address), ...update };
   if (group !== "" && membersOf(inventory, group).filter((other) => other !== address).length >= groupSizeMax)
     return refuse("LIMIT_EXCEEDED", `the group ${group} has ${groupSizeMax} addresses already: use another group`);
   return accept({
     ...(group !== "" && { group }),
     ...(standbys.length > 0 && { standbys }),
     ...(checks.length > 0 && { checks }),
+    ...(onFailover === "cut" && { onFailover }),
   });
 }
 

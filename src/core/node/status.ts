@@ -24,6 +24,7 @@ export const nodeFeatures = [
   "relay-options",
   "edges",
   "checks",
+  "url-checks",
   "share",
   "cuts",
   "failover",
@@ -94,6 +95,9 @@ export interface NodeStatus {
   readonly checks?: readonly CheckReport[];
   /** Absent: not known. */
   readonly listeners?: readonly Listener[];
+  readonly databases?: readonly DatabaseReport[];
+  /** Number of the host's BGP sessions. Absent: not known. */
+  readonly bgpSessions?: number;
   readonly censuses?: readonly FlowSummaryReport[];
   readonly sides?: readonly SideReport[];
   /** The watched hosts that have answered at least once. */
@@ -123,6 +127,12 @@ export interface Listener {
   readonly address: IpAddress;
   /** An IPVS service whose real servers reply to the clients themselves. */
   readonly directRouting?: true;
+}
+
+/** A port of a server with one writer. */
+export interface DatabaseReport extends Listener {
+  /** "Redis" */
+  readonly server: string;
 }
 
 /** Maximum number of listeners that an agent reports. A host with more reports none. */

@@ -1,6 +1,6 @@
 /** The checks of a remap: what the target's agent is asked to run, what it has found, and what the remap then waits for. */
 
-import { type Check, type CheckResult, partsOfCheck, portOfCheck } from "../api/check.ts";
+import { type Check, type CheckResult, isUrlCheck, partsOfCheck, portOfCheck } from "../api/check.ts";
 import type { BatonError } from "../api/error.ts";
 import type { RemapPolicy } from "../api/policy.ts";
 import type { IpAddress } from "../flow/address.ts";
@@ -80,6 +80,8 @@ export function withOwnChecks(
   address: IpAddress,
   inventory: Inventory,
 ): RemapPolicy {
+  // The edge `routed` has a check of its own, and reads the option from the record.
+  if (skipChecks && inventory.addresses.get(address)?.edge?.name === "routed") return { ...policy, skipChecks };
   const own = skipChecks ? [] : ownChecks(inventory, address, policy.ports);
   return own.length === 0 ? policy : { ...policy, checks: [...new Set([...(policy.checks ?? []), ...own])] };
 }
@@ -88,7 +90,7 @@ export function withOwnChecks(
 export function checkRefusals(checks: readonly Check[], instance: string, world: World): BatonError[] {
   const hello = world.agents.get(instance)?.hello;
   if (checks.length === 0 || hello === undefined) return [];
-  const tooOld = lackOf("checks", [instance], world);
+  const tooOld = lackOf(checks.some(isUrlCheck) ? "url-checks" : "checks", [instance], world);
   const unknown = checks.filter((check) => partsOfCheck(check)?.kind === "command" && !hello.checks?.includes(check));
   if (tooOld.length > 0 || unknown.length === 0) return tooOld;
   const known = hello.checks?.join(", ") ?? "none";

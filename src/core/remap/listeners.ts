@@ -1,4 +1,4 @@
-/** Warns about ports at which the source has clients and the target has no listener. */
+/** Warns about ports at which the source has clients and the target has no listener, and about databases with one writer. */
 
 import { portOfCheck } from "../api/check.ts";
 import { defaultUdpPolicy, staysWithOwner } from "../api/udp-policy.ts";
@@ -11,7 +11,7 @@ import { amend } from "./transition.ts";
 import type { View } from "./waits.ts";
 import type { World } from "./world.ts";
 
-type Route = Pick<RemapRecord, "address" | "source" | "sourcePrivate" | "target" | "targetPrivate">;
+type Route = Pick<RemapRecord, "address" | "source" | "sourcePrivate" | "target" | "targetPrivate" | "policy">;
 
 /** Linux takes the ports of outgoing connections from here on. */
 const outgoingPortMin = 32_768;
@@ -19,7 +19,24 @@ const warningsMax = 20;
 
 /** `clientPorts`: the source's own ports of its flows. */
 export function listenerWarnings(route: Route, clientPorts: readonly string[], world: World): string[] {
-  return unservedOf(route, clientPorts, [], world).map((unserved) => warningOf(route, unserved));
+  const unserved = unservedOf(route, clientPorts, [], world);
+  return [...unserved.map((one) => warningOf(route, one)), ...writerWarnings(route, world)];
+}
+
+/** The servers with one writer that the address's clients reach at an instance: "Redis at tcp/6379". */
+export function writersAt(place: Place, address: IpAddress, { agents }: World, ports?: readonly Port[]): string[] {
+  const found = (agents.get(place.instance)?.status.databases ?? [])
+    .filter((one) => takes(one.address, [place.private, address]) && (ports?.includes(one.port) ?? true))
+    .map(({ server, port }) => `${server} at ${port}`);
+  return [...new Set(found)].slice(0, warningsMax);
+}
+
+function writerWarnings({ address, source, sourcePrivate, target, policy }: Route, world: World): string[] {
+  if (!policy.follow || source === target) return [];
+  return writersAt({ instance: source, private: sourcePrivate }, address, world, policy.ports).map(
+    (writer) =>
+      `${source} runs ${writer}, and its clients stay there: if ${target} becomes the primary, cut them, or their writes are lost`,
+  );
 }
 
 /** A port stays in the warnings after its last client has left, because the next one will find no server. */
@@ -32,8 +49,8 @@ export function noteListeners<S extends RemapState>(state: S, { world, later }: 
   if (ports.length === 0) return state;
   const open = later.exists ? [] : [...new Set(ports)].filter((port) => !checked.has(port));
   const unserved = unservedOf(record, open, known, world);
-  const warnings = unserved.length === 0 ? undefined : unserved.map((one) => warningOf(record, one));
-  return amend(state, { unserved, warnings });
+  const warnings = [...unserved.map((one) => warningOf(record, one)), ...writerWarnings(record, world)];
+  return amend(state, { unserved, warnings: warnings.length === 0 ? undefined : warnings });
 }
 
 function unservedOf(

@@ -40,6 +40,7 @@ const featureTexts: Readonly<Record<NodeFeature, string>> = {
   "relay-options": "a relay with affinity or port mappings",
   edges: "addresses without gateways",
   checks: "checks",
+  "url-checks": "checks with HTTPS or a host name",
   share: "a share",
   cuts: "gradual and partial cuts",
   failover: "failover",

@@ -1,10 +1,13 @@
 /** Remaps on networks without gateways that agents flip: a LAN, BIRD, and OVN with port security. */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { describe, expect, it } from "vitest";
 import { labAddresses } from "../../../services/lab/foreign/addresses.ts";
+import { serviceOf } from "../../../services/lab/lab.ts";
 import { batonProgram } from "../../../services/lab/program-kind.ts";
+import { killService } from "../../../services/lab/services.ts";
 import { LabFixture, until } from "../lab-fixture.ts";
 import { expectHidden } from "./hidden-address.ts";
 import { LiveTraffic, moveOnce } from "./live-suite.ts";
@@ -76,12 +79,16 @@ describe("edge lan", () => {
 });
 
 describe("one remap keeps every connection (X1, X2)", () => {
-  it("behind BIRD", async () => {
+  it("behind BIRD, and no remap goes to a host without a BGP session", async () => {
     await using fixture = await LabFixture.start("edge-bgp", { edge: "bgp" });
     const routes = () => fixture.exec("router1", "ip", "route", "show", fixture.publicAddress);
     await expect.poll(routes, { timeout: 60_000 }).toContain("via 10.77.0.11 ");
     await moveOnce(new LiveTraffic(fixture, { options: ["--channel", "vxlan"] }));
     expect(await routes()).toMatch(/^\S+ via 10\.77\.0\.12 [^\n]*\n?$/);
+    await killService(fixture.lab, serviceOf(fixture.lab, "bird-vm-a"), AbortSignal.timeout(60_000));
+    const { id } = await fixture.remap("vm-a", "no");
+    await fixture.follow(id, ({ waitingFor }) => waitingFor.some(({ what }) => what.includes("BGP session")), 60_000);
+    expect(await routes()).toContain("via 10.77.0.12 ");
   });
 
   it("behind OVN with port security", async () => {

@@ -72,7 +72,10 @@ describe("an address with standbys", { timeout: 180_000 }, () => {
     await expect.poll(tracked, { timeout: withinMs }).toBeGreaterThanOrEqual(20);
     await lab.setCable("vm-b", "down");
     const { id } = await failoverFrom("vm-b");
-    expect(await lab.remapWhere(id, "ends", hasEnded)).toMatchObject({ outcome: "source-lost" });
+    expect(await lab.remapWhere(id, "ends", hasEnded)).toMatchObject({
+      outcome: "source-lost",
+      flows: { lost: expect.toSatisfy((lost: number) => lost >= 20) },
+    });
     const failures = async () => (await client.report({ group })).kinds[0]?.failures;
     await expect.poll(failures, { timeout: withinMs }).toEqual({ reset: 20 });
   });

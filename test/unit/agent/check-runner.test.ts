@@ -38,6 +38,11 @@ test.each([
   ["/bin/true", ["true"], false],
 ])("the check %s, where the agent's check is %j, passes: %s (R23)", async (check, command, passing) => {
   const timeoutMs = command[0] === "sleep" ? 50 : 10_000;
-  const host: ProbeHost = { commands: [{ name: "ready", command, timeoutMs }], has: () => true, isBound: () => false };
+  const host: ProbeHost = {
+    commands: [{ name: "ready", command, timeoutMs }],
+    has: () => true,
+    isBound: () => false,
+    reach: () => undefined,
+  };
   expect(await probe({ ...request, check }, host, new AbortController().signal)).toMatchObject({ passing });
 });

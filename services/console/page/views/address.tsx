@@ -37,6 +37,7 @@ export function AddressView({ name: address }: { readonly name: string }): JSX.E
     Holder: holder === undefined ? "not known" : <InstanceLink name={holder} />,
     Edge: row === undefined ? "floating: other software moves it" : (row.edge?.name ?? "gateways"),
     Group: row?.group && <a href={`/?q=${encodeURIComponent(row.group)}`}>{row.group}</a>,
+    "On failover": row?.onFailover,
     Standbys: row?.standbys?.join(", "),
     Checks: row?.checks?.join(", "),
     Relay: row?.relay && <InstanceLink name={row.relay} />,

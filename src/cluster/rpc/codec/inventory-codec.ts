@@ -17,10 +17,11 @@ import { addressesMax, addressesPerDeviceMax, nodesMax } from "../limits.ts";
 import { readChecks } from "./check-codec.ts";
 import { decode, readAddress, readCount, readId, readList, readName, readText, readTroubles } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
+import { readRemarks } from "./remap-codec.ts";
 
 export function addressToProto(view: AddressView): AddressMessage {
   const { private: privateAddress, remap = "", relay = "", ports = [], edge, ...rest } = view;
-  const { group = "", standbys = [], checks = [], ...same } = rest;
+  const { group = "", standbys = [], checks = [], onFailover, warnings = [], ...same } = rest;
   const mappings = ports.map(({ private: own, ...mapping }) => ({ relay: "", ...mapping, privateAddress: own }));
   return {
     ...same,
@@ -31,6 +32,8 @@ export function addressToProto(view: AddressView): AddressMessage {
     group,
     standbys: [...standbys],
     checks: [...checks],
+    cutOnFailover: onFailover === "cut",
+    warnings: [...warnings],
     edge: edge && { tunnel: false, packetSize: 0, ...edge },
   };
 }
@@ -47,6 +50,8 @@ export function addressFromProto(message: AddressMessage): Result<AddressView, s
     ...(message.group !== "" && { group: readName("group", message.group) }),
     ...(message.standbys.length > 0 && { standbys: readStandbys(message.standbys) }),
     ...(message.checks.length > 0 && { checks: readChecks("checks", message.checks) }),
+    ...(message.cutOnFailover && { onFailover: "cut" as const }),
+    ...(message.warnings.length > 0 && { warnings: readRemarks(message.warnings) }),
     ...(message.ports.length > 0 && {
       ports: readList("ports", message.ports, portsPerAddressMax, (mapping, field) => ({
         port: readServicePort(mapping.port, `${field}.port`),
@@ -62,18 +67,24 @@ function readStandbys(names: readonly string[]): readonly string[] {
   return [...new Set(readList("standbys", names, standbysMax, (name, field) => readName(field, name)))];
 }
 
-type UpdateMessage = Pick<UpdateAddressRequest, keyof AddressUpdate>;
+type UpdateMessage = Omit<UpdateAddressRequest, "address" | "requestedBy">;
 
-export function updateToProto({ group, standbys, checks }: AddressUpdate): UpdateMessage {
-  return { group, standbys: standbys && { values: [...standbys] }, checks: checks && { values: [...checks] } };
+export function updateToProto({ group, standbys, checks, onFailover }: AddressUpdate): UpdateMessage {
+  return {
+    group,
+    standbys: standbys && { values: [...standbys] },
+    checks: checks && { values: [...checks] },
+    cutOnFailover: onFailover && onFailover === "cut",
+  };
 }
 
 /** Throws a FieldFault. */
-export function readUpdate({ group, standbys, checks }: UpdateMessage): AddressUpdate {
+export function readUpdate({ group, standbys, checks, cutOnFailover }: UpdateMessage): AddressUpdate {
   return {
     ...(group !== undefined && { group: group === "" ? "" : readName("group", group).toLowerCase() }),
     ...(standbys && { standbys: readStandbys(standbys.values) }),
     ...(checks && { checks: readChecks("checks", checks.values) }),
+    ...(cutOnFailover !== undefined && { onFailover: cutOnFailover ? "cut" : "follow" }),
   };
 }
 

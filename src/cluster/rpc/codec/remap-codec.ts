@@ -238,7 +238,7 @@ function readOffline(field: string, { outcome, message }: NonNullable<RemapMessa
   };
 }
 
-function readRemarks(remarks: readonly string[]): readonly string[] {
+export function readRemarks(remarks: readonly string[]): readonly string[] {
   return readList("remarks", remarks, remarksMax, (text, field) => readText(field, text));
 }
 

@@ -5,10 +5,10 @@ import type * as proto from "../../gen/baton/v1/node.ts";
 import { addressesMax, nodesMax, requestsMax } from "../limits.ts";
 import { readCheckResult } from "./check-codec.ts";
 import { groupsToProto, readGroups, readSide, sideToProto } from "./drain-codec.ts";
-import { readAddress, readList, readPresent } from "./fields.ts";
+import { readAddress, readList, readPresent, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 
-type Field = "checks" | "listeners" | "censuses" | "sides" | "hosts";
+type Field = "checks" | "listeners" | "censuses" | "sides" | "hosts" | "databases" | "bgpSessions";
 
 export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus, Field> {
   const { checks = [], listeners, censuses = [], sides = [], hosts = [] } = status;
@@ -18,6 +18,8 @@ export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus
     censuses: censuses.map((summary) => ({ address: summary.address, groups: groupsToProto(summary) })),
     sides: sides.map((side) => ({ address: side.address, counts: sideToProto(side) })),
     hosts: [...hosts],
+    databases: [...(status.databases ?? [])],
+    bgpSessions: status.bgpSessions,
   };
 }
 
@@ -34,6 +36,11 @@ export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, 
     port: readServicePort(report.port, `${field}.port`),
     ...(report.directRouting && { directRouting: true as const }),
   }));
+  const databases = readList("databases", message.databases, listenersMax, (report, field) => ({
+    ...addressOf(report, field),
+    port: readServicePort(report.port, `${field}.port`),
+    server: readText(`${field}.server`, report.server),
+  }));
   const censuses = readList("censuses", message.censuses, addressesMax, (report, field) => ({
     ...addressOf(report, field),
     ...readGroups(field, report.groups),
@@ -49,6 +56,8 @@ export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, 
   return {
     ...(checks.length > 0 && { checks }),
     ...(message.listeners && { listeners }),
+    ...(databases.length > 0 && { databases }),
+    ...(message.bgpSessions !== undefined && { bgpSessions: message.bgpSessions }),
     ...(censuses.length > 0 && { censuses }),
     ...(sides.length > 0 && { sides }),
     ...(hosts.length > 0 && { hosts }),

@@ -2,26 +2,35 @@
  * Edges that the target's agent flips by announcing the address: to its neighbours (`lan`), or to a routing daemon on its
  * host (`routed`).
  */
+
 import type { AddressEdge, AgentEdge } from "../../api/edge.ts";
 import { type AgentAddress, hasSwitched } from "../../node/state.ts";
 import type { AddressRemaps } from "../address-remaps.ts";
 import type { Edge } from "../edge.ts";
 import { hasReached } from "../phase.ts";
-import type { Wait } from "../record.ts";
-import { addressOf, agentWait } from "../waits.ts";
+import type { RemapState, Wait } from "../record.ts";
+import { addressOf, agentWait, type View } from "../waits.ts";
+import { type World } from "../world.ts";
 import { foreignEdge } from "./foreign.ts";
 
 /** How long both instances announce the address. baton can't see when routers have learnt a route. */
 const overlapMs: Readonly<Record<AgentEdge, number>> = { lan: 0, routed: 3_000 };
 
 export function announcingEdge(edge: AddressEdge, kind: AgentEdge): Edge {
+  const foreign = foreignEdge(edge);
+  const sessionWaits = ({ record }: RemapState, { world }: View): Wait[] =>
+    kind === "routed" && !record.policy.skipChecks && lacksBgpSession(record.target, record.source, world)
+      ? [{ node: record.target, what: `to have a BGP session, as ${record.source} has`, kind: "check" }]
+      : [];
   return {
-    ...foreignEdge(edge),
+    ...foreign,
+    waits: { ...foreign.waits, prepare: sessionWaits, arm: sessionWaits },
     remarks: ({ address, source, policy, world }) =>
       policy.follow || world.agents.get(source)?.connected === true
         ? []
         : [`if the host of ${source} still runs, it announces ${address} too, until its agent is back`],
-    flip({ record }, view) {
+    flip(state, view) {
+      const { record } = state;
       const { address, target } = record;
       const announced = agentWait(view, target, `to announce ${address}`, ({ applied }) => {
         const entry = addressOf(applied, record);
@@ -33,9 +42,15 @@ export function announcingEdge(edge: AddressEdge, kind: AgentEdge): Edge {
         kind: "edge",
         forMs: overlapMs[kind],
       };
-      return { waits: announced.length > 0 ? announced : [overlap] };
+      const waits = [...announced, ...sessionWaits(state, view)];
+      return { waits: waits.length > 0 ? waits : [overlap] };
     },
   };
+}
+
+/** If the holder has none either, another protocol may announce the address. */
+export function lacksBgpSession(instance: string, holder: string, { agents }: World): boolean {
+  return agents.get(instance)?.status.bgpSessions === 0 && (agents.get(holder)?.status.bgpSessions ?? 0) > 0;
 }
 
 /** The instance still announces the address as an earlier source. Its order to stop may be under way (X2). */

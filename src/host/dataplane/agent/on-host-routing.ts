@@ -17,6 +17,9 @@ export const copiesDevice = "baton-copies";
 /** Directly after the tables of the links. It also lists the addresses that baton must take from their devices. */
 export const localTable = 7_000 + linkIdMax + 1;
 export const lastResortTable = localTable + 1;
+/** For addresses that only checks reach here. No desired state describes them. */
+export const checkTable = lastResortTable + 1;
+export const checksDevice = "baton-checks";
 /** After the host's main and default tables. */
 const lastPreference = 40_000;
 

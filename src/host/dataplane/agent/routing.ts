@@ -23,7 +23,7 @@ import { type ForwardingHost, type GuardedDevices, ipv6Forwarding, type Sysctl }
 import { type MarkLayout, packetMark, type packetRoles } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import { vxlanPort, wireguardPort } from "./channel-ports.ts";
-import { type HostedAddress, lastResortTable, onHostRouting } from "./on-host-routing.ts";
+import { checkTable, type HostedAddress, onHostRouting } from "./on-host-routing.ts";
 import type { Route, Rule } from "./routes.ts";
 
 const tableBase = 7_000;
@@ -34,7 +34,7 @@ export const firstPreference = 1;
 
 /** Whether a routing table belongs to a link, or to the addresses on the host. */
 export function isAgentTable(table: number): boolean {
-  return table > tableBase && table <= lastResortTable;
+  return table > tableBase && table <= checkTable;
 }
 
 /** A tunnel to another instance. */

@@ -91,6 +91,17 @@ export function listRequest(socketFamily: AddressFamily, states: Iterable<TcpSoc
   return bytes;
 }
 
+/** Requests the established connections that have this port at one end. The kernel selects them. */
+export function portRequest(
+  socketFamily: AddressFamily,
+  end: "sourcePort" | "destinationPort",
+  port: number,
+): Uint8Array {
+  const bytes = listRequest(socketFamily, ["ESTABLISHED"]);
+  viewOf(bytes).setUint16(requestField.ends + endsField[end], port);
+  return bytes;
+}
+
 /** Requests UDP sockets; by default those that have no peer. */
 export function udpListenerRequest(
   socketFamily: AddressFamily,

@@ -15,6 +15,7 @@ import {
   destroyRequest,
   listRequest,
   localAddressMatcher,
+  portRequest,
   sockDiagMessage,
   type TcpSocket,
   type TcpSocketName,
@@ -120,6 +121,18 @@ export function socketsOfHeads(heads: Uint8Array): TcpSocket[] {
     if (socket !== undefined) sockets.push(socket);
   }
   return sockets;
+}
+
+/** The established connections from or to a port. */
+export function listConnectionsOfPort(netlink: NetlinkSocket, port: number): TcpSocket[] {
+  return ([4, 6] as const)
+    .flatMap((family) => [portRequest(family, "sourcePort", port), portRequest(family, "destinationPort", port)])
+    .flatMap((request) =>
+      Array.from(netlink.stream(sockDiagMessage.byFamily, request, "list TCP sockets"), ({ payload }) =>
+        decodeSocket(payload),
+      ),
+    )
+    .filter((socket) => socket !== undefined);
 }
 
 export function listTcpListeners(netlink: NetlinkSocket): TcpListener[] {

@@ -253,3 +253,19 @@ describe("new connections (W8)", () => {
     expect(cluster.node("gw1").gatewayState?.mappings).toMatchObject([{ private: failover?.targetPrivate }]);
   });
 });
+
+it("a failover cuts on request, also at the next leader, and leaves a store that version 0.3.0 can read (W3)", async () => {
+  const cluster = await guarded({ standbys, checks: ["https:443/"], onFailover: "cut" });
+  (await cluster.leader()).crash();
+  await cluster.leader();
+  cluster.node("vm-a").open(publicA, 3);
+  cluster.node("vm-a").failsChecks = true;
+  await cluster.clock.advance(5_000);
+  expect(await allRemaps(cluster)).toMatchObject([{ outcome: "cut", flows: { cut: 3 } }]);
+  const read = [...cluster.store.entries.values()]
+    .map(({ value }) => JSON.parse(Buffer.from(value ?? []).toString() || "{}"))
+    .map(({ whole, value }) => whole ?? value)
+    .filter((record) => record?.kind === "address-settings" || record?.phase?.kind === "completed");
+  expect(read).toHaveLength(2);
+  expect(JSON.stringify(read)).not.toMatch(/"https:|onFailover/);
+});

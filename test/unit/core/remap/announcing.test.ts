@@ -59,3 +59,27 @@ it.each([
   const announces = (name: string) => edge.atAgent(name, remaps, orders).address?.onHost?.announce === "lan";
   expect(["vm-a", "vm-b", "vm-c"].filter(announces)).toEqual(announcing);
 });
+
+it.each([
+  [1, 0, {}, "vm-b"],
+  [1, 1, {}, "routers"],
+  [0, 0, {}, "routers"],
+  [1, undefined, {}, "routers"],
+  [1, 0, { skipChecks: true }, "routers"],
+])(
+  "a source with %s BGP sessions, a target with %s and %j: the withdrawal awaits %s (X2)",
+  (source, target, policy, node) => {
+    const state = { record: { ...remap("vm-a", "vm-b", 1n, "flip").record, policy } } as RemapState;
+    const applied = {
+      addresses: [{ address, generation: 2n, egress: { kind: "normal" }, onHost: { announce: "routed" } }],
+    };
+    const agents = new Map([
+      ["vm-a", { applied, status: { bgpSessions: source as number | undefined } }],
+      ["vm-b", { applied, status: { bgpSessions: target } }],
+    ]);
+    const view = { world: { agents }, remaps: { flipped: [state] } } as unknown as View;
+    expect(announcingEdge({ name: "routed", onHost: true }, "routed").flip(state, view)).toMatchObject({
+      waits: [{ node }],
+    });
+  },
+);

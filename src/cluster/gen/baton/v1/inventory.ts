@@ -40,8 +40,12 @@ export interface Address {
   group: string;
   /** Instances to which the address moves when its holder fails, in order of preference. */
   standbys: string[];
-  /** Checks that decide about a failover, as in RemapPolicy. */
+  /** Checks that decide about a failover and apply to every remap, as in RemapPolicy. */
   checks: string[];
+  /** A failover resets the holder's connections instead of following them. */
+  cutOnFailover: boolean;
+  /** What the settings may do to clients. Only UpdateAddress sets them. */
+  warnings: string[];
 }
 
 /** What brings the packets of an address to its instance, if baton's gateways do not. */
@@ -125,6 +129,7 @@ export interface UpdateAddressRequest {
   group?: string | undefined;
   standbys: Texts | undefined;
   checks: Texts | undefined;
+  cutOnFailover?: boolean | undefined;
   requestedBy: string;
 }
 
@@ -241,6 +246,8 @@ function createBaseAddress(): Address {
     group: "",
     standbys: [],
     checks: [],
+    cutOnFailover: false,
+    warnings: [],
   };
 }
 
@@ -281,6 +288,12 @@ export const Address: MessageFns<Address> = {
     }
     for (const v of message.checks) {
       writer.uint32(90).string(v!);
+    }
+    if (message.cutOnFailover !== false) {
+      writer.uint32(320).bool(message.cutOnFailover);
+    }
+    for (const v of message.warnings) {
+      writer.uint32(330).string(v!);
     }
     return writer;
   },
@@ -386,6 +399,22 @@ export const Address: MessageFns<Address> = {
             message.checks.push(reader.string());
             continue;
           }
+          case 40: {
+            if (tag !== 320) {
+              break;
+            }
+
+            message.cutOnFailover = reader.bool();
+            continue;
+          }
+          case 41: {
+            if (tag !== 330) {
+              break;
+            }
+
+            message.warnings.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -418,6 +447,8 @@ export const Address: MessageFns<Address> = {
     message.group = object.group ?? "";
     message.standbys = object.standbys?.map((e) => e) || [];
     message.checks = object.checks?.map((e) => e) || [];
+    message.cutOnFailover = object.cutOnFailover ?? false;
+    message.warnings = object.warnings?.map((e) => e) || [];
     return message;
   },
 };
@@ -1153,7 +1184,14 @@ export const AddAddressRequest: MessageFns<AddAddressRequest> = {
 };
 
 function createBaseUpdateAddressRequest(): UpdateAddressRequest {
-  return { address: "", group: undefined, standbys: undefined, checks: undefined, requestedBy: "" };
+  return {
+    address: "",
+    group: undefined,
+    standbys: undefined,
+    checks: undefined,
+    cutOnFailover: undefined,
+    requestedBy: "",
+  };
 }
 
 export const UpdateAddressRequest: MessageFns<UpdateAddressRequest> = {
@@ -1169,6 +1207,9 @@ export const UpdateAddressRequest: MessageFns<UpdateAddressRequest> = {
     }
     if (message.checks !== undefined) {
       Texts.encode(message.checks, writer.uint32(34).fork()).join();
+    }
+    if (message.cutOnFailover !== undefined) {
+      writer.uint32(320).bool(message.cutOnFailover);
     }
     if (message.requestedBy !== "") {
       writer.uint32(42).string(message.requestedBy);
@@ -1221,6 +1262,14 @@ export const UpdateAddressRequest: MessageFns<UpdateAddressRequest> = {
             message.checks = Texts.decode(reader, reader.uint32());
             continue;
           }
+          case 40: {
+            if (tag !== 320) {
+              break;
+            }
+
+            message.cutOnFailover = reader.bool();
+            continue;
+          }
           case 5: {
             if (tag !== 42) {
               break;
@@ -1254,6 +1303,7 @@ export const UpdateAddressRequest: MessageFns<UpdateAddressRequest> = {
     message.checks = (object.checks !== undefined && object.checks !== null)
       ? Texts.fromPartial(object.checks)
       : undefined;
+    message.cutOnFailover = object.cutOnFailover ?? undefined;
     message.requestedBy = object.requestedBy ?? "";
     return message;
   },

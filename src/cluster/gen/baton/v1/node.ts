@@ -562,6 +562,12 @@ export interface NodeStatus {
   listeners:
     | Listeners
     | undefined;
+  /** Ports of servers with one writer. Agents only. */
+  databases: DatabaseReport[];
+  /** Number of the host's lasting TCP connections from or to port 179. Absent: not known. */
+  bgpSessions?:
+    | number
+    | undefined;
   /** One for each address whose drain or snapshot is under way here. */
   censuses: CensusReport[];
   sides: SideReport[];
@@ -589,6 +595,14 @@ export interface CheckReport {
 }
 
 /** Sockets and IPVS services that wait for clients. */
+export interface DatabaseReport {
+  /** As in Listener. */
+  port: string;
+  address: string;
+  /** "Redis" */
+  server: string;
+}
+
 export interface Listeners {
   listeners: Listener[];
 }
@@ -3931,6 +3945,8 @@ function createBaseNodeStatus(): NodeStatus {
     untracked: [],
     checks: [],
     listeners: undefined,
+    databases: [],
+    bgpSessions: undefined,
     censuses: [],
     sides: [],
     hosts: [],
@@ -3996,6 +4012,12 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.listeners !== undefined) {
       Listeners.encode(message.listeners, writer.uint32(186).fork()).join();
+    }
+    for (const v of message.databases) {
+      DatabaseReport.encode(v!, writer.uint32(322).fork()).join();
+    }
+    if (message.bgpSessions !== undefined) {
+      writer.uint32(328).uint32(message.bgpSessions);
     }
     for (const v of message.censuses) {
       CensusReport.encode(v!, writer.uint32(194).fork()).join();
@@ -4177,6 +4199,22 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.listeners = Listeners.decode(reader, reader.uint32());
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.databases.push(DatabaseReport.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 41: {
+            if (tag !== 328) {
+              break;
+            }
+
+            message.bgpSessions = reader.uint32();
+            continue;
+          }
           case 24: {
             if (tag !== 194) {
               break;
@@ -4251,6 +4289,8 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.listeners = (object.listeners !== undefined && object.listeners !== null)
       ? Listeners.fromPartial(object.listeners)
       : undefined;
+    message.databases = object.databases?.map((e) => DatabaseReport.fromPartial(e)) || [];
+    message.bgpSessions = object.bgpSessions ?? undefined;
     message.censuses = object.censuses?.map((e) => CensusReport.fromPartial(e)) || [];
     message.sides = object.sides?.map((e) => SideReport.fromPartial(e)) || [];
     message.hosts = object.hosts?.map((e) => HostReport.fromPartial(e)) || [];
@@ -4417,6 +4457,85 @@ export const CheckReport: MessageFns<CheckReport> = {
       ? CheckResult.fromPartial(object.result)
       : undefined;
     message.address = object.address ?? "";
+    return message;
+  },
+};
+
+function createBaseDatabaseReport(): DatabaseReport {
+  return { port: "", address: "", server: "" };
+}
+
+export const DatabaseReport: MessageFns<DatabaseReport> = {
+  encode(message: DatabaseReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.port !== "") {
+      writer.uint32(10).string(message.port);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.server !== "") {
+      writer.uint32(26).string(message.server);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DatabaseReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDatabaseReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.port = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.server = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<DatabaseReport>, I>>(base?: I): DatabaseReport {
+    return DatabaseReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<DatabaseReport>, I>>(object: I): DatabaseReport {
+    const message = createBaseDatabaseReport();
+    message.port = object.port ?? "";
+    message.address = object.address ?? "";
+    message.server = object.server ?? "";
     return message;
   },
 };

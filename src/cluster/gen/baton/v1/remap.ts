@@ -380,8 +380,8 @@ export interface RemapPolicy {
   /** Only these ports move: "tcp/443". Empty: the address moves, except for ports with a mapping of their own. */
   ports: string[];
   /**
-   * Checks that must pass at the target before the flip and at the end: "tcp:5432", "http:8080/healthz", or the name of
-   * a command in the configuration of the target's agent.
+   * Checks that must pass at the target before the flip and at the end: "tcp:5432", "http:8080/healthz",
+   * "https://www.example.com/healthz", or the name of a command in the configuration of the target's agent.
    */
   checks: string[];
   onFailure: OnFailure;
@@ -404,7 +404,7 @@ export interface RemapPolicy {
   closeIdleMs?:
     | bigint
     | undefined;
-  /** The address's own checks are not added to `checks`. A Remap leaves this out. */
+  /** The address's own checks are not added to `checks`. The target needs no BGP session. */
   skipChecks?: boolean | undefined;
 }
 
