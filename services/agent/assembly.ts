@@ -6,6 +6,7 @@ import { Agent, type AgentDesired, type AgentParts } from "../../src/agent/agent
 import { LinkProbes } from "../../src/agent/channels/link-probes.ts";
 import { SshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import { Listeners } from "../../src/agent/checks/listeners.ts";
+import type { ClaimKeeper } from "../../src/agent/claims/claim-keeper.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
 import { DeviceReport } from "../../src/agent/device-report.ts";
 import { DatagramFlows } from "../../src/agent/drain/datagram-flows.ts";
@@ -84,6 +85,7 @@ export interface Surroundings {
 
 export interface Parts {
   readonly agent: Agent;
+  readonly keeper: ClaimKeeper;
   /** Connects to the coordinators. Call it once. */
   connect(): NodeClient<"agent">;
   readonly observer: FlowObserver;
@@ -136,7 +138,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     edges,
     tracking,
     devices,
-    health: healthOf(surroundings, flowEvents, tracking),
+    health: healthOf(surroundings, flowEvents, tracking, watching.keeper),
     observer,
     followSets: resources.use(followSets),
     relayClients: resources.use(relayClientsOf(surroundings, trackers, listings)),
@@ -165,7 +167,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   });
   if (surroundings.hosting !== undefined) surroundings.hosting.onChange = report;
   const hello = (held: Fence | undefined = agent.standing): NodeHello =>
-    helloOf(surroundings, { boot, channels, resets, sshTunnels, devices }, held);
+    helloOf(surroundings, { boot, channels, resets, sshTunnels, devices, keeper: watching.keeper }, held);
   const connect = (): NodeClient<"agent"> => {
     const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
     const handlers = clientHandlers({ agent, edges, pace, log });
@@ -173,7 +175,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     agent.report();
     return client;
   };
-  return { ...sources, agent, tracking, pace, connect, flowEvents, unknownPackets, log };
+  return { ...sources, ...watching, agent, tracking, pace, connect, flowEvents, unknownPackets, log };
 }
 
 function clientHandlers({ agent, edges, pace, log }: Pick<Parts, "agent" | "pace" | "log"> & { edges: EdgeTasks }) {
@@ -201,11 +203,12 @@ interface HelloParts {
   readonly resets: boolean;
   readonly sshTunnels: SshTunnels | undefined;
   readonly devices: DeviceReport;
+  readonly keeper: ClaimKeeper;
 }
 
 function helloOf(
   { config, kernel }: Surroundings,
-  { boot, channels, resets, sshTunnels, devices }: HelloParts,
+  { boot, channels, resets, sshTunnels, devices, keeper }: HelloParts,
   held: Fence | undefined,
 ): NodeHello {
   return {
@@ -224,6 +227,7 @@ function helloOf(
     publicMtu: 0,
     offlineHook: config.offlineHook !== undefined,
     resetsConnections: resets,
+    peers: keeper.peers,
     checks: config.checks?.map(({ name }) => name) ?? [],
   };
 }
@@ -260,9 +264,18 @@ function relayClientsOf(
   });
 }
 
-function healthOf({ config, kernel, floating }: Surroundings, { bus }: FlowEvents, tracking: Tracking): HostHealth {
+function healthOf(
+  { config, kernel, floating }: Surroundings,
+  { bus }: FlowEvents,
+  tracking: Tracking,
+  keeper: ClaimKeeper,
+): HostHealth {
   const { privateAddresses } = config;
-  const others = (): readonly string[] => [...tracking.troubles, ...floating.agent.troubles()];
+  const others = (): readonly string[] => [
+    ...keeper.claims.troubles(),
+    ...tracking.troubles,
+    ...floating.agent.troubles(),
+  ];
   return new HostHealth({
     privateAddresses,
     devices: () => kernel.devices(),

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { Registry } from "prom-client";
 import type { Agent } from "../../src/agent/agent.ts";
 import { removeSshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
+import { claimDirectoryIn } from "../../src/agent/claims/claim-file.ts";
 import { type AgentConfig, agentConfigSchema, agentStateFile } from "../../src/agent/config.ts";
 import { flowEventMetrics } from "../../src/agent/flows/flow-events.ts";
 import { hostedPlaces, hostedPorts, planHosting } from "../../src/agent/hosting/config.ts";
@@ -94,6 +95,7 @@ async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): P
     lowMarksFile(config),
   ];
   for (const file of files) await rm(file, { force: true });
+  await rm(claimDirectoryIn(config.stateDirectory), { recursive: true, force: true });
   new AddressStateFiles(config).remove();
   log.info("removed everything that baton had added to the kernel");
 }
@@ -154,6 +156,7 @@ async function serve(
     resources,
   );
   await subscribePackets(parts, fail, resources);
+  parts.agent.watch(await parts.keeper.load());
   await resume(parts.agent, kernel, agentStateFile(config), log);
   // Fail only now: if the gossip port is taken or the identity can't be used, followed connections must still be forwarded (SPEC H14).
   if (fault !== undefined) throw fault;

@@ -1,10 +1,11 @@
-/** Creates the agent's parts that watch its host's services, and that reset the clients of a lost host. */
+/** Creates the agent's parts that watch its host's services, that keep its claims, and that reset the clients of a lost host. */
 
 import { CheckRunner } from "../../src/agent/checks/check-runner.ts";
 import { Daemons } from "../../src/agent/checks/daemons.ts";
 import type { Listeners } from "../../src/agent/checks/listeners.ts";
 import { type ProbeHost, probe } from "../../src/agent/checks/probes.ts";
 import { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
+import { ClaimKeeper } from "../../src/agent/claims/claim-keeper.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
 import { FlowSummaryWatch } from "../../src/agent/drain/flow-summary-watch.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
@@ -35,7 +36,7 @@ export function serviceParts(
   { config, kernel, listings, listeners, observer, trackers, log }: Sources,
   onChange: () => void,
   resources: AsyncDisposableStack,
-): { readonly services: ServiceWatch; readonly orphans: Orphans } {
+): { readonly services: ServiceWatch; readonly orphans: Orphans; readonly keeper: ClaimKeeper } {
   const host: ProbeHost = {
     commands: config.checks ?? [],
     has: (address) => kernel.devices().some(({ addresses }) => addresses.some((own) => own.address === address)),
@@ -62,5 +63,12 @@ export function serviceParts(
     clock,
     log,
   });
-  return { services, orphans: resources.use(orphans) };
+  const keeper = new ClaimKeeper({
+    config,
+    devices: () => kernel.devices(),
+    checks: () => checks.reports(),
+    clock,
+    log,
+  });
+  return { services, keeper: resources.use(keeper), orphans: resources.use(orphans) };
 }

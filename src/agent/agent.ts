@@ -9,6 +9,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { DesiredStateOf } from "../cluster/rpc/codec/desired-state.ts";
 import type { BatonError } from "../core/api/error.ts";
 import type { ChannelKind } from "../core/api/policy.ts";
+import type { StateOrigin } from "../core/failover/claims.ts";
 import { type Fence, type FenceVerdict, judgeFence, withUnknownState } from "../core/node/fence.ts";
 import {
   type AgentAddress,
@@ -36,6 +37,7 @@ import { LinkCounters } from "./channels/link-counters.ts";
 import type { LinkProbes } from "./channels/link-probes.ts";
 import type { SshTunnels } from "./channels/ssh-tunnels.ts";
 import type { ServiceWatch } from "./checks/service-watch.ts";
+import type { ClaimKeeper } from "./claims/claim-keeper.ts";
 import type { DeviceReport } from "./device-report.ts";
 import type { DrainWatch } from "./drain/drain-watch.ts";
 import type { OfflineHook } from "./drain/offline-hook.ts";
@@ -77,7 +79,8 @@ export interface AgentParts extends OwnConnectionsParts {
     "sync" | "watch" | "isWatching" | "withoutSilent" | "tick" | "count" | "reports"
   >;
   readonly orphans: Pick<Orphans, "sync" | "reports">;
-  readonly edges: Pick<EdgeTasks, "sync" | "tick" | "reports">;
+  readonly edges: Pick<EdgeTasks, "sync" | "announce" | "tick" | "reports">;
+  readonly keeper: Pick<ClaimKeeper, "claims" | "watch" | "round">;
   /** Undefined if this host does not support channels of kind `ssh`. */
   readonly sshTunnels: Pick<SshTunnels, "sync" | "requirePorts"> | undefined;
   readonly removals: Pick<Removals, "note">;
@@ -102,8 +105,10 @@ const resumeRetryTicks = 20;
 export class Agent {
   readonly #parts: AgentParts;
   #held: AgentDesired | undefined;
-  /** The part of the held state that the kernel has. */
+  /** What the kernel has: the part of the held state that this host can serve, as its claims change it. */
   #state: AgentState | undefined;
+  /** The effect of the claims on that state. */
+  #claimed = "";
   /** The saved state, until it is applied to the kernel. */
   #pending: AgentDesired | undefined;
   #ticks = 0;
@@ -173,15 +178,20 @@ export class Agent {
 
   /** Whether the agent must look at its host many times a second. */
   get isBusy(): boolean {
-    const { observer, services } = this.#parts;
+    const { observer, services, keeper } = this.#parts;
     const isMending = this.#pending !== undefined || this.#unrestored !== undefined || this.#unserved.faults.length > 0;
     return (
-      isMending || observer.isBehind || services.isWatching || (this.#state !== undefined && !isAtRest(this.#state))
+      isMending ||
+      observer.isBehind ||
+      services.isWatching ||
+      keeper.claims.isBusy ||
+      (this.#state !== undefined && !isAtRest(this.#state))
     );
   }
 
   watch(order: WatchOrder): void {
     this.#parts.services.watch(order);
+    this.#parts.keeper.watch(order);
     this.#parts.tracking.guard(order.heartbeat);
     this.#parts.barriers.sync(order.snapshots ?? [], "order");
   }
@@ -215,12 +225,12 @@ export class Agent {
     this.restore();
     const verdict = this.#judge(desired.fence);
     if (verdict.kind === "refuse") this.#refuse({ code: "INVALID_ARGUMENT", message: verdict.reason }, desired.fence);
-    const applied = verdict.kind !== "refuse" && this.#apply(desired);
-    if (applied) this.#parts.edges.sync(desired.state);
+    const applied = verdict.kind !== "refuse" && this.#apply(desired, "leader");
+    if (applied && this.#state !== undefined) this.#parts.edges.sync(this.#state);
     this.report();
     if (!applied) return;
     await nextTurn();
-    this.#distribute(this.#usable(desired));
+    this.#distribute();
     this.report();
     this.#parts.kept.keep(desired);
   }
@@ -231,6 +241,7 @@ export class Agent {
    */
   tick(ticks = 1): void {
     this.#parts.observer.tick();
+    this.#followClaims(ticks);
     this.#parts.edges.tick();
     this.#ticks += ticks;
     const isDue = (every: number): boolean => this.#ticks % every < ticks;
@@ -281,6 +292,7 @@ export class Agent {
       progress: this.#parts.progressWatch.reports(),
       links: this.#links.reports(),
       retired: [],
+      claims: this.#parts.keeper.claims.reports(),
       hooks: offlineHook.reports(),
       ...(hosting !== undefined && { hosting: hosting.report() }),
     });
@@ -334,6 +346,17 @@ export class Agent {
     this.report();
   }
 
+  /** Runs a round of the claims, and gives the kernel its result. */
+  #followClaims(ticks: number): void {
+    const { keeper, edges } = this.#parts;
+    const held = this.#held;
+    if (held === undefined || this.#state === undefined) return;
+    const { announced, hasNews } = keeper.round(this.#state, ticks);
+    const hasChanged = keeper.claims.effect !== this.#claimed && this.#applyAgain(held);
+    if (hasChanged || announced.length > 0) edges.announce(this.#state, announced);
+    if (hasChanged || hasNews) this.report();
+  }
+
   /** The boot gate stays until the host is ready for the state. */
   #resumePending(): void {
     const stored = this.#pending;
@@ -343,8 +366,8 @@ export class Agent {
       this.#refuse(fault, stored.fence);
       return;
     }
-    if (!this.#apply(stored)) return;
-    this.#distribute(this.#usable(stored));
+    if (!this.#apply(stored, this.#parts.kernel.fence === undefined ? "disk" : "kernel")) return;
+    this.#distribute();
     this.report();
   }
 
@@ -359,22 +382,30 @@ export class Agent {
   }
 
   #usable({ state }: AgentDesired): AgentState {
-    return this.#parts.services.withoutSilent(withinFabric(state));
+    return this.#parts.services.withoutSilent(withinFabric(this.#parts.keeper.claims.applyTo(state)));
   }
 
   /** Applies the held state again when an owner has stopped or begun to answer. */
   #followSilence(): void {
-    const [held, fault] = [this.#held, this.#fault];
+    const held = this.#held;
     if (held === undefined || held.state.links.length === 0) return;
-    const state = this.#usable(held);
-    if (isDeepStrictEqual(state.addresses, this.#state?.addresses) || !this.#apply(held)) return;
-    this.#fault = fault;
-    this.#distribute(state);
+    if (!isDeepStrictEqual(this.#usable(held).addresses, this.#state?.addresses)) this.#applyAgain(held);
   }
 
-  /** Returns whether the kernel has the state. */
-  #apply(desired: AgentDesired): boolean {
+  /** The refusal of a newer state still stands afterwards. */
+  #applyAgain(held: AgentDesired): boolean {
+    const fault = this.#fault;
+    if (!this.#apply(held)) return false;
+    if (fault?.fence !== held.fence) this.#fault = fault;
+    this.#distribute();
+    return true;
+  }
+
+  /** Returns whether the kernel has the state. Without `origin`, it is the held one. */
+  #apply(desired: AgentDesired, origin?: StateOrigin): boolean {
     const { fence } = desired;
+    const { claims } = this.#parts.keeper;
+    if (origin !== undefined) claims.note(desired.state, origin);
     const state = this.#usable(desired);
     const fault =
       checkAgentState(desired.state) ??
@@ -382,11 +413,13 @@ export class Agent {
       this.#tableFault(state) ??
       this.#write(state, fence);
     if (fault !== undefined) {
+      if (origin !== undefined && this.#held !== undefined) claims.note(this.#held.state, "kernel");
       this.#refuse(fault, fence);
       return false;
     }
     this.#held = desired;
     this.#state = state;
+    this.#claimed = claims.effect;
     this.#pending = undefined;
     this.#fault = undefined;
     this.#parts.log.info(
@@ -426,7 +459,9 @@ export class Agent {
     }
   }
 
-  #distribute(state: AgentState): void {
+  #distribute(): void {
+    const state = this.#state;
+    if (state === undefined) return;
     const { observer, followSets, unknownPackets, barriers, drainWatch, offlineHook, hosting, sshTunnels } =
       this.#parts;
     this.#own.syncBoundPorts(state);

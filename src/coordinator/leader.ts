@@ -136,9 +136,10 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const reconciler = new Reconciler(cluster, dependencies, options.bounds, log);
   followLayouts(mirror, options.shards, signal, (layouts) => reconciler.applyLayouts(layouts));
   const turns = new SerialQueue();
+  const nodes = new WatchedNodes(cluster);
   const requests = {
     remaps: new RemapRequests(cluster, reconciler, dependencies, turns),
-    inventory: new InventoryRequests(cluster, reconciler, turns, calls),
+    inventory: new InventoryRequests({ cluster, reconciler, turns, calls, nodes, clock, signal }),
   };
   const parts = { ...requests, cluster, reconciler };
   const evacuations: Evacuations = new Evacuations(
@@ -148,7 +149,6 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const adoption = new Adoption({ ...adopting, cluster, reconciler, store, term, clock, log });
   log.info({ term: String(term.term), remaps: cluster.openRemaps().length }, "leading");
   const drift = new DriftWatch({ ...parts, calls, events, clock, log });
-  const nodes = new WatchedNodes(cluster);
   const snapshots = new Snapshots({ ...options, cluster, nodes, signal });
   const failovers = new Failovers({ ...parts, nodes, brake: options.brake ?? defaultBrake, events, clock, log });
   const returns = new FailureReturns({ ...parts, clock, log });

@@ -7,6 +7,7 @@ import pino from "pino";
 import { type Audit, type AuditEntry, type Dependencies, StoreFault } from "../../src/coordinator/dependencies.ts";
 import { DriverCalls } from "../../src/coordinator/edges/driver-calls.ts";
 import { type KnownTerm, nextTerm, TermHistory } from "../../src/coordinator/election/term-history.ts";
+import { WatchedNodes } from "../../src/coordinator/failovers/watched-nodes.ts";
 import type { NodeSession } from "../../src/coordinator/nodes/fenced-node.ts";
 import { Reconciler } from "../../src/coordinator/reconciler.ts";
 import { InventoryRequests } from "../../src/coordinator/requests/inventory-requests.ts";
@@ -120,8 +121,14 @@ export class FakeCluster extends FakeNodes {
     this.reconciler = new Reconciler(this.cluster, dependencies, bounds, log);
     const turns = new SerialQueue();
     this.remaps = new RemapRequests(this.cluster, this.reconciler, dependencies, turns);
-    const calls = new DriverCalls({ ...dependencies, drivers: new Map(), signal: new AbortController().signal });
-    this.inventory = new InventoryRequests(this.cluster, this.reconciler, turns, calls);
+    const parts = {
+      ...dependencies,
+      cluster: this.cluster,
+      reconciler: this.reconciler,
+      signal: new AbortController().signal,
+    };
+    const calls = new DriverCalls({ ...parts, drivers: new Map() });
+    this.inventory = new InventoryRequests({ ...parts, turns, calls, nodes: new WatchedNodes(this.cluster) });
     for (const node of this.nodes) node.session = undefined;
   }
 

@@ -47,7 +47,9 @@ export class FakeNode {
   receipts: ReceiptBook | undefined;
   agentState: AgentState | undefined;
   gatewayState: GatewayState | undefined;
-  features: readonly NodeFeature[] = nodeFeatures;
+  /** It has no LAN to ask. */
+  features: readonly NodeFeature[] = nodeFeatures.filter((feature) => feature !== "claims");
+  claims: NodeStatus["claims"];
   faults: readonly NodeFault[] = [];
   /** Set if they differ from those of its hello. */
   devices: NodeStatus["devices"];
@@ -126,6 +128,7 @@ export class FakeNode {
       channels: this.kind === "agent" ? ["direct", "vxlan"] : [],
       publicMtu: this.kind === "gateway" ? this.mtu : 0,
       features: this.features,
+      ...(this.watched.peers && { peers: this.watched.peers }),
       offlineHook: this.offlineHook,
       resetsConnections: this.resetsConnections,
     };
@@ -215,6 +218,7 @@ export class FakeNode {
       ...(this.held && { applied: this.held }),
       faults: this.faults,
       ...(this.listeners && { listeners: this.listeners }),
+      ...(this.claims && { claims: this.claims }),
       ...(checks.length > 0 && {
         checks: checks.map(({ check, address }) => ({ check, address, passing: !this.failsChecks, message: "said" })),
       }),

@@ -7,7 +7,7 @@ import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { checkOption, choice } from "../policy-options.ts";
 import { addressJson, addressTable } from "../render/inventory.ts";
-import { type CommonOptions, withCoordinators } from "../shell.ts";
+import { type CommonOptions, usableEndpoints, withCoordinators } from "../shell.ts";
 
 /** False: the option with "no-" was given. */
 interface SetOptions extends CommonOptions {
@@ -58,6 +58,11 @@ export function addSet(group: Command, host: Host): void {
           if (options.json) shell.terminal.json(addressJson(view));
           else shell.terminal.lines(addressTable([view]));
           for (const warning of view.warnings ?? []) shell.terminal.note(`warning: ${warning}`);
+          if (options.standby) {
+            const { failoverRisks } = await import("../status/failover-risks.ts");
+            const risks = await failoverRisks(shell, await usableEndpoints(shell, options), view);
+            for (const risk of risks) shell.terminal.note(`warning: ${risk}`);
+          }
           return exitCodes.done;
         });
       }),

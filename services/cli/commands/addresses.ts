@@ -10,6 +10,7 @@ import { exitCodes } from "../exit-code.ts";
 import { addressJson, addressTable, floatingJson, floatingTable } from "../render/inventory.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
 import { addSet } from "./addresses-set.ts";
+import { addTake } from "./addresses-take.ts";
 
 interface ListOptions extends CommonOptions {
   readonly instance?: string;
@@ -91,6 +92,7 @@ export function registerAddresses(program: Command, host: Host): void {
     );
 
   addSet(group, host);
+  addTake(group, host);
 
   addCommand(group, {
     usage: "rm",

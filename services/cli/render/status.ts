@@ -3,7 +3,7 @@ import type { Json } from "../../../src/core/api/json.ts";
 import type { Facts } from "../../../src/core/status/facts.ts";
 import type { Finding, Severity } from "../../../src/core/status/findings.ts";
 import type { Health, Judgement, Part } from "../../../src/core/status/judge.ts";
-import type { SingleFailure } from "../../../src/core/status/single-failures.ts";
+import { effectText, type SingleFailure } from "../../../src/core/status/single-failures.ts";
 import { count, listed } from "../../../src/core/status/words.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, paint } from "./text.ts";
@@ -97,9 +97,12 @@ function riskTitle({ singleFailures, isComplete, leader }: Judgement): Line | un
   return leader === undefined ? undefined : ["It is not known which single failure it would survive."];
 }
 
-function riskLines({ host, stops, has, next }: SingleFailure, width: number): Line[] {
-  const effect = stops === "packets" ? "all packets stop" : "remaps stop, and packets still flow";
-  const texts = [`${host} has ${listed(has)}. Without it ${effect}.`, ...next.map((step) => `  next: ${step}`)];
+function riskLines(failure: SingleFailure, width: number): Line[] {
+  const { host, has, next } = failure;
+  const texts = [
+    `${host} has ${listed(has)}. Without it ${effectText(failure)}.`,
+    ...next.map((step) => `  next: ${step}`),
+  ];
   return texts.flatMap((text) => wrapped(text, width)).map((line) => [line]);
 }
 

@@ -39,17 +39,22 @@ export class Announcer {
     this.#parts = parts;
   }
 
-  /** Takes a state that a coordinator has just sent. A saved one may be outdated, and is never announced. */
-  sync({ addresses }: AgentState): void {
+  /** Takes a state that a coordinator has just sent. */
+  sync(state: AgentState): void {
+    this.#isConfirmed = true;
+    this.announce(state, []);
+  }
+
+  /** Takes a state that this host's claims have changed. The announcements of the addresses `anew` begin again. */
+  announce({ addresses }: AgentState, anew: readonly IpAddress[]): void {
     const held = addresses.flatMap(({ address, generation, onHost, follows }) => {
       if (onHost?.announce !== "lan") return [];
-      const known = this.#held.get(address);
+      const known = anew.includes(address) ? undefined : this.#held.get(address);
       const fresh = { hostAddress: onHost.hostAddress, generation, sent: 0, dueMs: 0 };
       const laterPauseMs = follows.length > 0 ? followingMs : refreshMs;
       return [[address, { ...(known?.generation === generation ? known : fresh), laterPauseMs }] as const];
     });
     this.#held = new Map(held);
-    this.#isConfirmed = true;
     this.tick();
   }
 

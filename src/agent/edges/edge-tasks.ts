@@ -1,5 +1,6 @@
 /** What an agent does for addresses without gateways, besides its rules: it announces them, and proves their channels. */
 
+import type { IpAddress } from "../../core/flow/address.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { ProofReport } from "../../core/node/status.ts";
 import { type MarkLayout, packetMark } from "../../host/dataplane/nft/mark.ts";
@@ -50,6 +51,10 @@ export class EdgeTasks implements AsyncDisposable {
     this.#announcer.sync(state);
     if (proofs.length > 0) this.#subscription ??= this.#subscribe().catch(this.#parts.fail);
     this.#prover.want({ proofs, probeSource });
+  }
+
+  announce(state: AgentState, anew: readonly IpAddress[]): void {
+    this.#announcer.announce(state, anew);
   }
 
   disconnected(): void {

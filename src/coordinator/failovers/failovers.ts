@@ -14,6 +14,7 @@ import {
 import type { IpAddress } from "../../core/flow/address.ts";
 import { placementOf, relayOf } from "../../core/remap/address-remaps.ts";
 import { bypassWarnings } from "../../core/remap/bypass.ts";
+import { helloOfOwner } from "../../core/remap/peer-ends.ts";
 import type { Failover } from "../../core/remap/record.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -21,13 +22,14 @@ import type { EventPublisher } from "../dependencies.ts";
 import type { Reconciler } from "../reconciler.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
+import { Takeovers } from "./takeovers.ts";
 import { guardedAddresses, type WatchedNodes } from "./watched-nodes.ts";
 
 export interface FailoversParts {
   readonly cluster: ClusterState;
   readonly reconciler: Pick<Reconciler, "ledMs">;
   readonly remaps: Pick<RemapRequests, "create">;
-  readonly nodes: Pick<WatchedNodes, "order">;
+  readonly nodes: Pick<WatchedNodes, "order" | "orderClaims">;
   readonly brake: BrakeLimits;
   readonly events: Pick<EventPublisher, "audit">;
   readonly clock: Clock;
@@ -51,6 +53,7 @@ interface Attempt {
 export class Failovers {
   readonly #parts: FailoversParts;
   readonly #brake: Brake;
+  readonly #takeovers: Takeovers;
   #guarded: readonly Guarded[] = [];
   #updatedMs = Number.NEGATIVE_INFINITY;
   /** For addresses whose holders fail now. */
@@ -61,6 +64,7 @@ export class Failovers {
   constructor(parts: FailoversParts) {
     this.#parts = parts;
     this.#brake = new Brake(parts.brake);
+    this.#takeovers = new Takeovers(parts, (holder) => this.#noteFailover(holder));
   }
 
   /** The leader calls this at intervals. */
@@ -68,6 +72,7 @@ export class Failovers {
     const { cluster, clock } = this.#parts;
     const [facts, nowMs] = [this.#facts(), clock.monotonicMs()];
     if (nowMs - this.#updatedMs >= intervalMs) this.#update(facts, nowMs);
+    this.#takeovers.adopt(facts);
     const failing = this.#guarded.flatMap((guarded) => {
       const failure = failureOf(guarded, facts);
       const remaps = failure && cluster.addressRemaps(guarded.address);
@@ -78,8 +83,12 @@ export class Failovers {
     this.#attempts = new Map([...this.#attempts].filter(([address]) => addresses.has(address)));
     const holders = failing.map(({ guarded }) => guarded.holder.instance);
     this.#noteBrake(this.#brake.heldBy(holders, nowMs));
+    // Standbys miss a holder sooner than the leader judges it.
+    const silent = this.#takeovers.silentHolders(facts);
+    this.#takeovers.veto(this.#brake.heldBy([...holders, ...silent], nowMs).length > 0, facts);
     if (this.#braked.length > 0) return;
     for (const { guarded, failure, isMoving } of failing) {
+      if (this.#takeovers.isAdopting(guarded.address)) continue;
       const { atMs = Number.NEGATIVE_INFINITY, tried = [] } = this.#attempts.get(guarded.address) ?? {};
       if (!isMoving && nowMs - atMs >= intervalMs) void this.#failOver(guarded, failure, tried, facts);
     }
@@ -103,24 +112,27 @@ export class Failovers {
       .sort((a, b) => tried.indexOf(a) - tried.indexOf(b));
     const attempt = { ...this.#attempts.get(address), atMs: clock.monotonicMs(), tried };
     this.#attempts.set(address, attempt);
-    // A channel needs the holder's devices, which a leader learns when the agent connects.
-    const follow = cluster.world.agents.get(holder.instance)?.hello !== undefined;
     const remapsNow = cluster.addressRemaps(address);
     const keepsRelay = guarded.isImplicit && remapsNow && relayOf(remapsNow) && ({ steer: "source" } as const);
-    const policy = { ...defaultPolicy, follow, ...keepsRelay, ...(checks.length > 0 && { checks }) };
     for (const target of healthy) {
+      const follow = helloOfOwner(holder, target, cluster.world) !== undefined;
+      const policy = { ...defaultPolicy, follow, ...keepsRelay, ...(checks.length > 0 && { checks }) };
       const idempotencyKey = `failover.${clock.nowMs()}.${address}`;
       const request = { address, target, policy, failover, requestedBy, idempotencyKey };
       const created = await remaps.create(request, holder.instance);
       if (created.ok) {
         log.warn({ address, target, remap: created.value.id }, `failover: ${failover.reason}`);
         this.#attempts.set(address, { atMs: attempt.atMs, tried: [...tried.filter((one) => one !== target), target] });
-        this.#brake.noteFailover(holder.instance, clock.monotonicMs());
-        if (target !== holder.instance) this.#dropSilent(holder.instance);
+        this.#noteFailover(holder.instance, target);
         return;
       }
       this.#attempts.set(address, { ...attempt, refusal: created.error.message });
     }
+  }
+
+  #noteFailover(holder: string, target?: string): void {
+    this.#brake.noteFailover(holder, this.#parts.clock.monotonicMs());
+    if (target !== holder) this.#dropSilent(holder);
   }
 
   /** The stream of a dead host would count as connected until its keep-alive fails. A living agent connects again. */
@@ -149,6 +161,7 @@ export class Failovers {
     const { cluster } = this.#parts;
     this.#updatedMs = nowMs;
     this.#guarded = guardedAddresses(cluster);
+    this.#takeovers.update(this.#guarded, facts);
     this.#parts.nodes.order(this.#guarded);
     const [sinceMs, troubles] = [new Map<IpAddress, number>(), new Map<string, string[]>()];
     for (const guarded of this.#guarded) {
@@ -165,6 +178,8 @@ export class Failovers {
       if (name !== undefined)
         troubles.set(name, [...(troubles.get(name) ?? []), ...bypassWarnings(state)].slice(0, namedMax));
     }
+    for (const [instance, trouble] of this.#takeovers.troubles().slice(0, namedMax))
+      troubles.set(instance, [...(troubles.get(instance) ?? []), trouble]);
     this.#troubledSinceMs = sinceMs;
     cluster.failoverTroubles = troubles;
   }

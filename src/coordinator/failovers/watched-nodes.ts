@@ -1,7 +1,8 @@
 /** Finds the guarded addresses, and tells the nodes what to watch for them and which snapshots to publish. */
+import type { ClaimOrder, LanAddress } from "../../core/node/claim.ts";
 import { fallbackOf } from "../../core/failover/fallback.ts";
-import { type FedSource, type Guarded, watchOrders } from "../../core/failover/guarded.ts";
-import { choosePrivate } from "../../core/inventory/inventory.ts";
+import { type FedSource, type Guarded, peerEnds, watchOrders } from "../../core/failover/guarded.ts";
+import { type AddressRecord, choosePrivate, type Place } from "../../core/inventory/inventory.ts";
 import { type BarrierRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
 import { placementOf, relayOf } from "../../core/remap/address-remaps.ts";
 import { feedsSource, isShared } from "../../core/remap/bypass.ts";
@@ -9,7 +10,7 @@ import type { NodeSession } from "../nodes/fenced-node.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
 export function guardedAddresses(cluster: ClusterState): Guarded[] {
-  const { settings, nodes } = cluster.inventory;
+  const { settings } = cluster.inventory;
   const steered = [...cluster.remaps.values()].flatMap(({ record }) =>
     record.relay || isShared(record) ? record.address : [],
   );
@@ -20,11 +21,7 @@ export function guardedAddresses(cluster: ClusterState): Guarded[] {
     const isImplicit = names.length === 0;
     if (remaps === undefined || (isImplicit && fallback === undefined)) return [];
     const { instance: holder, private: own, generation, edge } = placementOf(remaps);
-    const standbys = names.flatMap((instance) => {
-      const node = instance === holder ? undefined : nodes.get(instance);
-      const chosen = node && choosePrivate(node, address, edge?.onHost === true ? [] : cluster.reservedAt(instance));
-      return chosen?.ok ? [{ instance, private: chosen.value }] : [];
-    });
+    const standbys = standbysOf(placementOf(remaps), names, cluster);
     if (fallback !== undefined && !standbys.some(({ instance }) => instance === fallback.instance))
       standbys.push(fallback);
     const relay = remaps.split?.ports === undefined ? relayOf(remaps) : undefined;
@@ -55,6 +52,15 @@ function fedSources(cluster: ClusterState): FedSource[] {
   });
 }
 
+export function standbysOf(placed: AddressRecord, names: readonly string[], cluster: ClusterState): Place[] {
+  const { address, instance: holder, edge } = placed;
+  return names.flatMap((instance) => {
+    const node = instance === holder ? undefined : cluster.inventory.nodes.get(instance);
+    const chosen = node && choosePrivate(node, address, edge?.onHost === true ? [] : cluster.reservedAt(instance));
+    return chosen?.ok ? [{ instance, private: chosen.value }] : [];
+  });
+}
+
 export class WatchedNodes {
   readonly #cluster: ClusterState;
   /** The last order of each stream, as text. */
@@ -62,6 +68,10 @@ export class WatchedNodes {
   #orders: ReadonlyMap<string, WatchOrder> = new Map();
   /** The agent of each requested snapshot. */
   readonly #snapshots = new Map<BarrierRequest, string>();
+  /** The agent of each inquiry. */
+  readonly #inquiries = new Map<LanAddress, string>();
+  #claims: ReadonlyMap<string, readonly ClaimOrder[]> = new Map();
+  #peers: ReturnType<typeof peerEnds> = new Map();
 
   constructor(cluster: ClusterState) {
     this.#cluster = cluster;
@@ -69,7 +79,21 @@ export class WatchedNodes {
 
   order(guarded: readonly Guarded[]): void {
     this.#orders = watchOrders(guarded, this.#cluster.world, fedSources(this.#cluster));
+    this.#peers = peerEnds(guarded, this.#cluster.world);
     for (const name of this.#cluster.nodes.keys()) this.#send(name);
+  }
+
+  /** The `urgent` agents get their orders now, and the others with the next call of {@link order}. */
+  orderClaims(claims: ReadonlyMap<string, readonly ClaimOrder[]>, urgent: readonly string[]): void {
+    this.#claims = claims;
+    for (const name of new Set(urgent)) this.#send(name);
+  }
+
+  /** Has an agent ask its LAN for an address, until the result is disposed of. */
+  inquire(name: string, inquiry: LanAddress): Disposable {
+    this.#inquiries.set(inquiry, name);
+    this.#send(name);
+    return { [Symbol.dispose]: () => void this.#inquiries.delete(inquiry) };
   }
 
   /** Adds a snapshot to an agent's order, until the result is disposed of. */
@@ -83,14 +107,36 @@ export class WatchedNodes {
   #send(name: string): void {
     const { nodes, world } = this.#cluster;
     const session = nodes.get(name)?.session;
-    if (session === undefined) return;
+    // The store may be older than the order of a node that is held back.
+    if (session === undefined || nodes.get(name)?.unexplained !== undefined) return;
     const { hosts, checks } = (world.agents.get(name) ?? world.gateways.get(name))?.status ?? {};
     const snapshots = [...this.#snapshots].flatMap(([request, asked]) => (asked === name ? request : []));
-    if (!(this.#orders.has(name) || this.#sent.has(session) || hosts || checks || snapshots.length > 0)) return;
-    const order = { ...(this.#orders.get(name) ?? noWatch), ...(snapshots.length > 0 && { snapshots }) };
-    const text = JSON.stringify(order);
+    const ofClaims = this.#claimsOf(name);
+    const hasOrder = this.#orders.has(name) || snapshots.length > 0 || ofClaims.inquiries !== undefined;
+    // An agent with claims keeps its order on disk, and need not report about it.
+    const mayHaveOne = hosts || checks || nodes.get(name)?.hello?.features?.includes("claims");
+    if (!(hasOrder || mayHaveOne || this.#sent.has(session))) return;
+    const order = { ...(this.#orders.get(name) ?? noWatch), ...(snapshots.length > 0 && { snapshots }), ...ofClaims };
+    const text = JSON.stringify(order, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value));
     if (text === this.#sent.get(session)) return;
     this.#sent.set(session, text);
     session.watch?.(order);
+  }
+
+  #claimsOf(name: string): Pick<WatchOrder, "claims" | "peers" | "inquiries" | "dismissed"> {
+    const { world, inventory } = this.#cluster;
+    const [claims, peers] = [this.#claims.get(name), this.#peers.get(name)];
+    const inquiries = [...this.#inquiries].flatMap(([inquiry, asked]) => (asked === name ? inquiry : []));
+    const dismissed = (world.agents.get(name)?.status.claims ?? [])
+      .filter(
+        ({ address, takenFrom }) => takenFrom !== undefined && inventory.addresses.get(address)?.edge?.name !== "lan",
+      )
+      .map(({ address }) => address);
+    return {
+      ...(claims && { claims }),
+      ...(peers && { peers: [...peers.values()] }),
+      ...(inquiries.length > 0 && { inquiries }),
+      ...(dismissed.length > 0 && { dismissed }),
+    };
   }
 }

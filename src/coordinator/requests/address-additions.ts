@@ -1,6 +1,5 @@
-/** The leader's handler for new addresses. Other requests don't wait while it asks a driver. */
+/** The leader's handler for new addresses. Other requests don't wait while it asks a driver or a LAN. */
 
-import { isAgentEdge } from "../../core/api/edge.ts";
 import type { AddressRequest } from "../../core/api/requests.ts";
 import { accept, type Result, reject } from "../../core/api/result.ts";
 import type { AddressView } from "../../core/api/views.ts";
@@ -9,13 +8,12 @@ import { planEdge } from "../../core/remap/edges/address-edge.ts";
 import type { Location } from "../../core/remap/edges/driver-contract.ts";
 import type { DriverCalls } from "../edges/driver-calls.ts";
 import { assignNew, locateNew } from "../edges/first-location.ts";
+import { type InquiryParts, ifFree } from "../edges/lan-inquiry.ts";
 import { noLongerLeader } from "../election/leadership.ts";
 import type { Reconciler } from "../reconciler.ts";
-import type { ClusterState } from "../state/cluster-state.ts";
 import type { SerialQueue } from "./serial-queue.ts";
 
-export interface AdditionParts {
-  readonly cluster: ClusterState;
+export interface AdditionParts extends InquiryParts {
   readonly reconciler: Reconciler;
   readonly turns: SerialQueue;
   readonly calls: DriverCalls;
@@ -32,15 +30,20 @@ export class AddressAdditions {
 
   add(request: AddressRequest, by: string): Promise<Result<AddressView>> {
     const { edge } = request;
-    if (edge === undefined || isAgentEdge(edge)) return this.#store(request, undefined, by);
+    if (edge === undefined || edge === "routed") return this.#store(request, undefined, by);
     const key = JSON.stringify(request);
     const asking =
       this.#asking.get(key) ??
-      this.#addDriven(request, edge, by)
+      (edge === "lan" ? this.#addOnLan(request, by) : this.#addDriven(request, edge, by))
         .catch(() => reject(noLongerLeader))
         .finally(() => this.#asking.delete(key));
     this.#asking.set(key, asking);
     return asking;
+  }
+
+  async #addOnLan(request: AddressRequest, by: string): Promise<Result<AddressView>> {
+    const plan = this.#plan(request, undefined);
+    return plan.ok ? await ifFree(this.#parts, plan.value, () => this.#store(request, undefined, by)) : plan;
   }
 
   async #addDriven(request: AddressRequest, edge: string, by: string): Promise<Result<AddressView>> {

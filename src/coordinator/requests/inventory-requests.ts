@@ -10,12 +10,11 @@ import { planSettings } from "../../core/inventory/settings.ts";
 import { holderOf } from "../../core/remap/address-remaps.ts";
 import { hasEnded, isPending } from "../../core/remap/phase.ts";
 import { addressViewOf } from "../../core/remap/view.ts";
-import type { DriverCalls } from "../edges/driver-calls.ts";
 import type { FencedNode } from "../nodes/fenced-node.ts";
 import type { Reconciler } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { HostClaims } from "../state/host-claims.ts";
-import { AddressAdditions } from "./address-additions.ts";
+import { type AdditionParts, AddressAdditions } from "./address-additions.ts";
 import type { SerialQueue } from "./serial-queue.ts";
 
 const allItems: PageQuery = { pageSize: 0, pageToken: "" };
@@ -26,8 +25,9 @@ export class InventoryRequests {
   readonly #turns: SerialQueue;
   readonly #additions: AddressAdditions;
 
-  constructor(cluster: ClusterState, reconciler: Reconciler, turns: SerialQueue, calls: DriverCalls) {
-    this.#additions = new AddressAdditions({ cluster, reconciler, turns, calls });
+  constructor(parts: AdditionParts) {
+    const { cluster, reconciler, turns } = parts;
+    this.#additions = new AddressAdditions(parts);
     this.#cluster = cluster;
     this.#reconciler = reconciler;
     this.#turns = turns;
@@ -203,6 +203,7 @@ export class InventoryRequests {
     const node = this.#cluster.nodes.get(name);
     const addresses = sortedIpAddresses(this.#cluster.heldBy(name));
     const status = this.#cluster.world.agents.get(name)?.status;
+    const coveredAddresses = addresses.filter((address) => this.#cluster.covered.has(address));
     const ofEdges = addresses.flatMap((address) => this.#cluster.edges.troubleOf(address) ?? []);
     return {
       name,
@@ -221,6 +222,7 @@ export class InventoryRequests {
       ...(this.#cluster.inventory.cordoned.has(name) && { cordoned: true }),
       flowsUnknown: node?.connected !== true || status?.flowsUnpublished === true,
       ...(status?.tracking?.bySnapshot && { flowsOnDemand: true }),
+      ...(coveredAddresses.length > 0 && { coveredAddresses }),
     };
   }
 

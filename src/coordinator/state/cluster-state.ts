@@ -46,6 +46,8 @@ export class ClusterState implements Holdings {
   readonly edges = new EdgeIndex();
   /** Why addresses of an instance have no working failover, by its name. */
   failoverTroubles: ReadonlyMap<string, readonly string[]> = new Map();
+  /** Addresses that a standby is ready to take over without a leader. */
+  covered: ReadonlySet<IpAddress> = new Set();
   /** Called when a stored record of an address has changed, with the instances that had or have a part in it. */
   onRecord: ((address: IpAddress, instances: readonly string[]) => void) | undefined;
   /** Called when a gateway was stored or removed. */

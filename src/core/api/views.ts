@@ -68,6 +68,8 @@ export interface InstanceView {
   readonly flowsUnknown?: boolean;
   /** The agent publishes no flow events at present. Trackers have its connections as of its last snapshot. */
   readonly flowsOnDemand?: boolean;
+  /** Those of `addresses` that a standby is ready to take over without a leader. */
+  readonly coveredAddresses?: readonly IpAddress[];
   /** Evacuations and failovers do not choose it. */
   readonly cordoned?: boolean;
 }

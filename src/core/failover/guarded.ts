@@ -8,9 +8,11 @@ import type { BatonError } from "../api/error.ts";
 import type { AddressView } from "../api/views.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Holder, Place } from "../inventory/inventory.ts";
+import type { PeerEnd } from "../node/claim.ts";
 import type { CheckRequest, WatchOrder } from "../node/state.ts";
 import { checkRefusals } from "../remap/checks.ts";
 import { writersAt } from "../remap/listeners.ts";
+import { peerEndOf } from "../remap/peer-ends.ts";
 import { lackOf, type World } from "../remap/world.ts";
 import type { Fallback } from "./fallback.ts";
 
@@ -75,6 +77,24 @@ export function watchOrders(
       { hosts: [...hosts], checks: readable(name, checks), heartbeat: true },
     ]),
   );
+}
+
+/** The holders that each standby is to remember, by their private addresses. */
+export function peerEnds(all: readonly Guarded[], world: World): ReadonlyMap<string, ReadonlyMap<IpAddress, PeerEnd>> {
+  const ends = new Map<string, Map<IpAddress, PeerEnd>>();
+  for (const { holder, standbys } of all)
+    for (const { instance } of standbys) {
+      const own = ends.get(instance) ?? new Map<IpAddress, PeerEnd>();
+      if (own.has(holder.private)) continue;
+      // The other addresses of a group may use other private addresses.
+      const remembered = world.agents.get(instance)?.hello?.peers?.filter(({ name }) => name === holder.instance);
+      const known = world.agents.get(holder.instance)?.hello?.privateAddresses;
+      for (const address of known ?? remembered?.map((peer) => peer.address) ?? []) {
+        const end = peerEndOf({ instance: holder.instance, private: address }, instance, world);
+        if (end !== undefined) ends.set(instance, own.set(address, end));
+      }
+    }
+  return ends;
 }
 
 /** Why the nodes can't watch an address with these settings. */

@@ -12,6 +12,7 @@ import { resultsAt } from "../remap/checks.ts";
 import { lacksBgpSession } from "../remap/edges/announcing.ts";
 import type { Failover } from "../remap/record.ts";
 import type { World } from "../remap/world.ts";
+import { claimAt } from "./claim-reports.ts";
 import { type Guarded, witnessesOf } from "./guarded.ts";
 
 export interface FailoverFacts {
@@ -28,8 +29,10 @@ export const unheardMs = 1_400;
 export function failureOf(guarded: Guarded, facts: FailoverFacts): Failover | undefined {
   const { address, holder, checks, hasGateways } = guarded;
   const all = witnessesOf(guarded, facts.world);
-  // Every gateway carries clients. A standby that is down says nothing about the holder.
-  const witnesses = hasGateways ? all : all.filter((name) => isHeard(name, facts));
+  // Every gateway carries clients. A standby that is down or cut off says nothing about the holder.
+  const witnesses = hasGateways
+    ? all
+    : all.filter((name) => isHeard(name, facts) && !claimAt(name, address, facts.world)?.cutOff);
   const isSilent = witnesses.length > 0 && witnesses.every((name) => answers(name, holder.private, facts) === false);
   // A standby reaches the holder by another path than clients do. So the coordinator must have lost contact too.
   if (isSilent && (hasGateways || facts.silentMs(holder.instance) >= unheardMs))
@@ -60,6 +63,7 @@ export function obstacleAt(standby: Place, guarded: Guarded, facts: FailoverFact
   const isServing = instance === holder.instance || (fallback?.kind === "share" && instance === fallback.instance);
   if (facts.cordoned.has(instance) && !isServing) return `${instance} is cordoned`;
   if (!isHeard(instance, facts)) return `the agent of ${instance} does not report`;
+  if (claimAt(instance, address, facts.world)?.cutOff) return `${instance} is cut off from the LAN`;
   const gateways = hasGateways ? witnessesOf(guarded, facts.world) : [];
   const deaf = gateways.find((name) => answers(name, standby.private, facts) === false);
   if (deaf !== undefined) return `${instance} does not answer ${deaf}`;

@@ -11,6 +11,7 @@ import type { UdpPolicy } from "../api/udp-policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { Layout } from "../flow/layout.ts";
 import type { Port, PortSelection } from "../flow/port.ts";
+import type { ClaimOrder, LanAddress, PeerEnd } from "./claim.ts";
 
 /** 1 to {@link linkIdMax}. The routing table, packet mark and proof port are derived from it. */
 export type LinkId = number;
@@ -58,7 +59,7 @@ export interface OrphanRequest {
   readonly owner: string;
 }
 
-/** What a node observes for failovers and for lists of flows. It is no part of the desired state, because it changes nothing in the kernel. */
+/** What a node observes for failovers and for lists of flows. It is no part of the desired state, and has no fence. */
 export interface WatchOrder {
   /** Private addresses to which the node sends echo requests. */
   readonly hosts: readonly IpAddress[];
@@ -67,6 +68,13 @@ export interface WatchOrder {
   readonly heartbeat: boolean;
   /** Snapshots that an agent without continuous events is to publish. */
   readonly snapshots?: readonly BarrierRequest[];
+  readonly claims?: readonly ClaimOrder[];
+  /** Addresses that are about to be added. The agent asks its LAN for them. */
+  readonly inquiries?: readonly LanAddress[];
+  /** Addresses that the agent has taken, and that the cluster does not have on a LAN. */
+  readonly dismissed?: readonly IpAddress[];
+  /** The holders for which this agent is a standby. */
+  readonly peers?: readonly PeerEnd[];
 }
 
 export const noWatch: WatchOrder = { hosts: [], checks: [], heartbeat: false };
@@ -110,6 +118,8 @@ export interface AgentAddress {
   readonly guarded?: true;
   /** The edge may bring the address back to this host at any moment. */
   readonly returning?: true;
+  /** The host resets no unknown connection. Only its own claims set this, so it is not on the wire. */
+  readonly quiet?: true;
   /** Present at the instance that decides about new flows. */
   readonly share?: Share;
   /** The agent counts this host's answers to clients for the remap of this generation. */

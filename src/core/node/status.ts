@@ -12,6 +12,7 @@ import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { ProgressCounts } from "../flow/progress.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
+import type { ClaimReport, PeerEnd } from "./claim.ts";
 import type { Fence } from "./fence.ts";
 import type { LinkId, ShardPosition } from "./state.ts";
 
@@ -28,6 +29,7 @@ export const nodeFeatures = [
   "share",
   "cuts",
   "failover",
+  "claims",
 ] as const;
 export type NodeFeature = (typeof nodeFeatures)[number];
 
@@ -59,6 +61,8 @@ export interface NodeHello {
   readonly receiptCover?: Uint8Array;
   /** Names of the check commands in the agent's configuration. */
   readonly checks?: readonly string[];
+  /** From the last watch order. */
+  readonly peers?: readonly PeerEnd[];
 }
 
 export interface Device {
@@ -104,6 +108,8 @@ export interface NodeStatus {
   readonly hosts?: readonly HostReport[];
   /** Absent while the agent publishes flow events and knows all UDP flows. */
   readonly tracking?: TrackingReport;
+  /** Leaves out the addresses that the agent holds alone, as its state says. */
+  readonly claims?: readonly ClaimReport[];
 }
 
 export interface TrackingReport {

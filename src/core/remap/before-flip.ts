@@ -21,6 +21,7 @@ import { checkWaits, noteChecks } from "./checks.ts";
 import { companionError, companionWaits } from "./companions.ts";
 import { noteListeners } from "./listeners.ts";
 import { type RemapState, snapshotBarrierId, type Wait } from "./record.ts";
+import { kernelOfSource } from "./source-loss.ts";
 import {
   amend,
   awaiting,
@@ -93,7 +94,7 @@ export function observeArming(before: StateIn<"arming">, _event: EventOf<"observ
   const failure = failureOf(waiting, context, own.length === 0 ? Number.POSITIVE_INFINITY : context.bounds.armingMs);
   if (failure !== undefined) return giveUp(waiting, failure, context);
   if (waiting.live.waits.length > 0) return stay(waiting);
-  const sourceKernel = context.view.world.agents.get(state.record.source)?.hello?.kernel;
+  const sourceKernel = kernelOfSource(state.record, context.view.world);
   const more = sourceKernel === undefined ? {} : { sourceKernel };
   return enter(waiting, { kind: "switching", stage: "flip" }, context, more);
 }

@@ -1,4 +1,5 @@
 /** Plans whose flows the entry of a new remap has to follow, and the channel to each of these owners. */
+
 import type { BatonError } from "../api/error.ts";
 import type { MtuVerdict } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
@@ -7,6 +8,7 @@ import { followsPerAddressMax, type LinkId } from "../node/state.ts";
 import { type AddressRemaps, activeOwners, holderOf, predecessors, remapsInForce } from "./address-remaps.ts";
 import { type ChannelChoice, type ChosenChannel, chooseChannel, type EdgeLimits, freeLinks } from "./channel.ts";
 import { entryOf } from "./entry.ts";
+import { helloOfOwner } from "./peer-ends.ts";
 import { hasEnded } from "./phase.ts";
 import type { Proposal } from "./proposal.ts";
 import type { OwnerLink, RemapState } from "./record.ts";
@@ -86,7 +88,7 @@ function channelTo(
   { instance: entry, private: targetPrivate }: Place,
 ): ChannelChoice {
   const { world, holdings, limits } = request;
-  const ownerHello = world.agents.get(owner.owner)?.hello;
+  const ownerHello = helloOfOwner({ instance: owner.owner, private: owner.ownerPrivate }, entry, world);
   const targetHello = world.agents.get(entry)?.hello;
   if (ownerHello === undefined || targetHello === undefined) {
     const name = ownerHello === undefined ? owner.owner : entry;

@@ -7,9 +7,11 @@
  * agent is disconnected too, nothing can be concluded. A source that comes back with another kernel has lost its
  * connections.
  */
+
 import { linkReportOf } from "./figures.ts";
-import type { RemapState } from "./record.ts";
+import type { RemapRecord, RemapState } from "./record.ts";
 import type { Context } from "./transition.ts";
+import type { World } from "./world.ts";
 
 /**
  * Minimum number of unanswered probes. Time alone is not enough, because the holder's agent may not have been running.
@@ -32,6 +34,17 @@ export function noteSilence<S extends RemapState>(state: S, context: Context): S
   if (silence?.counters === counters && report.probesSent >= silence.probesSent) return state;
   const since = { sinceMs: context.now.monotonicMs, counters, probesSent: report.probesSent };
   return { ...state, live: { ...live, silence: since } };
+}
+
+/** The kernel that has the source's connections. A source may have rebooted since a standby took its address. */
+export function kernelOfSource(
+  { address, source, target, sourceGeneration }: RemapRecord,
+  { agents }: World,
+): string | undefined {
+  const claim = agents
+    .get(target)
+    ?.status.claims?.find((one) => one.address === address && one.takenFrom === sourceGeneration);
+  return claim?.holderKernel ?? agents.get(source)?.hello?.kernel;
 }
 
 /** Why the source counts as lost, as text for operators; undefined if it does not. */

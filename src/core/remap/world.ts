@@ -44,6 +44,7 @@ const featureTexts: Readonly<Record<NodeFeature, string>> = {
   share: "a share",
   cuts: "gradual and partial cuts",
   failover: "failover",
+  claims: "takeovers without a leader",
 };
 
 /** A refusal for each of the nodes whose version lacks the feature. */

@@ -1,7 +1,7 @@
 /** The hosts whose failure the cluster would not survive, given what runs now. Pure. */
 import type { Facts } from "./facts.ts";
 import { isRunning, type Layout } from "./layout.ts";
-import { count } from "./words.ts";
+import { count, listed } from "./words.ts";
 
 export interface SingleFailure {
   readonly host: string;
@@ -10,6 +10,10 @@ export interface SingleFailure {
   /** What only this host has, each as the end of "HOST has …". */
   readonly has: readonly string[];
   readonly next: readonly string[];
+  /** The instances on this host, if there would be no leader without it. */
+  readonly instances?: readonly string[];
+  /** Their addresses that no standby would take over. */
+  readonly lostAddresses?: readonly string[];
 }
 
 interface Dependence {
@@ -24,13 +28,41 @@ const controlHostsMin = 3;
 
 /** Those that stop packets first. */
 export function singleFailuresOf(facts: Facts, layout: Layout): readonly SingleFailure[] {
-  const all = [onlyGateway, onlyStore, onlyCoordinator, onlyShards].flatMap((find) => find(facts, layout));
+  const ofLeader = [...onlyStore(facts, layout), ...onlyCoordinator(facts, layout)];
+  const all = [...onlyGateway(facts), ...ofLeader, ...onlyShards(facts, layout)];
   return [...Map.groupBy(all, ({ host }) => host)].map(([host, own]) => ({
     host,
     stops: own.some(({ stops }) => stops === "packets") ? "packets" : "remaps",
     has: own.map(({ has }) => has),
     next: [...new Set(own.flatMap(({ next }) => next))],
+    ...(ofLeader.some((one) => one.host === host) && instancesOn(host, facts, layout)),
   }));
+}
+
+/** Ends the sentence "Without it …". */
+export function effectText({ stops, lostAddresses }: Pick<SingleFailure, "stops" | "lostAddresses">): string {
+  if (stops === "packets") return "all packets stop";
+  if (lostAddresses === undefined) return "remaps stop, and packets still flow";
+  return `remaps stop, and clients lose ${listed(lostAddresses)}, which no standby can take over without a leader`;
+}
+
+function instancesOn(
+  host: string,
+  { nodes }: Facts,
+  layout: Layout,
+): Pick<SingleFailure, "instances" | "lostAddresses"> {
+  const own = [...layout.coordinators, ...layout.natsServers].filter((one) => one.host === host);
+  const here = (nodes?.instances ?? []).filter(
+    ({ name, privateAddresses }) =>
+      name === host || privateAddresses.some((one) => own.some(({ address }) => address === one)),
+  );
+  const lost = here.flatMap(({ addresses, coveredAddresses }) =>
+    addresses.filter((one) => !coveredAddresses?.includes(one)),
+  );
+  return {
+    ...(here.length > 0 && { instances: here.map(({ name }) => name) }),
+    ...(lost.length > 0 && { lostAddresses: lost }),
+  };
 }
 
 const bringBack = "bring back what is named above";

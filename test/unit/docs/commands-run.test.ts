@@ -44,6 +44,13 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["ss -tn src 10.0.1.100", "test/system/basic/floating-commands.test.ts", '"ss -tn src 10.0.1.100"'],
   ["baton floating history", "test/system/floating/floating-history.test.ts", '"floating", "history"'],
   ["baton floating add --from keepalived", "test/system/floating/floating-import.test.ts", "--from keepalived"],
+  [
+    "baton addresses set 10.0.1.100 --standby vm-a,vm-b",
+    "test/system/edges/covering-pair.ts",
+    '"--standby", "vm-a,vm-b"',
+  ],
+  ["baton addresses take 10.0.1.100", "test/soak/floating/covering-pair.test.ts", 'take("vm-b", address)'],
+  ["baton addresses take 10.0.1.100 --force", "test/soak/floating/covering-pair.test.ts", 'address, "--force"'],
   ["baton init --agent --agents vm-b", twoMachines, '"init", "--agent", "--agents", "vm-b"'],
   ["baton addresses add 10.0.1.100 --instance vm-a --edge lan", twoMachines, '"--instance", "vm-a", "--edge", "lan"'],
   ["baton remap 10.0.1.100 --to vm-b --wait completed", twoMachines, '"remap", address, "--to", "vm-b"'],

@@ -1,6 +1,8 @@
 /** The cluster itself: its services, members, shards and certificates. */
+
 import type { JSX } from "preact";
 import { formatCount } from "../../../../src/core/api/units.ts";
+import { effectText } from "../../../../src/core/status/single-failures.ts";
 import { listed } from "../../../../src/core/status/words.ts";
 import type { Rows } from "../../model/tables.ts";
 import { useCall, useCluster } from "../cluster.ts";
@@ -41,10 +43,9 @@ export function ClusterView(): JSX.Element {
       </div>
       {singleFailures.length > 0 && (
         <Card title="Single failures that it would not survive">
-          {singleFailures.map(({ host, has, stops, next }) => (
+          {singleFailures.map(({ host, has, next, ...effect }) => (
             <Notice key={host} tone="plain">
-              <strong>{host}</strong> has {listed(has)}. Without it{" "}
-              {stops === "packets" ? "all packets stop" : "remaps stop, and packets still flow"}.
+              <strong>{host}</strong> has {listed(has)}. Without it {effectText(effect)}.
               {next.map((step) => (
                 <p key={step} class="dim">
                   Next: {step}

@@ -1,9 +1,11 @@
 /** Converts checks, and what nodes watch for failovers, to and from protobuf messages. The readers throw a FieldFault. */
+
 import { type Check, type CheckResult, checkForms, checksMax, parseCheck } from "../../../core/api/check.ts";
 import type { Result } from "../../../core/api/result.ts";
 import type { BarrierRequest, CheckRequest, WatchOrder } from "../../../core/node/state.ts";
-import type * as proto from "../../gen/baton/v1/node.ts";
+import * as proto from "../../gen/baton/v1/node.ts";
 import { nodesMax, requestsMax } from "../limits.ts";
+import { claimOrdersToProto, readClaimOrders } from "./claim-codec.ts";
 import { decode, FieldFault, readAddress, readId, readList, readText } from "./fields.ts";
 
 function readCheck(text: string, field: string): Check {
@@ -40,15 +42,33 @@ export function readBarrierRequests(field: string, messages: readonly proto.Mark
   }));
 }
 
-export function watchToProto({ hosts, checks, heartbeat, snapshots = [] }: WatchOrder): proto.WatchOrder {
-  return { hosts: [...hosts], checks: checks.map(checkRequestToProto), heartbeat, snapshots: [...snapshots] };
+export function watchToProto(order: WatchOrder): proto.WatchOrder {
+  const { hosts, checks, heartbeat, snapshots = [] } = order;
+  return {
+    hosts: [...hosts],
+    checks: checks.map(checkRequestToProto),
+    heartbeat,
+    snapshots: [...snapshots],
+    ...claimOrdersToProto(order),
+  };
 }
 
-export function watchFromProto({ hosts, checks, heartbeat, snapshots }: proto.WatchOrder): Result<WatchOrder, string> {
+export function watchFromProto(message: proto.WatchOrder): Result<WatchOrder, string> {
+  const { hosts, checks, heartbeat, snapshots } = message;
   return decode(() => ({
     hosts: readList("hosts", hosts, nodesMax, (text, field) => readAddress(field, text)),
     checks: readCheckRequests(checks),
     heartbeat,
     ...(snapshots.length > 0 && { snapshots: readBarrierRequests("snapshots", snapshots) }),
+    ...readClaimOrders(message),
   }));
+}
+
+export function watchToBytes(order: WatchOrder): Uint8Array {
+  return proto.WatchOrder.encode(watchToProto(order)).finish();
+}
+
+/** Throws if the bytes are no protobuf message. */
+export function watchFromBytes(bytes: Uint8Array): Result<WatchOrder, string> {
+  return watchFromProto(proto.WatchOrder.decode(bytes));
 }

@@ -135,6 +135,7 @@ export function instanceToProto(view: InstanceView): InstanceMessage {
     troubles: [...(view.troubles ?? [])],
     flowsUnknown: view.flowsUnknown ?? false,
     flowsOnDemand: view.flowsOnDemand ?? false,
+    coveredAddresses: [...(view.coveredAddresses ?? [])],
     cordoned: view.cordoned ?? false,
   };
 }
@@ -153,6 +154,11 @@ export function instanceFromProto(message: InstanceMessage): Result<InstanceView
     ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),
     ...(message.flowsUnknown && { flowsUnknown: true }),
     ...(message.flowsOnDemand && { flowsOnDemand: true }),
+    ...(message.coveredAddresses.length > 0 && {
+      coveredAddresses: readList("covered_addresses", message.coveredAddresses, addressesMax, (text, field) =>
+        readAddress(field, text),
+      ),
+    }),
     ...(message.cordoned && { cordoned: true }),
   }));
 }

@@ -30,6 +30,7 @@ import type {
   NodeStatus as NodeStatusMessage,
 } from "../../gen/baton/v1/node.ts";
 import * as limits from "../limits.ts";
+import { peersToProto, readPeers } from "./claim-codec.ts";
 import { channelKinds, errorCodeNumbers, hookOutcomeNumbers, nodeKinds, readEnum } from "./enums.ts";
 import {
   decode,
@@ -81,6 +82,7 @@ export function helloToProto(hello: NodeHello): NodeHelloMessage {
     sshKey: Buffer.from(hello.sshKey ?? "", "base64"),
     receiptCover: hello.receiptCover && Buffer.from(hello.receiptCover),
     checks: [...(hello.checks ?? [])],
+    peers: peersToProto(hello.peers),
   };
 }
 
@@ -108,6 +110,7 @@ export function helloFromProto(message: NodeHelloMessage): Result<NodeHello, str
     ...(message.kernel.length > 0 && { kernel: readHex("kernel", message.kernel, kernelBytes) }),
     ...(message.features.length > 0 && { features: nodeFeatures.filter((known) => message.features.includes(known)) }),
     ...(message.takesChanges && { takesChanges: true }),
+    ...readPeers(message.peers),
     ...(message.wireguardKey.length > 0 && { wireguardKey: readKey("wireguard_key", message.wireguardKey) }),
     ...(message.sshKey.length > 0 && { sshKey: readKey("ssh_key", message.sshKey) }),
     ...(message.receiptCover !== undefined && { receiptCover: message.receiptCover }),

@@ -4,11 +4,12 @@ import { listenersMax, type NodeStatus } from "../../../core/node/status.ts";
 import type * as proto from "../../gen/baton/v1/node.ts";
 import { addressesMax, nodesMax, requestsMax } from "../limits.ts";
 import { readCheckResult } from "./check-codec.ts";
+import { claimReportToProto, readClaimReport } from "./claim-codec.ts";
 import { groupsToProto, readGroups, readSide, sideToProto } from "./drain-codec.ts";
 import { readAddress, readList, readPresent, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 
-type Field = "checks" | "listeners" | "censuses" | "sides" | "hosts" | "databases" | "bgpSessions";
+type Field = "checks" | "listeners" | "censuses" | "sides" | "hosts" | "databases" | "bgpSessions" | "claims";
 
 export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus, Field> {
   const { checks = [], listeners, censuses = [], sides = [], hosts = [] } = status;
@@ -20,6 +21,7 @@ export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus
     hosts: [...hosts],
     databases: [...(status.databases ?? [])],
     bgpSessions: status.bgpSessions,
+    claims: (status.claims ?? []).map(claimReportToProto),
   };
 }
 
@@ -61,5 +63,6 @@ export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, 
     ...(censuses.length > 0 && { censuses }),
     ...(sides.length > 0 && { sides }),
     ...(hosts.length > 0 && { hosts }),
+    ...(message.claims.length > 0 && { claims: readList("claims", message.claims, addressesMax, readClaimReport) }),
   };
 }

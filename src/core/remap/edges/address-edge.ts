@@ -3,9 +3,10 @@
 import { type AddressEdge, isAgentEdge } from "../../api/edge.ts";
 import type { AddressRequest } from "../../api/requests.ts";
 import { accept, type Result, refuse, reject } from "../../api/result.ts";
-import { familyOf, type IpAddress } from "../../flow/address.ts";
+import { familyOf, type IpAddress, ipAddressToBytes, networkOf } from "../../flow/address.ts";
+import type { Device } from "../../node/status.ts";
 import { overheadBytes } from "../channel.ts";
-import { lackOf, type World } from "../world.ts";
+import { type AgentFacts, lackOf, type World } from "../world.ts";
 import { keptFlowsText, type Location } from "./driver-contract.ts";
 
 /**
@@ -25,6 +26,8 @@ export function planEdge(
   const [tooOld] = lackOf("edges", [instance], world);
   if (tooOld !== undefined) return reject(tooOld);
   if (location?.keepsFlows === true) return refuse("UNSUPPORTED", keptFlowsText(name, address));
+  const use = name === "lan" ? otherUse(address, agent, device, world) : undefined;
+  if (use !== undefined) return refuse("ADDRESS_BUSY", `${address} is ${use}: choose an unused address of the segment`);
   const isTunnelled = tunnel === true || !isAgentEdge(name);
   const room = device.mtu - overheadBytes.vxlan[familyOf(own)];
   return accept({
@@ -33,4 +36,23 @@ export function planEdge(
     ...(isTunnelled && { tunnel: true }),
     ...((isTunnelled || name === "routed") && { packetSize: Math.min(room, location?.clientMtu ?? room) }),
   });
+}
+
+/** Uses that a question to the LAN may not reveal. */
+function otherUse(address: IpAddress, agent: AgentFacts, device: Device, { agents }: World): string | undefined {
+  if (agent.status.defaultHops?.includes(address)) return `the router of ${agent.name}`;
+  for (const { name, hello } of agents.values()) {
+    if (hello?.privateAddresses.includes(address)) return `a private address of ${name}`;
+  }
+  for (const { address: own, prefixLength } of familyOf(address) === 4 ? device.addresses : []) {
+    const network = networkOf(own, prefixLength);
+    if (familyOf(own) !== 4 || prefixLength > 30 || networkOf(address, prefixLength) !== network) continue;
+    const next =
+      ipAddressToBytes(address)
+        .subarray(12)
+        .reduce((sum, byte) => 256 * sum + byte, 0) + 1;
+    if (next % 2 ** (32 - prefixLength) === 0) return `the broadcast address of ${network}/${prefixLength}`;
+    if (address === network) return `the address of the network ${network}/${prefixLength}`;
+  }
+  return undefined;
 }

@@ -69,7 +69,8 @@ export function afterFlip(scope: RuleScope, address: AgentAddress): string[] {
 }
 
 /** Only the answer to a packet of an unknown connection is a reset without ACK. */
-function quietSpares({ words: { saddr, daddr }, state: { spares = [] }, fabric }: RuleScope): string[] {
+function quietSpares({ words: { saddr, daddr }, state, fabric }: RuleScope): string[] {
+  const spares = [...(state.spares ?? []), ...state.addresses.flatMap((entry) => (entry.quiet ? entry.private : []))];
   if (spares.length === 0) return [];
   return [`tcp flags & (rst | ack) == rst ${saddr} { ${spares.join(", ")} } ${daddr} != ${fabric} drop`];
 }

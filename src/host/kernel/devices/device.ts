@@ -36,6 +36,7 @@ const addressField = { address: 1, local: 2 } as const;
 const deviceHeaderBytes = 16;
 const addressHeaderBytes = 8;
 const upFlag = 1;
+const carrierFlag = 0x1_0000;
 const linkAddressBytes = 6;
 const maxNameBytes = 15;
 
@@ -69,6 +70,12 @@ export function listDevices(socket: NetlinkSocket): readonly NetworkDevice[] {
       .filter(({ device }) => device === link.index)
       .map(({ address, prefixLength }) => ({ address, prefixLength })),
   }));
+}
+
+/** False also if the device is down or gone. */
+export function hasCarrier(socket: NetlinkSocket, index: number): boolean {
+  const outcome = socket.tryRequest(deviceMessage.get, 0, deviceHeader(index), `find device ${index}`);
+  return outcome.ok && outcome.messages.some(({ payload }) => (viewOf(payload).getUint32(8, true) & carrierFlag) !== 0);
 }
 
 export function setDeviceUp(socket: NetlinkSocket, name: string, up: boolean): void {

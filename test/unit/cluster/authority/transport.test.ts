@@ -190,7 +190,7 @@ describe("a connection", () => {
       stream.once("metadata", () => resolve("welcome"));
       stream.on("data", () => undefined);
       const own = { name, kind, boot: Buffer.alloc(16), version: "1", devices: [], privateAddresses: ["10.0.0.1"] };
-      stream.write({ report: { $case: "hello", value: { ...helloDefaults, ...own, checks: [] } } });
+      stream.write({ report: { $case: "hello", value: { ...helloDefaults, ...own, checks: [], peers: [] } } });
       const outcome = await promise;
       stream.cancel();
       client.close();

@@ -3,6 +3,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { RemapPolicy } from "../../../../src/core/api/policy.ts";
 import type { AddressUpdate } from "../../../../src/core/api/requests.ts";
+import { nodeFeatures } from "../../../../src/core/node/status.ts";
 import { ip, publicA } from "../../../support/fake-cluster.ts";
 import { SimulatedCluster } from "../../../support/simulated-cluster.ts";
 import {
@@ -105,11 +106,12 @@ describe("a guarded address", () => {
     expect(await troubles(cluster)).toContain("has no healthy standby: the check tcp:443 does not pass at vm-b");
   });
 
-  it("is guarded by the next leader, also if the holder died before that one heard it", async () => {
+  it("is guarded and followed under the next leader, also if the holder died before that one heard it", async () => {
     const cluster = await guarded({ standbys });
     (await cluster.leader()).crash();
     kill(cluster, "vm-a");
     expect(await holdersAfter(cluster, 20_000)).toEqual(["vm-b"]);
+    expect(await allRemaps(cluster)).toMatchObject([{ policy: { follow: true } }]);
   });
 
   it("is no longer watched without standbys", async () => {
@@ -128,6 +130,69 @@ describe("a guarded address", () => {
   ])("refuses the settings %j", async (update, cause) => {
     const cluster = await guarded({ standbys });
     const answer = await answerTo(cluster, (leader) => leader.updateAddress(publicA, update, "ops"));
+    expect(answer).toMatchObject({ error: { message: expect.stringContaining(cause) } });
+  });
+});
+
+describe("an address on a LAN", () => {
+  const address = ip("10.77.0.100");
+  const missed = { address, holds: false, unanswered: 3 };
+
+  async function onLan(): Promise<SimulatedCluster> {
+    const cluster = new SimulatedCluster({ instances: 3, gateways: 1 });
+    onTestFinished(() => cluster[Symbol.dispose]());
+    for (const node of cluster.nodes) node.features = nodeFeatures;
+    cluster.node("vm-a").claims = [missed];
+    await cluster.leader();
+    await cluster.clock.advance(100);
+    await cluster.ask((leader) => leader.addAddress({ address, instance: "vm-a", edge: "lan" }, "test"));
+    cluster.node("vm-a").claims = undefined;
+    await cluster.ask((leader) => leader.updateAddress(address, { standbys }, "ops"));
+    await cluster.clock.advance(2_000);
+    return cluster;
+  }
+
+  it("has turns for the standbys that are not cordoned, and a veto while the leader hears the holder (W6)", async () => {
+    const cluster = await onLan();
+    await cluster.ask((leader) => leader.cordonInstance("vm-b", true, "ops"));
+    cluster.node("vm-c").claims = [missed];
+    const orderAfter = async (ms: number, name = "vm-c") => {
+      await cluster.clock.advance(ms);
+      return cluster.node(name).watched.claims?.[0];
+    };
+    expect(await orderAfter(2_000, "vm-b")).not.toHaveProperty("turn");
+    const first = await orderAfter(0);
+    expect(first).toMatchObject({ turn: 0, veto: expect.any(Number) });
+    expect((await orderAfter(1_000))?.veto).toBeGreaterThan(first?.veto ?? 0);
+    cluster.cutOff.add("vm-a");
+    const last = await orderAfter(2_000);
+    expect(await orderAfter(1_000)).toEqual(last);
+  });
+
+  it("does not fail over to standbys that are cut off themselves (W6)", async () => {
+    const cluster = await onLan();
+    for (const name of standbys) cluster.node(name).claims = [{ ...missed, unanswered: 0, cutOff: true }];
+    silence(cluster, "vm-a", standbys);
+    cluster.cutOff.add("vm-a");
+    expect(await holdersAfter(cluster, 10_000)).toEqual(["vm-a"]);
+  });
+
+  it("is adopted where a host has taken it, unless the holder's claim is newer (W7)", async () => {
+    const cluster = await onLan();
+    cluster.node("vm-c").claims = [{ address, holds: true, unanswered: 0, takenFrom: 0n }];
+    expect(await holdersAfter(cluster, 3_000)).toEqual(["vm-a"]);
+    cluster.node("vm-c").claims = [{ address, holds: true, unanswered: 0, takenFrom: 1n }];
+    expect(await holdersAfter(cluster, 3_000)).toEqual(["vm-c"]);
+    expect(await allRemaps(cluster)).toMatchObject([{ requestedBy: "failover", policy: { follow: true } }]);
+  });
+
+  it.each([
+    ["10.77.0.255", "the broadcast address"],
+    ["10.77.0.0", "the address of the network"],
+    ["10.77.0.12", "private address of vm-b"],
+  ])("can't be %s (X8)", async (text, cause) => {
+    const request = { address: ip(text), instance: "vm-a", edge: "lan" };
+    const answer = await answerTo(await onLan(), (leader) => leader.addAddress(request, "test"));
     expect(answer).toMatchObject({ error: { message: expect.stringContaining(cause) } });
   });
 });

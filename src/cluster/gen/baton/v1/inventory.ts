@@ -167,6 +167,8 @@ export interface Instance {
   cordoned: boolean;
   /** The agent publishes no flow events at present. Trackers have its connections as of its last snapshot. */
   flowsOnDemand: boolean;
+  /** Those of `addresses` that a standby is ready to take over without a leader. */
+  coveredAddresses: string[];
 }
 
 export interface ListInstancesRequest {
@@ -1487,6 +1489,7 @@ function createBaseInstance(): Instance {
     flowsUnknown: false,
     cordoned: false,
     flowsOnDemand: false,
+    coveredAddresses: [],
   };
 }
 
@@ -1527,6 +1530,9 @@ export const Instance: MessageFns<Instance> = {
     }
     if (message.flowsOnDemand !== false) {
       writer.uint32(88).bool(message.flowsOnDemand);
+    }
+    for (const v of message.coveredAddresses) {
+      writer.uint32(162).string(v!);
     }
     return writer;
   },
@@ -1632,6 +1638,14 @@ export const Instance: MessageFns<Instance> = {
             message.flowsOnDemand = reader.bool();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.coveredAddresses.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1662,6 +1676,7 @@ export const Instance: MessageFns<Instance> = {
     message.flowsUnknown = object.flowsUnknown ?? false;
     message.cordoned = object.cordoned ?? false;
     message.flowsOnDemand = object.flowsOnDemand ?? false;
+    message.coveredAddresses = object.coveredAddresses?.map((e) => e) || [];
     return message;
   },
 };

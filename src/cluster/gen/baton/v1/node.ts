@@ -107,7 +107,7 @@ export interface NodeDirective {
 }
 
 /**
- * What a node observes for failovers. It changes nothing in the kernel, so it has no fence and is not saved. Each
+ * What a node observes for failovers. It has no fence. An agent saves one that has `claims`. Each
  * replaces the one before. While it names anything, the node sends its status at least twice a second.
  */
 export interface WatchOrder {
@@ -118,6 +118,71 @@ export interface WatchOrder {
   heartbeat: boolean;
   /** Snapshots that an agent without continuous events is to publish. It reports them in NodeStatus.marks. */
   snapshots: MarkRequest[];
+  claims: ClaimOrder[];
+  /** Addresses that are about to be added. The agent asks its LAN for them, and reports in NodeStatus.claims. */
+  inquiries: LanAddress[];
+  /** Addresses that the agent has taken, and that the cluster does not have on a LAN. The agent gives them up. */
+  dismissed: string[];
+  /** The holders of the addresses for which this agent is a standby. It repeats them in its next hello. */
+  peers: PeerEnd[];
+}
+
+export interface LanAddress {
+  address: string;
+  /** A private address on the device from which the agent asks. */
+  hostAddress: string;
+}
+
+/** Goes to the holder and the standbys of an address of the edges lan and routed. */
+export interface ClaimOrder {
+  address: string;
+  hostAddress: string;
+  /** The holder's. */
+  generation: bigint;
+  /** The standby's place in the order, from 0. Absent: the agent must not take the address over by itself. */
+  turn?:
+    | number
+    | undefined;
+  /** The address whose checks must pass at the standby: this one, or another one of its group. */
+  checked: string;
+  /** As in AgentAddress. */
+  packetSize: number;
+  /** Each new value other than 0 delays a takeover by two seconds. */
+  veto: bigint;
+  /** The `kernel` of the holder's hello, hexadecimal; empty: not known. */
+  holderKernel: string;
+}
+
+export interface ClaimReport {
+  address: string;
+  /** The host answers for the address. */
+  holds: boolean;
+  /** Questions in a row that nobody has answered, up to 3. */
+  unanswered: number;
+  /** Link-layer address of another machine that answers for the address; empty: none. */
+  rival: Buffer;
+  /** The host's own link does not work, or has only just come back. */
+  cutOff: boolean;
+  /** The host has taken the address without a leader, from the holder of this generation. 2^63 - 1: by hand. */
+  takenFrom?:
+    | bigint
+    | undefined;
+  /** From the ClaimOrder at the time of that takeover; empty: not known. */
+  holderKernel: string;
+}
+
+/** Another agent's end of a channel. The fields are those of its hello, and of the device that has `address`. */
+export interface PeerEnd {
+  name: string;
+  address: string;
+  prefixLength: number;
+  linkAddress: Buffer;
+  mtu: number;
+  /** "direct", "vxlan" and so on. */
+  channels: string[];
+  wireguardKey: Buffer;
+  sshKey: Buffer;
+  tunnelAddress: string;
 }
 
 /** Asks an agent to repeat a check of its own host. */
@@ -241,6 +306,8 @@ export interface NodeHello {
     | undefined;
   /** Names of the check commands in the agent's configuration. */
   checks: string[];
+  /** From the last WatchOrder. */
+  peers: PeerEnd[];
 }
 
 export interface Device {
@@ -574,7 +641,11 @@ export interface NodeStatus {
   /** One for each host of the WatchOrder that has answered at least once. */
   hosts: HostReport[];
   /** Absent while the agent publishes flow events and knows all UDP flows. */
-  tracking: TrackingReport | undefined;
+  tracking:
+    | TrackingReport
+    | undefined;
+  /** Leaves out the addresses that the agent holds alone, as its state says. */
+  claims: ClaimReport[];
 }
 
 /** What an agent does not know because it tracks on demand, or has paused tracking. */
@@ -1033,7 +1104,16 @@ export const NodeDirective: MessageFns<NodeDirective> = {
 };
 
 function createBaseWatchOrder(): WatchOrder {
-  return { hosts: [], checks: [], heartbeat: false, snapshots: [] };
+  return {
+    hosts: [],
+    checks: [],
+    heartbeat: false,
+    snapshots: [],
+    claims: [],
+    inquiries: [],
+    dismissed: [],
+    peers: [],
+  };
 }
 
 export const WatchOrder: MessageFns<WatchOrder> = {
@@ -1049,6 +1129,18 @@ export const WatchOrder: MessageFns<WatchOrder> = {
     }
     for (const v of message.snapshots) {
       MarkRequest.encode(v!, writer.uint32(34).fork()).join();
+    }
+    for (const v of message.claims) {
+      ClaimOrder.encode(v!, writer.uint32(82).fork()).join();
+    }
+    for (const v of message.inquiries) {
+      LanAddress.encode(v!, writer.uint32(90).fork()).join();
+    }
+    for (const v of message.dismissed) {
+      writer.uint32(98).string(v!);
+    }
+    for (const v of message.peers) {
+      PeerEnd.encode(v!, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -1098,6 +1190,38 @@ export const WatchOrder: MessageFns<WatchOrder> = {
             message.snapshots.push(MarkRequest.decode(reader, reader.uint32()));
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.claims.push(ClaimOrder.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.inquiries.push(LanAddress.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.dismissed.push(reader.string());
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.peers.push(PeerEnd.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1119,6 +1243,534 @@ export const WatchOrder: MessageFns<WatchOrder> = {
     message.checks = object.checks?.map((e) => CheckRequest.fromPartial(e)) || [];
     message.heartbeat = object.heartbeat ?? false;
     message.snapshots = object.snapshots?.map((e) => MarkRequest.fromPartial(e)) || [];
+    message.claims = object.claims?.map((e) => ClaimOrder.fromPartial(e)) || [];
+    message.inquiries = object.inquiries?.map((e) => LanAddress.fromPartial(e)) || [];
+    message.dismissed = object.dismissed?.map((e) => e) || [];
+    message.peers = object.peers?.map((e) => PeerEnd.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseLanAddress(): LanAddress {
+  return { address: "", hostAddress: "" };
+}
+
+export const LanAddress: MessageFns<LanAddress> = {
+  encode(message: LanAddress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.hostAddress !== "") {
+      writer.uint32(18).string(message.hostAddress);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LanAddress {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLanAddress();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.hostAddress = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<LanAddress>, I>>(base?: I): LanAddress {
+    return LanAddress.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<LanAddress>, I>>(object: I): LanAddress {
+    const message = createBaseLanAddress();
+    message.address = object.address ?? "";
+    message.hostAddress = object.hostAddress ?? "";
+    return message;
+  },
+};
+
+function createBaseClaimOrder(): ClaimOrder {
+  return {
+    address: "",
+    hostAddress: "",
+    generation: 0n,
+    turn: undefined,
+    checked: "",
+    packetSize: 0,
+    veto: 0n,
+    holderKernel: "",
+  };
+}
+
+export const ClaimOrder: MessageFns<ClaimOrder> = {
+  encode(message: ClaimOrder, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.hostAddress !== "") {
+      writer.uint32(18).string(message.hostAddress);
+    }
+    if (message.generation !== 0n) {
+      if (BigInt.asUintN(64, message.generation) !== message.generation) {
+        throw new globalThis.Error("value provided for field message.generation of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.generation);
+    }
+    if (message.turn !== undefined) {
+      writer.uint32(32).uint32(message.turn);
+    }
+    if (message.checked !== "") {
+      writer.uint32(42).string(message.checked);
+    }
+    if (message.packetSize !== 0) {
+      writer.uint32(48).uint32(message.packetSize);
+    }
+    if (message.veto !== 0n) {
+      if (BigInt.asUintN(64, message.veto) !== message.veto) {
+        throw new globalThis.Error("value provided for field message.veto of type uint64 too large");
+      }
+      writer.uint32(56).uint64(message.veto);
+    }
+    if (message.holderKernel !== "") {
+      writer.uint32(66).string(message.holderKernel);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClaimOrder {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClaimOrder();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.hostAddress = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.generation = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.turn = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.checked = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.packetSize = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.veto = reader.uint64() as bigint;
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.holderKernel = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ClaimOrder>, I>>(base?: I): ClaimOrder {
+    return ClaimOrder.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ClaimOrder>, I>>(object: I): ClaimOrder {
+    const message = createBaseClaimOrder();
+    message.address = object.address ?? "";
+    message.hostAddress = object.hostAddress ?? "";
+    message.generation = (object.generation !== undefined && object.generation !== null)
+      ? BigInt(object.generation)
+      : 0n;
+    message.turn = object.turn ?? undefined;
+    message.checked = object.checked ?? "";
+    message.packetSize = object.packetSize ?? 0;
+    message.veto = (object.veto !== undefined && object.veto !== null) ? BigInt(object.veto) : 0n;
+    message.holderKernel = object.holderKernel ?? "";
+    return message;
+  },
+};
+
+function createBaseClaimReport(): ClaimReport {
+  return {
+    address: "",
+    holds: false,
+    unanswered: 0,
+    rival: Buffer.alloc(0),
+    cutOff: false,
+    takenFrom: undefined,
+    holderKernel: "",
+  };
+}
+
+export const ClaimReport: MessageFns<ClaimReport> = {
+  encode(message: ClaimReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.holds !== false) {
+      writer.uint32(16).bool(message.holds);
+    }
+    if (message.unanswered !== 0) {
+      writer.uint32(24).uint32(message.unanswered);
+    }
+    if (message.rival.length !== 0) {
+      writer.uint32(34).bytes(message.rival);
+    }
+    if (message.cutOff !== false) {
+      writer.uint32(40).bool(message.cutOff);
+    }
+    if (message.takenFrom !== undefined) {
+      if (BigInt.asUintN(64, message.takenFrom) !== message.takenFrom) {
+        throw new globalThis.Error("value provided for field message.takenFrom of type uint64 too large");
+      }
+      writer.uint32(48).uint64(message.takenFrom);
+    }
+    if (message.holderKernel !== "") {
+      writer.uint32(58).string(message.holderKernel);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClaimReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClaimReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.holds = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.unanswered = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.rival = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.cutOff = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.takenFrom = reader.uint64() as bigint;
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.holderKernel = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ClaimReport>, I>>(base?: I): ClaimReport {
+    return ClaimReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ClaimReport>, I>>(object: I): ClaimReport {
+    const message = createBaseClaimReport();
+    message.address = object.address ?? "";
+    message.holds = object.holds ?? false;
+    message.unanswered = object.unanswered ?? 0;
+    message.rival = object.rival ?? Buffer.alloc(0);
+    message.cutOff = object.cutOff ?? false;
+    message.takenFrom = (object.takenFrom !== undefined && object.takenFrom !== null)
+      ? BigInt(object.takenFrom)
+      : undefined;
+    message.holderKernel = object.holderKernel ?? "";
+    return message;
+  },
+};
+
+function createBasePeerEnd(): PeerEnd {
+  return {
+    name: "",
+    address: "",
+    prefixLength: 0,
+    linkAddress: Buffer.alloc(0),
+    mtu: 0,
+    channels: [],
+    wireguardKey: Buffer.alloc(0),
+    sshKey: Buffer.alloc(0),
+    tunnelAddress: "",
+  };
+}
+
+export const PeerEnd: MessageFns<PeerEnd> = {
+  encode(message: PeerEnd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.prefixLength !== 0) {
+      writer.uint32(24).uint32(message.prefixLength);
+    }
+    if (message.linkAddress.length !== 0) {
+      writer.uint32(34).bytes(message.linkAddress);
+    }
+    if (message.mtu !== 0) {
+      writer.uint32(40).uint32(message.mtu);
+    }
+    for (const v of message.channels) {
+      writer.uint32(50).string(v!);
+    }
+    if (message.wireguardKey.length !== 0) {
+      writer.uint32(58).bytes(message.wireguardKey);
+    }
+    if (message.sshKey.length !== 0) {
+      writer.uint32(66).bytes(message.sshKey);
+    }
+    if (message.tunnelAddress !== "") {
+      writer.uint32(74).string(message.tunnelAddress);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PeerEnd {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePeerEnd();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.prefixLength = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.linkAddress = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.mtu = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.channels.push(reader.string());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.wireguardKey = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.sshKey = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.tunnelAddress = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<PeerEnd>, I>>(base?: I): PeerEnd {
+    return PeerEnd.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<PeerEnd>, I>>(object: I): PeerEnd {
+    const message = createBasePeerEnd();
+    message.name = object.name ?? "";
+    message.address = object.address ?? "";
+    message.prefixLength = object.prefixLength ?? 0;
+    message.linkAddress = object.linkAddress ?? Buffer.alloc(0);
+    message.mtu = object.mtu ?? 0;
+    message.channels = object.channels?.map((e) => e) || [];
+    message.wireguardKey = object.wireguardKey ?? Buffer.alloc(0);
+    message.sshKey = object.sshKey ?? Buffer.alloc(0);
+    message.tunnelAddress = object.tunnelAddress ?? "";
     return message;
   },
 };
@@ -1602,6 +2254,7 @@ function createBaseNodeHello(): NodeHello {
     features: [],
     receiptCover: undefined,
     checks: [],
+    peers: [],
   };
 }
 
@@ -1667,6 +2320,9 @@ export const NodeHello: MessageFns<NodeHello> = {
     }
     for (const v of message.checks) {
       writer.uint32(178).string(v!);
+    }
+    for (const v of message.peers) {
+      PeerEnd.encode(v!, writer.uint32(242).fork()).join();
     }
     return writer;
   },
@@ -1846,6 +2502,14 @@ export const NodeHello: MessageFns<NodeHello> = {
             message.checks.push(reader.string());
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.peers.push(PeerEnd.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1882,6 +2546,7 @@ export const NodeHello: MessageFns<NodeHello> = {
     message.features = object.features?.map((e) => e) || [];
     message.receiptCover = object.receiptCover ?? undefined;
     message.checks = object.checks?.map((e) => e) || [];
+    message.peers = object.peers?.map((e) => PeerEnd.fromPartial(e)) || [];
     return message;
   },
 };
@@ -3951,6 +4616,7 @@ function createBaseNodeStatus(): NodeStatus {
     sides: [],
     hosts: [],
     tracking: undefined,
+    claims: [],
   };
 }
 
@@ -4030,6 +4696,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.tracking !== undefined) {
       TrackingReport.encode(message.tracking, writer.uint32(218).fork()).join();
+    }
+    for (const v of message.claims) {
+      ClaimReport.encode(v!, writer.uint32(282).fork()).join();
     }
     return writer;
   },
@@ -4247,6 +4916,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.tracking = TrackingReport.decode(reader, reader.uint32());
             continue;
           }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.claims.push(ClaimReport.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4297,6 +4974,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.tracking = (object.tracking !== undefined && object.tracking !== null)
       ? TrackingReport.fromPartial(object.tracking)
       : undefined;
+    message.claims = object.claims?.map((e) => ClaimReport.fromPartial(e)) || [];
     return message;
   },
 };

@@ -1,0 +1,28 @@
+/** `baton addresses take`: has the agent of this host take an address, without a coordinator. */
+import { type Command, Option } from "commander";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { action, addGroup, addressArgument, type Host } from "../command.ts";
+import type { TakeOptions } from "../edges/take.ts";
+
+export function addTake(group: Command, host: Host): void {
+  addGroup(group, {
+    usage: "take",
+    summary: "take a LAN address over on this host, without a coordinator",
+    details:
+      "Run it as root on the instance that is to get the address. Its agent first asks the LAN, and refuses if a machine " +
+      "answers. The next leader adopts the move, or removes an address that the cluster does not have. " +
+      "On a holder that has booted without a leader, it also releases a routed address for announcement.",
+    examples: [{ command: "baton addresses take 10.0.1.100", what: "its holder and the coordinator are dead" }],
+  })
+    .argument("<address>", "public address", addressArgument)
+    .option("--force", "take it even if a machine answers for it; a holder with an agent then gives way")
+    .option("--json", "print JSON: one object or list per line")
+    .addOption(
+      new Option("--directory <directory>", "use the configuration below this directory").env("BATON_DIRECTORY"),
+    )
+    .action(
+      action(host, async (address: IpAddress, options: TakeOptions) =>
+        (await import("../edges/take.ts")).take(host.shell, address, options),
+      ),
+    );
+}

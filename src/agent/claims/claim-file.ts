@@ -1,0 +1,42 @@
+/** What an agent keeps on disk, so that it can act without a leader after a restart. */
+import { join } from "node:path";
+import { z } from "zod";
+import { watchFromBytes, watchToBytes } from "../../cluster/rpc/codec/check-codec.ts";
+import type { SavedClaim } from "../../core/failover/claims.ts";
+import type { WatchOrder } from "../../core/node/state.ts";
+import { addressField } from "../../runtime/config-fields.ts";
+import type { FileCodec } from "../../runtime/state-file.ts";
+
+export interface SavedClaims {
+  readonly order: WatchOrder;
+  readonly claims: readonly SavedClaim[];
+}
+
+/** It also has the requests of `baton addresses take`. */
+export const claimDirectoryIn = (stateDirectory: string): string => join(stateDirectory, "claims");
+export const claimFileIn = (stateDirectory: string): string => join(claimDirectoryIn(stateDirectory), "saved");
+
+const rank = z.object({ generation: z.coerce.bigint(), takeovers: z.int() });
+const claim = {
+  address: addressField,
+  hostAddress: addressField,
+  wasAnswered: z.boolean(),
+  taken: z.exactOptional(rank),
+};
+const content = z.object({ order: z.base64(), claims: z.array(z.object(claim)) });
+
+export const claimFileCodec: FileCodec<SavedClaims> = {
+  encode({ order, claims }) {
+    const value = { order: Buffer.from(watchToBytes(order)).toString("base64"), claims };
+    return Buffer.from(JSON.stringify(value, (_, part: unknown) => (typeof part === "bigint" ? String(part) : part)));
+  },
+  decode(bytes) {
+    try {
+      const saved = content.parse(JSON.parse(Buffer.from(bytes).toString()));
+      const order = watchFromBytes(Buffer.from(saved.order, "base64"));
+      return order.ok ? { ok: true, value: { order: order.value, claims: saved.claims } } : order;
+    } catch {
+      return { ok: false, error: "its content is invalid" };
+    }
+  },
+};

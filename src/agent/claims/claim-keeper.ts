@@ -1,0 +1,124 @@
+/** Connects this host's claims (src/core/failover/claims.ts) with its LANs, its disk and its operator. */
+import { isDeepStrictEqual } from "node:util";
+import { Claims } from "../../core/failover/claims.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { ClaimReport, PeerEnd } from "../../core/node/claim.ts";
+import { type AgentState, noWatch, type WatchOrder } from "../../core/node/state.ts";
+import type { CheckReport } from "../../core/node/status.ts";
+import { copiesDevice } from "../../host/dataplane/agent/on-host-routing.ts";
+import { listDevices } from "../../host/kernel/devices/device.ts";
+import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
+import { KeptState } from "../../runtime/kept-state.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { readStateFile, writeStateFile } from "../../runtime/state-file.ts";
+import { claimFileCodec, claimFileIn, type SavedClaims } from "./claim-file.ts";
+import { ManualTakeovers, type ManualTakeoversParts } from "./manual-takeovers.ts";
+import { Segments } from "./segments.ts";
+
+export interface ClaimKeeperParts extends ManualTakeoversParts {
+  readonly checks: () => readonly CheckReport[];
+  readonly log: Logger;
+}
+
+export class ClaimKeeper implements AsyncDisposable {
+  readonly #parts: ClaimKeeperParts;
+  readonly #segments: Segments;
+  readonly #manual: ManualTakeovers;
+  readonly #kept: KeptState<SavedClaims>;
+  #claims = new Claims(addressesOnDevices);
+  #order = noWatch;
+  #saved: SavedClaims = { order: noWatch, claims: [] };
+  #reported: readonly ClaimReport[] = [];
+  #logged: ReadonlySet<string> = new Set();
+
+  constructor(parts: ClaimKeeperParts) {
+    this.#parts = parts;
+    this.#segments = new Segments(parts.devices);
+    this.#manual = new ManualTakeovers(parts);
+    this.#kept = new KeptState({
+      write: (saved) => writeStateFile(claimFileIn(parts.config.stateDirectory), saved, claimFileCodec),
+      onError: (error) => parts.log.error({ error }, "the claims to addresses are not saved to disk"),
+    });
+  }
+
+  get claims(): Claims {
+    return this.#claims;
+  }
+
+  get peers(): readonly PeerEnd[] {
+    return this.#order.peers ?? [];
+  }
+
+  /** Call it first. Returns the saved watch order. */
+  async load(): Promise<WatchOrder> {
+    const content = await readStateFile(claimFileIn(this.#parts.config.stateDirectory), claimFileCodec);
+    if (content.kind === "damaged") this.#parts.log.error(content.message);
+    if (content.kind === "found") this.#saved = content.value;
+    this.#order = this.#saved.order;
+    this.#claims = new Claims(addressesOnDevices, this.#order, this.#saved.claims);
+    return this.#order;
+  }
+
+  watch(order: WatchOrder): void {
+    const { hosts, checks, heartbeat, claims, peers } = order;
+    const lasting = claims?.map(({ veto: _veto, ...rest }) => rest);
+    this.#order = { hosts, checks, heartbeat, ...(lasting && { claims: lasting }), ...(peers && { peers }) };
+    this.#claims.watch(order);
+  }
+
+  /** `state`: the one that the kernel has. Returns the addresses to announce, and whether the agent must report. */
+  round(state: AgentState, ticks: number): { readonly announced: readonly IpAddress[]; readonly hasNews: boolean } {
+    const [claims, segments, before] = [this.#claims, this.#segments, this.#reported];
+    const byHand = this.#takeByHand(state);
+    segments.read(claims.places, this.#order.claims?.some(({ turn }) => turn !== undefined) === true);
+    const keyOf = ({ address, check }: Pick<CheckReport, "address" | "check">): string => `${address} ${check}`;
+    const passing = new Set(this.#parts.checks().flatMap((result) => (result.passing ? keyOf(result) : [])));
+    const sick = new Set(this.#order.checks.flatMap((request) => (passing.has(keyOf(request)) ? [] : request.address)));
+    const { questions, announced } = claims.round({
+      segmentOf: (address) => segments.of(address),
+      passesChecks: (address) => !sick.has(address),
+      ticks,
+    });
+    for (const question of questions) segments.ask(question);
+    this.#save();
+    this.#reported = claims.reports();
+    const hasNews = !isDeepStrictEqual(before, this.#reported);
+    if (hasNews) this.#log();
+    return { announced: [...announced, ...byHand], hasNews };
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#segments[Symbol.dispose]();
+    await this.#kept[Symbol.asyncDispose]();
+  }
+
+  /** A full disk must not end the agent. */
+  #takeByHand(state: AgentState): readonly IpAddress[] {
+    try {
+      return this.#manual.advance(this.#claims, state);
+    } catch (error) {
+      this.#parts.log.error({ error }, "could not answer baton addresses take");
+      return [];
+    }
+  }
+
+  #save(): void {
+    const saved = { order: this.#order.claims === undefined ? noWatch : this.#order, claims: this.#claims.saved };
+    if (isDeepStrictEqual(saved, this.#saved)) return;
+    this.#saved = saved;
+    this.#kept.keep(saved);
+  }
+
+  #log(): void {
+    const taken = this.#reported.filter(({ takenFrom }) => takenFrom !== undefined);
+    const texts = [...taken.map(({ address }) => `this host has taken ${address} over`), ...this.#claims.troubles()];
+    for (const text of texts) if (!this.#logged.has(text)) this.#parts.log.warn(text);
+    this.#logged = new Set(texts);
+  }
+}
+
+function addressesOnDevices(): ReadonlySet<IpAddress> {
+  using routes = openRouteSocket();
+  const devices = listDevices(routes).filter(({ name }) => name !== copiesDevice);
+  return new Set(devices.flatMap(({ addresses }) => addresses.map(({ address }) => address)));
+}

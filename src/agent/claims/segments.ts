@@ -1,0 +1,120 @@
+/** The LANs on which this host has claims: sends its questions, and gathers what has arrived for each round. */
+import type { LinkHealth, Question, Sighting } from "../../core/failover/claim.ts";
+import type { Segment } from "../../core/failover/claims.ts";
+import { LinkWatch } from "../../core/failover/link-watch.ts";
+import { type AddressFamily, familyOf, type IpAddress, networkOf } from "../../core/flow/address.ts";
+import type { LanAddress } from "../../core/node/claim.ts";
+import { segmentDevice } from "../../host/dataplane/agent/client-devices.ts";
+import { questionFrame } from "../../host/dataplane/packets/neighbour-question.ts";
+import { hasCarrier, type NetworkDevice } from "../../host/kernel/devices/device.ts";
+import { KernelError } from "../../host/kernel/kernel-error.ts";
+import { defaultHops } from "../../host/kernel/routing/default-route.ts";
+import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
+import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
+import { NeighbourSocket } from "../../host/kernel/sockets/neighbour-socket.ts";
+
+interface Listening {
+  readonly sockets: Map<AddressFamily, NeighbourSocket>;
+  readonly watch: LinkWatch;
+  device: NetworkDevice;
+  link: LinkHealth;
+  seen: ReadonlyMap<IpAddress, readonly Sighting[]>;
+  router?: LanAddress | undefined;
+}
+
+export class Segments implements Disposable {
+  readonly #devices: () => readonly NetworkDevice[];
+  readonly #routes = openRouteSocket();
+  readonly #frames = new FrameSocket();
+  /** By the index of the device. */
+  readonly #listening = new Map<number, Listening>();
+  readonly #ofAddress = new Map<IpAddress, Listening>();
+
+  constructor(devices: () => readonly NetworkDevice[]) {
+    this.#devices = devices;
+  }
+
+  /** Begins a round. Only a standby asks its router whether its link works. */
+  read(places: readonly LanAddress[], isStandby: boolean): void {
+    const devices = places.length === 0 ? [] : this.#devices();
+    this.#ofAddress.clear();
+    for (const { address, hostAddress } of places) {
+      const device = segmentDevice(devices, address, hostAddress);
+      if (device === undefined) continue;
+      const known = this.#listening.get(device.index);
+      const listening = known ?? { sockets: new Map(), watch: new LinkWatch(), device, link: "down", seen: new Map() };
+      this.#listening.set(device.index, Object.assign(listening, { device }));
+      this.#ofAddress.set(address, listening);
+    }
+    const used = new Set(this.#ofAddress.values());
+    const own = new Set(devices.map(({ linkAddress }) => linkAddress));
+    for (const [index, listening] of this.#listening) {
+      if (used.has(listening)) this.#receive(listening, own, isStandby);
+      else {
+        for (const socket of listening.sockets.values()) socket[Symbol.dispose]();
+        this.#listening.delete(index);
+      }
+    }
+  }
+
+  of(address: IpAddress): Segment {
+    const { link = "down", device, seen } = this.#ofAddress.get(address) ?? {};
+    return { link, linkAddress: device?.linkAddress ?? "", sightings: seen?.get(address) ?? [] };
+  }
+
+  ask(question: Question): void {
+    const listening = this.#ofAddress.get(question.address);
+    if (listening === undefined) return;
+    const hostAddress = neighbourOf(question.address, listening.device) ?? question.hostAddress;
+    this.#send({ ...question, hostAddress }, listening);
+  }
+
+  [Symbol.dispose](): void {
+    this.read([], false);
+    this.#routes[Symbol.dispose]();
+    this.#frames[Symbol.dispose]();
+  }
+
+  #receive(listening: Listening, own: ReadonlySet<string>, isStandby: boolean): void {
+    const { sockets, watch, device, router } = listening;
+    const all = [...sockets.values()].flatMap((socket) => socket.receive()).filter(({ from }) => !own.has(from));
+    listening.seen = Map.groupBy(all, ({ address }) => address);
+    const holders = new Set(all.filter(({ address }) => this.#ofAddress.has(address)).map(({ from }) => from));
+    const isRouter = ({ address, from }: Sighting): boolean => address === router?.address && !holders.has(from);
+    const heard = all.some(isRouter) ? "router" : all.length > 0 || router === undefined ? "others" : "nobody";
+    listening.link = watch.round({ hasCarrier: hasCarrier(this.#routes, device.index), heard });
+    if (!watch.asksRouter) return;
+    if (heard !== "nobody") listening.router = isStandby ? routerAt(device) : undefined;
+    if (listening.router !== undefined) this.#send(listening.router, listening);
+  }
+
+  #send(question: Question, { device, sockets }: Listening): void {
+    if (device.linkAddress === "") return;
+    const family = familyOf(question.address);
+    try {
+      if (!sockets.has(family)) sockets.set(family, new NeighbourSocket(device.index, family));
+      this.#frames.send(questionFrame(question, device.linkAddress), device.index);
+    } catch (error) {
+      // The next round finds that the device is gone.
+      if (!(error instanceof KernelError && error.errno === "ENODEV")) throw error;
+    }
+  }
+}
+
+/** Another address of the device, in whose network the address is. */
+export function neighbourOf(address: IpAddress, { addresses }: NetworkDevice): IpAddress | undefined {
+  return addresses.find(
+    ({ address: own, prefixLength }) =>
+      prefixLength < (familyOf(own) === 4 ? 32 : 128) &&
+      own !== address &&
+      familyOf(own) === familyOf(address) &&
+      networkOf(own, prefixLength) === networkOf(address, prefixLength),
+  )?.address;
+}
+
+function routerAt(device: NetworkDevice): LanAddress | undefined {
+  return defaultHops().flatMap((address) => {
+    const hostAddress = neighbourOf(address, device);
+    return hostAddress === undefined ? [] : { address, hostAddress };
+  })[0];
+}

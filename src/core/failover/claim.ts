@@ -1,0 +1,234 @@
+/**
+ * One host's *claim* to one address on a LAN: whether the host may answer for it. It needs no coordinator.
+ *
+ * The host asks the segment for the address in *rounds*, four a second. Every kernel that has the address answers, also
+ * without an agent. A holder's questions carry its *rank*, so of two holders the older one finds out and gives way.
+ * The waits count rounds and not time, so a pause of this process makes no address look free.
+ */
+import { type ClaimOrder, type ClaimReport, type LanAddress, questionsMin } from "../node/claim.ts";
+
+export interface Rank {
+  readonly generation: bigint;
+  /** Takeovers without a leader since that generation. */
+  readonly takeovers: number;
+}
+
+/** An answer, an announcement, or a question with a rank, from another machine. */
+export interface Sighting extends Pick<LanAddress, "address"> {
+  /** Link-layer address. */
+  readonly from: string;
+  /** False: the sender has given way, and still has connections. */
+  readonly holds: boolean;
+  readonly rank?: Rank;
+}
+
+export interface Question extends LanAddress {
+  /** Link-layer address. Absent: all machines. */
+  readonly to?: string;
+  readonly claim?: { readonly rank: Rank; readonly holds: boolean };
+}
+
+/** `doubtful`: the device has a carrier, but this host may be cut off. */
+export type LinkHealth = "works" | "doubtful" | "down";
+
+export interface RoundFacts {
+  readonly sightings: readonly Sighting[];
+  readonly link: LinkHealth;
+  readonly linkAddress: string;
+  /** The checks of the address pass here. */
+  readonly isHealthy: boolean;
+  /** Quarters of a second since the last round. */
+  readonly ticks: number;
+  /** Between two questions of a holder. */
+  readonly pauseTicks: number;
+}
+
+export interface RoundResult {
+  readonly question?: Question;
+  /** Neighbours may have learnt another machine's link-layer address. */
+  readonly announces: boolean;
+}
+
+/** An operator's claim is newer than all that a leader has ordered. */
+export const byHandGeneration = 2n ** 63n - 1n;
+/** For the first standby. It is more than {@link questionsMin}, so a holder that starts at the same time comes first. */
+const takeoverRounds = 5;
+const roundsPerTurn = 3;
+const vetoRounds = 8;
+/** Rounds without a carrier after which a standby is about to take over. */
+const unpluggedRounds = 4;
+/** Source and target of a remap both answer for a moment. */
+const overlapTicks = 8;
+/** After a takeover, the former holder has this time to come back before its clients get resets. */
+const quietTicks = 40;
+/** A host that has given way waits this long for a leader to have its connections followed. */
+const waitingTicks = 240;
+const noWaits = { pause: 0, overlap: 0, conflict: 0, veto: 0, quiet: 0, waiting: 0 };
+
+export class Claim {
+  place: LanAddress;
+  /** The generation with which the applied state tells this host to announce the address. */
+  ordered: bigint | undefined;
+  order: ClaimOrder | undefined;
+  /** Set from a takeover until a leader has adopted it. */
+  taken: Rank | undefined;
+  /** Silence proves nothing on a network that has never brought an answer. */
+  wasAnswered = false;
+  #holds = false;
+  #hasAsked = false;
+  #unanswered = 0;
+  #rival: string | undefined;
+  #heard: Rank | undefined;
+  #holderKernel: string | undefined;
+  #link: LinkHealth = "works";
+  #downRounds = 0;
+  /** Ticks that are left of each wait. */
+  readonly #left = { ...noWaits };
+
+  constructor(place: LanAddress) {
+    this.place = place;
+  }
+
+  get holds(): boolean {
+    return this.#holds;
+  }
+
+  /** The host has the address, or takes it as soon as nobody answers. */
+  get wants(): boolean {
+    return this.ordered !== undefined || this.taken !== undefined;
+  }
+
+  /** Packets of unknown connections may belong to another host, so this one must not reset them. */
+  get isQuiet(): boolean {
+    return !this.#holds || this.#left.quiet > 0;
+  }
+
+  get isFree(): boolean {
+    return this.#unanswered >= questionsMin;
+  }
+
+  get report(): ClaimReport {
+    const rival = this.#holds && this.#left.conflict > 0 ? undefined : this.#rival;
+    return {
+      address: this.place.address,
+      holds: this.#holds,
+      unanswered: this.#holds ? 0 : Math.min(this.#unanswered, questionsMin),
+      ...(rival !== undefined && { rival }),
+      ...(this.#link !== "works" && { cutOff: true }),
+      ...(this.#holds && this.taken && { takenFrom: this.taken.generation }),
+      ...(this.taken && this.#holderKernel && { holderKernel: this.#holderKernel }),
+    };
+  }
+
+  /** Holds the address without asking. */
+  hold(): void {
+    this.#holds = true;
+    this.#rival = undefined;
+    Object.assign(this.#left, { pause: overlapTicks, overlap: overlapTicks, quiet: 0, waiting: 0 });
+  }
+
+  release(): void {
+    this.#holds = false;
+    this.#hasAsked = false;
+    this.#unanswered = 0;
+    this.#left.waiting = 0;
+  }
+
+  veto(): void {
+    this.#left.veto = vetoRounds;
+  }
+
+  takeByHand(isForced: boolean): void {
+    this.release();
+    this.#rival = undefined;
+    this.taken = this.#rankAfter(byHandGeneration);
+    if (isForced) this.#begin();
+  }
+
+  round(facts: RoundFacts): RoundResult {
+    for (const wait of Object.keys(noWaits) as (keyof typeof noWaits)[])
+      this.#left[wait] = Math.max(0, this.#left[wait] - facts.ticks);
+    const [held, hadRival] = [this.#holds, this.#rival !== undefined];
+    this.#listen(facts);
+    const hasWon = held && this.#defend(facts);
+    if (!held) this.#await(facts);
+    const question = this.#question(facts);
+    this.#hasAsked = question !== undefined;
+    const isAloneAgain = hadRival && this.#rival === undefined;
+    return { ...(question && { question }), announces: this.#holds && (!held || hasWon || isAloneAgain) };
+  }
+
+  get #rank(): Rank {
+    return this.taken ?? { generation: this.ordered ?? 0n, takeovers: 0 };
+  }
+
+  #rankAfter(known: bigint): Rank {
+    const { generation = 0n, takeovers = 0 } = this.#heard ?? {};
+    return generation < known ? { generation: known, takeovers: 1 } : { generation, takeovers: takeovers + 1 };
+  }
+
+  #listen({ sightings, link }: RoundFacts): void {
+    const holders = sightings.filter(({ holds }) => holds);
+    const from = holders.at(-1)?.from;
+    this.#link = link;
+    this.#downRounds = link === "down" ? this.#downRounds + 1 : 0;
+    this.#heard = holders.findLast(({ rank }) => rank !== undefined)?.rank ?? this.#heard;
+    if (from !== undefined && !(this.#holds && this.#left.overlap > 0)) {
+      if (this.#rival === undefined) Object.assign(this.#left, { conflict: overlapTicks, pause: 0 });
+      this.#rival = from;
+      this.#unanswered = 0;
+      this.wasAnswered ||= holders.some(({ rank }) => rank === undefined);
+    } else if (link === "down" || (link === "doubtful" && this.order !== undefined && !this.wants))
+      this.#unanswered = 0;
+    else if (this.#hasAsked) this.#unanswered++;
+    if (this.isFree) this.#rival = undefined;
+  }
+
+  /** Returns whether an older holder has appeared. */
+  #defend({ sightings, linkAddress }: RoundFacts): boolean {
+    const ranked = this.#left.overlap > 0 ? [] : sightings.filter(({ rank }) => rank !== undefined);
+    const isOutranked = ranked.some((other) => other.holds && outranks(other, this.#rank, linkAddress));
+    // When the cable is back, this host must not answer before it has asked.
+    if (isOutranked || (this.order !== undefined && this.#downRounds >= unpluggedRounds)) {
+      this.release();
+      this.#left.waiting = waitingTicks;
+      return false;
+    }
+    if (ranked.length > 0 && this.taken !== undefined) this.#left.quiet = quietTicks;
+    return ranked.some(({ holds }) => holds);
+  }
+
+  #await({ isHealthy }: RoundFacts): void {
+    if (this.#rival !== undefined) this.taken = undefined;
+    if (this.wants) {
+      if (this.isFree) this.#begin();
+      return;
+    }
+    const { turn, generation = 0n } = this.order ?? {};
+    if (turn === undefined || !this.wasAnswered || !isHealthy || this.#left.veto > 0) return;
+    if (this.#unanswered < takeoverRounds + turn * roundsPerTurn) return;
+    this.taken = this.#rankAfter(generation);
+    this.#holderKernel = this.taken.generation === generation ? this.order?.holderKernel : undefined;
+    this.#begin();
+  }
+
+  #begin(): void {
+    this.hold();
+    Object.assign(this.#left, { pause: 0, overlap: 0, quiet: this.taken === undefined ? 0 : quietTicks });
+  }
+
+  #question({ link, pauseTicks }: RoundFacts): Question | undefined {
+    const holds = this.#holds;
+    if (link === "down" || (holds && this.#left.pause > 0 && this.#rival === undefined)) return undefined;
+    this.#left.pause = pauseTicks;
+    const to = holds || this.#unanswered > 0 ? undefined : this.#rival;
+    const isRanked = holds || (this.ordered !== undefined && this.#left.waiting > 0);
+    return { ...this.place, ...(to && { to }), ...(isRanked && { claim: { rank: this.#rank, holds } }) };
+  }
+}
+
+function outranks({ rank, from }: Sighting, own: Rank, linkAddress: string): boolean {
+  if (rank === undefined) return false;
+  if (rank.generation !== own.generation) return rank.generation > own.generation;
+  return rank.takeovers === own.takeovers ? from > linkAddress : rank.takeovers > own.takeovers;
+}

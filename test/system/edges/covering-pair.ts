@@ -1,0 +1,152 @@
+/**
+ * The two machines of docs/lan.md as each other's standbys. keepalived with its default timers has a second address on them,
+ * so every fault hits both at the same moment. Neither address moves back by itself.
+ */
+import { spawn } from "node:child_process";
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, vi } from "vitest";
+import { runCommand } from "../../../services/lab/command.ts";
+import { hostOf } from "../../../services/lab/lab.ts";
+import { Client } from "../../../services/lab/traffic/driver.ts";
+import { repositoryRoot } from "../../check/files.ts";
+import { type Initialized, type TypedCluster, waitMs } from "../secure/typed-cluster.ts";
+
+export const address = "10.77.0.100";
+export const controlAddress = "10.77.0.101";
+export const patiently = { timeout: waitMs, interval: 200 };
+
+export type Machine = "vm-a" | "vm-b";
+export type Fault = "killed" | "unplugged" | "rebooted";
+export const otherOf = (host: Machine): Machine => (host === "vm-a" ? "vm-b" : "vm-a");
+const servicesOf = (host: Machine) => (host === "vm-a" ? ["agent", "coordinator", "tracker", "nats"] : ["agent"]);
+
+export class CoveringPair {
+  readonly cluster: TypedCluster;
+  #groups = 0;
+
+  constructor(cluster: TypedCluster) {
+    this.cluster = cluster;
+  }
+
+  /** vm-a is the only control host, and holds both addresses. */
+  async start(): Promise<void> {
+    const { cluster } = this;
+    this.#startKeepalived("vm-a");
+    const init = ["init", "--agent", "--agents", "vm-b", "--directory", cluster.at("vm-a")];
+    const first = await cluster.done<Initialized>("vm-a", init);
+    cluster.start("vm-a", first);
+    await cluster.join("vm-b", first.joins[0]?.command ?? "");
+    await cluster.eventually("vm-a", ["addresses", "add", address, "--instance", "vm-a", "--edge", "lan"]);
+    await vi.waitUntil(() => this.has("vm-a", controlAddress), patiently);
+    this.#startKeepalived("vm-b");
+  }
+
+  async guard(): Promise<void> {
+    await this.cluster.eventually("vm-a", ["addresses", "set", address, "--standby", "vm-a,vm-b"]);
+    await this.settled("vm-a");
+  }
+
+  exec(host: string, ...words: readonly string[]): Promise<string> {
+    return runCommand("ip", ["netns", "exec", hostOf(this.cluster.lab, host).namespace, ...words]);
+  }
+
+  async has(host: Machine, which = address): Promise<boolean> {
+    return (await this.exec(host, "ip", "-o", "address", "show", "eth0")).includes(` ${which}/`);
+  }
+
+  /** Opens connections, and returns their group. */
+  async connect(): Promise<string> {
+    const group = `group-${++this.#groups}`;
+    await this.cluster.connect(group, address);
+    return group;
+  }
+
+  async status(): Promise<string> {
+    return (await this.cluster.run("vm-a", ["status"])).stdout.replace(/\s+/g, " ");
+  }
+
+  /** The leader knows the holder, no remap is open, and the cluster would survive either machine. */
+  async settled(holder: Machine): Promise<void> {
+    await this.adopted(holder);
+    const promise = /is healthy.* 0 open remaps.*packets still flow/;
+    await vi.waitFor(async () => expect(await this.status()).toMatch(promise), patiently);
+    expect(await this.has(otherOf(holder))).toBe(false);
+  }
+
+  async adopted(instance: Machine): Promise<void> {
+    const listed = () => this.cluster.eventually("vm-a", ["addresses"]);
+    await vi.waitFor(async () => expect(await listed()).toMatchObject([{ instance }]), patiently);
+  }
+
+  async fail(host: Machine, fault: Fault): Promise<void> {
+    if (fault === "unplugged") return await this.#setCable(host, "down");
+    if (fault === "rebooted") for (const service of servicesOf(host)) await this.cluster.stop(host, service);
+    await this.cluster.powerOff(host);
+  }
+
+  async mend(host: Machine, fault: Fault): Promise<void> {
+    if (fault === "unplugged") return await this.#setCable(host, "up");
+    await this.cluster.powerOn(host);
+    await this.exec(host, "nft", "-f", join(repositoryRoot, "packaging/systemd/agent-gate.nft"));
+    for (const service of servicesOf(host)) await this.cluster.restart(host, service);
+    this.#startKeepalived(host);
+  }
+
+  /** Fails the holder. Returns the longest time in which no new connection was answered, for baton and for keepalived. */
+  async outagesMs(holder: Machine, fault: Fault): Promise<{ baton: number; keepalived: number }> {
+    await using subject = new Client(this.cluster.inside("client1"));
+    await using control = new Client(this.cluster.inside("client1"));
+    await Promise.all([subject.visit(address, 50), control.visit(controlAddress, 50)]);
+    const answersOf = async (client: Client, name: Machine): Promise<number[]> =>
+      (await client.report()).visits.filter(({ server }) => server === name).map(({ atMs, tookMs }) => atMs + tookMs);
+    const answered = async (name: Machine): Promise<void> => {
+      for (const client of [subject, control])
+        await expect.poll(() => answersOf(client, name), patiently).not.toEqual([]);
+    };
+    await answered(holder);
+    await this.fail(holder, fault);
+    await answered(otherOf(holder));
+    const gapOf = async (client: Client): Promise<number> =>
+      Math.round(
+        Math.min(...(await answersOf(client, otherOf(holder)))) - Math.max(...(await answersOf(client, holder))),
+      );
+    return { baton: await gapOf(subject), keepalived: await gapOf(control) };
+  }
+
+  /** The router asks for the address again and again, as some neighbour of a busy segment does. */
+  provoke(): Disposable {
+    const router = this.cluster.lab.plan.hosts.find(({ role }) => role !== "instance" && role !== "client");
+    const [program, ...prefix] = this.cluster.inside(router?.name ?? "");
+    const child = spawn(
+      program,
+      [...prefix, "sh", "-c", `while sleep 0.1; do ip neighbour flush to ${address}; done`],
+      { stdio: "ignore" },
+    );
+    return { [Symbol.dispose]: () => void child.kill("SIGKILL") };
+  }
+
+  async #setCable(host: Machine, state: "up" | "down"): Promise<void> {
+    const { lab } = this.cluster;
+    for (const { port } of hostOf(lab, host).cables)
+      await runCommand("ip", ["-n", lab.plan.fabricNamespace, "link", "set", port, state]);
+  }
+
+  /** It ends with its host's namespace. */
+  #startKeepalived(host: Machine): void {
+    const file = (ending: string): string => join(this.cluster.directory, `keepalived-${host}.${ending}`);
+    const settings = [
+      "interface eth0",
+      "virtual_router_id 51",
+      "nopreempt",
+      "virtual_ipaddress {",
+      controlAddress,
+      "}",
+    ];
+    writeFileSync(file("conf"), `vrrp_instance pair {\n${settings.join("\n")}\n}\n`);
+    for (const ending of ["pid", "vrrp"]) rmSync(file(ending), { force: true });
+    const [program, ...prefix] = this.cluster.inside(host);
+    const files = ["-f", file("conf"), "-p", file("pid"), "-r", file("vrrp")];
+    spawn(program, [...prefix, "keepalived", "--dont-fork", "--vrrp", "--no-syslog", ...files], { stdio: "ignore" });
+  }
+}
