@@ -120,7 +120,7 @@ export class Takeovers {
     const request = {
       address,
       target,
-      policy: { ...defaultPolicy, follow, skipChecks: true } as const,
+      policy: { ...defaultPolicy, follow },
       failover,
       ...origin,
     };
