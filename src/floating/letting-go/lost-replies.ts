@@ -10,6 +10,8 @@ import type { Signs } from "./signs.ts";
 const retries = { min: 2, certain: 5 } as const;
 /** A client's first retransmission comes within this time. Keep-alive packets with a byte of data come later. */
 const firstRepeatMs = 1_500;
+/** A living client has repeated its data by the time of so many retransmissions. */
+const silentAfter = 3;
 /** The time for an answer to a retransmission, and the shortest time from the first retransmission to the one that decides. */
 const answerMs = 450;
 const cutAfterMs = 1_600;
@@ -89,11 +91,14 @@ export class LostReplies {
     return nowMs - sinceMs >= cutAfterMs && retriedMs - sinceMs >= answerMs && nowMs - retriedMs >= answerMs;
   }
 
-  #extend({ id, unanswered, advances, repeats }: Signs, nowMs: number): History {
+  #extend(signs: Signs, nowMs: number): History {
+    const { id, unanswered, advances, isGuess } = signs;
     const history = this.#histories.get(id);
     if (history === undefined)
       return { firstMs: nowMs, advancedMs: Number.NEGATIVE_INFINITY, unanswered, stall: undefined };
     const { stall } = history;
+    const wasSilent = unanswered > silentAfter && !stall?.repeats;
+    const repeats = signs.repeats && !(isGuess && wasSilent);
     const mayRepeat =
       stall !== undefined || unanswered > 0 || nowMs - Math.max(history.firstMs, history.advancedMs) <= firstRepeatMs;
     if (unanswered < history.unanswered || (advances && unanswered === 0)) {

@@ -18,6 +18,8 @@ export interface Changes {
   readonly advances: boolean;
   /** The client has sent only data that the socket already had. */
   readonly repeats: boolean;
+  /** `repeats` comes from the counters of a whole container, so another client may have caused it. */
+  readonly isGuess?: boolean;
 }
 
 export interface Signs extends Queues, Changes {
@@ -58,5 +60,6 @@ export function changesInContainer(before: Queues | undefined, now: Queues, hint
       now.unreadBytes < before.unreadBytes || now.unsentBytes > before.unsentBytes || (flows && now.unreadBytes === 0),
     advances: flows || now.unsentBytes < before.unsentBytes,
     repeats: hints.getsRepeats && now.unanswered > 0,
+    isGuess: true,
   };
 }

@@ -52,6 +52,10 @@ describe("the judges of a drain", () => {
     ["a connection that this host has opened", [() => ({ unreadBytes: 80, port: undefined })]],
     ["a few dead clients", [...many(3, dead), ...many(3, idle)]],
     ["nothing but a few dead clients", many(3, dead)],
+    [
+      "a container's dead client while others repeat data",
+      [idle, (ms) => ({ ...dead(ms), isGuess: true, repeats: ms > 3_000 })],
+    ],
     ["a small share of dead clients", [...many(9, dead), ...many(200, idle)]],
     ["keep-alive packets with data", [(ms) => ({ repeats: ms % 2_000 === 0 })]],
     ["one lost reply", [until(500, unreached, working)]],
