@@ -1,18 +1,8 @@
 /** The driver for AWS. A public address is an Elastic IP, and a private one a secondary address of a network interface. */
 import { z } from "zod";
 import { familyOf, type IpAddress, isPrivateAddress, parseIpAddress } from "../../src/core/flow/address.ts";
-import { change, read, refusal, type ShippedProgram, type Surroundings, type Tool } from "./provider-tool.ts";
-
-const tool: Tool = {
-  program: "aws",
-  // A repetition by the tool could come after the coordinator has lost its lease.
-  variables: { AWS_MAX_ATTEMPTS: "1", AWS_PAGER: "" },
-  judge(stderr) {
-    const code = /An error occurred \(([A-Za-z][\w.]*)\)/.exec(stderr)?.[1];
-    if (code === undefined || /Internal|Unavailable|Timeout/.test(code)) return undefined;
-    return /^(RequestLimitExceeded|Throttling)/.test(code) ? "later" : "refused";
-  },
-};
+import { change, read } from "./aws-tool.ts";
+import { refusal, type ShippedProgram, type Surroundings } from "./driver.ts";
 
 const elasticForm = z.object({
   Addresses: z.array(
@@ -67,7 +57,7 @@ export const aws: ShippedProgram = {
       allocation === undefined
         ? ["assign-private-ip-addresses", "--private-ip-addresses", address, "--allow-reassignment"]
         : ["associate-address", "--allocation-id", allocation, "--private-ip-address", own, "--allow-reassociation"];
-    return await change(tool, ec2([...request, "--network-interface-id", target.NetworkInterfaceId], around), around);
+    return await change([...request, "--network-interface-id", target.NetworkInterfaceId], around);
   },
 };
 
@@ -80,8 +70,8 @@ async function elasticIp(
   address: IpAddress,
   around: Surroundings,
 ): Promise<z.infer<typeof elasticForm>["Addresses"][0]> {
-  const args = ec2(["describe-addresses", "--filters", `Name=public-ip,Values=${address}`], around);
-  const [found] = (await read(tool, args, elasticForm, around)).Addresses;
+  const args = ["describe-addresses", "--filters", `Name=public-ip,Values=${address}`];
+  const [found] = (await read(args, elasticForm, around)).Addresses;
   if (found === undefined) throw refusal(`the account has no Elastic IP ${address} in this region`);
   return found;
 }
@@ -96,18 +86,12 @@ async function interfacesWith(
     `Name=addresses.private-ip-address,Values=${address}`,
     ...(vpc ? [`Name=vpc-id,Values=${vpc}`] : []),
   ];
-  const args = ec2(["describe-network-interfaces", "--filters", ...filters], around);
-  const found = (await read(tool, args, interfaceForm, around)).NetworkInterfaces;
+  const args = ["describe-network-interfaces", "--filters", ...filters];
+  const found = (await read(args, interfaceForm, around)).NetworkInterfaces;
   const networks = [...new Set(found.map(({ VpcId }) => VpcId))];
   if (networks.length > 1)
     throw refusal(`${address} exists in ${networks.join(" and ")}: set BATON_AWS_VPC to one of them`);
   return found;
-}
-
-/** Debian 12's version of the tool does not read the variables for the endpoint. */
-function ec2(args: readonly string[], { env }: Surroundings): string[] {
-  const endpoint = env["AWS_ENDPOINT_URL_EC2"] || env["AWS_ENDPOINT_URL"];
-  return ["ec2", ...args, "--output", "json", ...(endpoint ? ["--endpoint-url", endpoint] : [])];
 }
 
 function addressesIn(texts: readonly string[]): IpAddress[] {

@@ -15,12 +15,13 @@ export interface ProgramRun {
   /** The exit code, or why there is none, as in "did not finish within 100 ms". */
   readonly end: number | string;
   readonly stdout: string;
-  /** Only its end. */
+  /** Only its beginning and its end. */
   readonly stderr: string;
 }
 
 const stdoutCharactersMax = 16 * 1024 * 1024;
-const stderrCharactersMax = 600;
+/** Of each end. Some programs name the cause first, and others last. */
+const stderrCharactersMax = 400;
 
 /** Ends the program and the processes that it has started if the time is up. Throws only the abort reason. */
 export async function runProgram(
@@ -45,7 +46,9 @@ export async function runProgram(
     if (stdout.length > stdoutCharactersMax) stop(`printed more than ${stdoutCharactersMax} characters`);
   });
   child.stderr.setEncoding("utf8").on("data", (piece: string) => {
-    stderr = `${stderr}${piece}`.slice(-stderrCharactersMax);
+    stderr += piece;
+    if (stderr.length > 2 * stderrCharactersMax)
+      stderr = `${stderr.slice(0, stderrCharactersMax)}…${stderr.slice(-stderrCharactersMax)}`;
   });
   // A program need not read its input.
   child.stdin.on("error", () => undefined).end(input);

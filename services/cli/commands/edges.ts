@@ -16,7 +16,8 @@ export function registerEdges(program: Command, host: Host): void {
   addGroup(group, {
     usage: "test",
     summary: "check a driver against the contract",
-    details: "Run it on a control host. Without --to it moves nothing.",
+    details:
+      "Run it as root on a control host. Without --config, the driver has the rights of the coordinator's unit. Without --to it moves nothing.",
     exitCodes: "0 all checks passed, 1 one has failed",
     examples: [
       { command: "baton edges test aws 203.0.113.10", what: "check the driver and its credentials" },

@@ -8,8 +8,8 @@ import {
   type ShippedDriver,
 } from "../../../src/core/remap/edges/driver-contract.ts";
 import { aws } from "../../drivers/aws.ts";
+import { Declined, type ShippedProgram } from "../../drivers/driver.ts";
 import { hetzner } from "../../drivers/hetzner.ts";
-import { Declined, type ShippedProgram } from "../../drivers/provider-tool.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";

@@ -10,6 +10,7 @@ import { CommandFailed } from "../failure.ts";
 import { paint } from "../render/text.ts";
 import type { Shell } from "../shell.ts";
 import { checkContract } from "./contract.ts";
+import { coordinatorSettings, runWithSettings } from "./unit.ts";
 
 export interface TestOptions {
   readonly json?: true;
@@ -20,13 +21,25 @@ export interface TestOptions {
 const usualFile = "/etc/baton/coordinator.yaml";
 
 export async function testDriver(
-  { terminal, clock, signal }: Shell,
+  { terminal, clock, signal, env }: Shell,
   edge: string,
   address: IpAddress | undefined,
   { json, config, to }: TestOptions,
 ): Promise<ExitCode> {
   if (to !== undefined && address === undefined)
     throw new CommandFailed(exitCodes.wrongUsage, "--to needs an address", "name a spare one after the driver");
+  const unit = config === undefined ? coordinatorSettings(env) : undefined;
+  if (unit !== undefined) {
+    if (!json) terminal.note("The driver runs with the rights and the environment of baton-coordinator.service.");
+    const options = [...(json ? ["--json"] : []), ...(to === undefined ? [] : ["--to", to])];
+    return await runWithSettings(unit, [
+      "edges",
+      "test",
+      edge,
+      ...(address === undefined ? [] : [address]),
+      ...options,
+    ]);
+  }
   const drivers = driverSettings(configuredDrivers(config));
   const settings = drivers.get(edge);
   if (settings === undefined)

@@ -64,7 +64,8 @@ function move(cloud: Cloud, address: CloudAddress | undefined, own: string | und
   if (address.holder !== undefined && mayTake !== "true") return failure(400, "Resource.AlreadyAssociated");
   const replies = {
     accept: answer({ return: "true" }),
-    refuse: failure(403, "UnauthorizedOperation"),
+    // EC2 appends a long encoded text to a denial.
+    refuse: failure(403, "UnauthorizedOperation", "x".repeat(2_000)),
     throttle: failure(503, "RequestLimitExceeded"),
     hang: "hang",
   } as const;
@@ -84,11 +85,11 @@ function answer(content: object): Reply {
   return { status: 200, type: "text/xml", body: xml({ Response: content }) };
 }
 
-function failure(status: number, Code: string): Reply {
+function failure(status: number, Code: string, details = ""): Reply {
   return {
     status,
     type: "text/xml",
-    body: xml({ Response: { Errors: { Error: { Code, Message: "The lab says so." } } } }),
+    body: xml({ Response: { Errors: { Error: { Code, Message: `The lab says so. ${details}` } } } }),
   };
 }
 

@@ -7,7 +7,7 @@ import { defaultPolicy } from "../../core/api/policy.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Place } from "../../core/inventory/inventory.ts";
 import { type AddressRemaps, holderOf } from "../../core/remap/address-remaps.ts";
-import { type Drift, driftOf, inDoubt, isMoving } from "../../core/remap/edges/drift.ts";
+import { type Drift, driftOf, inDoubt, isMoving, outdatedMs } from "../../core/remap/edges/drift.ts";
 import { type Location, placeText, troubleText } from "../../core/remap/edges/driver-contract.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -93,7 +93,7 @@ export class DriftWatch {
       return;
     }
     const drift = driftOf(found, this.#facts(remaps));
-    const count = this.#note(address, drift.kind === "none" ? "" : placeText(found));
+    const count = this.#note(address, drift.kind === "none" ? "" : `${drift.kind} ${placeText(found)}`);
     if (drift.kind === "none") cluster.edges.setTrouble(address, undefined);
     else if (count >= sightingsMin)
       await this.#act({ drift, found, remaps, edge, isNew: count === sightingsMin }, present);
@@ -104,6 +104,11 @@ export class DriftWatch {
     const { instance, private: own } = holderOf(remaps);
     const where = `edge ${edge} has ${address} ${placeText(found)} instead of ${instance}`;
     const entry = { by: `edge ${edge}`, address, instance, found: placeText(found) };
+    if (drift.kind === "outdated") {
+      const until = `${outdatedMs / 1_000} s after the flip of remap ${drift.remap}`;
+      this.#report(address, `${where}. That answer may be outdated, so baton does not adopt it until ${until}`);
+      return;
+    }
     if (drift.kind === "late-call") {
       this.#report(address, `${where}, because a call for remap ${drift.remap} came late: baton is moving it back`);
       const request = { address, instance, private: own };

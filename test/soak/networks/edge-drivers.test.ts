@@ -118,7 +118,7 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
     const target = await prepare();
     await provider(fixture, { answers: ["refuse"] });
     const refused = await traffic.follow(await traffic.begin(target), "aborted");
-    expect(refused.error?.message).toContain("UnauthorizedOperation");
+    expect(refused.error?.message).toMatch(/UnauthorizedOperation.*ec2:AssociateAddress/);
     await traffic.expectAlive();
     const before = (await provider(fixture, { answers: ["throttle", "hang"] })).requests.length;
     await traffic.move(target);

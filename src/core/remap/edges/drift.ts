@@ -7,11 +7,15 @@ import type { Location } from "./driver-contract.ts";
 
 /** How long after its flip began an unanswered call may still take effect. */
 const lateCallMs = 600_000;
+/** How long after a flip a provider may still name the place before it, even after a correct answer. */
+export const outdatedMs = 60_000;
 
 export type Drift =
   | { readonly kind: "none" }
   /** A call of this remap has taken effect late. The address belongs at its holder. */
   | { readonly kind: "late-call"; readonly remap: string }
+  /** This remap has just taken the address from that place, so the answer may be outdated. */
+  | { readonly kind: "outdated"; readonly remap: string }
   /** Somebody else has moved it to this instance. */
   | { readonly kind: "moved"; readonly to: Place }
   /** Somebody else has moved it to a machine without an agent, or to none. */
@@ -29,6 +33,11 @@ export function driftOf({ at }: Location, facts: DriftFacts): Drift {
   if (at.includes(holderOf(facts.remaps).private)) return { kind: "none" };
   const late = inDoubt(facts).find(({ targetPrivate }) => at.includes(targetPrivate));
   if (late !== undefined) return { kind: "late-call", remap: late.id };
+  const recent = facts.remembered.find(({ record: { sourcePrivate, phaseAtMs } }) => {
+    const flippedMs = phaseAtMs.draining ?? phaseAtMs.finalizing;
+    return flippedMs !== undefined && facts.wallMs - flippedMs < outdatedMs && at.includes(sourcePrivate);
+  });
+  if (recent !== undefined) return { kind: "outdated", remap: recent.record.id };
   for (const { name, privateAddresses } of facts.inventory.nodes.values()) {
     const own = privateAddresses.find((address) => at.includes(address));
     if (own !== undefined) return { kind: "moved", to: { instance: name, private: own } };
