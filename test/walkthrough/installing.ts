@@ -58,11 +58,9 @@ const maintenance: readonly Step[] = [
   ...on(
     "vm-b",
     run("nft list ruleset", /table inet baton /),
-    write("/run/override", blockWith("docs/channels.md", "PrivateDevices")),
-    // `systemctl edit` needs a terminal.
-    run(`systemctl() { SYSTEMD_EDITOR="cp /run/override" script -qec "systemctl $*" /dev/null; }`),
-    run("systemctl edit baton-agent"),
-    run("unset -f systemctl"),
+    run("echo 'sshTunnels: true' >>/etc/baton/agent.yaml"),
+    exits(2, run("baton doctor --fix", /ssh\.conf/)),
+    run("baton doctor --fix --yes"),
     run("systemctl daemon-reload"),
     install,
     run("systemctl restart baton-agent"),

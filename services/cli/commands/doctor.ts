@@ -5,18 +5,21 @@ import { withoutLogin } from "../../../src/runtime/endpoint.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import type { CheckResult } from "../doctor/check.ts";
+import { applyFixes, fixesOf } from "../doctor/fix.ts";
 import { exitCodes } from "../exit-code.ts";
 import { checkJson, checkTable } from "../render/doctor.ts";
-import { adoptOwnIdentity, type CommonOptions, defaultEndpoints, endpointTexts } from "../shell.ts";
+import { adoptOwnIdentity, type CommonOptions, defaultEndpoints, endpointTexts, type Shell } from "../shell.ts";
 
 interface DoctorOptions extends CommonOptions {
   readonly nats?: string;
   readonly config: string;
+  readonly fix?: true;
+  readonly yes?: true;
 }
 
 export function registerDoctor(program: Command, host: Host): void {
   const { shell } = host;
-  const { terminal, signal, env } = shell;
+  const { terminal } = shell;
   addCommand(program, {
     usage: "doctor",
     summary: catalogue.doctor.summary,
@@ -38,53 +41,62 @@ export function registerDoctor(program: Command, host: Host): void {
         .default("/etc/baton")
         .env("BATON_DIRECTORY"),
     )
+    .option("--fix", "show the commands that mend ufw, firewalld, Docker's rules or the agent's unit, and run them")
+    .option("--yes", "with --fix: do not ask")
     .action(
       action(host, async (options: DoctorOptions) => {
-        const [hostChecks, clusterChecks, memberChecks, networkChecks, { checkStorage }] = await Promise.all([
-          import("../doctor/host.ts"),
-          import("../doctor/cluster.ts"),
-          import("../doctor/members.ts"),
-          import("../doctor/network.ts"),
-          import("../doctor/storage.ts"),
-        ]);
-        const own = await adoptOwnIdentity(env);
-        const network = await networkChecks.checkNetwork(options.config);
-        const namedServers = listed(options.nats ?? env["BATON_NATS_SERVERS"] ?? "");
-        const servers = namedServers.length > 0 ? namedServers : networkChecks.natsServersOf(network.services);
-        const checkServer = async (written: string): Promise<CheckResult[]> => {
-          const server = withoutLogin(written);
-          const reached = await clusterChecks.checkNats(server);
-          return reached.state === "ok" ? [reached, await checkStorage(server, signal, network.services)] : [reached];
-        };
-        const named = endpointTexts(shell, options);
-        const endpoints =
-          named.length > 0
-            ? named
-            : defaultEndpoints(own.length > 0 ? own : networkChecks.coordinatorsOf(network.services));
-        const [host, coordinators, nodes, nats] = await Promise.all([
-          Promise.all([
-            hostChecks.checkNode(),
-            hostChecks.checkPrivileges(),
-            hostChecks.checkLibnftables(),
-            hostChecks.checkNft(),
-            hostChecks.checkMarks(network.services),
-            hostChecks.checkConntrack(),
-            hostChecks.checkVxlan(),
-            hostChecks.checkSockDestroy(),
-          ]),
-          Promise.all([
-            ...endpoints.map((endpoint) => clusterChecks.checkCoordinator(endpoint, signal)),
-            ...(endpoints.length > 0 ? [memberChecks.checkCertificates(endpoints, signal)] : []),
-          ]),
-          clusterChecks.checkNodes(endpoints, signal),
-          Promise.all(servers.map(checkServer)),
-        ]);
-        const results = [...host, ...network.results, ...coordinators, ...nodes, ...nats.flat()];
+        let results = await runChecks(shell, options);
+        if (options.fix && (await applyFixes(shell, results, options.yes === true)))
+          results = await runChecks(shell, options);
         if (options.json) terminal.json(results.map(checkJson));
         else terminal.lines(checkTable(results));
+        if (!options.fix && !options.json && fixesOf(results).length > 0)
+          terminal.note("For a remedy that lasts beyond a reboot, run  baton doctor --fix");
         return results.some(({ state }) => state === "failed") ? exitCodes.failed : exitCodes.done;
       }),
     );
+}
+
+async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckResult[]> {
+  const { signal, env } = shell;
+  const [hostChecks, clusterChecks, memberChecks, networkChecks, { checkStorage }] = await Promise.all([
+    import("../doctor/host.ts"),
+    import("../doctor/cluster.ts"),
+    import("../doctor/members.ts"),
+    import("../doctor/network.ts"),
+    import("../doctor/storage.ts"),
+  ]);
+  const own = await adoptOwnIdentity(env);
+  const network = await networkChecks.checkNetwork(options.config);
+  const namedServers = listed(options.nats ?? env["BATON_NATS_SERVERS"] ?? "");
+  const servers = namedServers.length > 0 ? namedServers : networkChecks.natsServersOf(network.services);
+  const checkServer = async (written: string): Promise<CheckResult[]> => {
+    const server = withoutLogin(written);
+    const reached = await clusterChecks.checkNats(server);
+    return reached.state === "ok" ? [reached, await checkStorage(server, signal, network.services)] : [reached];
+  };
+  const named = endpointTexts(shell, options);
+  const endpoints =
+    named.length > 0 ? named : defaultEndpoints(own.length > 0 ? own : networkChecks.coordinatorsOf(network.services));
+  const [host, coordinators, nodes, nats] = await Promise.all([
+    Promise.all([
+      hostChecks.checkNode(),
+      hostChecks.checkPrivileges(),
+      hostChecks.checkLibnftables(),
+      hostChecks.checkNft(network.services),
+      hostChecks.checkMarks(network.services),
+      hostChecks.checkConntrack(),
+      hostChecks.checkVxlan(),
+      hostChecks.checkSockDestroy(),
+    ]),
+    Promise.all([
+      ...endpoints.map((endpoint) => clusterChecks.checkCoordinator(endpoint, signal)),
+      ...(endpoints.length > 0 ? [memberChecks.checkCertificates(endpoints, signal)] : []),
+    ]),
+    clusterChecks.checkNodes(endpoints, signal),
+    Promise.all(servers.map(checkServer)),
+  ]);
+  return [...host, ...network.results, ...coordinators, ...nodes, ...nats.flat()];
 }
 
 function listed(text: string): readonly string[] {

@@ -14,4 +14,6 @@ export interface CheckResult {
   readonly found: string;
   /** Suggested action; absent if none is needed. */
   readonly next?: string;
+  /** The shell commands that `--fix` runs. */
+  readonly fixes?: readonly string[];
 }

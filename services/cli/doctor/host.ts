@@ -7,7 +7,7 @@ import { readFile } from "node:fs/promises";
 import { connect, createServer, type Socket } from "node:net";
 import { promisify } from "node:util";
 import koffi from "koffi";
-import { trialRulesets } from "../../../src/host/dataplane/diagnosis/trial-rulesets.ts";
+import { type TrialRuleset, trialRulesets } from "../../../src/host/dataplane/diagnosis/trial-rulesets.ts";
 import { defaultMarks, formatMark } from "../../../src/host/dataplane/nft/mark.ts";
 import { findMarkConflict } from "../../../src/host/kernel/marks-in-use.ts";
 import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
@@ -24,8 +24,6 @@ const resetTimeoutMs = 5_000;
 const capNetAdminBit = 12n;
 /** Node.js of a checkout, which runs TypeScript, and of the npm package. */
 const nodeMajorMin = fromSource ? 24 : 20;
-/** The oldest kernel that the project tests: `npm run test:debian`. */
-const kernelMin = "6.1";
 
 export async function checkNode(): Promise<CheckResult> {
   const name = "node";
@@ -66,23 +64,39 @@ export async function checkLibnftables(): Promise<CheckResult> {
   }
 }
 
-/** Loads complete rule sets of an agent and a gateway, so that a missing kernel feature is found before a service starts. */
-export async function checkNft(): Promise<CheckResult> {
+/** Loads every kind of rule, so that a missing feature is found before a service starts. */
+export async function checkNft(services: HostServices): Promise<CheckResult> {
   const name = "nftables";
-  const results = await Promise.all(
-    trialRulesets(defaultMarks).map(async ({ service, text }) => ({
-      service,
-      failure: await inTrialNamespace("nft", ["-f", "-"], text),
-    })),
+  const trials = await Promise.all(
+    trialRulesets(defaultMarks).map(async (trial) => ({ ...trial, failure: await tryRules(trial.text) })),
   );
-  const failed = results.filter(({ failure }) => failure !== undefined);
-  if (failed.length === 0) return { name, state: "ok", found: "the kernel accepts the rules of agents and gateways" };
-  const found = failed.map(({ service, failure }) => `rules of ${service}s: ${failure}`).join("; ");
-  const untried = failed.every(({ failure }) => failure?.includes("ENOENT") || failure?.includes("unshare"));
-  if (untried)
-    return { name, state: "unknown", found, next: "install nftables and util-linux, and run baton doctor as root" };
-  const next = `use kernel ${kernelMin} or newer with all nftables modules, such as nft_socket, nft_fib_inet and nft_log`;
-  return { name, state: "failed", found, next };
+  const failed = trials.filter(({ failure }) => failure !== undefined);
+  if (failed.length === 0)
+    return { name, state: "ok", found: "the kernel accepts the rules of agents, gateways and floating addresses" };
+  const untried = failed.find(({ failure }) => /ENOENT|unshare|nft: .*not found/.test(failure ?? ""))?.failure;
+  if (untried !== undefined)
+    return {
+      name,
+      state: "unknown",
+      found: untried,
+      next: "install nftables and util-linux, and run baton doctor as root",
+    };
+  const { agent, gateway, isFloating } = services;
+  const used = { agent, gateway, floating: isFloating || agent?.floating };
+  const isNeeded = ({ neededBy }: TrialRuleset): boolean =>
+    neededBy !== undefined && (Boolean(used[neededBy]) || !Object.values(used).some(Boolean));
+  return {
+    name,
+    state: failed.some(isNeeded) ? "failed" : "limited",
+    found: failed.map(({ effect, failure }) => `${effect} (${failure})`).join("; "),
+    next: "install all nftables modules of this kernel, or a newer kernel and nftables",
+  };
+}
+
+/** nft 1.0.9 refuses a socket as its input, which is what Node.js gives a program. So `cat` makes a pipe. */
+async function tryRules(commands: string): Promise<string | undefined> {
+  const failure = await inTrialNamespace("sh", ["-c", "cat | nft -f -"], commands);
+  return failure?.replace(/^\S*stdin\S* Error: /, "");
 }
 
 /** Other software, such as a VPN, may use the same bits of packet marks as baton does. */
@@ -106,7 +120,7 @@ export async function checkConntrack(): Promise<CheckResult> {
   const name = "conntrack";
   // A rule that uses connection tracking makes the kernel load its module, as an agent's rules do.
   const commands = "add table inet t\nadd chain inet t c\nadd rule inet t c ct state new\n";
-  await inTrialNamespace("nft", ["-f", "-"], commands);
+  await tryRules(commands);
   const max = await readFile("/proc/sys/net/netfilter/nf_conntrack_max", "utf8").catch(() => undefined);
   if (max !== undefined) return { name, state: "ok", found: `up to ${max.trim()} connections` };
   return {

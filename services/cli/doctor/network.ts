@@ -26,6 +26,7 @@ import { defaultMarkMask, markLayout } from "../../../src/host/dataplane/nft/mar
 import { deviceSysctlPath, readSysctl } from "../../../src/host/kernel/sysctl.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import type { CheckResult } from "./check.ts";
+import { checkSshUnit } from "./ssh-unit.ts";
 
 const run = promisify(execFile);
 const runTimeoutMs = 5_000;
@@ -93,6 +94,7 @@ export async function checkNetwork(directory: string): Promise<HostChecks> {
             "no other program drops baton's packets",
           ),
       ...(services.agent === undefined ? [] : judgeAgent(services.agent, network)),
+      ...(services.agent?.sshTunnels ? checkSshUnit() : []),
       ...(gateway === undefined ? [] : judgeGateway(gateway, network)),
       ...(services.coordinator === undefined ? [] : judgeCoordinator(services.coordinator, network)),
     ],
@@ -112,7 +114,8 @@ export function coordinatorsOf({ agent, gateway }: HostServices): readonly strin
 function conflictResult(name: string, conflicts: readonly Conflict[], fine: string): CheckResult {
   if (conflicts.length === 0) return { name, state: "ok", found: fine };
   const found = conflicts.map((conflict) => conflict.found).join("; ");
-  return { name, state: "failed", found, next: conflicts.map(({ remedy }) => remedy).join(" ; ") };
+  const fixes = conflicts.flatMap(({ fix }) => fix ?? []);
+  return { name, state: "failed", found, next: conflicts.map(({ remedy }) => remedy).join(" ; "), fixes };
 }
 
 export function judgeAgent({ privateAddresses }: AgentConfig, network: HostNetwork): readonly CheckResult[] {

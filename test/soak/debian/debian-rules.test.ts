@@ -29,8 +29,8 @@ describe("the kernel of this machine's Debian release", () => {
   test("accepts the rules of agents and gateways in every state", { timeout: 10 * minuteMs }, async () => {
     const directory = mkdtempSync(join(tmpdir(), "baton-rules-"));
     try {
-      const trials = trialRulesets(defaultMarks).map(({ service, text }, index) => {
-        const file = join(directory, `trial${index}-${service}.nft`);
+      const trials = trialRulesets(defaultMarks).map(({ text }, index) => {
+        const file = join(directory, `trial${index}.nft`);
         writeFileSync(file, text);
         return file;
       });

@@ -54,7 +54,7 @@ const steps: readonly Step[] = [
 
   ...on("vm-b", ...startFirewall),
   ...on("coordinator1", run(`! baton remap ${address} --to vm-b --channel direct --yes --wait draining`, /A firewall/)),
-  ...on("vm-b", run(`eval "$(${advice})"`, /success/), run(doctor, /"state":"ok"/)),
+  ...on("vm-b", run("baton doctor --fix --yes", /success/), run(doctor, /"state":"ok"/)),
   ...on("coordinator1", run(`baton remap ${address} --to vm-b --channel direct --yes --wait draining`)),
   ...echoes("followed"),
 

@@ -8,11 +8,14 @@ import type { Prefix } from "../../../core/flow/address.ts";
 import { formatMark, type MarkLayout } from "../nft/mark.ts";
 import { isOwnTable } from "../nft/names.ts";
 import { channelDevices, firewalldCommands, firewalldTable, isPolicyChain } from "./firewalld.ts";
+import { dockerChain, keptByDocker, keptByUfw } from "./lasting-rules.ts";
 
 export interface Conflict {
   readonly found: string;
   /** Command or setting that mends it. */
   readonly remedy: string;
+  /** A shell command that mends it, also beyond a reboot. */
+  readonly fix?: string;
 }
 
 type Json = Readonly<Record<string, unknown>>;
@@ -68,7 +71,7 @@ export type Forwarded = {
 
 const ufwChain = "ufw-user-forward";
 /** Chains in which ufw and Docker keep the administrator's rules for forwarded packets. */
-const userChains = [ufwChain, "ufw6-user-forward", "DOCKER-USER"];
+const userChains = [ufwChain, "ufw6-user-forward", "ufw-before-forward", "ufw6-before-forward", dockerChain];
 
 /** Chains of other programs that drop forwarded packets and have no exception for baton's. */
 export function droppingChains(ruleset: unknown, forwarded: Forwarded): readonly Conflict[] {
@@ -84,7 +87,7 @@ export function droppingChains(ruleset: unknown, forwarded: Forwarded): readonly
     if ([...own, ...ofUsers].some((rule) => isException(rule, forwarded))) return [];
     if (table === firewalldTable && acceptsFabric(ofTable, forwarded.fabric)) return [];
     const place = placeOf(chain);
-    return [{ found: `chain ${place} drops forwarded packets`, remedy: exceptionText(place, forwarded, objects) }];
+    return [{ found: `chain ${place} drops forwarded packets`, ...exception(place, forwarded, objects) }];
   });
 }
 
@@ -99,7 +102,7 @@ export function firewallText(what: string, chains: readonly Json[], forwarded: F
   const suspects = (dropping.length > 0 ? dropping : all).map(placeOf);
   if (suspects.length === 0)
     return `this host does not forward ${what}, and nftables has no firewall: check its routes`;
-  const commands = [...new Set(suspects.map((place) => exceptionText(place, forwarded, chains)))].join(" && ");
+  const commands = [...new Set(suspects.map((place) => exception(place, forwarded, chains).remedy))].join(" && ");
   return `this host's firewall drops ${what} (${suspects.join(", ")}); to accept them, run: ${commands}`;
 }
 
@@ -145,36 +148,48 @@ function acceptsFabric(firewalldRules: readonly Json[], fabric: readonly Prefix[
  * Chains that iptables manages are changed with iptables, so that it can still list them. Rules of ufw last beyond a
  * reboot, but can't match marks.
  */
-function exceptionText(place: string, forwarded: Forwarded, objects: readonly Json[]): string {
+function exception(place: string, forwarded: Forwarded, objects: readonly Json[]): Omit<Conflict, "found"> {
   const [family, table, name] = place.split(" ");
-  const hasChain = (isWanted: (name: unknown) => boolean): boolean =>
-    recordsAt(objects, "chain").some((chain) => isWanted(chain["name"]));
+  const chains = recordsAt(objects, "chain");
   if (table === firewalldTable) {
     const devices = [...forwarded.devices, ...(forwarded.kind === "marked" ? channelDevices : [])];
-    return firewalldCommands(devices, forwarded.fabric, hasChain(isPolicyChain));
+    const hasPolicy = chains.some((chain) => isPolicyChain(chain["name"]));
+    const remedy = firewalldCommands(devices, forwarded.fabric, hasPolicy);
+    return { remedy, ...(forwarded.fabric.length > 0 && { fix: remedy }) };
   }
-  const legacy = (family === "ip" || family === "ip6") && table === "filter" && name === "FORWARD";
-  const iptables = family === "ip6" ? "ip6tables" : "iptables";
-  if (forwarded.kind === "between") {
-    const [a, b] = forwarded.devices;
-    const pairs = [
-      [a, b],
-      [b, a],
-    ];
-    if (legacy && hasChain((each) => each === ufwChain))
-      return pairs.map(([from, to]) => `ufw route allow in on ${from} out on ${to}`).join(" && ");
-    return pairs
-      .map(([from, to]) =>
-        legacy
-          ? `${iptables} -I FORWARD -i ${from} -o ${to} -j ACCEPT`
-          : `nft insert rule ${place} iifname ${from} oifname ${to} accept`,
-      )
-      .join(" && ");
+  const matches = matchesOf(forwarded);
+  const all = (command: (match: Match) => string): string => matches.map(command).join(" && ");
+  if ((family !== "ip" && family !== "ip6") || table !== "filter" || name !== "FORWARD")
+    return { remedy: all(({ nft }) => `nft insert rule ${place} ${nft} accept`) };
+  const hasUfw = chains.some((chain) => chain["name"] === ufwChain);
+  if (hasUfw && forwarded.kind === "between") {
+    const remedy = all(({ ufw }) => `ufw route allow ${ufw}`);
+    return { remedy, fix: remedy };
   }
+  const remedy = all(({ iptables }) => `${family}tables -I FORWARD ${iptables} -j ACCEPT`);
+  const has = (wanted: string): boolean =>
+    chains.some((chain) => chain["family"] === family && chain["name"] === wanted);
+  const rules = matches.map(({ iptables }) => `${iptables} -j ACCEPT`);
+  if (has(ufwChain) || has("ufw6-user-forward")) return { remedy, fix: keptByUfw(family, rules) };
+  return { remedy, ...(has(dockerChain) && { fix: keptByDocker(family, rules) }) };
+}
+
+/** Describes packets in the language of each firewall. */
+interface Match {
+  readonly nft: string;
+  readonly iptables: string;
+  readonly ufw?: string;
+}
+
+function matchesOf(forwarded: Forwarded): Match[] {
+  if (forwarded.kind === "between")
+    return [forwarded.devices, forwarded.devices.toReversed()].map(([from, to]) => ({
+      nft: `iifname ${from} oifname ${to}`,
+      iptables: `-i ${from} -o ${to}`,
+      ufw: `in on ${from} out on ${to}`,
+    }));
   const mask = formatMark(forwarded.marks.mask);
-  return legacy
-    ? `${iptables} -I FORWARD -m mark ! --mark 0/${mask} -j ACCEPT`
-    : `nft insert rule ${place} meta mark and ${mask} != 0 accept`;
+  return [{ nft: `meta mark and ${mask} != 0`, iptables: `-m mark ! --mark 0/${mask}` }];
 }
 
 function recordOf(value: unknown): Json | undefined {

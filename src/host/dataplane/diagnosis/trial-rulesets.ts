@@ -2,17 +2,24 @@
  * Complete rule sets for a trial: a kernel that accepts them can run agents and gateways. They contain every kind of rule
  * that baton writes, with addresses reserved for documentation.
  */
-import { type IpAddress, parseIpAddress, parsePrefix } from "../../../core/flow/address.ts";
+import { addressFamilies, type IpAddress, parseIpAddress, parsePrefix } from "../../../core/flow/address.ts";
 import type { AgentAddress, AgentState, Egress, Follow, Link } from "../../../core/node/state.ts";
 import { renderAgentRuleset } from "../agent/agent-ruleset.ts";
+import { fastPathRules, fastTable } from "../floating/fast-path.ts";
+import { floatingGuard } from "../floating/guard.ts";
+import { type FloatingLayout, floatingTable } from "../floating/layout.ts";
+import { floatingRules } from "../floating/ruleset.ts";
 import { gatewayTable, renderTable } from "../gateway/gateway-ruleset.ts";
 import type { MarkLayout } from "../nft/mark.ts";
 import { tableName } from "../nft/names.ts";
-import { noObjects } from "../nft/table-update.ts";
+import { noObjects, renderUpdate } from "../nft/table-update.ts";
 
 export interface TrialRuleset {
-  readonly service: "agent" | "gateway";
-  /** Commands of one nft transaction. They write a table of another name than the services do. */
+  /** Absent if baton works without these rules. */
+  readonly neededBy?: "agent" | "gateway" | "floating";
+  /** What happens on a host that refuses them. */
+  readonly effect: string;
+  /** Commands of one nft transaction. They are for an empty network namespace. */
   readonly text: string;
 }
 
@@ -23,9 +30,27 @@ export function trialRulesets(marks: MarkLayout): readonly TrialRuleset[] {
   const deviceOf = new Map(links.map(({ localPrivate }) => [localPrivate, device]));
   const host = { marks, deviceOf, guardedDevices: [device], trackExternalOnly: true, hostedPorts, passing };
   const devices = { publicDevice: device, fabricDevice: device, guardedDevices: [device] };
+  const floating = floatingLayout(marks);
+  const floatingTables = addressFamilies.map((family) =>
+    renderUpdate(floatingTable(family), floatingRules(floating, family), noObjects),
+  );
   return [
-    { service: "agent", text: inTrialTable(renderAgentRuleset(agentState, host, noObjects).text) },
-    { service: "gateway", text: inTrialTable(renderTable(gatewayTable(devices, gatewayState, new Set()))) },
+    {
+      neededBy: "agent",
+      effect: "the agent of a cluster can't run",
+      text: inTrialTable(renderAgentRuleset(agentState, host, noObjects).text),
+    },
+    {
+      neededBy: "gateway",
+      effect: "a gateway can't run",
+      text: inTrialTable(renderTable(gatewayTable(devices, gatewayState, new Set()))),
+    },
+    { neededBy: "floating", effect: "floating addresses don't work", text: floatingTables.join("") },
+    {
+      effect: "floating addresses have no fast path",
+      text: renderUpdate(fastTable, fastPathRules(floating, floating.peers), noObjects),
+    },
+    { effect: "a flush of the firewall can reset old connections", text: floatingGuard(floating) },
   ];
 }
 
@@ -104,6 +129,22 @@ const gatewayState = {
   })),
   proofs: [],
 };
+
+function floatingLayout(marks: MarkLayout): FloatingLayout {
+  const path = { device, deviceIndex: 1, linkAddress: "02:00:00:00:00:01", mtu: 1500, returnPath: "direct" } as const;
+  return {
+    addresses: bases.map((base) => ({ address: publicAddress(base + 1), peers: [privateAddress(base + 2)] })),
+    peers: bases.map((base, index) => ({
+      ...path,
+      index,
+      address: privateAddress(base + 2),
+      local: privateAddress(base + 1),
+    })),
+    served: bases.map((base) => publicAddress(base + 1)),
+    ...{ marks, udpIdleMs: 120_000, peerTimeoutMs: 15_000, sharedDevices: [device] },
+    ...{ isTracking: true, isFollowing: true, isTransparent: true, hasOwnerSets: true },
+  };
+}
 
 function link(id: number, options: Partial<Link>): Link {
   return {
