@@ -9,6 +9,7 @@ import { floating } from "../../walkthrough/floating.ts";
 import { installing } from "../../walkthrough/installing.ts";
 import { measuring } from "../../walkthrough/measuring.ts";
 import { firstSteps, operating, pairSteps } from "../../walkthrough/operating.ts";
+import { packages } from "../../walkthrough/packages.ts";
 import { blockWith } from "../../walkthrough/quotes.ts";
 import { tutorial } from "../../walkthrough/tutorial.ts";
 import { commandsOf, type DocumentedCommand, documentedCommands, isTypedAs } from "./documented-commands.ts";
@@ -23,6 +24,7 @@ const [twoMachines, drivers] = [
 const elsewhere: readonly (readonly [command: string, file: string, code: string])[] = [
   ["npm test", ".ci/run", " npm test\n"],
   ["npm run demo", ".ci/run", " npm run demo;"],
+  ["npm run package", "test/soak/packages/formats.test.ts", '"npm", ["run", "package"'],
   ["baton demo", "package.json", '"demo": "sh bin/setup lab && bin/baton demo"'],
   ["baton demo floating", "test/system/operations/lab-pair.test.ts", '["demo", "floating"]'],
   ["baton demo --console", "test/support/console-demo.ts", '["demo", "--console"]'],
@@ -91,6 +93,9 @@ const notRun = [
   blockWith("docs/shards.md", "nats kv create").trim(),
   // The walkthroughs' hosts have no ufw.
   "ufw enable",
+  // They have no dnf either. test/soak/packages/formats.test.ts uses rpm.
+  "dnf install ./baton-0.3.0-1.x86_64.rpm",
+  "dnf remove baton",
 ];
 
 const steps = [
@@ -99,6 +104,7 @@ const steps = [
   pairSteps,
   composing,
   Object.values(floating),
+  Object.values(packages),
   ...[operating, building, installing, measuring].flatMap((all) => Object.values(all)),
 ].flat();
 const exceptions = [...elsewhere.map(([command]) => command), ...notRun];
