@@ -15,8 +15,9 @@ import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { configFile, type HostFiles, isConfigured, restartRunning } from "../setup/host-files.ts";
 import { askCoordinator } from "./connect.ts";
-import { type HostMove, movedEndpoint, moveEndpoints } from "./relocate.ts";
+import { type HostMove, movedEndpoint, moveEndpoints, moveServers } from "./relocate.ts";
 import { localAddresses } from "./saved-host.ts";
+import { forwardingRoles } from "./saved-nodes.ts";
 
 export interface ReconnectOptions {
   readonly files: HostFiles;
@@ -115,20 +116,33 @@ async function checkCoordinator({ label, identity }: Member, endpoint: string, s
     );
 }
 
+interface Moves {
+  /** Leaves this host's own addresses, at which its services listen. */
+  readonly remote: HostMove;
+  /** Also replaces the coordinator that ran on this host. */
+  readonly all: HostMove;
+}
+
 /** The restored host replaces all coordinators, and all NATS servers if it has one. */
-async function moveOf(members: readonly Member[], to: string, signal: AbortSignal): Promise<HostMove> {
+async function moveOf(members: readonly Member[], to: string, signal: AbortSignal): Promise<Moves> {
   const servers = members.flatMap(({ nats }) => nats);
   const natsPorts = new Set([ports.nats, ...servers.map((server) => natsAddress(server).port)]);
   const greetings = await Promise.all([...natsPorts].map((port) => greetingOf(formatEndpoint(to, port), signal)));
   const natsHosts = serverNames(servers);
-  const staying: readonly string[] = [...localAddresses(), ...(greetings.some(Boolean) ? [] : natsHosts)];
-  const known = [...serverNames(members.flatMap(({ coordinators }) => coordinators)), ...natsHosts];
-  return { from: known.filter((place) => !staying.includes(place)), to };
+  const coordinators = serverNames(members.flatMap((member) => member.coordinators));
+  const gone = [...coordinators, ...natsHosts].filter((place) => greetings.some(Boolean) || !natsHosts.includes(place));
+  const local: readonly string[] = localAddresses();
+  return {
+    remote: { from: gone.filter((place) => !local.includes(place)), to },
+    all: { from: gone.filter((place) => !local.includes(place) || coordinators.includes(place)), to },
+  };
 }
 
-function point({ identity, service }: Member, move: HostMove, endpoint: string): void {
+function point({ identity, service }: Member, { remote, all }: Moves, endpoint: string): void {
+  const move = service === undefined || forwardingRoles.includes(service.role) ? all : remote;
   if (service !== undefined) {
-    moveEndpoints(service.document, move);
+    moveServers(service.document, move);
+    moveEndpoints(service.document, remote);
     writeFileSync(service.file, service.document.toString({ lineWidth: 0 }));
   }
   if (identity?.file === undefined) return;

@@ -20,6 +20,15 @@ export function movedEndpoint(text: string, { from, to }: HostMove): string {
   return host !== undefined && from.includes(host) ? `${before}${formatEndpoint(to, Number(port))}` : text;
 }
 
+/** Changes only the servers that the service calls. */
+export function moveServers(document: Document, move: HostMove): void {
+  for (const path of [["coordinators"], ["trackers"], ["nats", "servers"]]) {
+    const servers = document.getIn(path);
+    for (const server of isSeq(servers) ? servers.items : [])
+      if (isScalar(server)) server.value = movedEndpoint(String(server.value), move);
+  }
+}
+
 export function moveEndpoints(document: Document, move: HostMove): void {
   replaceTexts(document, (text) => movedEndpoint(text, move));
   // A NATS server may lack its port. All other endpoints need one.

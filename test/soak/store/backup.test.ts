@@ -130,6 +130,25 @@ describe("a restore", { timeout: 900_000 }, () => {
     await expectWorking(cluster, "c2");
   });
 
+  it("on another instance leaves both agents running, also the saved host's, which drains (Y2)", async () => {
+    await using cluster = await TypedCluster.create({ name, controlHosts: 0, instances: 2 });
+    const { joins } = await cluster.init("vm-a", ["--agent", "--gateways", "gw1", "--agents", "vm-b"]);
+    await Promise.all(joins.map((one) => cluster.join(one.name, one.command)));
+    await cluster.eventually("vm-a", ["addresses", "add", publicAddress, "--instance", "vm-a"]);
+    await cluster.connect("first", publicAddress);
+    await remap(cluster, "vm-a", "vm-b");
+    const file = await backUp(cluster, "vm-a");
+    for (const service of ["coordinator", "tracker", "nats"]) await cluster.kill("vm-a", service);
+    const restored = await restore(cluster, "vm-b", file);
+    expect(restored.toStart).toHaveLength(3);
+    for (const host of members) await reconnect(cluster, host, restored);
+    expect(readFileSync(cluster.at("vm-a", "agent.yaml"), "utf8")).not.toContain(`${cluster.address("vm-a")}:`);
+    await untilConnected(cluster, "vm-b", ["vm-a", "vm-b"]);
+    await cluster.expectAlive("first", "vm-a");
+    await endDrain(cluster, "vm-b", "first");
+    expect(await cluster.done("vm-b", ["remaps"])).toMatchObject([{ outcome: "completed", flows: { lost: 0 } }]);
+  });
+
   it("of a first host that is a gateway too lets the connections continue, also those of a later remap", async () => {
     await using cluster = await TypedCluster.create({ name, controlHosts: 0, instances: 3 });
     await startSecure(cluster, "gw1");
