@@ -171,6 +171,8 @@ async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore,
     store,
     history,
     changed,
+    marks: stored.marks,
+    removedNodes: recovered.removedNodes,
     seal,
     clock,
   });

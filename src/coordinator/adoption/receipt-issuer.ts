@@ -23,6 +23,10 @@ export interface ReceiptIssuerOptions {
   readonly history: TermHistory;
   /** The newest write about each address. The issuer keeps it current. */
   readonly changed: Map<string, Written>;
+  /** The newest write of each earlier lease whose effect the store has. */
+  readonly marks: readonly WritePosition[];
+  /** It changes with the store. */
+  readonly removedNodes: ReadonlySet<string>;
   readonly seal: Seal;
   readonly clock: Clock;
 }
@@ -44,6 +48,15 @@ export class ReceiptIssuer implements ReceiptSource {
 
   watermarkOf(hello: NodeHello): WritePosition | undefined {
     return openWatermark(hello, this.#options.seal)?.position;
+  }
+
+  lostGateways(hello: NodeHello): readonly string[] {
+    const { seal, cluster, term, marks, removedNodes } = this.#options;
+    const watermark = openWatermark(hello, seal);
+    if (watermark === undefined || watermark.position.lease === term.lease) return [];
+    const unknown = watermark.gateways.filter((name) => !cluster().nodes.has(name) && !removedNodes.has(name));
+    // An outdated watermark may name a gateway whose removal the store has lost too.
+    return unknown.length > 0 && marks.some((mark) => isBefore(watermark.position, mark)) ? [] : unknown;
   }
 
   /** A node gets the receipt even if its state is unchanged, so that the gateways don't hold the only record of a flip. */

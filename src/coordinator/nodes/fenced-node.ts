@@ -43,6 +43,8 @@ export interface ReceiptSource {
   readonly position: WritePosition;
   /** Undefined if the node has no receipts of this cluster. */
   watermarkOf(hello: NodeHello): WritePosition | undefined;
+  /** The gateways that the node knows of, and whose registrations the store has lost. */
+  lostGateways(hello: NodeHello): readonly string[];
   /** Sends the node the receipts that it lacks. */
   supply(node: FencedNode): void;
 }

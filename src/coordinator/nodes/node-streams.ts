@@ -4,7 +4,7 @@
  * What a node reports takes effect at once. New nodes, and changed versions or private addresses, are also stored in
  * the inventory.
  */
-import type { InventoryEntry } from "../../core/inventory/inventory.ts";
+import type { InventoryEntry, NodeRecord } from "../../core/inventory/inventory.ts";
 import type { NodeHello, NodeStatus } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -50,6 +50,9 @@ export class NodeStreams {
       );
       return refuse(session, { code: "INVALID_ARGUMENT", message: rival });
     }
+    // Before the node gets a new watermark, which would lack these gateways.
+    for (const name of cluster.addLostGateways(hello))
+      this.#register({ name, kind: "gateway", privateAddresses: [], version: "unknown" });
     const newer = node.connect(hello, session, clock.nowMs());
     if (newer !== undefined) {
       leadership.lose(`${hello.name} holds a state from ${newer.leader} in term ${newer.term}`, newer.term);
@@ -120,7 +123,7 @@ export class NodeStreams {
       this.#options.log.error({ node: name }, `a node is held back and gets no new state: ${unexplained}`);
   }
 
-  #register({ name, kind, privateAddresses, version }: NodeHello): void {
+  #register({ name, kind, privateAddresses, version }: Omit<NodeRecord, "firstSeenMs">): void {
     const { cluster, clock, record } = this.#options;
     const known = cluster.inventory.nodes.get(name);
     const same = known?.version === version && known.privateAddresses.join() === privateAddresses.join();

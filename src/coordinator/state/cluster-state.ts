@@ -15,7 +15,7 @@ import {
 } from "../../core/inventory/inventory.ts";
 import { compareText, entriesAfter, mappingKey } from "../../core/node/gateway-change.ts";
 import type { LinkId } from "../../core/node/state.ts";
-import type { NodeKind } from "../../core/node/status.ts";
+import type { NodeHello, NodeKind } from "../../core/node/status.ts";
 import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../../core/remap/address-remaps.ts";
 import { ownChecks } from "../../core/remap/checks.ts";
 import { withCurrentLinks } from "../../core/remap/current-links.ts";
@@ -315,6 +315,13 @@ export class ClusterState implements Holdings {
   /** Returns the node, and adds it if it is new. */
   node(name: string, kind: NodeKind): FencedNode {
     return this.#nodes.get(name) ?? this.#addNode(name, kind);
+  }
+
+  /** Adds the gateways that the node knows of and the store has lost, so that remaps wait for them. Returns their names. */
+  addLostGateways(hello: NodeHello): readonly string[] {
+    const names = this.#leadership.receipts?.lostGateways(hello) ?? [];
+    for (const name of names) this.#addNode(name, "gateway");
+    return names;
   }
 
   /** Updates {@link world} with what a node has reported. */

@@ -67,6 +67,8 @@ export interface Recovered extends RecoveredPositions, FirstRecords {
   readonly terms: ReadonlyMap<bigint, KnownTerm>;
   /** An operator accepted the node states of terms up to this one; 0: none. */
   readonly acceptedTerm: bigint;
+  /** Names of the nodes that an operator has removed. */
+  readonly removedNodes: ReadonlySet<string>;
   /** Those whose roll call has not ended. */
   readonly restores: readonly Restore[];
 }
@@ -89,6 +91,7 @@ export class StoredCluster {
     ({ id }) => this.#isKeptForAudit(id),
   );
   readonly #positions = new StoredPositions((key) => this.#discard(key));
+  readonly #removedNodes = new Set<string>();
   readonly #restores = new StoredRestores();
   readonly #faults = new Map<string, StoredValueError>();
   readonly #obsolete = new Set<string>();
@@ -238,7 +241,7 @@ export class StoredCluster {
     const [lastEntry, acceptedTerm] = [this.#lastEntry, this.#acceptedTerm];
     const positions = this.#positions.recover(terms);
     const records = { inventory: this.#inventory, remaps, evacuations, restores: this.#restores.open };
-    return { ...records, ...first, lastEntry, terms, acceptedTerm, ...positions };
+    return { ...records, ...first, removedNodes: this.#removedNodes, lastEntry, terms, acceptedTerm, ...positions };
   }
 
   /**
@@ -275,6 +278,7 @@ export class StoredCluster {
     if (known === undefined || known <= n) {
       this.#entries.set(subject, n);
       applyEntry(this.#inventory, entry);
+      if (entry.kind === "node-removed") this.#removedNodes.add(entry.name);
     }
     if (known !== undefined && known !== n) this.#replaced.push(Math.min(known, n));
     const kept = this.#replaced.findIndex((replaced) => replaced + entriesKept >= this.#lastEntry);

@@ -491,6 +491,27 @@ describe("receipts", () => {
     expect([...(site.state?.world.gateways.keys() ?? [])].sort()).toEqual(["gw1", "gw2"]);
   });
 
+  it("bring back a gateway whose registration was the only lost write, until it is removed (F12)", async () => {
+    const site = new Site({ coordinators: 1, gateways: 2, instances: 2 });
+    onTestFinished(() => site[Symbol.dispose]());
+    site.cutOff.add("gw2");
+    await site.leader();
+    await site.clock.advance(50);
+    await site.add(publicA, "vm-a");
+    const backup = site.store.revision;
+    site.cutOff.clear();
+    await site.clock.until("gw2", () => site.state?.inventory.nodes.has("gw2"));
+    await site.clock.advance(50);
+    site.cutOff.add("gw2").add("vm-b");
+    await site.recover(backup);
+    await site.clock.advance(longMs);
+    expect(site.state?.inventory.nodes.has("gw2")).toBe(true);
+    await site.ask((leader) => leader.removeGateway("gw2", "test"));
+    site.cutOff.delete("vm-b");
+    await site.clock.advance(longMs);
+    expect(site.state?.inventory.nodes.has("gw2")).toBe(false);
+  });
+
   it("are sent to a gateway that connects only if they have changed since its watermark", async () => {
     const site = await Site.open();
     await site.add(publicB, "vm-b");
