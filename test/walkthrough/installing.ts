@@ -158,7 +158,12 @@ const highlyAvailable: readonly Step[] = [
   ),
   ...on("coordinator1", retry("baton addresses add 203.0.113.10 --instance vm-a")),
   ...on("coordinator2", ...joinAs("for-c2"), run("baton join $coordinator $token", /one copy, on c1/)),
-  ...on("coordinator3", ...joinAs("for-c3"), run("baton join $coordinator $token", /three copies/)),
+  ...on(
+    "coordinator3",
+    ...joinAs("for-c3"),
+    run("baton join $coordinator $token", /three copies/),
+    run("baton nodes retry", /three copies/),
+  ),
   ...on("coordinator1", run("ip link set eth0 down && systemctl stop baton-coordinator baton-tracker baton-nats")),
   ...on("coordinator2", { ...retry("baton nodes add vm-b --role agent"), savedAs: "for-b" }),
   ...on("vm-b", ...joinAs("for-b"), run("baton join $coordinator $token")),

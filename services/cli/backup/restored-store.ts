@@ -26,6 +26,8 @@ export interface StoreRestore {
   readonly signal: AbortSignal;
 }
 
+const answerTimeoutMs = 10_000;
+
 /** An older release accepts the snapshots of a newer one, and then finds no keys in them. */
 export function checkVersion({ manifest: { natsVersion } }: Archive, server: string, version: string): void {
   const release = /^\d+\.\d+/.exec(natsVersion)?.[0];
@@ -90,7 +92,7 @@ async function restoreMissing(
   for (const snapshot of snapshots)
     if (!existing.includes(snapshot.saved.config.name))
       await restoreStream(connection, { ...snapshot, replicas }, signal);
-  await markRestored(await NatsKvBucket.bind(connection), mark, signal);
+  await markRestored(await NatsKvBucket.bind(connection, undefined, answerTimeoutMs), mark, signal);
   return snapshots.map(({ saved }) => saved.config.name).filter((name) => existing.includes(name));
 }
 

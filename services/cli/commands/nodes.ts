@@ -7,7 +7,7 @@ import type { CreatedToken } from "../../../src/cluster/rpc/client/authority-cli
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, durationArgument, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { inviteControlHost, registerRemove } from "../members/control-hosts.ts";
+import { inviteControlHost, registerRemove, registerRetry } from "../members/control-hosts.ts";
 import { listCommand, revokeCommand } from "../members/credentials.ts";
 import { warnOfSameName } from "../members/warnings.ts";
 import { tokenLifetimeMs } from "../setup/command-parts.ts";
@@ -43,6 +43,7 @@ export function registerNodes(program: Command, host: Host): void {
     .option("--valid <duration>", "how long the token is valid (default: 24h)", durationArgument)
     .action(action(host, (name: string, options: AddOptions) => addNode(shell, name, options)));
   registerRemove(group, host);
+  registerRetry(group, host);
   revokeCommand(group, host, "node");
   registerRotateAuthority(group, host);
   addCommand(group, {

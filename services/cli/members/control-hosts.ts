@@ -70,18 +70,34 @@ function remove(shell: Shell, name: string, options: CommonOptions): Promise<Exi
   });
 }
 
+export function registerRetry(group: Command, host: Host): void {
+  addCommand(group, {
+    usage: "retry",
+    summary: "repeat a failed move of the store between control hosts now",
+    examples: [{ command: "baton nodes retry", what: "after you have mended the cause that `baton status` names" }],
+  }).action(action(host, (options: CommonOptions) => retry(host.shell, options)));
+}
+
+function retry(shell: Shell, options: CommonOptions): Promise<ExitCode> {
+  return withControl(shell, options, async (control) => {
+    await control.retry();
+    const { hosts, change } = await settled(shell, control, isAtRest);
+    if (change !== "") throw new CommandFailed(exitCodes.failed, "the store has not moved", "baton status");
+    if (options.json) shell.terminal.json({ storeHosts: [...holdersOf(hosts)] });
+    else shell.terminal.lines([[storeText(hosts)]]);
+    return exitCodes.done;
+  });
+}
+
+/** The store has its copies, or a move has failed. */
+function isAtRest({ hosts, change, moving }: ControlHostList): boolean {
+  return change === "" || (!moving && holdersOf(hosts).length < 3);
+}
+
 /** Waits until the store has its copies, and says where they are. `endpoint`: of this host's coordinator. */
 export function awaitStore(shell: Shell, endpoint: string): Promise<string> {
   return withControl(shell, { endpoint }, async (control) =>
-    storeText(
-      (
-        await settled(
-          shell,
-          control,
-          ({ hosts, change, moving }) => change === "" || (!moving && holdersOf(hosts).length === 1),
-        )
-      ).hosts,
-    ),
+    storeText((await settled(shell, control, isAtRest)).hosts),
   );
 }
 
@@ -116,5 +132,6 @@ function holdersOf(hosts: ControlHostList["hosts"]): readonly string[] {
 function storeText(hosts: ControlHostList["hosts"]): string {
   const holders = holdersOf(hosts);
   if (holders.length > 1) return `The store has three copies, among ${holders.join(", ")}.`;
-  return `The store has one copy${holders.map((name) => `, on ${name}`).join("")}. It gets three with the third control host.`;
+  const outlook = hosts.length < 3 ? " It gets three with the third control host." : "";
+  return `The store has one copy${holders.map((name) => `, on ${name}`).join("")}.${outlook}`;
 }

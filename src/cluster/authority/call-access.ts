@@ -76,6 +76,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.AuthorityService/ReportAuthority": members,
   "baton.v1.ControlService/InviteControlHost": administrators,
   "baton.v1.ControlService/RemoveControlHost": administrators,
+  "baton.v1.ControlService/RetryStoreMove": administrators,
   "baton.v1.ControlService/ListControlHosts": people,
   "baton.v1.ControlService/EnrolControlHost": ["coordinator"],
   "baton.v1.ControlService/GetControlPlan": ["coordinator"],

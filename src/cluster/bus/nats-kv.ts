@@ -57,8 +57,12 @@ export class NatsKvBucket implements KvBucket {
    * Opens an existing bucket, for processes that don't decide its number of replicas. Throws BusError, also if the bucket
    * does not exist.
    */
-  static async bind(connection: NatsConnection, name: string = bucketName): Promise<NatsKvBucket> {
-    const jetstream = connection.jetstream({ timeout: requestTimeoutMs });
+  static async bind(
+    connection: NatsConnection,
+    name: string = bucketName,
+    timeoutMs: number = requestTimeoutMs,
+  ): Promise<NatsKvBucket> {
+    const jetstream = connection.jetstream({ timeout: timeoutMs });
     const bound = async (): Promise<KV> => {
       const kv = await jetstream.views.kv(name, { bindOnly: true });
       // The client does not notice a missing bucket when it binds.

@@ -1,7 +1,10 @@
 /**
  * JetStream's own snapshot of a stream, in a file. A restored stream has the same messages, sequence numbers and durable
  * consumers, also in another account or on a newer server. Only coordinators have the permissions for it.
+ *
+ * Chunks are read and written synchronously. On a busy host, a further turn of the event loop for each would add minutes.
  */
+import { readSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { createInbox, type NatsConnection } from "nats";
 import { z } from "zod";
@@ -23,7 +26,9 @@ export interface RestoreOptions {
   readonly replicas: number;
 }
 
-const chunkBytes = 131_072;
+const savedChunkBytes = 131_072;
+/** Larger, because each waits for its answer. */
+const restoredChunkBytes = 524_288;
 const answerTimeoutMs = 10_000;
 /** An old server unpacks the whole snapshot before it answers the last chunk. */
 const unpackTimeoutMs = 120_000;
@@ -57,7 +62,7 @@ export async function saveStream(
   const subscription = connection.subscribe(inbox);
   const handle = await open(file, "w", secretMode);
   try {
-    const request = JSON.stringify({ deliver_subject: inbox, chunk_size: chunkSizeOf(connection) });
+    const request = JSON.stringify({ deliver_subject: inbox, chunk_size: chunkSizeOf(connection, savedChunkBytes) });
     const saved = savedStreamSchema.parse(
       await ask(connection, { what, subject: `$JS.API.STREAM.SNAPSHOT.${stream}`, data: request }, signal),
     );
@@ -73,7 +78,7 @@ export async function saveStream(
       // The reply subject ends with the number of the chunk. The last chunk has none.
       if (chunk.reply && !chunk.reply.endsWith(`.${number}`))
         throw new BusError(`could not ${what}: a part was lost on the way`);
-      await handle.writeFile(chunk.data);
+      writeFileSync(handle.fd, chunk.data);
       chunk.respond();
     }
     await handle.sync();
@@ -98,9 +103,9 @@ export async function restoreStream(
     const { deliver_subject: subject } = restoreSchema.parse(
       await ask(connection, { what, subject: `$JS.API.STREAM.RESTORE.${config.name}`, data: request }, signal),
     );
-    const buffer = Buffer.alloc(chunkSizeOf(connection));
+    const buffer = Buffer.alloc(chunkSizeOf(connection, restoredChunkBytes));
     for (let isEnd = false; !isEnd; ) {
-      const { bytesRead } = await handle.read(buffer);
+      const bytesRead = readSync(handle.fd, buffer);
       isEnd = bytesRead === 0;
       const timeoutMs = isEnd ? unpackTimeoutMs : answerTimeoutMs;
       await ask(connection, { what, subject, data: buffer.subarray(0, bytesRead), timeoutMs }, signal);
@@ -110,7 +115,7 @@ export async function restoreStream(
   }
 }
 
-function chunkSizeOf(connection: NatsConnection): number {
+function chunkSizeOf(connection: NatsConnection, chunkBytes: number): number {
   return Math.min(chunkBytes, connection.info?.max_payload ?? chunkBytes);
 }
 

@@ -24,6 +24,6 @@ function stepOf(plan: ControlPlan, isRestoring: boolean): string | undefined {
   const wanted = wantedMove(plan);
   if (wanted === undefined) return undefined;
   if (fault === undefined) return `${wanted.by} prepares to move the store to ${place(wanted.to.host)}`;
-  const again = new Date(fault.atMs + moveRetryMs).toISOString().slice(11, 16);
-  return `the store has not moved to ${place(wanted.to.host)} (${fault.text}); ${wanted.by} tries again at ${again} UTC`;
+  const again = new Date(fault.atMs + moveRetryMs(plan)).toISOString().slice(11, 19);
+  return `the store has not moved to ${place(wanted.to.host)} (${fault.text}); ${wanted.by} tries again at ${again} UTC, or at once after  baton nodes retry`;
 }

@@ -12,7 +12,7 @@ import { changeText } from "./change-text.ts";
 import { notOnStoreHost } from "./first-host.ts";
 import type { ControlKeeper } from "./keeper.ts";
 import { type ControlPlan, hostSchema, isClustered, parsedOr, storeHosts, wantedMove } from "./plan.ts";
-import { refusalToAdd, withHost, withLeaving } from "./plan-changes.ts";
+import { refusalToAdd, withHost, withLeaving, withoutFault } from "./plan-changes.ts";
 import type { PlanLog } from "./plan-log.ts";
 
 export interface ControlHostsOptions {
@@ -78,6 +78,15 @@ export class ControlHosts implements ControlApi {
     const silent = plan.hosts.flatMap((each, index) => (greetings[index] === undefined ? [each.name] : []));
     const changed = await this.#store(withLeaving(plan, name, silent));
     if (changed.ok) audit("control-host-removed", { name, by });
+    return changed.ok ? accept(undefined) : changed;
+  }
+
+  async retry(by: string): Promise<Result<void>> {
+    const { plans, audit } = this.#options;
+    const { plan } = plans;
+    if (plan?.fault === undefined) return accept(undefined);
+    const changed = await this.#store(accept(withoutFault(plan)));
+    if (changed.ok) audit("store-move-retried", { by });
     return changed.ok ? accept(undefined) : changed;
   }
 

@@ -38,7 +38,7 @@ const intervalMs = 250;
 const retryIntervalMs = 1_000;
 const foundIntervalMs = 60_000;
 const askIntervalMs = 1_000;
-/** A step of a move that has not succeeded within this time is given up. The other hosts wait twice as long. */
+/** A step of a move that has made no progress for this time is given up. The other hosts wait twice as long. */
 const patienceMs = 90_000;
 /** The next host in the list ends a removal if the one before has not. */
 const turnMs = 5_000;
@@ -47,7 +47,7 @@ export class ControlKeeper {
   readonly #options: KeeperOptions;
   readonly #move: StoreMove;
   #keys: HostKeys | undefined;
-  #seen = { number: 0, atMs: 0 };
+  #seen = { number: 0, atMs: 0, restored: 0 };
   /** Of the plan that this host's server was last seen to follow. */
   #appliedNumber = 0;
   #foundAgainAtMs = 0;
@@ -136,14 +136,15 @@ export class ControlKeeper {
     const situation = this.#situation();
     if (situation === undefined) return this.hasLeft ? server.leave() : await this.#replaceLostHost(signal);
     const { plan, host } = situation;
-    if (plan.number !== this.#seen.number) this.#seen = { number: plan.number, atMs: clock.monotonicMs() };
+    if (plan.number !== this.#seen.number) this.#seen = { number: plan.number, atMs: clock.monotonicMs(), restored: 0 };
     const setting = serverOf(plan, host);
     if (setting === undefined) return server.leave();
     const isRestoring = this.#move.isRestoring(plan);
+    const isAwaited = server.hasCrashed(plan.move !== undefined) || isRestoring;
     // nats-server logs an error for each greeting, so the host asks for none while nothing changes.
     const isReady =
-      (plan.number === this.#appliedNumber && !isRestoring) ||
-      (await server.ensure({ ...situation, setting }, isRestoring, signal));
+      (plan.number === this.#appliedNumber && !isAwaited) ||
+      (await server.ensure({ ...situation, setting }, isAwaited, signal));
     if (isReady) this.#appliedNumber = plan.number;
     if (isRestoring) return await this.#restore(situation, isReady, signal);
     if (plan.move !== undefined) return await this.#saveOrCancel(situation, signal);
@@ -156,7 +157,9 @@ export class ControlKeeper {
     const released = releasedHost(plan);
     if (released !== undefined) return await this.#endRemoval(situation, released);
     const move = dueMove(plan, clock.nowMs());
-    if (move?.by === host.name) await this.#begin(situation, move, signal);
+    // Between two attempts, the cluster gets a leader.
+    const isRested = plan.fault === undefined || this.#options.isInformed();
+    if (move?.by === host.name && isRested) await this.#begin(situation, move, signal);
   }
 
   /** A host that was restored from a backup has the store, and the plan of the other hosts names the lost one. */
@@ -189,7 +192,7 @@ export class ControlKeeper {
   }
 
   async #restore(situation: Situation, isReady: boolean, signal: AbortSignal): Promise<void> {
-    const { plans, clock, log } = this.#options;
+    const { plans, saved, clock, log } = this.#options;
     const { plan, host } = situation;
     if (isClustered(plan) && this.#ageMs >= patienceMs) {
       const cause = this.#waitingFor ?? "the NATS servers have not formed a cluster";
@@ -197,7 +200,10 @@ export class ControlKeeper {
       return await plans.adoptPlan(afterFailedRestore(plan, host.name, cause, clock.nowMs()));
     }
     if (!isReady) throw new Error(`the NATS server of ${host.name} restarts`);
-    await this.#move.restore(situation, signal);
+    await this.#move.restore(situation, signal).finally(() => {
+      const { restoredCount: restored } = saved;
+      if (restored > this.#seen.restored) this.#seen = { ...this.#seen, atMs: clock.monotonicMs(), restored };
+    });
   }
 
   async #endRemoval({ plan, host, keys }: Situation, released: ControlHost): Promise<void> {
@@ -228,7 +234,7 @@ export class ControlKeeper {
       if (typeof answer === "object" && answer.number > plan.number) await plans.adoptPlan(answer);
   }
 
-  /** Of the newest plan. */
+  /** Time since the newest plan came, or since its restore last made progress. */
   get #ageMs(): number {
     return this.#options.clock.monotonicMs() - this.#seen.atMs;
   }

@@ -1,6 +1,6 @@
 /** The nats-server of this host: writes its configuration, and makes it reload or restart. */
 import { execFile, spawn } from "node:child_process";
-import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, readFileSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { greetingOf } from "../../cluster/bus/nats-greeting.ts";
@@ -16,6 +16,8 @@ import type { ControlHost, ServerSetting } from "./plan.ts";
 export interface LocalServerOptions {
   /** nats.conf. */
   readonly file: string;
+  /** The part of it that names the members. */
+  readonly usersFile: string;
   readonly pidFile: string;
   /** Whether systemd runs the services, and so starts nats-server again. */
   readonly isSupervised: boolean;
@@ -33,6 +35,8 @@ export interface ServerTask {
 const supervisorWaitMs = 2_000;
 /** A server that has been started may take this long to listen. */
 const startMs = 30_000;
+/** A server that ends within this time after a change of its files has crashed at the reload. */
+const reloadMs = 5_000;
 
 /** Returns false if the files were as they should be. */
 export function writeServerFiles(file: string, { host, keys, setting }: ServerTask): boolean {
@@ -60,6 +64,8 @@ export class LocalServer {
   /** Id of the server that was told to end. */
   #stopped: string | undefined;
   #startDueMs: number | undefined;
+  #wasRunning = false;
+  #hasCrashed = false;
 
   constructor(options: LocalServerOptions) {
     this.#options = options;
@@ -86,6 +92,20 @@ export class LocalServer {
   }
 
   /**
+   * Call it at intervals. nats-server 2.15 can crash if a client subscribes during a reload. A server that ends at another time,
+   * and not during a move, may have been stopped on purpose.
+   */
+  hasCrashed(isMoving: boolean): boolean {
+    const { file, usersFile, clock } = this.#options;
+    const isRunning = this.usesFile();
+    const isFresh = (path: string): boolean =>
+      clock.nowMs() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < reloadMs;
+    if (this.#wasRunning && !isRunning) this.#hasCrashed ||= isMoving || [file, usersFile].some(isFresh);
+    this.#wasRunning = isRunning;
+    return this.#hasCrashed;
+  }
+
+  /**
    * Takes the next step, and returns true if the server runs with the setting. `isAwaited`: an earlier process may have stopped
    * the server, and nobody else may start it.
    */
@@ -98,6 +118,7 @@ export class LocalServer {
     }
     if (greeting.server_id === this.#stopped) return false;
     this.#stopped = undefined;
+    this.#hasCrashed = false;
     this.#startDueMs = undefined;
     if (greeting.cluster !== clusterNameOf(task.setting)) {
       this.#stop(greeting.server_id);
@@ -108,12 +129,12 @@ export class LocalServer {
     return true;
   }
 
-  /** After the host has left. */
+  /** After the host has left. A reload can't close the port of the routes, so the server ends. */
   leave(): void {
     const text = readFileSync(this.file, "utf8");
     if (withoutPeers(text) === text) return;
     writeDurableFile(this.file, withoutPeers(text));
-    if (this.usesFile()) process.kill(readPid(this.#options.pidFile), "SIGHUP");
+    if (this.usesFile()) process.kill(readPid(this.#options.pidFile), "SIGTERM");
   }
 
   /** JetStream would take minutes to flush a new store. */

@@ -52,10 +52,15 @@ export function clusterNameOf({ generation, peers }: ServerSetting): string | un
   return peers === undefined ? undefined : managedClusterName(generation);
 }
 
-/** The server of a host that has left would call its former peers several times a second. It needs one route to start. */
+/**
+ * For a host that has left. Its former peers call a route that they have learnt from each other again and again, until its port is
+ * closed. The server needs one route to start.
+ */
 export function withoutPeers(text: string): string {
-  const own = /^ {2}listen: "(.*)"$/m.exec(sectionForm.exec(text)?.[0] ?? "")?.[1];
-  return text.replace(sectionForm, (section) => section.replace(/^( {2}routes: ).*$/m, `$1["nats://${own}"]`));
+  const own = formatEndpoint("127.0.0.1", ports.route);
+  return text.replace(sectionForm, (section) =>
+    section.replace(/^( {2}listen: ).*$/m, `$1"${own}"`).replace(/^( {2}routes: ).*$/m, `$1["nats://${own}"]`),
+  );
 }
 
 /** The first generation is the operator's own, and stays as it is. */

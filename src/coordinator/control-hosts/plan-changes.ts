@@ -98,27 +98,37 @@ export function refusalToRevoke(
 }
 
 export function withMove(plan: ControlPlan, move: Move): ControlPlan {
-  return next(plan, { move });
+  return next(plan, { move, failedMoves: plan.failedMoves });
 }
 
 /** The store is saved. From now on nobody opens the old one. */
 export function afterMove(plan: ControlPlan, { to }: Move): ControlPlan {
-  return next(plan, { store: to, nextGeneration: to.generation + 1, formerHosts: [] });
+  return next(plan, { store: to, nextGeneration: to.generation + 1, formerHosts: [], failedMoves: plan.failedMoves });
 }
 
 /** The old store opens again. If its only host wanted to leave, it stays. */
 export function afterCancelledMove(plan: ControlPlan, text: string, atMs: number): ControlPlan {
   const hosts = plan.hosts.map((host) => (host.name === plan.store.host ? { ...host, isLeaving: false } : host));
-  return next(plan, { hosts, fault: { text, atMs } });
+  return next(plan, { hosts, ...failure(plan, text, atMs) });
 }
 
 /** Restoring the store into the NATS cluster has failed. The host that saved it restores it into its own server instead. */
 export function afterFailedRestore(plan: ControlPlan, host: string, text: string, atMs: number): ControlPlan {
   const { nextGeneration: generation } = plan;
-  return next(plan, { store: { generation, host }, nextGeneration: generation + 1, fault: { text, atMs } });
+  return next(plan, { store: { generation, host }, nextGeneration: generation + 1, ...failure(plan, text, atMs) });
 }
 
-function next({ move: _move, fault: _fault, ...plan }: ControlPlan, change: Partial<ControlPlan>): ControlPlan {
+/** Ends the pause after a failed move. */
+export function withoutFault(plan: ControlPlan): ControlPlan {
+  return next(plan, {});
+}
+
+function failure({ failedMoves = 0 }: ControlPlan, text: string, atMs: number): Partial<ControlPlan> {
+  return { fault: { text, atMs }, failedMoves: failedMoves + 1 };
+}
+
+function next(earlier: ControlPlan, change: Partial<ControlPlan>): ControlPlan {
+  const { move: _move, fault: _fault, failedMoves: _failedMoves, ...plan } = earlier;
   return { ...plan, ...change, number: plan.number + 1 };
 }
 

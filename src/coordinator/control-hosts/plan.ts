@@ -10,8 +10,9 @@ import { clusterCopies } from "../../cluster/bus/stream-copies.ts";
 
 /** Every host takes part in each election of NATS. */
 export const hostsMax = 7;
-/** A move pauses the control plane, so one that has failed is not repeated at once. */
-export const moveRetryMs = 600_000;
+/** A move pauses the control plane, so the time until the next attempt doubles with each failure. */
+const moveRetryMinMs = 10_000;
+const moveRetryMaxMs = 600_000;
 
 const text = z.string().min(1).max(4_096);
 
@@ -45,6 +46,8 @@ export const planSchema = z.object({
   move: z.object({ by: text, to: placementSchema }).optional(),
   /** Why the last move has failed. */
   fault: z.object({ text: z.string(), atMs: z.int() }).optional(),
+  /** Since the hosts last changed. */
+  failedMoves: z.int().min(1).optional(),
   /** Hosts that have left this generation. A successor's server needs another name, or NATS takes it for the old one. */
   formerHosts: z.array(text),
 });
@@ -93,9 +96,13 @@ export function wantedMove(plan: ControlPlan): Move | undefined {
   return { by: first.name, to: { generation: nextGeneration, host: first.name } };
 }
 
+export function moveRetryMs({ failedMoves = 1 }: ControlPlan): number {
+  return Math.min(moveRetryMaxMs, moveRetryMinMs * 2 ** (failedMoves - 1));
+}
+
 /** The move that may begin now. */
 export function dueMove(plan: ControlPlan, nowMs: number): Move | undefined {
-  const isPaused = plan.fault !== undefined && Math.abs(nowMs - plan.fault.atMs) < moveRetryMs;
+  const isPaused = plan.fault !== undefined && Math.abs(nowMs - plan.fault.atMs) < moveRetryMs(plan);
   return isPaused || plan.move !== undefined || releasedHost(plan) !== undefined ? undefined : wantedMove(plan);
 }
 

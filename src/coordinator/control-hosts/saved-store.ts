@@ -21,9 +21,15 @@ export function savedStoreBeside(authorityFile: string): string {
   return join(dirname(authorityFile), "saved-store");
 }
 
+interface RestoreTarget {
+  readonly generation: number;
+  readonly replicas: number;
+}
+
 export class SavedStore {
   readonly #directory: string;
   #contents: z.infer<typeof contentsSchema> | undefined;
+  #restored = { generation: 0, names: new Set<string>() };
 
   constructor(directory: string) {
     this.#directory = directory;
@@ -53,18 +59,43 @@ export class SavedStore {
     this.#contents = { generation, streams };
   }
 
-  /** Replaces what an earlier attempt has left. Throws BusError. */
-  async restore(connection: NatsConnection, replicas: number, signal: AbortSignal): Promise<void> {
+  /** Number of streams that the newest generation has taken. */
+  get restoredCount(): number {
+    return this.#restored.names.size;
+  }
+
+  /** Continues an earlier attempt for the same generation, and replaces what that has left incomplete. Throws BusError. */
+  async restore(
+    connection: NatsConnection,
+    { generation, replicas }: RestoreTarget,
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (this.#restored.generation !== generation) this.#restored = { generation, names: new Set() };
+    const { names } = this.#restored;
     const manager = await managerOf(connection);
-    for (const name of await streamNames(connection, signal))
-      await translated(`remove the incomplete stream ${name}`, manager.delete(name));
+    const existing = await streamNames(connection, signal);
+    for (const name of names) if (!existing.includes(name)) names.delete(name);
+    for (const name of existing)
+      if (!names.has(name)) await translated(`remove the incomplete stream ${name}`, manager.delete(name));
     // Each stream mostly waits for the election of its leader.
-    const streams = this.#contents?.streams ?? [];
+    const streams = (this.#contents?.streams ?? []).filter(({ config }) => !names.has(config.name));
     for (let first = 0; first < streams.length; first += restoredAtOnce) {
-      const restores = streams
-        .slice(first, first + restoredAtOnce)
-        .map((saved) => restoreStream(connection, { saved, file: this.#fileOf(saved.config.name), replicas }, signal));
+      const restores = streams.slice(first, first + restoredAtOnce).map(async (saved) => {
+        await restoreStream(connection, { saved, file: this.#fileOf(saved.config.name), replicas }, signal);
+        names.add(saved.config.name);
+      });
       for (const outcome of await Promise.allSettled(restores)) if (outcome.status === "rejected") throw outcome.reason;
+    }
+  }
+
+  /** A server may have crashed since it took a stream. Throws BusError, and the next attempt restores that stream again. */
+  async verify(connection: NatsConnection): Promise<void> {
+    const manager = await managerOf(connection);
+    for (const { config, state } of this.#contents?.streams ?? []) {
+      const now = await translated(`read the state of the stream ${config.name}`, manager.info(config.name));
+      if (state.messages === 0 || now.state.last_seq >= state.last_seq) continue;
+      this.#restored.names.delete(config.name);
+      throw new BusError(`the stream ${config.name} lacks messages after its restore`);
     }
   }
 
@@ -72,6 +103,7 @@ export class SavedStore {
   discard(): void {
     if (this.#contents !== undefined) writeDurableFile(this.#contentsFile, "");
     this.#contents = undefined;
+    this.#restored.names.clear();
     rmSync(this.#directory, { recursive: true, force: true });
   }
 

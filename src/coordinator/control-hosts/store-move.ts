@@ -62,7 +62,7 @@ export interface Situation {
   readonly keys: HostKeys;
 }
 
-const requestTimeoutMs = 5_000;
+const requestTimeoutMs = 10_000;
 /** All members try to log in at a server that has just closed. */
 const loginTimeoutMs = 10_000;
 const copiesTimeoutMs = 60_000;
@@ -143,7 +143,8 @@ export class StoreMove {
     const copies = isClustered(plan) ? clusterCopies : 1;
     log.info({ copies }, "restoring the store");
     await this.#atStore(situation, async (connection) => {
-      await saved.restore(connection, copies, signal);
+      await saved.restore(connection, { generation: plan.store.generation, replicas: copies }, signal);
+      await saved.verify(connection);
       await this.#store(connection, plan, signal);
       const wait = {
         signal,
@@ -153,6 +154,7 @@ export class StoreMove {
       };
       await waitFor(async () => (await streamsLackingCopies(connection)).length === 0, wait);
       if (isClustered(plan)) await this.#untilCaughtUp(situation, wait);
+      await saved.verify(connection);
     });
     await server.flush(signal);
     saved.discard();
@@ -173,7 +175,7 @@ export class StoreMove {
   /** Returns the plan that has the number. */
   async #store(connection: NatsConnection, plan: ControlPlan, signal: AbortSignal): Promise<ControlPlan> {
     const { bucket: name, clock } = this.#options;
-    const bucket = await NatsKvBucket.bind(connection, name);
+    const bucket = await NatsKvBucket.bind(connection, name, requestTimeoutMs);
     const value = Buffer.from(JSON.stringify(plan));
     const { kind } = await bucket.create(planKey(plan), value, clock.timeout(requestTimeoutMs, signal));
     if (kind === "created") return plan;

@@ -174,7 +174,10 @@ function noNodes(facts: Facts): Observation | undefined {
   return { text: "The store is empty: no agent or gateway has connected yet.", next: `in a new cluster:  ${add}` };
 }
 
-function servicesDown({ access }: Facts, { coordinators, trackers, natsServers }: Layout): Observation | undefined {
+function servicesDown(
+  { access, control }: Facts,
+  { coordinators, trackers, natsServers }: Layout,
+): Observation | undefined {
   const down = [
     ...[...coordinators, ...trackers].filter((one) => !isRunning(one)).map(({ host, role }) => ({ host, what: role })),
     ...natsServers.filter(({ version }) => version === "").map(({ host }) => ({ host, what: "NATS server" })),
@@ -187,6 +190,8 @@ function servicesDown({ access }: Facts, { coordinators, trackers, natsServers }
     hosts.length === 1
       ? `On ${first}, the ${subject(onHost(first), "does", "do")} not answer.`
       : `Services don't answer on ${listed(hosts.map((host) => `${host} (${onHost(host).join(", ")})`))}.`;
+  if (control.controlChange !== undefined && control.storeTrouble !== "")
+    return { text, next: "services may wait for the store: ask again when it is open" };
   const start = down.length === 1 ? "start it" : "start them";
   if (access === undefined) return { text, next: start };
   // Only a control host has both a coordinator and a tracker.

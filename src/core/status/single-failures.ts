@@ -77,8 +77,10 @@ function onlyGateway({ nodes, access }: Facts): readonly Dependence[] {
   ];
 }
 
-function moreControlHosts({ access }: Facts, { coordinators }: Layout): string {
+function moreControlHosts({ access, control }: Facts, { coordinators }: Layout): string {
   const hosts = new Set(coordinators.map(({ host }) => host)).size;
+  if (hosts >= controlHostsMin && control.controlChange !== undefined)
+    return "wait until the control hosts have changed";
   if (hosts >= controlHostsMin && !coordinators.every(isRunning)) return bringBack;
   if (access === undefined) return "run NATS, a coordinator and a tracker on three hosts (docs/installing.md)";
   const missing = hosts === 1 ? "for two further hosts; with the third," : "for a third host, with which";

@@ -1,6 +1,8 @@
 /** Control hosts that join, leave, crash and return, and clusters of earlier versions that grow. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { runCommand } from "../../../services/lab/command.ts";
 import { unpackCheckout } from "../../support/checkout.ts";
 import { newNatsServer } from "../../support/nats-server.ts";
 import {
@@ -21,6 +23,20 @@ async function logged(cluster: TypedCluster, host: string, text: string): Promis
   await expect
     .poll(() => cluster.log(host, "coordinator").includes(text), { timeout: 3 * waitMs, interval: 20 })
     .toBe(true);
+}
+
+/** Waits until nobody has connected to the host's port for routes for three seconds. */
+async function untilUncalled(cluster: TypedCluster, host: string): Promise<void> {
+  const [program, ...prefix] = cluster.inside(host);
+  const nft = (command: string): Promise<string> => runCommand(program, [...prefix, "nft", command]);
+  const chain = "type filter hook input priority 0; iif != lo tcp dport 6222 counter name routes;";
+  await nft(`table inet calls { counter routes { }; chain input { ${chain} }; }`);
+  let quiet = 0;
+  const quietLooks = async (): Promise<number> => {
+    quiet = (await nft("reset counter inet calls routes")).includes("packets 0 ") ? quiet + 1 : 0;
+    return quiet;
+  };
+  await expect.poll(quietLooks, { timeout: waitMs, interval: 1_000 }).toBe(4);
 }
 
 describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
@@ -139,6 +155,25 @@ describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
     await endDrain(cluster, "c2", "at-a");
   });
 
+  it("move a store of 26 MiB although nats-server crashes when it closes (C2)", async () => {
+    await using cluster = await TypedCluster.create({ name: "baton-t-grown", controlHosts: 3 });
+    await beginCluster(cluster);
+    const [program, ...prefix] = cluster.inside("c1");
+    const script = [process.execPath, join(import.meta.dirname, "../../system/secure/history.script.ts")];
+    const identity = cluster.at("c1", "state/identity/coordinator.json");
+    const history = (mebibytes: number): Promise<string> =>
+      runCommand(program, [...prefix, ...script, `${cluster.address("c1")}:4222`, `${mebibytes}`, identity]);
+    const last = await history(26);
+    for (const host of ["c2", "c3"]) await cluster.add("c1", host, "control");
+    await logged(cluster, "c1", "moving the store");
+    await cluster.kill("c1", "nats");
+    await logged(cluster, "c1", "moved the store");
+    expect(cluster.log("c1", "coordinator")).not.toContain("could not move the store");
+    await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
+    expect(await history(0)).toBe(last);
+    await cluster.expectAlive("at-a", "vm-a");
+  });
+
   it("leave the store on one server if a new host dies during the move, and move it when another has joined", async () => {
     await using cluster = await TypedCluster.create({ name: "baton-t-grown", controlHosts: 4 });
     await beginCluster(cluster);
@@ -181,7 +216,8 @@ describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
 
     await cluster.eventually("c1", ["nodes", "remove", "c1"]);
     await expectCopies(cluster, "c4", ["c2_2", "c3", "c4"]);
-    // As the command advises. The others' servers call a removed one many times a second for as long as it runs.
+    await cluster.restart("c1", "nats");
+    await untilUncalled(cluster, "c1");
     await cluster.powerOff("c1");
     await cluster.eventually("c4", ["nodes", "remove", "c2"]);
     await expectCopies(cluster, "c3", []);

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { AckPolicy, connect, type NatsConnection } from "nats";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { restoreStream, type SavedStream, saveStream, streamNames } from "../../../src/cluster/bus/stream-snapshot.ts";
+import { SavedStore } from "../../../src/coordinator/control-hosts/saved-store.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
 
 describe("the snapshot of a stream", () => {
@@ -48,6 +49,24 @@ describe("the snapshot of a stream", () => {
     expect((await streams.info("EVENTS")).state).toMatchObject({ messages: 150, first_seq: 51, last_seq: 200 });
     expect(last.equals((await streams.getMessage("EVENTS", { seq: 200 })).data)).toBe(true);
     expect((await (await target.jetstream().consumers.get("EVENTS", "reader")).next())?.seq).toBe(52);
+  });
+
+  it("is sent again in a move of the store only if the server has lost it (C2)", async () => {
+    const [store, target] = [new SavedStore(join(directory, "store")), await emptyServer()];
+    await store.save(source, 1, signal);
+    const sentBytes = async (): Promise<number> => {
+      const before = target.stats().outBytes;
+      await store.restore(target, { generation: 1, replicas: 1 }, signal);
+      await store.verify(target);
+      return target.stats().outBytes - before;
+    };
+    expect(await sentBytes()).toBeGreaterThan(15_000_000);
+    expect(await sentBytes()).toBeLessThan(10_000);
+    const { streams } = await target.jetstreamManager();
+    await streams.delete("EVENTS");
+    await streams.add({ name: "EVENTS" });
+    await expect(sentBytes()).rejects.toThrow("lacks messages");
+    expect(await sentBytes()).toBeGreaterThan(15_000_000);
   });
 
   it("does not replace a stream", async () => {

@@ -67,6 +67,7 @@ describe.skipIf(!newNatsServer)("a cluster that grows to three control hosts", {
   it("gives every stream and bucket three copies with the third host, during a drain (C1, C2)", async () => {
     await cluster.add("c2", "c3", "control");
     await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
+    expect(await cluster.done("c3", ["nodes", "retry"])).toEqual({ storeHosts: ["c1", "c2", "c3"] });
     await expectHistory(cluster, "c3", before);
     await cluster.expectAlive("at-a", "vm-a");
     await cluster.expectAlive("at-b", "vm-b");

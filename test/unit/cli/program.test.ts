@@ -82,6 +82,7 @@ describe("the command tree", () => {
       "baton nodes list",
       "baton nodes add",
       "baton nodes remove",
+      "baton nodes retry",
       "baton nodes revoke",
       "baton nodes rotate-authority",
       "baton nodes require-certificates",

@@ -43,6 +43,10 @@ export class ControlClient implements Disposable {
     await this.#failover.call(ControlServiceClient, "removeControlHost", request, this.#once);
   }
 
+  async retry(): Promise<void> {
+    await this.#failover.call(ControlServiceClient, "retryStoreMove", { requestedBy: defaultRequester() }, this.#again);
+  }
+
   list(): Promise<ControlHostList> {
     return this.#failover.call(ControlServiceClient, "listControlHosts", {}, this.#again);
   }

@@ -8,6 +8,7 @@ import {
   type EnrolControlHostRequest,
   type InviteControlHostRequest,
   type RemoveControlHostRequest,
+  type RetryStoreMoveRequest,
 } from "../../gen/baton/v1/control.ts";
 import { FieldFault, readName, readText } from "../codec/fields.ts";
 import { answers, type CreatedToken, readLifetime } from "./authority-server.ts";
@@ -17,6 +18,7 @@ import type { Service } from "./server.ts";
 export interface ControlApi {
   invite(name: string, lifetimeMs: number, by: string, signal: AbortSignal): Promise<Result<CreatedToken>>;
   remove(name: string, by: string, signal: AbortSignal): Promise<Result<void>>;
+  retry(by: string): Promise<Result<void>>;
   list(signal: AbortSignal): Promise<Result<ControlHostList>>;
   /** `host` and the returned plan are JSON. */
   enrol(host: string, caller: Subject | undefined): Promise<Result<string>>;
@@ -39,6 +41,11 @@ export function controlService(api: ControlApi, onBug: OnBug): Service {
           by: readText("requested_by", requestedBy),
         }),
         ({ name, by }, { signal }) => api.remove(name, by, signal),
+        () => ({}),
+      ),
+      retryStoreMove: answer(
+        ({ requestedBy }: RetryStoreMoveRequest) => readText("requested_by", requestedBy),
+        (by) => api.retry(by),
         () => ({}),
       ),
       listControlHosts: answer(

@@ -59,9 +59,11 @@ describe.each([
     expect(configured(changed, host, cluster, files)).toBe(changed);
   });
 
-  it("has only its own route after the host has left", () => {
+  it("has only a route on the loopback device after the host has left", () => {
     const among = configured(text, host, { ...cluster, peers: [{ ...host, address: "fd00::2" }, host] }, files);
-    expect(withoutPeers(among)).toBe(among.replace('"nats://[fd00::2]:6222", ', ""));
+    expect(withoutPeers(among)).toBe(
+      among.replace('"nats://[fd00::2]:6222", ', "").replaceAll("[fd00::1]:6222", "127.0.0.1:6222"),
+    );
     expect(withoutPeers(text)).toBe(text);
   });
 

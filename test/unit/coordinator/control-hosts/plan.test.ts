@@ -18,6 +18,7 @@ import {
   withHost,
   withLeaving,
   withMove,
+  withoutFault,
   withoutHost,
 } from "../../../../src/coordinator/control-hosts/plan-changes.ts";
 
@@ -148,10 +149,17 @@ describe("the plan of the control hosts", () => {
     );
     expect(open(cancelled)).toEqual(["c1"]);
     expect(changeText(cancelled, { isRestoring: false, waitingFor: undefined })).toBe(
-      "the store has not moved to the cluster of all control hosts (the disk is full); c1 tries again at 08:10 UTC",
+      "the store has not moved to the cluster of all control hosts (the disk is full); c1 tries again at 08:00:10 UTC, or at once after  baton nodes retry",
     );
-    expect(dueMove(cancelled, nowMs + moveRetryMs - 1)).toBeUndefined();
-    expect(dueMove(cancelled, nowMs + moveRetryMs)).toBeDefined();
+    expect(dueMove(cancelled, nowMs + 9_999)).toBeUndefined();
+    expect(dueMove(cancelled, nowMs + 10_000)).toBeDefined();
+    expect(dueMove(withoutFault(cancelled), nowMs)).toBeDefined();
+    let plan = cancelled;
+    for (const seconds of [20, 40, 80, 160, 320, 600, 600]) {
+      const move = present(dueMove(plan, nowMs + moveRetryMs(plan)));
+      plan = afterFailedRestore(afterMove(withMove(plan, move), move), "c1", "no room", nowMs);
+      expect(moveRetryMs(plan)).toBe(seconds * 1_000);
+    }
   });
 
   it("uses new directories everywhere after the cluster has not taken the store", () => {

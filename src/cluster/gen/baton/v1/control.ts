@@ -44,6 +44,13 @@ export interface RemoveControlHostRequest {
 export interface RemoveControlHostResponse {
 }
 
+export interface RetryStoreMoveRequest {
+  requestedBy: string;
+}
+
+export interface RetryStoreMoveResponse {
+}
+
 export interface ListControlHostsRequest {
 }
 
@@ -359,6 +366,104 @@ export const RemoveControlHostResponse: MessageFns<RemoveControlHostResponse> = 
   },
   fromPartial<I extends Exact<DeepPartial<RemoveControlHostResponse>, I>>(_: I): RemoveControlHostResponse {
     const message = createBaseRemoveControlHostResponse();
+    return message;
+  },
+};
+
+function createBaseRetryStoreMoveRequest(): RetryStoreMoveRequest {
+  return { requestedBy: "" };
+}
+
+export const RetryStoreMoveRequest: MessageFns<RetryStoreMoveRequest> = {
+  encode(message: RetryStoreMoveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.requestedBy !== "") {
+      writer.uint32(10).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RetryStoreMoveRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRetryStoreMoveRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RetryStoreMoveRequest>, I>>(base?: I): RetryStoreMoveRequest {
+    return RetryStoreMoveRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RetryStoreMoveRequest>, I>>(object: I): RetryStoreMoveRequest {
+    const message = createBaseRetryStoreMoveRequest();
+    message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
+function createBaseRetryStoreMoveResponse(): RetryStoreMoveResponse {
+  return {};
+}
+
+export const RetryStoreMoveResponse: MessageFns<RetryStoreMoveResponse> = {
+  encode(_: RetryStoreMoveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RetryStoreMoveResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRetryStoreMoveResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RetryStoreMoveResponse>, I>>(base?: I): RetryStoreMoveResponse {
+    return RetryStoreMoveResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RetryStoreMoveResponse>, I>>(_: I): RetryStoreMoveResponse {
+    const message = createBaseRetryStoreMoveResponse();
     return message;
   },
 };
@@ -835,6 +940,18 @@ export const ControlServiceService = {
       Buffer.from(RemoveControlHostResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RemoveControlHostResponse => RemoveControlHostResponse.decode(value),
   },
+  /** Ends the pause after a failed move of the store. Does nothing at other times. */
+  retryStoreMove: {
+    path: "/baton.v1.ControlService/RetryStoreMove" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RetryStoreMoveRequest): Buffer =>
+      Buffer.from(RetryStoreMoveRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): RetryStoreMoveRequest => RetryStoreMoveRequest.decode(value),
+    responseSerialize: (value: RetryStoreMoveResponse): Buffer =>
+      Buffer.from(RetryStoreMoveResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RetryStoreMoveResponse => RetryStoreMoveResponse.decode(value),
+  },
   /** Lists the control hosts, and says what a change waits for. */
   listControlHosts: {
     path: "/baton.v1.ControlService/ListControlHosts" as const,
@@ -878,6 +995,8 @@ export interface ControlServiceServer extends UntypedServiceImplementation {
   inviteControlHost: handleUnaryCall<InviteControlHostRequest, InviteControlHostResponse>;
   /** Begins the removal of a control host, which may be dead. ListControlHosts shows when it has ended. */
   removeControlHost: handleUnaryCall<RemoveControlHostRequest, RemoveControlHostResponse>;
+  /** Ends the pause after a failed move of the store. Does nothing at other times. */
+  retryStoreMove: handleUnaryCall<RetryStoreMoveRequest, RetryStoreMoveResponse>;
   /** Lists the control hosts, and says what a change waits for. */
   listControlHosts: handleUnaryCall<ListControlHostsRequest, ListControlHostsResponse>;
   /** Adds the calling host to the plan. Only `baton join` calls it. */
@@ -918,6 +1037,22 @@ export interface ControlServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RemoveControlHostResponse) => void,
+  ): ClientUnaryCall;
+  /** Ends the pause after a failed move of the store. Does nothing at other times. */
+  retryStoreMove(
+    request: RetryStoreMoveRequest,
+    callback: (error: ServiceError | null, response: RetryStoreMoveResponse) => void,
+  ): ClientUnaryCall;
+  retryStoreMove(
+    request: RetryStoreMoveRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RetryStoreMoveResponse) => void,
+  ): ClientUnaryCall;
+  retryStoreMove(
+    request: RetryStoreMoveRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RetryStoreMoveResponse) => void,
   ): ClientUnaryCall;
   /** Lists the control hosts, and says what a change waits for. */
   listControlHosts(
