@@ -41,7 +41,6 @@ export interface Control {
   readonly keeper: ControlKeeper | undefined;
 }
 
-const peerTimeoutMs = 2_000;
 const storeTimeoutMs = 5_000;
 
 export function openControl(parts: ControlParts, authority: ClusterAuthority, identity: Identity): Control {
@@ -109,11 +108,7 @@ async function ownServices(parts: ControlParts, identity: Identity, signal: Abor
 }
 
 async function askPeer({ endpoints }: ControlHost, identity: Identity, signal: AbortSignal): Promise<PeerAnswer> {
-  using client = new ControlClient({
-    endpoints: [endpoints.coordinator],
-    identity,
-    signal: clock.timeout(peerTimeoutMs, signal),
-  });
+  using client = new ControlClient({ endpoints: [endpoints.coordinator], identity, signal });
   try {
     return parsedOr(planSchema, await client.plan());
   } catch (error) {

@@ -38,6 +38,9 @@ const intervalMs = 250;
 const retryIntervalMs = 1_000;
 const foundIntervalMs = 60_000;
 const askIntervalMs = 1_000;
+const askTimeoutMs = 2_000;
+/** For answers that a move needs. A busy host takes seconds for a new connection. */
+const moveAskTimeoutMs = 10_000;
 /** A step of a move that has made no progress for this time is given up. The other hosts wait twice as long. */
 const patienceMs = 90_000;
 /** The next host in the list ends a removal if the one before has not. */
@@ -173,7 +176,7 @@ export class ControlKeeper {
   async #begin(situation: Situation, move: Move, signal: AbortSignal): Promise<void> {
     const { plan, host } = situation;
     for (const other of plan.hosts.filter((each) => each !== host)) {
-      const answer = await this.#options.askPeer(other, signal);
+      const answer = await this.#options.askPeer(other, this.#options.clock.timeout(moveAskTimeoutMs, signal));
       if (typeof answer !== "object" || answer.number !== plan.number)
         throw new Error(
           `the coordinator of ${other.name} is not ready: start it, or run  baton nodes remove ${other.name}`,
@@ -224,7 +227,8 @@ export class ControlKeeper {
     const { plan, host, keys } = situation;
     if (this.#move.isRestoring(plan) || (isInformed() && plan.move === undefined && !host.isLeaving)) return;
     const others = plan.hosts.filter((other) => other !== host);
-    const answers = await Promise.all(others.map((other) => askPeer(other, signal)));
+    const timeoutOf = ({ name }: ControlHost): number => (name === plan.move?.by ? moveAskTimeoutMs : askTimeoutMs);
+    const answers = await Promise.all(others.map((other) => askPeer(other, clock.timeout(timeoutOf(other), signal))));
     this.#askedAtMs = clock.monotonicMs();
     if (answers.includes("this host is revoked")) {
       this.#keep({ ...keys, isRemoved: true });
