@@ -1,19 +1,31 @@
+import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import type { NodeRole } from "../../../src/cluster/authority/role.ts";
 import { nameFault } from "../../../src/core/api/name.ts";
-import { type Prefix, parsePrefix } from "../../../src/core/flow/address.ts";
+import { formatPrefix, type Prefix } from "../../../src/core/flow/address.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, type Host } from "../command.ts";
 import { withExamples } from "../examples.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { directoryText, filesOf, startedJson, startedLines, tokenLifetimeMs } from "../setup/command-parts.ts";
+import {
+  directoryText,
+  fabricOf,
+  filesOf,
+  listOf,
+  prefixOf,
+  startedJson,
+  startedLines,
+  tokenLifetimeMs,
+} from "../setup/command-parts.ts";
+import type { HostFiles } from "../setup/host-files.ts";
 import type { Shell } from "../shell.ts";
 
 interface InitOptions {
   readonly json?: true;
   readonly directory?: string;
   readonly address?: string;
+  readonly fabric?: string;
   readonly gateway?: true;
   readonly agent?: true;
   readonly agents?: string;
@@ -30,6 +42,7 @@ export function registerInit(program: Command, host: Host): void {
     .option("--agent", "this host is an instance too")
     .option("--gateway", "this host is a gateway too")
     .option("--address <address>", "this host's address in the fabric (default: detected)")
+    .option("--fabric <prefixes>", "networks of all hosts and pods (default: detected); alone, it changes them later")
     .option("--directory <path>", directoryText)
     .option("--json", "print JSON");
   withExamples(command, [
@@ -40,10 +53,17 @@ export function registerInit(program: Command, host: Host): void {
   );
 }
 
-async function init({ terminal, clock }: Shell, prefixes: string, options: InitOptions): Promise<ExitCode> {
+async function init(shell: Shell, prefixes: string, options: InitOptions): Promise<ExitCode> {
+  const { terminal, clock } = shell;
   const [{ initialize }, files] = await Promise.all([import("../setup/init.ts"), filesOf(options.directory)]);
+  const named = fabricOf(options.fabric);
+  const isAlone = prefixes === "" && Object.keys(options).every((key) => ["fabric", "directory", "json"].includes(key));
+  const { authorityFileOf } = await import("../setup/host-files.ts");
+  if (named !== undefined && isAlone && existsSync(authorityFileOf(files)))
+    return await change(shell, files, named, options);
   const done = await initialize({
     files,
+    fabric: named,
     publicPrefixes: listOf(prefixes).map(prefixOf),
     address: options.address,
     gateway: options.gateway ?? false,
@@ -53,16 +73,46 @@ async function init({ terminal, clock }: Shell, prefixes: string, options: InitO
     nowMs: clock.nowMs(),
   });
   const { cluster, joins, plainAccepted, started } = done;
+  const fabric = done.fabric?.map(formatPrefix);
   if (options.json) {
-    terminal.json({ cluster, plainAccepted, joins: joins.map((join) => ({ ...join })), ...startedJson(started) });
+    terminal.json({
+      cluster,
+      ...(fabric && { fabric }),
+      plainAccepted,
+      joins: joins.map((join) => ({ ...join })),
+      ...startedJson(started),
+    });
     return exitCodes.done;
   }
   terminal.lines([
     [`The cluster ${cluster} has an authority, whose key is on this host only.`],
+    ...(fabric === undefined ? [] : [[`Its fabric is ${fabric.join(", ")}.`]]),
     ...startedLines(started),
   ]);
   for (const { name, command } of joins) terminal.write(`\nOn ${name}, within 24 hours:\n${command}\n`);
   if (plainAccepted) terminal.write("\nHosts without a certificate are still accepted. `baton doctor` lists them.\n");
+  return exitCodes.done;
+}
+
+async function change(
+  { terminal }: Shell,
+  files: HostFiles,
+  prefixes: readonly Prefix[],
+  { json }: InitOptions,
+): Promise<ExitCode> {
+  const [{ changeFabric }, { prepareFiles, restartRunning }] = await Promise.all([
+    import("../setup/fabric.ts"),
+    import("../setup/host-files.ts"),
+  ]);
+  prepareFiles(files);
+  changeFabric(files, prefixes);
+  const [fabric, restarted] = [prefixes.map(formatPrefix), restartRunning(files, ["coordinator"]).length > 0];
+  const when = restarted ? "now" : "once you restart it";
+  if (json) terminal.json({ fabric, restarted });
+  else
+    terminal.lines([
+      [`This host's coordinator has the fabric ${fabric.join(", ")} ${when}. Do the same on every other control host.`],
+    ]);
   return exitCodes.done;
 }
 
@@ -72,17 +122,4 @@ function invited(role: NodeRole, names: string | undefined) {
     if (expected === undefined) return { role, name };
     throw new CommandFailed(exitCodes.wrongUsage, `${name}: expected ${expected}`);
   });
-}
-
-function listOf(text: string): string[] {
-  return text
-    .split(",")
-    .map((part) => part.trim())
-    .filter((part) => part !== "");
-}
-
-function prefixOf(text: string): Prefix {
-  const prefix = parsePrefix(text);
-  if (prefix !== undefined) return prefix;
-  throw new CommandFailed(exitCodes.wrongUsage, `${text}: expected a network prefix like 203.0.113.0/24`);
 }

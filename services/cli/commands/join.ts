@@ -10,11 +10,12 @@ import { action, type Host } from "../command.ts";
 import { withExamples } from "../examples.ts";
 import { exitCodes } from "../exit-code.ts";
 import { awaitStore } from "../members/control-hosts.ts";
-import { directoryText, filesOf, startedJson, startedLines } from "../setup/command-parts.ts";
+import { directoryText, fabricOf, filesOf, startedJson, startedLines } from "../setup/command-parts.ts";
 
 interface JoinOptions {
   readonly json?: true;
   readonly directory?: string;
+  readonly fabric?: string;
   readonly nats?: true;
 }
 
@@ -26,6 +27,7 @@ export function registerJoin(program: Command, host: Host): void {
     .argument("<coordinator>", "address of a coordinator")
     .argument("<token>", "token from `baton init` or `baton nodes add`; - reads it from standard input")
     .option("--nats", "for a coordinator: keep the list of members current for the NATS server of this host")
+    .option("--fabric <prefixes>", "use this host's addresses in these networks (default: detected)")
     .option("--directory <path>", directoryText)
     .option("--json", "print JSON");
   withExamples(command, [
@@ -39,6 +41,7 @@ export function registerJoin(program: Command, host: Host): void {
         files,
         endpoint,
         token,
+        fabric: fabricOf(options.fabric),
         hasNats: options.nats ?? false,
         nowMs: shell.clock.nowMs(),
         signal: shell.signal,

@@ -3,6 +3,7 @@ import { serviceNames } from "../../../src/core/api/control-host.ts";
 import { ports } from "../../../src/core/api/ports.ts";
 import { familyOf, formatPrefix, isPrivateAddress, type Prefix } from "../../../src/core/flow/address.ts";
 import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
+import { findFabric } from "./fabric.ts";
 import type { HostAddress, HostFacts } from "./host-facts.ts";
 
 export const draftedServices = ["agent", "coordinator", "gateway", "nats", "tracker"] as const;
@@ -15,6 +16,8 @@ export interface DraftOptions {
   readonly control?: readonly string[];
   /** Prefixes of the public addresses. */
   readonly publicPrefixes?: readonly Prefix[];
+  /** Default: from the host's addresses and routes. */
+  readonly fabric?: readonly Prefix[];
 }
 
 export type Draft =
@@ -62,7 +65,7 @@ const bodies: Readonly<Record<DraftedService, (parts: Parts) => readonly string[
     `listen: ${list([formatEndpoint(fabric.address, ports.coordinator), "unix:/run/baton/coordinator.sock"])}`,
     ...controlPlane(control, "trackers", "nats"),
     `# The network that connects the cluster's hosts, found on ${fabric.device}. Traffic within it is never changed.`,
-    `fabric: ${list(fabricNetworks(facts, fabric))}`,
+    `fabric: ${list((options.fabric ?? findFabric(facts, withOtherFamily(facts, fabric), options.publicPrefixes ?? [])).map(formatPrefix))}`,
     "# The public addresses. Gateways drop packets to those that are not mapped.",
     `publicPrefixes: ${list((options.publicPrefixes ?? []).map(formatPrefix))}`,
     ...gossip(fabric, ports.gossip, control),
@@ -141,11 +144,7 @@ const list = (items: readonly string[]): string => `[${items.map((item) => JSON.
 const onDevice = ({ addresses }: HostFacts, device: string): readonly HostAddress[] =>
   addresses.filter((candidate) => candidate.device === device);
 
-/** The network of the address, and those of the other family on its device. */
-function fabricNetworks(facts: HostFacts, own: HostAddress): readonly string[] {
-  return [...new Set(withOtherFamily(facts, own).map(({ network }) => formatPrefix(network)))];
-}
-
+/** The address, and those of the other family on its device. */
 export function withOtherFamily(facts: HostFacts, own: HostAddress): readonly HostAddress[] {
   return [own, ...onDevice(facts, own.device).filter(({ address }) => familyOf(address) !== familyOf(own.address))];
 }

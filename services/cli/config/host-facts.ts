@@ -6,6 +6,7 @@ import {
   type IpAddress,
   ipAddressFromBytes,
   isLinkScoped,
+  isPrivateAddress,
   type Prefix,
   parseIpAddress,
   parsePrefix,
@@ -24,10 +25,22 @@ export interface HostFacts {
   readonly addresses: readonly HostAddress[];
   /** Device of the default route; undefined if there is none. */
   readonly defaultDevice: string | undefined;
+  /** To private networks. */
+  readonly routes?: readonly HostRoute[];
+  /** The parts of the pods' network that this host has addresses in or routes to. */
+  readonly podNetworks?: readonly Prefix[];
 }
 
-/** Bridges and veth devices of Docker, libvirt, Kubernetes and baton. */
-const virtualDevice = /^(?:docker|br-|veth|virbr|cni|flannel|cali|baton)/;
+export interface HostRoute {
+  readonly device: string;
+  readonly destination: Prefix;
+}
+
+/** Devices of Kubernetes' network plugins. */
+const podDevice =
+  /^(?:cni\d|flannel|cali|tunl0|vxlan(?:-v6)?\.calico|wireguard\.cali|cilium_|weave|kube-bridge|antrea-)/;
+/** Other devices of container engines, libvirt, Kubernetes and baton. */
+const virtualDevice = /^(?:docker|br-|veth|virbr|cni|podman|lx[cd]br|kube-|nodelocaldns|baton)/;
 
 /** IFA_F_TEMPORARY: an address for privacy, which changes every day. */
 const temporary = 1;
@@ -35,7 +48,7 @@ const temporary = 1;
 /** IPv6 addresses count if one of the `named` hosts and prefixes is IPv6, or if this host has no IPv4 address. */
 export function readHostFacts(named: readonly string[] = []): HostFacts {
   const all = Object.entries(networkInterfaces())
-    .filter(([device]) => !virtualDevice.test(device))
+    .filter(([device]) => !virtualDevice.test(device) && !podDevice.test(device))
     // An address with a label, such as eth0:1, is listed under that label. The name of a device has no colon.
     .map(([label, infos]) => [label.replace(/:.*/, ""), infos] as const)
     .flatMap(([device, infos = []]) =>
@@ -48,11 +61,38 @@ export function readHostFacts(named: readonly string[] = []): HostFacts {
     );
   const ipv4 = all.filter(({ address }) => familyOf(address) === 4);
   const defaultDevice = defaultDeviceOf(readFileSync("/proc/net/route", "utf8"));
+  const routes = privateRoutes();
+  const podNetworks = [
+    ...routes.filter(({ device }) => podDevice.test(device)).map(({ destination }) => destination),
+    ...Object.entries(networkInterfaces())
+      .flatMap(([device, infos = []]) => (podDevice.test(device) ? infos : []))
+      .flatMap(({ cidr }) => parsePrefix(cidr ?? "") ?? []),
+  ];
+  const common = { hostname: hostname(), routes, podNetworks };
   if (ipv4.length > 0 && !named.some((text) => text.includes(":")))
-    return { hostname: hostname(), addresses: ipv4, defaultDevice };
+    return { ...common, addresses: ipv4, defaultDevice };
   const lasting = lastingIpv6Addresses();
   const addresses = [...ipv4, ...all.filter(({ address }) => lasting.includes(address))];
-  return { hostname: hostname(), addresses, defaultDevice: defaultDevice ?? defaultIpv6Device() };
+  return { ...common, addresses, defaultDevice: defaultDevice ?? defaultIpv6Device() };
+}
+
+/** The kernel writes IPv4 addresses and masks in the byte order of the host. */
+function privateRoutes(): readonly HostRoute[] {
+  const route = (device: string, bytes: Uint8Array, length: number): HostRoute => ({
+    device,
+    destination: { address: ipAddressFromBytes(bytes), length },
+  });
+  const bitsOf = (mask: string): number => Number.parseInt(mask, 16).toString(2).replaceAll("0", "").length;
+  return [
+    ...rowsOf("/proc/net/route")
+      .slice(1)
+      .map(([device = "", hex = "", , , , , , mask = ""]) =>
+        route(device, Buffer.from(hex, "hex").reverse(), bitsOf(mask)),
+      ),
+    ...rowsOf("/proc/net/ipv6_route").map(([hex = "", length = "", ...rest]) =>
+      route(rest.at(-1) ?? "", Buffer.from(hex, "hex"), Number.parseInt(length, 16)),
+    ),
+  ].filter(({ destination }) => isPrivateAddress(destination.address));
 }
 
 function lastingIpv6Addresses(): readonly IpAddress[] {

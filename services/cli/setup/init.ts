@@ -12,9 +12,11 @@ import { ports } from "../../../src/core/api/ports.ts";
 import { type Prefix, parseIpAddress } from "../../../src/core/flow/address.ts";
 import { formatEndpoint, natsAddress } from "../../../src/runtime/endpoint.ts";
 import { withOtherFamily } from "../config/draft.ts";
+import { findFabric, isSingleAddress } from "../config/fabric.ts";
 import type { HostAddress, HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { changeFabric, checkFabric, withinOption } from "./fabric.ts";
 import {
   admitNatsServer,
   authorityFileOf,
@@ -36,6 +38,8 @@ export interface InitOptions {
   readonly publicPrefixes: readonly Prefix[];
   /** This host's address in the fabric. */
   readonly address: string | undefined;
+  /** Default: from this host's addresses and routes. */
+  readonly fabric?: readonly Prefix[] | undefined;
   /** This host is also a gateway. */
   readonly gateway: boolean;
   /** This host is also an instance. */
@@ -48,6 +52,8 @@ export interface InitOptions {
 
 export interface Initialized {
   readonly cluster: string;
+  /** Undefined if an existing configuration keeps its own. */
+  readonly fabric: readonly Prefix[] | undefined;
   /** Connections without a certificate are accepted, because this cluster ran without them. */
   readonly plainAccepted: boolean;
   readonly joins: readonly { readonly name: string; readonly command: string }[];
@@ -66,8 +72,9 @@ export async function initialize(request: InitOptions): Promise<Initialized> {
   prepareFiles(files);
   const plainAccepted = isConfigured(files, "coordinator");
   const plan = plainAccepted ? planExisting(files) : planNew(request);
+  if (plainAccepted && request.fabric !== undefined) changeFabric(files, request.fabric);
   const cluster = `baton-${nowMs.toString(36)}`;
-  const { endpoint } = plan;
+  const { endpoint, fabric = request.fabric } = plan;
   const enrolment = await Enrolment.begin({ cluster, plainAccepted, coordinators: [endpoint], nowMs });
   const joins = invited.map(({ role, name }) => ({
     name,
@@ -88,12 +95,13 @@ export async function initialize(request: InitOptions): Promise<Initialized> {
   const nats = plainAccepted ? {} : { nats: natsCommand(files) };
   const roles = plan.services.map(({ role }) => role);
   const own = Object.fromEntries(roles.map((role) => [role, `baton ${role} --config ${configFile(files, role)}`]));
-  return { cluster, plainAccepted, joins, started: startServices(files, { ...nats, ...own }) };
+  return { cluster, fabric, plainAccepted, joins, started: startServices(files, { ...nats, ...own }) };
 }
 
 interface Plan {
   /** Of the coordinator. */
   readonly endpoint: string;
+  readonly fabric?: readonly Prefix[];
   readonly natsAddress: string;
   /** Absent if this host's nats-server is configured. */
   readonly natsDraft?: string;
@@ -107,15 +115,27 @@ interface PlannedService {
   readonly settings: object;
 }
 
-function planNew({ files, publicPrefixes, address, gateway, agent, invited }: InitOptions): Plan {
+function planNew({ files, publicPrefixes, address, fabric: named, gateway, agent, invited }: InitOptions): Plan {
   if (publicPrefixes.length === 0 && (gateway || invited.some(({ role }) => role === "gateway")))
     throw new CommandFailed(
       exitCodes.wrongUsage,
       "gateways need the prefixes of the public addresses",
       "name them, as in  baton init 203.0.113.0/24",
     );
-  const facts = lastingFacts(files, [address ?? "", ...publicPrefixes.map((prefix) => prefix.address)]);
-  const own = ownAddress(facts, address);
+  const facts = lastingFacts(files, [
+    address ?? "",
+    ...[...publicPrefixes, ...(named ?? [])].map((prefix) => prefix.address),
+  ]);
+  const own = ownAddress(named && address === undefined ? withinOption(facts, named) : facts, address);
+  if (named !== undefined) withinOption({ ...facts, addresses: [own] }, named);
+  const fabric = named ?? findFabric(facts, withOtherFamily(facts, own), publicPrefixes);
+  checkFabric(fabric, named === undefined ? [] : publicPrefixes);
+  if (named === undefined && invited.length > 0 && fabric.every(isSingleAddress))
+    throw new CommandFailed(
+      exitCodes.wrongUsage,
+      `neither ${own.address} nor the routes of ${own.device} show the network of the other hosts`,
+      "name the networks or addresses of all hosts with --fabric",
+    );
   const publicDevice = publicDeviceOf(facts, own.device);
   if (gateway && publicDevice === undefined)
     throw new CommandFailed(
@@ -131,11 +151,11 @@ function planNew({ files, publicPrefixes, address, gateway, agent, invited }: In
     ...(["gateway", "agent"] as const).filter((role) => ({ gateway, agent })[role]),
   ] as const;
   const services = roles.map((role) => {
-    const draft = draftedText(role, known, { publicPrefixes });
+    const draft = draftedText(role, known, { publicPrefixes, fabric });
     const listen = role === "coordinator" && { listen: [endpoint, `unix:${join(files.run, "coordinator.sock")}`] };
     return { role, name: nameIn(draft), draft, settings: { ...listen } };
   });
-  return { endpoint, natsAddress: own.address, natsDraft: draftedText("nats", known, {}), services };
+  return { endpoint, fabric, natsAddress: own.address, natsDraft: draftedText("nats", known, {}), services };
 }
 
 function nameIn(draft: string): string {

@@ -63,7 +63,7 @@ export async function joinControlHost(options: JoinOptions, token: ControlToken)
   prepareFiles(files);
   const coordinator = await patiently(() => admit(options, token.coordinator), options.signal);
   const tracker = await patiently(() => admit(options, token.tracker), options.signal);
-  const { facts, address } = fabricFacts(files, coordinator.settings);
+  const { facts, address } = fabricFacts(options, coordinator.settings);
   const keys = await createHostKeys(address, nowMs);
   const plan = await enrol(options, new Identity(coordinator.identity), describe(token, address, keys));
   const authority = await writeAuthority(files, coordinator.answer, true, nowMs);
@@ -71,7 +71,7 @@ export async function joinControlHost(options: JoinOptions, token: ControlToken)
     ["coordinator", coordinator, { authority }],
     ["tracker", tracker, {}],
   ] as const) {
-    const { draft, settings } = configurationOf(role, admitted, files);
+    const { draft, settings } = configurationOf(role, admitted, options);
     // A host that joins again has the endpoints of its earlier cluster.
     writeService(files, role, { identity: admitted.identity, draft, settings, added: { ...settings, ...added } });
   }

@@ -14,11 +14,19 @@ import { type JoinAnswer, join as joinCluster } from "../../../src/cluster/rpc/c
 import { fromServiceError, isServiceError } from "../../../src/cluster/rpc/codec/errors.ts";
 import type { BatonError, ErrorCode } from "../../../src/core/api/error.ts";
 import { ports } from "../../../src/core/api/ports.ts";
-import { parsePrefix, prefixContains } from "../../../src/core/flow/address.ts";
-import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
+import {
+  formatPrefix,
+  type Prefix,
+  parseIpAddress,
+  parsePrefix,
+  prefixContains,
+} from "../../../src/core/flow/address.ts";
+import { formatEndpoint, parseEndpoint } from "../../../src/runtime/endpoint.ts";
+import { deviceTowards } from "../config/fabric.ts";
 import { type HostFacts, readHostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { withinOption } from "./fabric.ts";
 import {
   admitNatsServer,
   authorityFileOf,
@@ -41,6 +49,8 @@ export interface JoinOptions {
   /** Endpoint of a coordinator. */
   readonly endpoint: string;
   readonly token: string;
+  /** Only this host's addresses within these prefixes count. */
+  readonly fabric?: readonly Prefix[] | undefined;
   /** This host runs a NATS server beside the coordinator. */
   readonly hasNats: boolean;
   readonly nowMs: number;
@@ -73,7 +83,7 @@ export async function joinHost(options: JoinOptions): Promise<JoinedHost> {
   const added = role === "coordinator" ? { authority: await writeAuthority(files, answer, hasNats, nowMs) } : {};
   const configuration = isConfigured(files, role)
     ? { draft: "", settings: {} }
-    : configurationOf(role, admitted, files);
+    : configurationOf(role, admitted, options);
   writeService(files, role, { identity, ...configuration, added });
   const command = `baton ${role} --config ${configFile(files, role)}`;
   return { role, name: answer.name, cluster: answer.cluster, started: startServices(files, { [role]: command }) };
@@ -89,7 +99,8 @@ export class JoinRefused extends CommandFailed {
 }
 
 /** Uses the token up. */
-export async function admit({ endpoint, nowMs, signal }: JoinOptions, token: Token): Promise<Admitted> {
+export async function admit({ files, fabric, endpoint, nowMs, signal }: JoinOptions, token: Token): Promise<Admitted> {
+  if (fabric !== undefined) withinOption(lastingFacts(files, fabric.map(formatPrefix)), fabric);
   const { role } = token;
   const [pair, nats] = [createKeyPair(), createNatsKey()];
   const request = { publicKey: pair.publicKey, natsKey: nats.publicKey, nowMs: BigInt(nowMs) };
@@ -171,18 +182,36 @@ export async function writeAuthority(
   return { file, ...setting };
 }
 
-/** This host's network, reduced to its addresses in the fabric, and the first of them. */
-export function fabricFacts(files: HostFiles, { fabric }: Settings): { facts: HostFacts; address: string } {
-  const facts = lastingFacts(files, fabric);
+/** This host's network, reduced to its addresses in the fabric, and the first of them. The device towards the coordinator wins. */
+export function fabricFacts(
+  { files, endpoint, fabric: named }: JoinOptions,
+  { fabric }: Settings,
+): { facts: HostFacts; address: string } {
+  const facts = lastingFacts(files, [...fabric, ...(named ?? []).map(formatPrefix)]);
   const networks = fabric.flatMap((text) => parsePrefix(text) ?? []);
-  const own = facts.addresses.filter(({ address }) => networks.some((network) => prefixContains(network, address)));
+  const { addresses } = named === undefined ? facts : withinOption(facts, named);
+  const parsed = parseEndpoint(endpoint);
+  const coordinator = parsed?.kind === "tcp" ? parseIpAddress(parsed.host) : undefined;
+  const towards = coordinator && deviceTowards(facts, coordinator);
+  const preferred = (some: HostFacts["addresses"]): HostFacts["addresses"] =>
+    some.some(({ device }) => device === towards) ? some.filter(({ device }) => device === towards) : some;
+  const own = preferred(
+    addresses.filter(({ address }) => networks.some((network) => prefixContains(network, address))),
+  );
   const [first] = own;
-  if (first === undefined)
+  if (first === undefined) {
+    const wider = [
+      ...fabric,
+      ...preferred(addresses)
+        .slice(0, 1)
+        .map(({ network }) => formatPrefix(network)),
+    ];
     throw new CommandFailed(
       exitCodes.failed,
       `this host has no address within the fabric ${fabric.join(", ")}`,
-      "connect it to the fabric, and join with a new token",
+      `run  baton init --fabric ${wider.join(",")}  on each control host, and join with a new token`,
     );
+  }
   return {
     facts: { ...facts, addresses: own, defaultDevice: publicDeviceOf(facts, first.device) },
     address: first.address,
@@ -193,10 +222,11 @@ export function fabricFacts(files: HostFiles, { fabric }: Settings): { facts: Ho
 export function configurationOf(
   role: NodeRole,
   { answer, settings }: Admitted,
-  files: HostFiles,
+  options: JoinOptions,
 ): { draft: string; settings: object } {
+  const { files } = options;
   const { coordinators, trackers, nats, seeds, fabric, publicPrefixes, shards } = settings;
-  const { facts, address } = fabricFacts(files, settings);
+  const { facts, address } = fabricFacts(options, settings);
   const draft = draftedText(role, facts, {
     name: answer.name,
     publicPrefixes: publicPrefixes.flatMap((text) => parsePrefix(text) ?? []),

@@ -75,9 +75,13 @@ export function isLinkScoped(address: IpAddress): boolean {
 }
 
 /** Private networks (RFC 1918, RFC 4193), and the shared one of RFC 6598. */
-const privateNetworks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"].flatMap(
-  (text) => parsePrefix(text) ?? [],
-);
+export const privateNetworks: readonly Prefix[] = [
+  "10.0.0.0/8",
+  "172.16.0.0/12",
+  "192.168.0.0/16",
+  "100.64.0.0/10",
+  "fc00::/7",
+].flatMap((text) => parsePrefix(text) ?? []);
 
 export function isPrivateAddress(address: IpAddress): boolean {
   return privateNetworks.some((network) => prefixContains(network, address));
@@ -86,6 +90,14 @@ export function isPrivateAddress(address: IpAddress): boolean {
 export function prefixContains(prefix: Prefix, address: IpAddress): boolean {
   if (familyOf(prefix.address) !== familyOf(address)) return false;
   return networkOf(address, prefix.length) === prefix.address;
+}
+
+/** Leaves out prefixes that others contain. */
+export function outermostPrefixes(prefixes: readonly Prefix[]): readonly Prefix[] {
+  const isWithin = (inner: Prefix, outer: Prefix) =>
+    outer.length < inner.length && prefixContains(outer, inner.address);
+  const unique = [...new Map(prefixes.map((prefix) => [formatPrefix(prefix), prefix])).values()];
+  return unique.filter((prefix) => !unique.some((other) => isWithin(prefix, other)));
 }
 
 /** Sorts IPv4 before IPv6, then numerically. Parses each address only once, which makes long lists fast. */

@@ -13,8 +13,8 @@ import {
   familyOf,
   formatPrefix,
   type IpAddress,
+  outermostPrefixes,
   type Prefix,
-  prefixContains,
   prefixesOf,
 } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
@@ -184,7 +184,8 @@ function fromOwner(
   const { carries, isSimple } = families[family];
   const { set, outbound: key, isWithinFlow } = protocols[protocol];
   const fabric = prefixesOf(family, scope.state.fabric);
-  const inside = outermost([...fabric, ...exceptions]).map(formatPrefix);
+  // nft refuses prefixes that overlap.
+  const inside = outermostPrefixes([...fabric, ...exceptions]).map(formatPrefix);
   return [
     `${saddr} ${servedAtPeer(link)} ${carries} ${protocol} ${isSimple}${isWithinFlow} ${scope.hasPeerSource(link)}`,
     `${daddr} != ${inside.length === 1 ? inside[0] : `{ ${inside.join(", ")} }`}`,
@@ -199,12 +200,4 @@ function nextHop(words: FamilyWords, gateways: readonly IpAddress[], protocol: P
   if (gateways.length === 1) return `${gateways[0]}`;
   const choices = gateways.map((gateway, index) => `${index} : ${gateway}`).join(", ");
   return `jhash ${daddr} . ${protocol} dport mod ${gateways.length} seed 0x1 map { ${choices} }`;
-}
-
-/** Leaves out prefixes that others contain, because nft refuses overlapping ones. */
-function outermost(prefixes: readonly Prefix[]): readonly Prefix[] {
-  const isWithin = (inner: Prefix, outer: Prefix) =>
-    outer.length < inner.length && prefixContains(outer, inner.address);
-  const unique = [...new Map(prefixes.map((prefix) => [formatPrefix(prefix), prefix])).values()];
-  return unique.filter((prefix) => !unique.some((other) => isWithin(prefix, other)));
 }
