@@ -20,6 +20,12 @@ export const firstPublicAddresses = [
   { ipv4: "203.0.113.11", ipv6: "2001:db8:f::11" },
 ] as const;
 
+/** Addresses that baton moves within the fabric. */
+export const lanNumbers = [
+  { ipv4: "10.77.0.100", ipv6: "fd77::100" },
+  { ipv4: "10.77.0.101", ipv6: "fd77::101" },
+] as const satisfies readonly Numbered[];
+
 /** The families that baton maps in each kind of lab. */
 const mappedFamilies = { ipv4: ["ipv4"], dual: ["ipv4", "ipv6"], ipv6: ["ipv6"] } as const satisfies Record<
   LabFamily,

@@ -70,7 +70,9 @@ function agentConfig(plan: LabPlan, directory: LabDirectory, host: Host): object
     coordinators: endpointsOf(plan, "coordinator", ports.coordinator),
     trackers: endpointsOf(plan, "tracker", ports.tracker),
     nats: natsClient(plan),
-    privateAddresses: host.cables.flatMap((cable) => mappedAddresses(plan.options.family, cable.numbers)),
+    privateAddresses: host.cables
+      .filter(({ network }) => network === "fabric")
+      .flatMap((cable) => mappedAddresses(plan.options.family, cable.numbers)),
     stateDirectory: directory.data(host.name),
     ...(!hasGateways(plan) && { rehearsalPort: ports.rehearsal }),
     ...(mayHost(plan, host) && { hosting: { stream: { replicas: replicasOf(plan) }, gossip: gossip(plan, host) } }),

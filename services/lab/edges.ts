@@ -20,7 +20,7 @@ interface Edge {
 }
 
 const cluster: Edge = {
-  unusedOptions: [],
+  unusedOptions: ["hosts"],
   // Imported here, because all other commands start twice as fast without gRPC.
   untilHealthy: async (...args) => await (await import("./healthy.ts")).untilHealthy(...args),
   environment: () => ({}),
@@ -30,7 +30,17 @@ const cluster: Edge = {
 const foreign: Edge = { ...cluster, unusedOptions: ["gateways"], advice: foreignAdvice };
 
 const pair: Edge = {
-  unusedOptions: ["instances", "gateways", "trackers", "coordinators", "nats", "hosting", "clientMtu", "secure"],
+  unusedOptions: [
+    "instances",
+    "gateways",
+    "trackers",
+    "coordinators",
+    "nats",
+    "hosting",
+    "clientMtu",
+    "secure",
+    "hosts",
+  ],
   untilHealthy: (lab, timeoutMs, signal) => untilHeldBy(lab, pairHosts[0], timeoutMs, signal),
   environment: hostEnvironment,
   advice: pairAdvice,

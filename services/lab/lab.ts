@@ -170,7 +170,7 @@ async function untilOneReady(lab: OpenLab, service: Service, endMs: number, sign
   }
 }
 
-async function configure(lab: OpenLab, service: Service): Promise<void> {
+export async function configure(lab: OpenLab, service: Service): Promise<void> {
   mkdirSync(lab.directory.data(service.host), { recursive: true });
   await programs[service.kind].configure(lab, service, hostOf(lab, service.host));
 }

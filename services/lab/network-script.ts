@@ -6,7 +6,11 @@
  */
 import type { Cable, Host, LabPlan, NetworkName } from "./plan.ts";
 
-export const bridgeOf: Readonly<Record<NetworkName, string>> = { fabric: "br-fabric", clients: "br-clients" };
+export const bridgeOf: Readonly<Record<NetworkName, string>> = {
+  fabric: "br-fabric",
+  clients: "br-clients",
+  uplink: "br-uplink",
+};
 
 const childSocketTable = "/proc/sys/net/ipv4/tcp_child_ehash_entries";
 
@@ -39,11 +43,14 @@ export function cableLines(plan: LabPlan, hosts: readonly Host[]): readonly stri
 /** Returns `ip -batch` lines for the fabric's namespace that create the bridges. */
 export function bridgeLines(plan: LabPlan): readonly string[] {
   const { mtu, clientMtu } = plan.options;
+  const networks = ["fabric", "clients", ...(plan.options.hosts === "real" ? (["uplink"] as const) : [])] as const;
   return [
     "link set lo up",
-    `link add ${bridgeOf.fabric} mtu ${mtu} type bridge stp_state 0 mcast_snooping 0`,
-    `link add ${bridgeOf.clients} mtu ${clientMtu} type bridge stp_state 0 mcast_snooping 0`,
-    ...Object.values(bridgeOf).map((bridge) => `link set ${bridge} up`),
+    ...networks.map(
+      (name) =>
+        `link add ${bridgeOf[name]} mtu ${name === "fabric" ? mtu : clientMtu} type bridge stp_state 0 mcast_snooping 0`,
+    ),
+    ...networks.map((name) => `link set ${bridgeOf[name]} up`),
   ];
 }
 
@@ -71,6 +78,7 @@ export function hostScript(host: Host): string {
     "ip -batch - <<'END'",
     "link set lo up",
     ...host.cables.flatMap((cable) => addressLines(host, cable)),
+    ...(host.routes ?? []),
     ...defaultRoutes(host),
     "END",
     "",
@@ -92,8 +100,8 @@ function sysctlsOf(host: Host): readonly (readonly [string, string | number])[] 
     ["ipv6/fib_multipath_hash_policy", 1],
     ...(host.bindsAnyAddress ? ["ipv4", "ipv6"].map((family) => [`${family}/ip_nonlocal_bind`, 1] as const) : []),
     ...devices.flatMap((device) => [
-      [`ipv4/conf/${device}/rp_filter`, 2] as const,
-      [`ipv4/conf/${device}/send_redirects`, 1] as const,
+      [`ipv4/conf/${device}/rp_filter`, host.filtersStrictly ? 1 : 2] as const,
+      [`ipv4/conf/${device}/send_redirects`, host.sendsNoRedirects ? 0 : 1] as const,
       [`ipv4/conf/${device}/accept_redirects`, host.forwards ? 0 : 1] as const,
       // A router finds no neighbour while its link-local address waits for duplicate detection.
       [`ipv6/conf/${device}/accept_dad`, 0] as const,
@@ -102,9 +110,9 @@ function sysctlsOf(host: Host): readonly (readonly [string, string | number])[] 
 }
 
 /** The kernel prefers the oldest IPv4 address of a device as source, but the newest IPv6 address. */
-function addressLines({ families }: Host, { device, numbers }: Cable): readonly string[] {
+function addressLines({ families, ipv4PrefixLength = 24 }: Host, { device, numbers }: Cable): readonly string[] {
   const lines = {
-    ipv4: numbers.map(({ ipv4 }) => `addr add ${ipv4}/24 dev ${device}`),
+    ipv4: numbers.map(({ ipv4 }) => `addr add ${ipv4}/${ipv4PrefixLength} dev ${device}`),
     ipv6: numbers.map(({ ipv6 }) => `addr add ${ipv6}/64 dev ${device} nodad`).reverse(),
   };
   return [`link set ${device} up`, ...families.flatMap((family) => lines[family])];

@@ -14,6 +14,9 @@ export type LabFamily = (typeof labFamilies)[number];
 export const labEdges = ["gateways", "lan", "bgp", "ovn", "cloud", "keepalived", "keepalived-alone"] as const;
 export type LabEdge = (typeof labEdges)[number];
 
+/** `real`: see real-hosts.ts. */
+export const labHosts = ["plain", "real"] as const;
+
 export interface LabOptions {
   /** Prefix of the names of all namespaces. */
   readonly name: string;
@@ -33,6 +36,8 @@ export interface LabOptions {
   readonly secure: boolean;
   readonly family: LabFamily;
   readonly edge: LabEdge;
+  /** Default: `plain`. */
+  readonly hosts?: (typeof labHosts)[number];
 }
 
 export const defaultOptions: LabOptions = {
@@ -51,7 +56,7 @@ export const defaultOptions: LabOptions = {
   edge: "gateways",
 };
 
-type Count = Exclude<keyof LabOptions, "name" | "secure" | "family" | "edge">;
+type Count = Exclude<keyof LabOptions, "name" | "secure" | "family" | "edge" | "hosts">;
 
 interface Bound {
   readonly min: number;

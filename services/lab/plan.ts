@@ -11,38 +11,11 @@ import {
   type Numbered,
   segmentNumber,
 } from "./addresses.ts";
+import type { Cable, Host, HostRole, NetworkName } from "./host.ts";
 import type { LabEdge, LabOptions } from "./options.ts";
+import { realHosts } from "./real-hosts.ts";
 
-/** An `instance` has an agent, and a `server` and a `router` have no part of baton. */
-export type HostRole = "client" | "gateway" | "router" | "instance" | "server" | "nats" | "tracker" | "coordinator";
-export type NetworkName = "fabric" | "clients";
-
-/** A veth pair that connects a host to a network. */
-export interface Cable {
-  /** The interface of the host. */
-  readonly device: "eth0" | "eth1";
-  /** The other end, a bridge port in the fabric's namespace. Interface names have at most 15 characters. */
-  readonly port: string;
-  readonly network: NetworkName;
-  readonly linkAddress: string;
-  readonly mtu: number;
-  readonly numbers: readonly Numbered[];
-}
-
-export interface Host {
-  /** Name that users give to commands, such as vm-a. */
-  readonly name: string;
-  readonly namespace: string;
-  readonly role: HostRole;
-  readonly cables: readonly Cable[];
-  /** The gateways of its default route; empty if it has no default route. */
-  readonly defaultVia: readonly Numbered[];
-  readonly forwards: boolean;
-  /** Its programs may listen at an address that the host does not have. */
-  readonly bindsAnyAddress?: true;
-  /** The families of its addresses. Its services listen on the first one. */
-  readonly families: readonly [keyof Numbered, ...(keyof Numbered)[]];
-}
+export type { Cable, Host, HostRole, NetworkName };
 
 export type ClusterKind = "agent" | "gateway" | "tracker" | "coordinator" | "nats";
 export type ServiceKind = ClusterKind | "floating-agent" | "keepalived" | "web" | ForeignKind;
@@ -112,7 +85,8 @@ function routerLayout(
     if (host.role !== "instance" || options.edge === "cloud") return host;
     return { ...host, cables: host.cables.map((cable) => ({ ...cable, numbers: cable.numbers.slice(0, 1) })) };
   });
-  const hosts = [...cluster, ...others];
+  const plain = [...cluster, ...others];
+  const hosts = options.hosts === "real" ? realHosts(plain, options) : plain;
   const further = hosts.flatMap(({ name, role }) => {
     const kind = more[role];
     return kind === undefined ? [] : { name: `${kind}-${name}`, kind, host: name };

@@ -9,7 +9,7 @@ import { outsideEndpoints } from "./config-files.ts";
 import { edges } from "./edges.ts";
 import { createLab, hostOf, openLab, rebootHost, removeLab, serviceOf, setCut, untilReady } from "./lab.ts";
 import { LabError, labCommand as launcher } from "./lab-error.ts";
-import { checkOptions, defaultOptions, flagOf, type LabOptions, labEdges, labFamilies } from "./options.ts";
+import { checkOptions, defaultOptions, flagOf, type LabOptions, labEdges, labFamilies, labHosts } from "./options.ts";
 import { batonProgram } from "./program-kind.ts";
 import { isHealthy, statusOf, statusText } from "./report.ts";
 import { killService, pauseService, resumeService, startService, stopService } from "./services.ts";
@@ -51,6 +51,11 @@ function addLifeCommands(program: Command, signal: AbortSignal): void {
     new Option("--edge <edge>", "what moves addresses: a cluster's gateways, or keepalived with or without baton")
       .choices(labEdges)
       .default(defaultOptions.edge),
+  );
+  up.addOption(
+    new Option("--hosts <kind>", "real: instances have a second device and strict reverse-path filters").choices(
+      labHosts,
+    ),
   );
   up.action(async (flags: UpFlags) => {
     const unused = edges[flags.edge].unusedOptions.find((key) => up.getOptionValueSource(key) === "cli");

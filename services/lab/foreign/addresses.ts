@@ -1,5 +1,5 @@
 /** The addresses that `up` adds in a lab with a cluster. */
-import { firstPublicAddresses, mappedAddresses, type Numbered } from "../addresses.ts";
+import { firstPublicAddresses, floatingNumber, lanNumbers, mappedAddresses, type Numbered } from "../addresses.ts";
 import type { LabEdge } from "../options.ts";
 import { hostsOf, type LabPlan } from "../plan.ts";
 
@@ -12,11 +12,11 @@ export interface LabAddress {
 
 type Entry = Omit<LabAddress, "address" | "instance"> & { readonly number: Numbered };
 
-/** Within the fabric. */
-export const lanNumbers = [
-  { ipv4: "10.77.0.100", ipv6: "fd77::100" },
-  { ipv4: "10.77.0.101", ipv6: "fd77::101" },
-] as const satisfies readonly Numbered[];
+/** With real hosts, the LAN is that of the uplinks. */
+const onUplink: readonly Entry[] = [floatingNumber, { ipv4: "10.0.1.101", ipv6: "2001:db8:1::101" }].map((number) => ({
+  number,
+  edge: "lan",
+}));
 
 const [first, second] = firstPublicAddresses;
 
@@ -33,10 +33,12 @@ const entries: Readonly<Partial<Record<LabEdge, readonly Entry[]>>> = {
 };
 
 export function labAddresses(plan: LabPlan): readonly LabAddress[] {
+  const { options } = plan;
+  const ofLab = options.edge === "lan" && options.hosts === "real" ? onUplink : entries[options.edge];
   return hostsOf(plan, "instance").flatMap(({ name: instance }, index) => {
-    const entry = entries[plan.options.edge]?.[index];
+    const entry = ofLab?.[index];
     if (entry === undefined) return [];
     const { number, ...edge } = entry;
-    return mappedAddresses(plan.options.family, [number]).map((address) => ({ address, instance, ...edge }));
+    return mappedAddresses(options.family, [number]).map((address) => ({ address, instance, ...edge }));
   });
 }

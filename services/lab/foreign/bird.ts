@@ -31,8 +31,9 @@ function birdConfig(plan: LabPlan, host: Host): string {
   return [`router id ${numberOf(host).ipv4};`, "protocol device { }", ...protocols, ""].join("\n");
 }
 
+/** On the uplink, if the host has one. */
 function numberOf({ name, cables }: Host): { readonly ipv4: string; readonly ipv6: string } {
-  const number = cables.find(({ network }) => network === "fabric")?.numbers[0];
+  const number = cables.findLast(({ network }) => network !== "clients")?.numbers[0];
   if (number === undefined) throw new Error(`${name} has no address on the fabric`);
   return number;
 }

@@ -3,12 +3,11 @@
  * the address that baton moves. One hypervisor runs in the fabric's namespace, with Open vSwitch's datapath in user space.
  */
 import { writeFileSync } from "node:fs";
-import { clientNumber, fabricPrefixes, firstPublicAddresses, gatewayPublicNumber } from "../addresses.ts";
+import { clientNumber, fabricPrefixes, firstPublicAddresses, gatewayPublicNumber, lanNumbers } from "../addresses.ts";
 import { tryCommand } from "../command.ts";
 import type { OpenLab } from "../directory.ts";
 import { type Cable, hostsOf, type LabPlan } from "../plan.ts";
 import type { ProgramKind } from "../program-kind.ts";
-import { lanNumbers } from "./addresses.ts";
 
 export const ovn: ProgramKind = {
   configure: (lab, { name, host }) => writeFileSync(lab.directory.config(name), script(lab, lab.directory.data(host))),

@@ -2,12 +2,11 @@
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { siblingModule } from "../../../src/runtime/installation.ts";
-import { firstPublicAddresses } from "../addresses.ts";
+import { firstPublicAddresses, lanNumbers } from "../addresses.ts";
 import { hostsOf, type LabPlan } from "../plan.ts";
 import type { ProgramKind } from "../program-kind.ts";
 import type { CloudPlan } from "../provider/cloud.ts";
 import { askReadiness } from "../readiness.ts";
-import { lanNumbers } from "./addresses.ts";
 
 export const providerPort = 7480;
 export const providerUrl = `http://127.0.0.1:${providerPort}`;
@@ -50,14 +49,14 @@ export const providerDoor: ProgramKind = {
 };
 
 function cloudPlan(plan: LabPlan): CloudPlan {
-  const machines = hostsOf(plan, "instance").flatMap(({ name, cables }) =>
-    cables.map(({ port, linkAddress, numbers }) => ({
-      name,
+  const machines = hostsOf(plan, "instance").flatMap(({ name, cables }) => {
+    const [inner, uplink] = cables.map(({ port, linkAddress, numbers }) => ({
       port,
       linkAddress,
       addresses: numbers.map(({ ipv4 }) => ipv4),
-    })),
-  );
+    }));
+    return inner === undefined ? [] : { name, ...inner, ...(uplink && { uplink }) };
+  });
   const addresses = [
     { ip: firstPublicAddresses[0].ipv4, kind: "elastic" },
     { ip: firstPublicAddresses[1].ipv4, kind: "floating" },

@@ -5,9 +5,14 @@
  * that the knob `flip` names. The API shows the new holder only afterwards.
  */
 
-export interface Machine {
+export interface Machine extends Attachment {
   readonly name: string;
-  /** Its port at the fabric's bridge. */
+  /** A second device, for floating addresses. */
+  readonly uplink?: Attachment;
+}
+
+export interface Attachment {
+  /** Its port at a bridge. */
   readonly port: string;
   readonly linkAddress: string;
   readonly addresses: readonly string[];
@@ -55,6 +60,8 @@ export interface Knobs {
   confirmMs: number;
   /** What becomes of packets of a machine without a public address: another public one, or the router's with connection tracking. */
   unmapped: "drop" | "alias" | "snat";
+  /** Whether the firewall in front of each machine drops segments outside the TCP window that it knows. */
+  windows: "checked" | "ignored";
   /** How the next requests for a move are answered. `hang` carries it out, and never answers. Then they are accepted. */
   answers: ("refuse" | "throttle" | "hang")[];
 }
@@ -62,7 +69,14 @@ export interface Knobs {
 export class Cloud {
   readonly machines: readonly Machine[];
   readonly addresses: readonly CloudAddress[];
-  readonly knobs: Knobs = { flip: "clean", delayMs: 0, confirmMs: 500, unmapped: "drop", answers: [] };
+  readonly knobs: Knobs = {
+    flip: "clean",
+    delayMs: 0,
+    confirmMs: 500,
+    unmapped: "drop",
+    windows: "checked",
+    answers: [],
+  };
   /** The newest requests for a move, as "203.0.113.10 10.77.0.12". */
   readonly requests: string[] = [];
   readonly #onChange: () => void;

@@ -1,25 +1,38 @@
 /** The simulated provider's network, as rules for the router and for the fabric's bridge. */
-import { type Cloud, type CloudAddress, parts } from "./cloud.ts";
+import { type Attachment, type Cloud, type CloudAddress, type Machine, parts } from "./cloud.ts";
 
 const [outside, inside] = ["eth0", "eth1"];
 const numberOf = (own: string): number => Number(own.split(".")[3]);
 const aliasOf = (own: string): string => `203.0.113.${100 + numberOf(own)}`;
 
+const attachmentsOf = (machines: readonly Machine[]): Attachment[] =>
+  machines.flatMap((machine) => [machine, ...(machine.uplink ? [machine.uplink] : [])]);
+
+/** Names the mark and the routing table that lead to the device, and the zone in which its firewall tracks connections. */
+const idOf = ({ machines }: Cloud, device: Attachment | undefined): number =>
+  1 + attachmentsOf(machines).findIndex(({ port }) => port === device?.port);
+
+function deviceFor(cloud: Cloud, { kind }: CloudAddress, own: string): Attachment | undefined {
+  const machine = cloud.machineWith(own);
+  return kind === "floating" ? (machine?.uplink ?? machine) : machine;
+}
+
 /** Lines for `ip -batch`. A packet's mark selects the machine that it is routed to. */
-export function routeLines({ machines }: Cloud): readonly string[] {
-  const toMachines = machines.flatMap(({ addresses }) =>
-    addresses.flatMap((own) => [
-      `route replace default via ${own} table ${1_000 + numberOf(own)}`,
-      `rule add fwmark ${numberOf(own)} table ${1_000 + numberOf(own)}`,
-    ]),
-  );
+export function routeLines(cloud: Cloud): readonly string[] {
+  const toMachines = attachmentsOf(cloud.machines).flatMap((device) => [
+    `route replace default via ${device.addresses[0]} table ${1_000 + idOf(cloud, device)}`,
+    `rule add fwmark ${idOf(cloud, device)} table ${1_000 + idOf(cloud, device)}`,
+  ]);
   return [`route replace 203.0.113.0/24 dev ${inside}`, ...toMachines];
 }
 
+const routedOf = ({ addresses }: Cloud): string[] =>
+  addresses.filter(({ kind }) => kind !== "elastic").map(({ ip }) => ip);
+
 /** A machine may send only from its own addresses, and from those that can be routed to it. */
-export function sourceChecks({ machines, addresses }: Cloud): string {
-  const routed = addresses.filter(({ kind }) => kind !== "elastic").map(({ ip }) => ip);
-  const rules = machines.map(
+export function sourceChecks(cloud: Cloud): string {
+  const routed = routedOf(cloud);
+  const rules = attachmentsOf(cloud.machines).map(
     ({ port, addresses: own }) => `iifname "${port}" ip saddr != { ${[...own, ...routed]} } drop`,
   );
   return table("bridge", { "sources { type filter hook prerouting priority 0": rules });
@@ -40,21 +53,28 @@ export function edgeRuleset(cloud: Cloud): string {
     );
   const mapped = (address: CloudAddress, own: string, node: number): string => {
     const from = address.kind === "elastic" ? own : address.ip;
-    return `ip saddr ${from} ether saddr ${cloud.machineWith(own)?.linkAddress} th dport & 4 == ${node * 4}`;
+    return `ip saddr ${from} ether saddr ${deviceFor(cloud, address, own)?.linkAddress} th dport & 4 == ${node * 4}`;
   };
-  const leaving = `iifname "${inside}" oifname "${outside}"`;
+  const leaving = `iifname != "${outside}" oifname "${outside}"`;
   return table("ip", {
     "inbound { type filter hook prerouting priority raw": [
+      ...attachmentsOf(machines).map(
+        (device) =>
+          `ip saddr { ${routedOf(cloud)} } ether saddr ${device.linkAddress} ct zone set ${idOf(cloud, device)}`,
+      ),
       `iifname != "${outside}" accept`,
-      ...ofParts("in", ({ ip, kind }, own, node) => {
-        const how = kind === "elastic" ? `ip daddr set ${own}` : `meta mark set ${numberOf(own)}`;
+      ...ofParts("in", (address, own, node) => {
+        const { ip, kind } = address;
+        const id = idOf(cloud, deviceFor(cloud, address, own));
+        const how = kind === "elastic" ? `ip daddr set ${own}` : `meta mark set ${id} ct zone set ${id}`;
         return `ip daddr ${ip} th sport & 2 == ${node * 2} ${how} accept`;
       }),
       ...aliased.map((own) => `ip daddr ${aliasOf(own)} ip daddr set ${own} accept`),
       "fib daddr type != local drop",
     ],
-    // A security group that picks up connections midway.
+    // A security group in front of each machine, which picks up connections midway.
     "group { type filter hook forward priority filter": [
+      `iifname "${inside}" oifname "${inside}" accept`,
       "ct state invalid drop",
       ...ofParts(
         "out",

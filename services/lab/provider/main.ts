@@ -24,13 +24,14 @@ if (planFile !== undefined) serve(JSON.parse(readFileSync(planFile, "utf8")) as 
 createServer((client) => pipeline(client, connect(socket), client, () => undefined)).listen(Number(port), "127.0.0.1");
 
 function serve(plan: CloudPlan): void {
-  const program = (): void => void execFileSync("nft", [edgeRuleset(cloud)]);
+  const program = (): void => {
+    execFileSync("nft", [edgeRuleset(cloud)]);
+    writeFileSync("/proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal", cloud.knobs.windows === "ignored" ? "1" : "0");
+  };
   const cloud: Cloud = new Cloud(plan, program);
   execFileSync("ip", ["-batch", "-"], { input: `${routeLines(cloud).join("\n")}\n` });
   execFileSync("ip", ["netns", "exec", plan.fabricNamespace, "nft", sourceChecks(cloud)]);
   program();
-  // A security group that checks TCP windows breaks connections that return to a machine: see docs/edges.md.
-  writeFileSync("/proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal", "1");
   rmSync(socket, { force: true });
   createHttpServer(async (request, response) => {
     const reply = await answer(cloud, request, program).catch((error: unknown) => json(400, { error: String(error) }));

@@ -9,6 +9,7 @@ import { dirname, join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { fabricPrefixes } from "../../../services/lab/addresses.ts";
 import { readCardWatch, startCardWatch } from "../../../services/lab/demo/watch.ts";
+import { provider } from "../../system/edges/provider.ts";
 import { LabFixture } from "../../system/lab-fixture.ts";
 import { readCounts, readKernels, withHeapProbe } from "./census.ts";
 import { describeCounts, growthOf } from "./growth.ts";
@@ -28,6 +29,8 @@ it.for(sites)(`$name: no connection breaks and nothing grows, with CHAOS_SEED=${
   vi.stubEnv("NODE_OPTIONS", withHeapProbe);
   onTestFinished(() => void vi.unstubAllEnvs());
   await using fixture = await LabFixture.start("chaos", site.options);
+  // Addresses return to instances that still drain.
+  if (site.options.edge === "cloud") await provider(fixture, { windows: "ignored" });
   try {
     await runChaos(fixture, site);
   } catch (error) {

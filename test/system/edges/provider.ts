@@ -8,7 +8,14 @@ export interface ProviderState {
   readonly requests: readonly string[];
 }
 
-export const usualKnobs: Knobs = { flip: "clean", delayMs: 0, confirmMs: 500, unmapped: "drop", answers: [] };
+export const usualKnobs: Knobs = {
+  flip: "clean",
+  delayMs: 0,
+  confirmMs: 500,
+  unmapped: "drop",
+  windows: "checked",
+  answers: [],
+};
 
 export async function provider(
   fixture: LabFixture,
