@@ -4,9 +4,11 @@
  */
 
 import type { IpAddress } from "../core/flow/address.ts";
+import { Introductions } from "../host/connections/introductions.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import { RoutingEvents } from "../host/kernel/routing/routing-events.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
+import { systemClock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { WorkCost } from "../runtime/work-cost.ts";
 import { AddressList } from "./address-list.ts";
@@ -21,6 +23,7 @@ import { IpvsTakeover } from "./ipvs/takeover.ts";
 import { Ledger } from "./letting-go/ledger.ts";
 import { LostFlows } from "./letting-go/lost-flows.ts";
 import { StallWatch } from "./letting-go/stall-watch.ts";
+import { newPaths } from "./new-paths.ts";
 import { hasNewLinkAddress } from "./peers.ts";
 import { Plans } from "./planned/plans.ts";
 import { Reporter } from "./reporter.ts";
@@ -63,6 +66,7 @@ export class FloatingAgent implements Disposable {
   readonly #moves: MoveRecorder;
   readonly #doubts: Ledger;
   readonly #stalls: StallWatch;
+  readonly #introductions: Introductions;
   #hasCut = false;
   #nextCountMs = 0;
   #ticks = 0;
@@ -80,6 +84,7 @@ export class FloatingAgent implements Disposable {
     );
     this.#list = new AddressList(config.floating, new AddressStateFiles(config), this.census, log);
     this.databases = new DatabaseWarnings(this.census, log);
+    this.#introductions = this.#resources.use(new Introductions({ clock: systemClock, log }));
     this.#moves = new MoveRecorder(new HistoryFile(config, (message) => log.warn(message)), this.census, this.roles);
     this.ledger = new Ledger(config, log, { onLosses: (losses) => this.#moves.noteLosses(losses) });
     this.#doubts = new Ledger(config, log, { kind: "doubts" });
@@ -157,6 +162,7 @@ export class FloatingAgent implements Disposable {
     if (this.addresses.length > 0 || this.#fault !== undefined) this.#attempt(() => this.#keepKernel(ticks));
     if (ticks % every.report === 0) this.#changeList(() => this.#list.checkDrains(this.roles));
     this.#stalls.tick(this.addresses);
+    if (ticks % every.report === 0) this.#attempt(() => this.#introductions.set(newPaths(this)));
     for (const ledger of [this.ledger, this.#doubts]) ledger.flush(this.addresses);
     if (isCheck) this.databases.update(this.addresses);
     if (isCheck) this.#attempt(() => this.#logTroubles());

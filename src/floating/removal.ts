@@ -2,6 +2,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { addressFamilies } from "../core/flow/address.ts";
+import { removeLeftKeepAlives } from "../host/connections/keep-alives.ts";
 import { fastTable } from "../host/dataplane/floating/fast-path.ts";
 import { removeGate } from "../host/dataplane/nft/boot-gate.ts";
 import { defaultMarks } from "../host/dataplane/nft/mark.ts";
@@ -36,6 +37,7 @@ export function removeFloating(
   nftables.run(`delete table ${fastTable}\n`);
   nftables.apply(addressFamilies.map(removeTable).join("") + (leavesGate ? "" : removeGate));
   applyRouting(routes, { addresses: [], peers: [], served: [], marks: defaultMarks });
+  removeLeftKeepAlives();
   removeTunnels(routes, listDevices(routes), []);
   new SavedSysctls(sysctlFile(config), onSysctlsLost).restore();
   for (const file of [

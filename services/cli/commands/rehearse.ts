@@ -19,6 +19,7 @@ export function registerRehearse(program: Command, host: Host): void {
     .option("--port <port>", "the agents' rehearsalPort", integerArgument(65_535), ports.rehearsal)
     .option("--timeout <duration>", "how long to wait for the remap (default: 10m)", durationArgument)
     .option("--hold <duration>", "how long to use the connections after the move (default: 15s)", durationArgument)
+    .option("--return", "then wait for a remap back to the source, and check again")
     .option("--json", "print JSON")
     .action(
       action(host, async (address: IpAddress, options: RehearseOptions) =>

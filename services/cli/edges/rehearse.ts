@@ -1,6 +1,8 @@
 /** `baton rehearse` */
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { type KindResult, Rehearsal, whoAnswers } from "../../../src/host/rehearsal/rehearsal.ts";
+import { FirstPackets } from "../../../src/host/rehearsal/first-packets.ts";
+import { Rehearsal, whoAnswers } from "../../../src/host/rehearsal/rehearsal.ts";
+import type { KindResult } from "../../../src/host/rehearsal/waiting.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { table } from "../render/table.ts";
@@ -11,6 +13,7 @@ export interface RehearseOptions {
   readonly port: number;
   readonly timeout?: number;
   readonly hold?: number;
+  readonly return?: true;
 }
 
 const lookMs = 250;
@@ -28,12 +31,31 @@ export async function rehearse(shell: Shell, address: IpAddress, options: Rehear
       `no agent answers at ${address}${silent.map(({ kind }) => `, to ${kind}`).join("")}`,
       `set rehearsalPort: ${port} at the agents, restart them, and open that port for TCP and UDP`,
     );
+  using idle = new FirstPackets(place);
+  const readiness = await idle.begin(signal);
+  if (readiness === "silent")
+    throw new CommandFailed(
+      exitCodes.unreachable,
+      `the agent of ${source} accepts no further connections`,
+      "end other rehearsals",
+    );
   terminal.note(`Holding connections to ${source}. Now run:  baton remap ${address} --to INSTANCE`);
-  const target = await untilMoved(shell, () => whoAnswers(place, signal), source, timeout);
+  if (readiness === "unsupported") terminal.note(`The agent of ${source} is too old to try how idle connections end.`);
+  const ask = (): Promise<string | undefined> => whoAnswers(place, signal);
+  const target = await untilMoved(shell, ask, (name) => name !== source, timeout);
   terminal.note(`New connections reach ${target}. Checking the old ones for ${hold / 1_000} s.`);
   await clock.sleep(hold, signal);
-  const kinds = await rehearsal.check(signal);
-  const kept = kinds.every(({ faults }) => faults.length === 0);
+  const kinds = (await Promise.all([rehearsal.check(signal), readiness === "ready" ? idle.check(signal) : []])).flat();
+  const returns = options.return === true && areKept(kinds);
+  if (returns) {
+    await rehearsal.leaveWindow(signal);
+    terminal.note(`The move has kept them. Now run:  baton remap ${address} --to ${source}`);
+    await untilMoved(shell, ask, (name) => name === source, timeout);
+    await clock.sleep(hold, signal);
+    for (const result of await rehearsal.check(signal))
+      kinds.push({ ...result, kind: `${result.kind}, after the return` });
+  }
+  const kept = areKept(kinds);
   if (options.json)
     terminal.json({
       address,
@@ -46,7 +68,7 @@ export async function rehearse(shell: Shell, address: IpAddress, options: Rehear
     terminal.lines([
       ...table(["KIND", "KEPT", "LONGEST PAUSE", "FAULT"], kinds.map(rowOf)),
       [""],
-      [verdicts[`${kept}`]],
+      [(returns ? returnVerdicts : verdicts)[`${kept}`]],
     ]);
   return kept ? exitCodes.done : exitCodes.failed;
 }
@@ -56,18 +78,25 @@ const verdicts = {
   false: "This network breaks connections in a remap. docs/edges.md lists the usual causes.",
 };
 
+const returnVerdicts = {
+  true: "This network keeps connections through a remap and a return.",
+  false: "This network keeps connections through a remap, but not if the address returns. Let each drain end first.",
+};
+
+const areKept = (kinds: readonly KindResult[]): boolean => kinds.every(({ faults }) => faults.length === 0);
+
 async function untilMoved(
   { clock, signal }: Shell,
   ask: () => Promise<string | undefined>,
-  source: string,
+  isAwaited: (name: string) => boolean,
   timeoutMs: number,
 ): Promise<string> {
   const endMs = clock.monotonicMs() + timeoutMs;
   for (;;) {
     const name = await ask();
-    if (name !== undefined && name !== source) return name;
+    if (name !== undefined && isAwaited(name)) return name;
     if (clock.monotonicMs() >= endMs) {
-      const found = name === undefined ? "no agent answers new connections" : `new connections still reach ${source}`;
+      const found = name === undefined ? "no agent answers new connections" : `new connections still reach ${name}`;
       throw new CommandFailed(exitCodes.failed, `after ${timeoutMs / 1_000} s, ${found}`, "look at  baton remaps");
     }
     await clock.sleep(lookMs, signal);

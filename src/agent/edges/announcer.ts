@@ -2,6 +2,7 @@
 
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { AgentState } from "../../core/node/state.ts";
+import { segmentDevice } from "../../host/dataplane/agent/client-devices.ts";
 import { announcements } from "../../host/dataplane/packets/announcement.ts";
 import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
 import type { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
@@ -74,7 +75,7 @@ export class Announcer {
 
   #send(address: IpAddress, { hostAddress, sent }: Held): void {
     const { socket, devices, log } = this.#parts;
-    const device = devices().find(({ addresses }) => addresses.some((each) => each.address === hostAddress));
+    const device = segmentDevice(devices(), address, hostAddress);
     if (device === undefined || device.linkAddress === "") return;
     for (const frame of announcements(address, device.linkAddress)) {
       const errno = socket.send(frame, device.index);

@@ -1,8 +1,13 @@
-/** What an agent does for addresses without gateways, besides its rules: it announces them, and proves their channels. */
+/**
+ * What an agent does for addresses without gateways, besides its rules: it announces them, proves their channels, and
+ * introduces their quiet connections to a new path.
+ */
 
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { ProofReport } from "../../core/node/status.ts";
+import { Introductions } from "../../host/connections/introductions.ts";
+import { KernelConnections } from "../../host/connections/open-connections.ts";
 import { type MarkLayout, packetMark } from "../../host/dataplane/nft/mark.ts";
 import { logGroups } from "../../host/dataplane/nft/names.ts";
 import { proofSnapBytes } from "../../host/dataplane/packets/proof.ts";
@@ -14,6 +19,8 @@ import { Prover } from "../../host/proof/prover.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { Announcer } from "./announcer.ts";
+import { ArrivalProofs } from "./arrival-proofs.ts";
+import { newPaths } from "./new-paths.ts";
 
 export interface EdgeTasksParts {
   readonly instance: string;
@@ -29,6 +36,9 @@ export class EdgeTasks implements AsyncDisposable {
   readonly #resources = new AsyncDisposableStack();
   readonly #announcer: Announcer;
   readonly #prover: Prover;
+  readonly #arrivals: ArrivalProofs;
+  readonly #connections: KernelConnections;
+  readonly #introductions: Introductions;
   /** Begins with the first proof. */
   #subscription: Promise<unknown> | undefined;
 
@@ -38,6 +48,11 @@ export class EdgeTasks implements AsyncDisposable {
     const raw = this.#resources.use(new RawIpSocket());
     const socket = this.#resources.use(new FrameSocket());
     this.#announcer = new Announcer({ socket, devices: () => kernel.devices(), clock, log });
+    this.#arrivals = this.#resources.use(
+      new ArrivalProofs({ instance, socket, devices: () => kernel.devices(), clock, log }),
+    );
+    this.#connections = this.#resources.use(new KernelConnections(kernel.marks));
+    this.#introductions = this.#resources.use(new Introductions({ clock, log }));
     this.#prover = new Prover({
       sender: instance,
       send: (packet, destination, link) => raw.send(packet, destination, packetMark(kernel.marks, "probe", link)),
@@ -51,6 +66,8 @@ export class EdgeTasks implements AsyncDisposable {
     this.#announcer.sync(state);
     if (proofs.length > 0) this.#subscription ??= this.#subscribe().catch(this.#parts.fail);
     this.#prover.want({ proofs, probeSource });
+    this.#arrivals.sync(state);
+    this.#introductions.set(newPaths(state, this.#connections));
   }
 
   announce(state: AgentState, anew: readonly IpAddress[]): void {
@@ -63,16 +80,22 @@ export class EdgeTasks implements AsyncDisposable {
 
   tick(): void {
     this.#announcer.tick();
-    this.#prover.send();
+    this.#introductions.tick();
+    for (const prover of this.#provers) prover.send();
   }
 
   reports(): readonly ProofReport[] {
-    return this.#prover.reports();
+    const awaited = this.#arrivals.awaited();
+    return this.#prover.reports().filter(({ id }) => !awaited.has(id));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#subscription;
     await this.#resources.disposeAsync();
+  }
+
+  get #provers(): readonly Prover[] {
+    return [this.#prover, this.#arrivals.prover];
   }
 
   async #subscribe(): Promise<void> {
@@ -81,11 +104,12 @@ export class EdgeTasks implements AsyncDisposable {
       groups: [logGroups.proofAtHolder],
       snapBytes: proofSnapBytes,
       handle: (packets) => {
-        if (packets.filter(({ payload }) => this.#prover.receive(payload)).length > 0) onProven();
+        if (packets.filter(({ payload }) => this.#provers.some((prover) => prover.receive(payload))).length > 0)
+          onProven();
       },
       fail,
     });
     this.#resources.use(subscription);
-    this.#prover.send();
+    for (const prover of this.#provers) prover.send();
   }
 }

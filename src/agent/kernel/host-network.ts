@@ -5,7 +5,7 @@
 
 import { type IpAddress, isLinkScoped } from "../../core/flow/address.ts";
 import { isFloatingDevice } from "../../floating/routing.ts";
-import { checksDevice, copiesDevice, routedDevice } from "../../host/dataplane/agent/on-host-routing.ts";
+import { checksDevice, copiesDevice, proofDevice, routedDevice } from "../../host/dataplane/agent/on-host-routing.ts";
 import type { HostRule } from "../../host/dataplane/agent/routing.ts";
 import type { FilteringBridge } from "../../host/dataplane/agent/rule-scope.ts";
 import { isChannelDevice } from "../../host/dataplane/nft/names.ts";
@@ -31,7 +31,7 @@ export interface NetworkListing {
 /** Reserved for documentation (RFC 5737), so that hosts have no route of their own for it. */
 const outside = "192.0.2.254" as IpAddress;
 
-const ownDevices: readonly string[] = [checksDevice, copiesDevice, routedDevice];
+const ownDevices: readonly string[] = [checksDevice, copiesDevice, proofDevice, routedDevice];
 
 export class HostNetwork implements Disposable {
   readonly #routes: NetlinkSocket;

@@ -7,20 +7,17 @@ import {
   localTable,
   routedDevice,
 } from "../../host/dataplane/agent/on-host-routing.ts";
+import { ensureAddressDevice } from "../../host/kernel/devices/address-device.ts";
 import { deleteDevice, listDevices, type NetworkDevice } from "../../host/kernel/devices/device.ts";
 import { addServedAddress, deleteAddress } from "../../host/kernel/devices/device-address.ts";
-import { ensureTunnel, type TunnelType } from "../../host/kernel/devices/tunnel.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { listRoutes } from "../../host/kernel/routing/route.ts";
 import { keepSourceRoutes } from "../../host/kernel/routing/source-routes.ts";
 
-/** A device that only has addresses. Not every kernel has the kind `dummy`. */
-const emptyBridge: TunnelType = { kind: "bridge", data: [], matches: () => true };
-
 /** Call it after the routes were added, by which {@link removeHosted} finds the addresses again. */
 export function addHosted(socket: NetlinkSocket, hosted: readonly HostedAddress[]): void {
   if (hosted.length === 0) return;
-  if (hosted.some(({ device }) => device === routedDevice)) ensureTunnel(socket, { name: routedDevice }, emptyBridge);
+  if (hosted.some(({ device }) => device === routedDevice)) ensureAddressDevice(socket, routedDevice);
   const devices = listDevices(socket);
   for (const { address, device } of hosted)
     if (device !== undefined && !has(devices, device, address)) addServedAddress(socket, device, address);

@@ -12,6 +12,7 @@ import type { ChannelKind } from "../../core/api/policy.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Fence } from "../../core/node/fence.ts";
 import { type AgentState, hostAddressOf, isAtRest, type Link, type LinkId, localEndOf } from "../../core/node/state.ts";
+import { removeLeftKeepAlives } from "../../host/connections/keep-alives.ts";
 import { renderAgentRuleset } from "../../host/dataplane/agent/agent-ruleset.ts";
 import { fastTableName } from "../../host/dataplane/agent/fast-path.ts";
 import type { SetChange } from "../../host/dataplane/agent/flow-sets.ts";
@@ -22,7 +23,7 @@ import { gateTableName, removeGate } from "../../host/dataplane/nft/boot-gate.ts
 import { removeFence, renderFence } from "../../host/dataplane/nft/fence-table.ts";
 import { agentGuard } from "../../host/dataplane/nft/guard-table.ts";
 import { connectionMark, type MarkLayout } from "../../host/dataplane/nft/mark.ts";
-import { fastShareOf, setName, tableName } from "../../host/dataplane/nft/names.ts";
+import { fastShareOf, isChannelDevice, setName, tableName } from "../../host/dataplane/nft/names.ts";
 import { noObjects, removeTable, type TableObjects } from "../../host/dataplane/nft/table-update.ts";
 import { dumpConntrack, openConntrack, setConntrackMark } from "../../host/kernel/conntrack/conntrack.ts";
 import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
@@ -187,6 +188,7 @@ export class KernelState implements Disposable {
     const listing = this.#nftables.list("list chains");
     const { fabric = [], links = [] } = this.#state ?? {};
     const devices = new Set(links.flatMap((link) => this.#network.current().deviceOf.get(localEndOf(link)) ?? []));
+    for (const name of this.#routing.written?.forwarding ?? []) if (!isChannelDevice(name)) devices.add(name);
     const forwarded = { kind: "marked", marks: this.#options.marks, fabric, devices: [...devices] } as const;
     return firewallText(what, listing.ok ? listing.objects : [], forwarded);
   }
@@ -377,6 +379,7 @@ export class KernelState implements Disposable {
   cleanup(): void {
     this.run(`${removeTables}${removeGate}`);
     this.checkRoutes.retain([]);
+    removeLeftKeepAlives();
     this.#routing.remove();
     this.#guard.set(undefined);
     this.#objects = noObjects;

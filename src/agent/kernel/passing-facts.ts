@@ -1,7 +1,8 @@
 /** Finds out how this host passes traffic on. The listings are kept, so that a switch does not wait for them. */
 
 import { type IpAddress, prefixContains } from "../../core/flow/address.ts";
-import type { AgentState } from "../../core/node/state.ts";
+import { type AgentState, hostAddressOf } from "../../core/node/state.ts";
+import { segmentDevice } from "../../host/dataplane/agent/client-devices.ts";
 import type { NearbyNetworks, PassingHost } from "../../host/dataplane/agent/rule-scope.ts";
 import { type IpvsService, mayServe, routesDirectly } from "../../host/dataplane/nft/virtual-services.ts";
 import { listIpvsServices } from "../../host/kernel/ipvs.ts";
@@ -80,11 +81,22 @@ export class PassingFacts implements Disposable {
     const hasOwnTable = rules.some(
       ({ source }) => source !== undefined && addresses.some((own) => prefixContains(source, own.private)),
     );
-    const inner = devices.filter(
-      (device) => !hasOwnTable && !device.addresses.some(({ address }) => inFabric(address)),
-    );
+    // The rules of an address on the host know no fabric, so they also need the containers within it.
+    const hasOnHost = addresses.some(({ onHost }) => onHost !== undefined);
+    const privates = new Set(addresses.map(hostAddressOf));
+    const inner = devices.filter(({ kind, addresses: own }) => {
+      const isOuter = hasOnHost && kind === "bridge" ? (address: IpAddress) => privates.has(address) : inFabric;
+      return !hasOwnTable && !own.some(({ address }) => isOuter(address));
+    });
     const indexes = new Set<number | undefined>(inner.map(({ index }) => index));
-    const outside = this.#nearby.routes.filter(({ destination }) => !inFabric(destination.address));
+    for (const { address, onHost } of addresses) {
+      if (onHost === undefined) continue;
+      const ofClients = [...this.#nearby.uplinks, segmentDevice(devices, address, onHost.hostAddress)?.index];
+      for (const index of ofClients) indexes.delete(index);
+    }
+    const outside = this.#nearby.routes.filter(
+      ({ destination, onDevice }) => !inFabric(destination.address) || (hasOnHost && indexes.has(onDevice)),
+    );
     const prefixes = (attached: boolean) =>
       outside.filter(({ onDevice }) => indexes.has(onDevice) === attached).map(({ destination }) => destination);
     return { attached: prefixes(true), routed: this.#nearby.complete ? prefixes(false) : undefined };

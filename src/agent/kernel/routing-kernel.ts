@@ -2,7 +2,7 @@
 
 import { addressFamilies, type IpAddress, ipAddressFromBytes } from "../../core/flow/address.ts";
 import { vxlanPort } from "../../host/dataplane/agent/channel-ports.ts";
-import { checkTable, localTable } from "../../host/dataplane/agent/on-host-routing.ts";
+import { checkTable, localTable, proofDevice } from "../../host/dataplane/agent/on-host-routing.ts";
 import { type ChannelDevice, isAgentTable, type Routing } from "../../host/dataplane/agent/routing.ts";
 import { isFloatingTable } from "../../host/dataplane/floating/layout.ts";
 import { isChannelDevice } from "../../host/dataplane/nft/names.ts";
@@ -117,6 +117,7 @@ export function removeRouting(
     const rules = wanted.rules.filter((rule) => rule.family === family);
     reconcileRules(socket, rules, family, (table) => !isFloatingTable(table) && table !== checkTable);
   }
+  if (!wanted.routes.some(({ table }) => table < localTable)) deleteDevice(socket, proofDevice);
   const names = new Set(wanted.devices.map((device) => device.name));
   for (const link of listBareDevices(socket))
     if ((link.kind === "tun" || isTunnelKind(link.kind)) && isChannelDevice(link.name) && !names.has(link.name))

@@ -135,10 +135,10 @@ export class RoutingState implements Disposable {
 
   #render(state: AgentState): Routing {
     const { marks, network, sysctls } = this.#parts;
-    const { deviceOf, rules } = network.current();
+    const { devices, deviceOf, rules } = network.current();
     const links = state.links.filter((link) => this.failureOf(link) === undefined);
     const originalSysctl = (path: string) => sysctls.originalValue(path);
-    const routing = renderRouting({ ...state, links }, { marks, deviceOf, rules, originalSysctl });
+    const routing = renderRouting({ ...state, links }, { marks, devices, deviceOf, rules, originalSysctl });
     const timeouts = this.#parts
       .tracking(state)
       .filter(({ path }) => !routing.sysctls.some((own) => own.path === path));

@@ -3,16 +3,14 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import { type ConntrackRecord, hasTrackingEntry } from "../../core/flow/observe.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
-import { catchConnections, cutGroups, cutTable } from "../dataplane/nft/cut-table.ts";
+import { catchConnections, cutTable } from "../dataplane/nft/cut-table.ts";
 import { closeConntrack, deleteConntrack, openConntrack } from "../kernel/conntrack/conntrack.ts";
 import { directRouting } from "../kernel/ipvs.ts";
-import { KernelError } from "../kernel/kernel-error.ts";
-import { NflogSubscription } from "../kernel/nftables/nflog.ts";
-import type { LoggedPacket } from "../kernel/nftables/nflog-source.ts";
 import { Nftables } from "../kernel/nftables/nftables.ts";
 import { RawIpSocket } from "../kernel/sockets/raw-socket.ts";
 import { destroyTcpSocket, openSockDiag } from "../kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
+import { subscribeToFreeGroup } from "./free-group.ts";
 import type { TcpConnections } from "./open-connections.ts";
 import { TranslatedResets } from "./translated-resets.ts";
 
@@ -75,7 +73,12 @@ async function cutTranslated(chosen: ByAddress, context: CutContext): Promise<nu
     clock,
   });
   await using resources = new AsyncDisposableStack();
-  const group = await subscribe(resets, (error) => failed.abort(error), resources);
+  const group = await subscribeToFreeGroup(
+    "cut connections",
+    (packet) => resets.onPacket(packet),
+    (error) => failed.abort(error),
+    resources,
+  );
   const nftables = resources.use(new Nftables());
   await eachInSlices(transactions(group, [...left]), (commands) => nftables.apply(commands), { sliceMs, signal });
   for (let isWaiting = true; isWaiting; ) {
@@ -96,24 +99,4 @@ function* transactions(group: number, records: readonly ConntrackRecord[]): Gene
   yield cutTable(group);
   for (let start = 0; start < records.length; start += connectionsPerTransaction)
     yield catchConnections(group, records.slice(start, start + connectionsPerTransaction));
-}
-
-/** Subscribes to the first group that no other cut uses, and returns it. */
-async function subscribe(
-  resets: TranslatedResets,
-  fail: (error: Error) => void,
-  resources: AsyncDisposableStack,
-): Promise<number> {
-  const handle = (packets: readonly LoggedPacket[]): void => {
-    for (const { payload } of packets) resets.onPacket(payload);
-  };
-  for (let group: number = cutGroups.first; group < cutGroups.first + cutGroups.count; group++) {
-    try {
-      resources.use(await NflogSubscription.open({ groups: [group], handle, fail }));
-      return group;
-    } catch (error) {
-      if (!(error instanceof KernelError && error.errno === "EBUSY")) throw error;
-    }
-  }
-  throw new KernelError("cut connections", "EBUSY", `${cutGroups.count} other cuts are running on this host`);
 }

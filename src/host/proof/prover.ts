@@ -23,6 +23,8 @@ import type { RawSendOutcome } from "../kernel/sockets/raw-socket.ts";
 export interface ProverParts {
   /** Name of this node. */
   readonly sender: string;
+  /** Default: {@link proofPort}. */
+  readonly sourcePort?: number;
   send(packet: Uint8Array, destination: IpAddress, link: LinkId): RawSendOutcome;
   /** Monotonic. */
   nowMs(): number;
@@ -131,7 +133,7 @@ export class Prover {
     const packet = buildTcpPacket({
       source,
       destination: request.targetPrivate,
-      sourcePort: proofPort,
+      sourcePort: this.#parts.sourcePort ?? proofPort,
       destinationPort: link,
       sequence: 1,
       acknowledgement: 1,

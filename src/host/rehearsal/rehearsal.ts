@@ -4,24 +4,11 @@ import { connect, isIPv6 } from "node:net";
 import { nameFault } from "../../core/api/name.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import { datagramBytes, intervalMs, numberedLine, pushRequest } from "./protocol.ts";
-
-export interface Place {
-  readonly host: string;
-  readonly port: number;
-}
-
-export interface KindResult {
-  readonly kind: string;
-  readonly count: number;
-  /** One for each connection that broke. */
-  readonly faults: readonly string[];
-  /** Absent for idle connections. */
-  readonly longestPauseMs?: number;
-}
+import { answerMs, type KindResult, type Place, untilAnswered } from "./waiting.ts";
 
 const eachKind = 5;
-/** Longer than TCP's retransmissions after a gap of some seconds. */
-const answerMs = 20_000;
+/** 16 MB: more than twice the largest window that Linux offers by default. */
+const linesBeyondWindow = 4_000;
 const greetingMs = 3_000;
 
 /** What one connection or flow has seen. */
@@ -46,6 +33,8 @@ class Sightings {
 interface Holding extends Disposable {
   /** Asks for an answer. */
   ask(): void;
+  /** Asks for so many at once. */
+  askMany?(count: number): void;
 }
 
 const kinds = {
@@ -79,13 +68,22 @@ export class Rehearsal implements Disposable {
     return this.check(signal);
   }
 
+  /** Takes one connection far beyond the TCP window that the source's firewall has last seen. */
+  async leaveWindow(signal: AbortSignal): Promise<void> {
+    const [first] = this.#held;
+    if (first === undefined) return;
+    const { holding, record } = first;
+    const wanted = record.answers + linesBeyondWindow;
+    holding.askMany?.(linesBeyondWindow);
+    await untilAnswered(() => record.answers >= wanted || record.fault !== undefined, signal);
+  }
+
   /** Waits for one more answer on each. */
   async check(signal: AbortSignal): Promise<readonly KindResult[]> {
     const before = this.#held.map(({ record }) => record.answers);
     const silent = () => this.#held.filter(({ record }, at) => !record.fault && record.answers === before[at]);
     for (const { holding } of this.#held) holding.ask();
-    const endMs = systemClock.monotonicMs() + answerMs;
-    while (silent().length > 0 && systemClock.monotonicMs() < endMs) await systemClock.sleep(intervalMs, signal);
+    await untilAnswered(() => silent().length === 0, signal);
     for (const { record } of silent()) record.fail(`no answer for ${answerMs / 1_000} s`);
     return [...Map.groupBy(this.#held, ({ kind }) => kind)].map(([kind, held]) => ({
       kind,
@@ -135,6 +133,9 @@ function holdConnection(place: Place, source: string, record: Sightings, receive
   if (receives) socket.write(pushRequest);
   return {
     ask: () => void (receives || sent > record.answers || socket.write(numberedLine(sent++))),
+    askMany(count) {
+      for (let asked = 0; asked < count; asked++) socket.write(numberedLine(sent++));
+    },
     [Symbol.dispose]: () => void socket.destroy(),
   };
 }

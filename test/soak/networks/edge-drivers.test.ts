@@ -7,6 +7,7 @@ import { batonProgram } from "../../../services/lab/program-kind.ts";
 import { killService, startService } from "../../../services/lab/services.ts";
 import { LiveTraffic, runLiveSuite } from "../../system/edges/live-suite.ts";
 import { holderAt, provider, usualKnobs } from "../../system/edges/provider.ts";
+import { rehearsed } from "../../system/edges/rehearsed.ts";
 import { LabFixture, until } from "../../system/lab-fixture.ts";
 
 const [elastic, floating, secondary] = ["203.0.113.10", "203.0.113.11", "10.77.0.100"];
@@ -17,7 +18,7 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
   let traffic: LiveTraffic;
 
   beforeAll(async () => {
-    fixture = await LabFixture.start("edge-cloud", { edge: "cloud", instances: 3 });
+    fixture = await LabFixture.start("edge-cloud", { edge: "cloud", hosts: "real", instances: 3 });
   }, 300_000);
   afterAll(() => fixture?.[Symbol.asyncDispose]());
   beforeEach(async () => {
@@ -56,6 +57,7 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
   });
 
   it("keeps connections of an Elastic IP to and fro and in a chain (X1, X4)", async () => {
+    await provider(fixture, { windows: "ignored" });
     const first = await runLiveSuite(traffic);
     expect(first.channel).toMatchObject({ kind: "vxlan", provenMtu: 1450 });
     await expectAgreement();
@@ -64,13 +66,13 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
   it("serves new connections at an instance that still drains, long before the provider confirms the return (X4)", async () => {
     const { instance: source } = await stored();
     await traffic.move(await prepare());
-    await provider(fixture, { confirmMs: 15_000, unmapped: "alias" });
+    await provider(fixture, { confirmMs: 15_000, unmapped: "alias", windows: "ignored" });
     await traffic.move(source);
     await traffic.end();
   });
 
   it("keeps connections of Hetzner's floating IP to and fro and in a chain (X1, X4)", async () => {
-    await provider(fixture, { flip: "gap" });
+    await provider(fixture, { flip: "gap", windows: "ignored" });
     await runLiveSuite(new LiveTraffic(fixture, { address: floating }), ["vm-b", "vm-c", "vm-a"]);
   });
 
@@ -138,6 +140,27 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
     const troubles = async () => JSON.stringify((await fixture.baton("instances")).json);
     await expect.poll(troubles, waiting).toContain(`edge aws has ${elastic} at no machine instead of vm-c`);
     expect((await provider(fixture)).requests.length).toBe(before);
+  });
+});
+
+describe("a return to an instance that still drains", { timeout: 900_000 }, () => {
+  it("gets a warning, and baton rehearse finds out whether the network allows it", async () => {
+    await using fixture = await LabFixture.start("edge-return", { edge: "cloud", hosts: "real" });
+    const traffic = new LiveTraffic(fixture, { address: floating });
+    const moveTo = (target: string, warns: boolean) => async () => {
+      const { json } = await fixture.baton("remap", floating, "--to", target, "--dry-run");
+      expect(JSON.stringify(json).includes("checks TCP windows")).toBe(warns);
+      await traffic.follow(await traffic.begin(target), "draining");
+    };
+    const rehearse = () =>
+      rehearsed(fixture.inside("client1"), [floating, "--return"], moveTo("vm-a", false), moveTo("vm-b", true));
+    await provider(fixture, { windows: "ignored" });
+    expect(await rehearse()).toMatchObject({ code: 0, kept: true });
+    await traffic.end();
+    await provider(fixture, { windows: "checked" });
+    const { code, kinds } = await rehearse();
+    expect(code).toBe(1);
+    expect(kinds.find(({ faults }) => faults.length > 0)?.kind).toBe("TCP that asks, after the return");
   });
 });
 

@@ -10,7 +10,7 @@ describe("edge lan", { timeout: 900_000 }, () => {
   it.each(families)(
     "keeps the connections of a neighbour, of a routed client and of an instance, in %s (X1, X2)",
     async (family) => {
-      await using fixture = await LabFixture.start("edge-lan", { edge: "lan", instances: 3, family });
+      await using fixture = await LabFixture.start("edge-lan", { edge: "lan", hosts: "real", instances: 3, family });
       const before = await kernelState(fixture, "vm-c");
       const first = await runLiveSuite(new LiveTraffic(fixture, { clients: ["client1", "neighbour1"] }));
       expect(first.channel).toMatchObject({ kind: "direct", provenMtu: 1500 });
@@ -27,19 +27,19 @@ describe("edge lan", { timeout: 900_000 }, () => {
 
 describe("edge routed", { timeout: 900_000 }, () => {
   it.each(families)("keeps connections behind BIRD, in %s (X1, X2)", async (family) => {
-    await using fixture = await LabFixture.start("edge-bgp", { edge: "bgp", instances: 3, family });
+    await using fixture = await LabFixture.start("edge-bgp", { edge: "bgp", hosts: "real", instances: 3, family });
     const routes = () =>
       fixture.exec("router1", "ip", family === "ipv4" ? "-4" : "-6", "route", "show", fixture.publicAddress);
     await expect.poll(routes, { timeout: 30_000 }).toContain("bird");
     const first = await runLiveSuite(new LiveTraffic(fixture, { options: ["--channel", "vxlan"] }));
     expect(first.channel).toMatchObject({ kind: "vxlan", provenMtu: family === "ipv4" ? 1450 : 1430 });
-    expect(await routes()).toMatch(/^\S+ via (10\.77\.0\.11|fd77::11) [^\n]*\n?$/);
+    expect(await routes()).toMatch(/^\S+ via (10\.0\.1\.11|2001:db8:1::11) [^\n]*\n?$/);
   });
 });
 
 describe("OVN with port security", { timeout: 900_000 }, () => {
   it("keeps connections to a floating IP whose virtual port moves (X1, X2)", async () => {
-    await using fixture = await LabFixture.start("edge-ovn", { edge: "ovn", instances: 3, mtu: 1442 });
+    await using fixture = await LabFixture.start("edge-ovn", { edge: "ovn", hosts: "real", instances: 3, mtu: 1442 });
     const first = await runLiveSuite(new LiveTraffic(fixture));
     expect(first.channel).toMatchObject({ kind: "vxlan", provenMtu: 1392 });
   });

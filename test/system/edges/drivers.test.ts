@@ -2,8 +2,10 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { RemapJson } from "../../../services/lab/demo/baton.ts";
 import { LabFixture, privateOf, until } from "../lab-fixture.ts";
+import { leaveClosing } from "./closing.ts";
 import { LiveTraffic, moveOnce } from "./live-suite.ts";
 import { holderAt, provider, usualKnobs } from "./provider.ts";
+import { rehearsed } from "./rehearsed.ts";
 
 const [elastic, floating] = ["203.0.113.10", "203.0.113.11"];
 const waiting = { timeout: 120_000, interval: 200 };
@@ -12,7 +14,7 @@ describe("an edge with a driver, behind the simulated provider", () => {
   let fixture: LabFixture;
 
   beforeAll(async () => {
-    fixture = await LabFixture.start("drivers", { edge: "cloud" });
+    fixture = await LabFixture.start("drivers", { edge: "cloud", hosts: "real", mtu: 1450 });
     await provider(fixture, usualKnobs);
   });
   afterAll(() => fixture?.[Symbol.asyncDispose]());
@@ -20,6 +22,19 @@ describe("an edge with a driver, behind the simulated provider", () => {
   it("keeps the connections of Hetzner's floating IP (X1, X4)", async () => {
     await moveOnce(new LiveTraffic(fixture, { address: floating }), ["vm-b", "vm-a"]);
     expect(await holderAt(fixture, floating)).toBe(privateOf["vm-a"]);
+  });
+
+  it("lets idle connections begin with any packet, and ends those that closed during the flip (X10)", async () => {
+    const holder = (await holderAt(fixture, floating)) === privateOf["vm-a"] ? "vm-a" : "vm-b";
+    const traffic = new LiveTraffic(fixture, { address: floating, options: ["--udp-idle", "5s"] });
+    const closing = await leaveClosing(fixture, holder, floating);
+    const result = await rehearsed(fixture.inside("client1"), [floating], async () => {
+      await traffic.follow(await traffic.begin(holder === "vm-a" ? "vm-b" : "vm-a"), "draining");
+    });
+    expect(result.kinds.filter(({ faults }) => faults.length > 0)).toEqual([]);
+    expect(result.kinds).toHaveLength(9);
+    expect(await closing()).toBe(0);
+    await traffic.end();
   });
 
   it("names a flip of AWS that never comes, and puts it right if it comes after the abort (X6)", async () => {

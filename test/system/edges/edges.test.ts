@@ -1,16 +1,13 @@
 /** Remaps on networks without gateways that agents flip: a LAN, BIRD, and OVN with port security. */
-
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { text } from "node:stream/consumers";
 import { describe, expect, it } from "vitest";
 import { labAddresses } from "../../../services/lab/foreign/addresses.ts";
 import { serviceOf } from "../../../services/lab/lab.ts";
-import { batonProgram } from "../../../services/lab/program-kind.ts";
 import { killService } from "../../../services/lab/services.ts";
+import { kernelState } from "../kernel-state.ts";
 import { LabFixture, until } from "../lab-fixture.ts";
 import { expectHidden } from "./hidden-address.ts";
 import { LiveTraffic, moveOnce } from "./live-suite.ts";
+import { rehearsed } from "./rehearsed.ts";
 
 describe("edge lan", () => {
   it("needs no default route, evacuates several addresses, and refuses options of the gateways", async () => {
@@ -62,37 +59,52 @@ describe("edge lan", () => {
     expect(visits.at(-1)?.server).toBe("vm-b");
   });
 
-  it("is judged by baton rehearse", async () => {
-    await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
-    const rehearse = async (target: string, ...options: string[]) => {
-      const [program = "", ...args] = [...fixture.inside("client1"), batonProgram];
-      const child = spawn(program, [...args, "rehearse", fixture.publicAddress, "--hold", "2s", "--json"]);
-      const ended = Promise.all([once(child, "exit"), text(child.stdout)]);
-      expect(String((await once(child.stderr, "data"))[0])).toContain("Holding connections");
-      await fixture.remap(target, "no", ...options);
-      const [[code], output] = await ended;
-      return { code, ...JSON.parse(output) };
-    };
-    expect(await rehearse("vm-b")).toMatchObject({ code: 0, kept: true, source: "vm-a", target: "vm-b" });
+  it("proves and takes the clients' way on a second device, and is judged by baton rehearse (X11)", async () => {
+    await using fixture = await LabFixture.start("edge-lan", { edge: "lan", hosts: "real" });
+    const before = await kernelState(fixture, "vm-b");
+    for (const way of ["iifname", "oifname"]) {
+      await fixture.nft(
+        "vm-b",
+        `table inet uplink { chain c { type filter hook forward priority 0; ${way} eth1 drop; }; }`,
+      );
+      const { id } = await fixture.remap("vm-b", "no", "--channel", "direct");
+      const { error } = await fixture.follow(id, ({ phase }) => phase === "aborted", 120_000);
+      expect(error, way).toMatchObject({ code: "CHANNEL_UNPROVEN" });
+      await fixture.nft("vm-b", "delete table inet uplink");
+    }
+    await expect.poll(() => kernelState(fixture, "vm-b"), { timeout: 60_000 }).toEqual(before);
+    const rehearse = (target: string, ...options: string[]) =>
+      rehearsed(fixture.inside("neighbour1"), [fixture.publicAddress, "--hold", "2s"], () =>
+        fixture.remap(target, "no", ...options),
+      );
+    expect(await rehearse("vm-b", "--channel", "direct")).toMatchObject({
+      code: 0,
+      kept: true,
+      source: "vm-a",
+      target: "vm-b",
+    });
     expect(await rehearse("vm-a", "--no-follow")).toMatchObject({ code: 1, kept: false });
   });
 });
 
 describe("one remap keeps every connection (X1, X2)", () => {
   it("behind BIRD, and no remap goes to a host without a BGP session", async () => {
-    await using fixture = await LabFixture.start("edge-bgp", { edge: "bgp" });
+    await using fixture = await LabFixture.start("edge-bgp", { edge: "bgp", hosts: "real" });
     const routes = () => fixture.exec("router1", "ip", "route", "show", fixture.publicAddress);
-    await expect.poll(routes, { timeout: 60_000 }).toContain("via 10.77.0.11 ");
+    await expect.poll(routes, { timeout: 60_000 }).toContain("via 10.0.1.11 ");
+    // udev tries this on every new device, and an ifb refuses it. FRR announces no address of a device without a carrier.
+    await fixture.exec("vm-b", "sh", "-c", "ip link set baton-routed address 02:00:00:00:00:05 || true");
     await moveOnce(new LiveTraffic(fixture, { options: ["--channel", "vxlan"] }));
-    expect(await routes()).toMatch(/^\S+ via 10\.77\.0\.12 [^\n]*\n?$/);
+    expect(await fixture.exec("vm-b", "ip", "link", "show", "baton-routed")).toContain("LOWER_UP");
+    expect(await routes()).toMatch(/^\S+ via 10\.0\.1\.12 [^\n]*\n?$/);
     await killService(fixture.lab, serviceOf(fixture.lab, "bird-vm-a"), AbortSignal.timeout(60_000));
     const { id } = await fixture.remap("vm-a", "no");
     await fixture.follow(id, ({ waitingFor }) => waitingFor.some(({ what }) => what.includes("BGP session")), 60_000);
-    expect(await routes()).toContain("via 10.77.0.12 ");
+    expect(await routes()).toContain("via 10.0.1.12 ");
   });
 
   it("behind OVN with port security", async () => {
-    await using fixture = await LabFixture.start("edge-ovn", { edge: "ovn", mtu: 1442 });
+    await using fixture = await LabFixture.start("edge-ovn", { edge: "ovn", hosts: "real", mtu: 1442 });
     expect((await moveOnce(new LiveTraffic(fixture))).channel).toMatchObject({ kind: "vxlan", provenMtu: 1392 });
   });
 });

@@ -6,8 +6,8 @@
  *            |       |
  *           lb1     lb2
  */
-import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
+import { writeFileSync } from "node:fs";
+import { frrCommands } from "../frr.ts";
 import { until } from "../lab-fixture.ts";
 import { Site, withinMs } from "./site.ts";
 import { Traffic } from "./traffic.ts";
@@ -141,15 +141,6 @@ ${this.family === 4 ? "ip" : "ipv6"} prefix-list floating permit ${this.#prefix}
 route-map floating permit 10
  match ${this.family === 4 ? "ip" : "ipv6"} address prefix-list floating
 `;
-    mkdirSync(directory);
-    // The daemons run as the user frr.
-    chmodSync(dirname(directory), 0o755);
-    chmodSync(directory, 0o777);
-    for (const [daemon, configuration] of Object.entries({ zebra: "", bgpd: text })) {
-      const base = `${directory}/${daemon}`;
-      writeFileSync(`${base}.conf`, configuration);
-      const files = ["-f", `${base}.conf`, "-i", `${base}.pid`, "-z", `${directory}/zserv`, "--vty_socket", directory];
-      this.start(`${daemon}-${host}`, host, `/usr/lib/frr/${daemon}`, ...files, "-P", "0", "--log", "stdout");
-    }
+    for (const [daemon, command] of frrCommands(directory, text)) this.start(`${daemon}-${host}`, host, ...command);
   }
 }

@@ -188,12 +188,17 @@ export abstract class Site implements AsyncDisposable {
 
   /** The host's NAT passes the ports 7000 to 7003 to a server in a namespace behind it, as Docker does. */
   async serveInContainer(host: string): Promise<void> {
+    await this.serve(this.addContainer(host), { name: host });
+  }
+
+  /** Returns the name of the namespace to which the host passes these ports. */
+  addContainer(host: string): string {
     this.add(`in-${host}`);
     this.behind(host, `in-${host}`, 9);
     const published = `fib daddr type local th dport 7000-7003 dnat to ${this.at(9, 2)}`;
     const chain = `chain c { type nat hook prerouting priority dstnat; ${published}; }`;
     this.sh(host, `nft 'table ${this.family === 4 ? "ip" : "ip6"} nat { ${chain}; }'`);
-    await this.serve(`in-${host}`, { name: host });
+    return `in-${host}`;
   }
 
   client(name: string): Client {

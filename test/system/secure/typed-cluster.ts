@@ -15,7 +15,7 @@ import { type CommandResult, runCommand, tryCommand } from "../../../services/la
 import { createLabDirectory, labDirectory, type OpenLab } from "../../../services/lab/directory.ts";
 import { hostOf, powerCycle, removeLab } from "../../../services/lab/lab.ts";
 import { buildNetwork } from "../../../services/lab/network.ts";
-import { defaultOptions } from "../../../services/lab/options.ts";
+import { defaultOptions, type LabOptions } from "../../../services/lab/options.ts";
 import { fabricAddress, planLab } from "../../../services/lab/plan.ts";
 import { killAllIn } from "../../../services/lab/process.ts";
 import { Client, startServer } from "../../../services/lab/traffic/driver.ts";
@@ -42,6 +42,8 @@ export interface Launch {
 export interface Typing extends Launch {
   /** A line for standard input. */
   readonly input?: string;
+  /** Default: {@link waitMs}. */
+  readonly timeoutMs?: number;
 }
 
 export interface TypedOptions extends Launch {
@@ -53,8 +55,9 @@ export interface TypedOptions extends Launch {
   readonly gateways?: number;
   /** Default: 2. */
   readonly instances?: number;
-  /** With `lan`, a plain router takes the place of the gateways. */
-  readonly edge?: "gateways" | "lan";
+  /** With another edge than `gateways`, a router takes their place. */
+  readonly edge?: LabOptions["edge"];
+  readonly network?: Partial<Pick<LabOptions, "hosts" | "mtu">>;
 }
 
 export interface Joined {
@@ -88,10 +91,12 @@ export class TypedCluster implements AsyncDisposable {
     gateways = 1,
     instances = 2,
     edge = "gateways",
+    network,
     ...defaults
   }: TypedOptions) {
     const plan = planLab({
       ...defaultOptions,
+      ...network,
       name,
       coordinators: controlHosts,
       gateways,
@@ -142,9 +147,11 @@ export class TypedCluster implements AsyncDisposable {
     const [program, ...prefix] = this.inside(host, typing);
     const pipe = typing.input === undefined ? [] : ["sh", "-c", 'echo "$0" | "$@"', typing.input];
     const words = [...prefix, ...pipe, this.#baton(typing), ...args];
-    const result = await tryCommand(program, words, { timeoutMs: waitMs }).catch((cause: unknown) => {
-      throw new Error(`baton ${args.join(" ")} on ${host} has not ended\n${this.logEnds()}`, { cause });
-    });
+    const result = await tryCommand(program, words, { timeoutMs: typing.timeoutMs ?? waitMs }).catch(
+      (cause: unknown) => {
+        throw new Error(`baton ${args.join(" ")} on ${host} has not ended\n${this.logEnds()}`, { cause });
+      },
+    );
     appendFileSync(this.lab.directory.log(`${host}-commands`), result.stderr);
     return result;
   }

@@ -56,35 +56,26 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton init --agent --agents vm-b", twoMachines, '"init", "--agent", "--agents", "vm-b"'],
   ["baton addresses add 10.0.1.100 --instance vm-a --edge lan", twoMachines, '"--instance", "vm-a", "--edge", "lan"'],
   ["baton remap 10.0.1.100 --to vm-b --wait completed", twoMachines, '"remap", address, "--to", "vm-b"'],
-  [
-    "baton addresses add 10.0.1.100 --instance vm-a --edge lan --tunnel",
-    "test/system/edges/edges.test.ts",
-    '"lan", "--tunnel"',
-  ],
-  [
-    "baton addresses add 203.0.113.10 --instance vm-a --edge routed",
-    "services/lab/foreign/addresses.ts",
-    'edge: "routed"',
-  ],
-  ["baton addresses add 203.0.113.10 --instance vm-a --edge aws", drivers, '"--instance", "vm-a", "--edge", "aws"'],
-  [
-    "baton addresses add 203.0.113.10 --instance vm-a --edge hetzner",
-    "services/lab/foreign/addresses.ts",
-    'edge: "hetzner"',
-  ],
-  ["baton edges test aws 203.0.113.10", drivers, '"edges", "test", name, address'],
-  ["baton edges test hetzner 203.0.113.10", drivers, '"edges", "test", name, address'],
+  ["baton init --fabric 10.0.0.0/16,10.1.0.0/16", "test/soak/networks/fabric.test.ts", '["init", "--fabric", '],
   ["baton edges test mycloud 203.0.113.10", "test/unit/cli/edges-command.test.ts", '"edges", "test", "mycloud"'],
   ["baton edges run <name> <verb>", "src/coordinator/edges/config.ts", '"edges", "run", name'],
   ["baton addresses --json", drivers, 'fixture.baton("addresses")'],
   ["sh bin/setup edges", "package.json", "sh bin/setup soak"],
-  ["baton rehearse 203.0.113.11", "test/system/edges/edges.test.ts", '"rehearse", fixture.publicAddress'],
+  ["baton rehearse 203.0.113.11", "test/system/edges/rehearsed.ts", '"rehearse", ...options'],
   ["npm run test:containers", "test/soak/packages/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];
 
 /** Pages whose commands one test reads and runs. */
-const wholePages = { "docs/fleet.md": "test/soak/packages/fleet.test.ts" };
+const wholePages = {
+  "docs/fleet.md": "test/soak/packages/fleet.test.ts",
+  ...Object.fromEntries(
+    ["aws", "hetzner", "openstack", "routed"].map((edge) => [
+      `docs/${edge}.md`,
+      "test/soak/networks/edge-pages.test.ts",
+    ]),
+  ),
+};
 
 const notRun = [
   // It starts the walkthroughs, so they can't run it.

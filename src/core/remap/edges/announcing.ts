@@ -8,6 +8,7 @@ import { type AgentAddress, hasSwitched } from "../../node/state.ts";
 import type { AddressRemaps } from "../address-remaps.ts";
 import type { Edge } from "../edge.ts";
 import { hasReached } from "../phase.ts";
+import type { Proposal } from "../proposal.ts";
 import type { RemapState, Wait } from "../record.ts";
 import { addressOf, agentWait, type View } from "../waits.ts";
 import { type World } from "../world.ts";
@@ -25,10 +26,7 @@ export function announcingEdge(edge: AddressEdge, kind: AgentEdge): Edge {
   return {
     ...foreign,
     waits: { ...foreign.waits, prepare: sessionWaits, arm: sessionWaits },
-    remarks: ({ address, source, policy, world }) =>
-      policy.follow || world.agents.get(source)?.connected === true
-        ? []
-        : [`if the host of ${source} still runs, it announces ${address} too, until its agent is back`],
+    remarks: (proposal) => [...foreign.remarks(proposal), ...absenceRemarks(proposal)],
     flip(state, view) {
       const { record } = state;
       const { address, target } = record;
@@ -51,6 +49,11 @@ export function announcingEdge(edge: AddressEdge, kind: AgentEdge): Edge {
 /** If the holder has none either, another protocol may announce the address. */
 export function lacksBgpSession(instance: string, holder: string, { agents }: World): boolean {
   return agents.get(instance)?.status.bgpSessions === 0 && (agents.get(holder)?.status.bgpSessions ?? 0) > 0;
+}
+
+function absenceRemarks({ address, source, policy, world }: Proposal): string[] {
+  if (policy.follow || world.agents.get(source)?.connected === true) return [];
+  return [`if the host of ${source} still runs, it announces ${address} too, until its agent is back`];
 }
 
 /** The instance still announces the address as an earlier source. Its order to stop may be under way (X2). */

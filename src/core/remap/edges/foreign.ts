@@ -2,8 +2,9 @@
 import type { AddressEdge } from "../../api/edge.ts";
 import type { BatonError } from "../../api/error.ts";
 import type { RemapPolicy } from "../../api/policy.ts";
+import { formatPrefix, prefixContains } from "../../flow/address.ts";
 import type { AgentAddress, Link } from "../../node/state.ts";
-import { type AddressRemaps, holderOf, remapsInForce } from "../address-remaps.ts";
+import { type AddressRemaps, drainingOwners, holderOf, remapsInForce } from "../address-remaps.ts";
 import type { AgentOrders, Edge } from "../edge.ts";
 import { hasReached } from "../phase.ts";
 import type { Proposal } from "../proposal.ts";
@@ -30,7 +31,7 @@ export function foreignEdge(edge: AddressEdge): Omit<Edge, "flip"> {
     retiresInDrain: false,
     needsTunnel: edge.tunnel === true,
     refusals: (proposal) => refusals(edge, proposal),
-    remarks: none,
+    remarks: (proposal) => [...returnRemarks(edge, proposal), ...fabricRemarks(edge, proposal)],
     clientMtu: () => edge.packetSize ?? Number.POSITIVE_INFINITY,
     nodes: none,
     proofSenders: ({ agents }, { target }) => [agents.get(target) ?? []].flat(),
@@ -46,6 +47,24 @@ function refusals({ name }: AddressEdge, { policy, source, target, world }: Prop
       .filter(({ isSet }) => isSet(policy))
       .map(({ why }): BatonError => ({ code: "UNSUPPORTED", message: `edge ${name} ${why}` })),
     ...lackOf("edges", [source, target], world),
+  ];
+}
+
+/** A network that needs a tunnel filters each machine's packets. Its firewall has missed what has passed the holder. */
+function returnRemarks({ tunnel }: AddressEdge, { target, remaps }: Proposal): string[] {
+  const owners = remapsInForce(remaps).flatMap((state) => drainingOwners(remaps, state));
+  if (tunnel !== true || !owners.some(({ owner }) => owner === target)) return [];
+  return [
+    `${target} still drains, and its connections hang if the provider's firewall checks TCP windows: let the drain end first, or test the network with  baton rehearse --return`,
+  ];
+}
+
+/** A translated address within the fabric probably has clients there. */
+function fabricRemarks({ onHost }: AddressEdge, { address, source, world }: Proposal): string[] {
+  const prefix = world.agents.get(source)?.applied?.fabric.find((each) => prefixContains(each, address));
+  if (onHost || prefix === undefined) return [];
+  return [
+    `connections of clients within the fabric ${formatPrefix(prefix)} break: narrow it with  baton init --fabric`,
   ];
 }
 

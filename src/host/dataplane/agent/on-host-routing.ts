@@ -6,6 +6,7 @@ import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from ".
 import { type AgentState, linkIdMax, localEndOf } from "../../../core/node/state.ts";
 import { arrivedMark, keptMark } from "../nft/mark.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
+import { type AddressedDevice, segmentDevice } from "./client-devices.ts";
 import type { Route, Rule } from "./routes.ts";
 import type { AgentHost } from "./rule-scope.ts";
 
@@ -13,6 +14,8 @@ import type { AgentHost } from "./rule-scope.ts";
 export const routedDevice = "baton-routed";
 /** Has the source routes that let the host send from IPv4 addresses that it does not announce. */
 export const copiesDevice = "baton-copies";
+/** Packets that are sent on it arrive at the clients' device. */
+export const proofDevice = "baton-proof";
 
 /** Directly after the tables of the links. It also lists the addresses that baton must take from their devices. */
 export const localTable = 7_000 + linkIdMax + 1;
@@ -35,12 +38,13 @@ interface Part {
   readonly rules: readonly Rule[];
 }
 
-type Host = Pick<AgentHost, "marks" | "deviceOf">;
+type Host = Pick<AgentHost, "marks" | "deviceOf"> & { readonly devices?: readonly AddressedDevice[] };
 
 export function onHostRouting(state: AgentState, host: Host, preference: number): Part {
   const hosted = state.addresses.flatMap(({ address, onHost }): HostedAddress[] => {
     if (onHost === undefined) return [];
-    const devices = { lan: host.deviceOf.get(onHost.hostAddress), routed: routedDevice };
+    const segment = segmentDevice(host.devices ?? [], address, onHost.hostAddress)?.name;
+    const devices = { lan: segment ?? host.deviceOf.get(onHost.hostAddress), routed: routedDevice };
     const device = onHost.announce && devices[onHost.announce];
     return [{ address, ...(device !== undefined && { device }) }];
   });

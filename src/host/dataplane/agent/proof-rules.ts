@@ -1,10 +1,12 @@
 /**
  * Rules for the proofs that a holder sends itself. The answer is forwarded like a packet of a client, so that it passes the
- * host's firewall, and is caught just before it would leave.
+ * host's firewall, and is caught just before it would leave. The answer to a proof that has arrived at the clients' device is
+ * routed like a reply to a client instead.
  */
 import { type Link, servedAtPeer } from "../../../core/node/state.ts";
 import { packetMark } from "../nft/mark.ts";
 import { chainFor, logGroups } from "../nft/names.ts";
+import { arrivalProofPort, proofPort } from "../packets/proof.ts";
 import { asPeer } from "./on-host-rules.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
 
@@ -13,7 +15,7 @@ export function forwardAnswers(scope: RuleScope): string[] {
   const { saddr, daddr } = scope.words;
   return provenLinks(scope).map((link) =>
     [
-      `${daddr} ${scope.state.probeSource} ${scope.fromPeer(link)} ${saddr} ${servedAtPeer(link)} tcp sport ${link.id}`,
+      `${daddr} ${scope.state.probeSource} ${scope.fromPeer(link)} ${saddr} ${servedAtPeer(link)} tcp sport ${link.id} tcp dport ${proofPort}`,
       ...asPeer(scope, link),
       `goto ${chainFor.follow(link.id)}`,
     ].join(" "),
@@ -21,9 +23,11 @@ export function forwardAnswers(scope: RuleScope): string[] {
 }
 
 export function catchAnswers(scope: RuleScope): Chain {
-  const rules = provenLinks(scope).map(({ id, peerPrivate }) => {
+  const rules = provenLinks(scope).flatMap(({ id, peerPrivate, hostAddress }) => {
     const followed = scope.hasMark(packetMark(scope.host.marks, "followed", id));
-    return `${followed} ${scope.words.saddr} ${peerPrivate} tcp sport ${id} log group ${logGroups.proofAtHolder} drop`;
+    const take = `tcp sport ${id} log group ${logGroups.proofAtHolder} drop`;
+    const arrived = `${scope.words.daddr} ${scope.state.probeSource} tcp dport ${arrivalProofPort} ${take}`;
+    return [`${followed} ${scope.words.saddr} ${peerPrivate} ${take}`, ...(hostAddress === undefined ? [] : [arrived])];
   });
   return { name: "postrouting_proofs", hook: "type filter hook postrouting priority srcnat + 5", rules };
 }

@@ -23,10 +23,13 @@ import { type ForwardingHost, type GuardedDevices, ipv6Forwarding, type Sysctl }
 import { type MarkLayout, packetMark, type packetRoles } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import { vxlanPort, wireguardPort } from "./channel-ports.ts";
+import { type AddressedDevice, clientDevices } from "./client-devices.ts";
 import { checkTable, type HostedAddress, onHostRouting } from "./on-host-routing.ts";
+import { looseFilters } from "./reverse-paths.ts";
 import type { Route, Rule } from "./routes.ts";
 
 const tableBase = 7_000;
+const mainTable = 254;
 /** The kernel gives a VXLAN device this MTU, whatever the MTU of the network below it is. */
 const vxlanDefaultMtu = 1_500;
 /** Preference of baton's rules: after the look-up of local addresses, before all other rules. */
@@ -101,6 +104,8 @@ export interface Routing {
 export interface RoutingHost extends ForwardingHost {
   readonly marks: MarkLayout;
   readonly rules: readonly HostRule[];
+  /** Without those of baton. By default the host has only the devices of its private addresses. */
+  readonly devices?: readonly AddressedDevice[];
 }
 
 /** A direct link whose private address the host has lost gets no route. Everything else of it stays. */
@@ -113,7 +118,9 @@ export function renderRouting(state: AgentState, host: RoutingHost): Routing {
   }));
   const forwardingOf = (family: AddressFamily) => {
     const held = state.links.filter((link) => !link.ownerEnd && familyOf(link.localPrivate) === family);
-    return [...new Set(held.flatMap((link) => forwardingDevices(link, host)))];
+    const ofClients = held.some((link) => link.hostAddress !== undefined) ? clientDevices(host.devices ?? []) : [];
+    const closed = ofClients.filter((name) => host.originalSysctl(`net/ipv${family}/conf/${name}/forwarding`) === "0");
+    return [...new Set([...held.flatMap((link) => forwardingDevices(link, host)), ...closed])];
   };
   const forwarding = forwardingOf(4);
   const ipv6 = ipv6Forwarding(forwardingOf(6), host);
@@ -124,7 +131,7 @@ export function renderRouting(state: AgentState, host: RoutingHost): Routing {
     neighbours,
     routes: [...state.links.flatMap((link) => linkRoute(link, host) ?? []), ...onHost.routes],
     rules: [...state.links.flatMap((link) => linkRules(link, host)), ...onHost.rules],
-    sysctls: [...sysctls(state, forwarding), ...ipv6.sysctls],
+    sysctls: [...sysctls(state, forwarding), ...looseFilters(state.links, host), ...ipv6.sysctls],
     forwarding,
     guardedIpv6: ipv6.guarded,
   };
@@ -216,8 +223,13 @@ function linkRules(link: Link, host: RoutingHost): Rule[] {
   });
   const table = tableBase + link.id;
   if (link.ownerEnd) return [rule("egress", table)];
-  const uplinks = host.rules.filter(({ source }) => source !== undefined && prefixContains(source, link.localPrivate));
-  return [rule("followed", table), rule("probe", table), ...uplinks.map((uplink) => rule("returned", uplink.table))];
+  const tablesOf = (own: IpAddress): number[] =>
+    host.rules.filter(({ source }) => source !== undefined && prefixContains(source, own)).map((each) => each.table);
+  const uplinks = tablesOf(link.localPrivate);
+  // A rule for the whole private network would send the replies of an address on the host there.
+  if (uplinks.length === 0 && link.hostAddress !== undefined && tablesOf(link.peerPrivate).length > 0)
+    uplinks.push(mainTable);
+  return [rule("followed", table), rule("probe", table), ...uplinks.map((uplink) => rule("returned", uplink))];
 }
 
 /**

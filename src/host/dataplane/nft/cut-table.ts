@@ -6,7 +6,7 @@ import { addressFamilies, familyOf } from "../../../core/flow/address.ts";
 import { type ConntrackRecord, isBalanced, type Tuple } from "../../../core/flow/observe.ts";
 import { familyWords } from "./rule-family.ts";
 
-/** Each cut that runs on a host takes one of these nflog groups. */
+/** Each cut that runs on a host, and each round of keep-alive packets, takes one of these nflog groups. */
 export const cutGroups = { first: 7720, count: 16 } as const;
 
 /** Before connection tracking, and after the rules that restore the addresses of a tunnel's packets. */

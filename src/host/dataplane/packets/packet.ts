@@ -92,6 +92,24 @@ export function buildTcpPacket(packet: TcpPacket, options: TcpPacketOptions = {}
 }
 
 /**
+ * Makes a keep-alive packet of a bare acknowledgement (RFC 9293, 3.8.4). It keeps the window and the timestamps.
+ * Undefined for any other packet.
+ */
+export function keepAliveFrom(acknowledgement: Uint8Array): Uint8Array | undefined {
+  const packet = parseTcpPacket(acknowledgement);
+  if (packet === undefined || packet.totalBytes > acknowledgement.length || packet.payload.length > 0) return undefined;
+  const { fin, syn, rst, ack } = tcpFlags;
+  if ((packet.flags & (fin | syn | rst | ack)) !== ack) return undefined;
+  const bytes = Uint8Array.from(acknowledgement.subarray(0, packet.totalBytes));
+  const view = new DataView(bytes.buffer);
+  const tcp = familyOf(packet.source) === 4 ? 4 * (view.getUint8(0) & 0xf) : ipHeaderBytes[6];
+  view.setUint32(tcp + 4, (packet.sequence - 1) >>> 0);
+  view.setUint16(tcp + 16, 0);
+  view.setUint16(tcp + 16, segmentChecksum(bytes, tcp, tcpProtocol));
+  return bytes;
+}
+
+/**
  * Builds an ICMP echo request without payload (RFC 792, RFC 4443).
  * @throws RangeError if the addresses are of different families
  */

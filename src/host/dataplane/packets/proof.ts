@@ -40,6 +40,8 @@ export const proofSenderMax = 63;
 export const proofNonceBytes = 16;
 /** Source port of a request, and destination port of its reply. The other port is the link id. */
 export const proofPort = 7703;
+/** The same for a proof that arrives at the clients' device of the holder. */
+export const arrivalProofPort = 7704;
 /** Number of bytes of a proof packet that its receiver needs, from the IP header on. */
 export const proofSnapBytes = 320;
 

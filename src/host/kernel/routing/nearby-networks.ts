@@ -12,10 +12,15 @@ export interface NearbyRoute {
   readonly onDevice: number | undefined;
 }
 
-/** `complete` is false if the table has more than {@link routesMax} routes. */
-export function readNearbyRoutes(socket: NetlinkSocket): { routes: NearbyRoute[]; complete: boolean } {
+/** `complete` is false if the table has more than {@link routesMax} routes. `uplinks`: the default routes' devices. */
+export function readNearbyRoutes(socket: NetlinkSocket): {
+  routes: NearbyRoute[];
+  uplinks: number[];
+  complete: boolean;
+} {
   const tables = addressFamilies.map((family) => firstRoutes(mainRoutes(socket, family)));
-  return { routes: tables.flatMap(nearbyAmong), complete: tables.every(({ length }) => length <= routesMax) };
+  const uplinks = defaultHopsOf(tables.flat()).flatMap(({ device }) => device ?? []);
+  return { routes: tables.flatMap(nearbyAmong), uplinks, complete: tables.every(({ length }) => length <= routesMax) };
 }
 
 function firstRoutes(routes: Iterable<MainRoute>): MainRoute[] {
@@ -24,9 +29,12 @@ function firstRoutes(routes: Iterable<MainRoute>): MainRoute[] {
   return first;
 }
 
+function defaultHopsOf(routes: readonly MainRoute[]): MainRoute["hops"] {
+  return routes.flatMap(({ destination, hops }) => (destination === undefined ? hops : []));
+}
+
 function nearbyAmong(routes: readonly MainRoute[]): NearbyRoute[] {
-  const defaults = routes.flatMap(({ destination, hops }) => (destination === undefined ? hops : []));
-  const gateways = new Set(defaults.flatMap(({ gateway }) => gateway ?? []));
+  const gateways = new Set(defaultHopsOf(routes).flatMap(({ gateway }) => gateway ?? []));
   return routes.flatMap(({ destination, hops }) => {
     if (destination === undefined || isLinkScoped(destination.address)) return [];
     if (hops.some(({ gateway }) => gateway !== undefined && gateways.has(gateway))) return [];

@@ -16,17 +16,18 @@ const receivingStates: readonly ConnectionState[] = ["ESTABLISHED", "FIN_WAIT1",
 
 /** Synchronous: about 3 ms for 1,000 sockets of this network namespace. */
 export function listTcpActivity(netlink: NetlinkSocket, local: IpAddress): TcpActivity[] {
+  return [...streamTcpActivity(netlink, local)].filter((activity) => activity !== undefined);
+}
+
+/** Yields undefined for the sockets of other addresses. `netlink` must not be used otherwise until the generator ends. */
+export function* streamTcpActivity(netlink: NetlinkSocket, local: IpAddress): Generator<TcpActivity | undefined> {
   const isLocal = localAddressMatcher(local);
   const families = familyOf(local) === 6 ? ([6] as const) : ([4, 6] as const);
-  return families.flatMap((family) => {
+  for (const family of families) {
     const request = activityRequest(family, receivingStates);
-    const activities: TcpActivity[] = [];
-    for (const { payload } of netlink.stream(sockDiagMessage.byFamily, request, "list the activity of TCP sockets")) {
-      const activity = isLocal(payload) ? decodeActivity(payload) : undefined;
-      if (activity !== undefined) activities.push(activity);
-    }
-    return activities;
-  });
+    for (const { payload } of netlink.stream(sockDiagMessage.byFamily, request, "list the activity of TCP sockets"))
+      yield isLocal(payload) ? decodeActivity(payload) : undefined;
+  }
 }
 
 /**

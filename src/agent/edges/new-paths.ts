@@ -1,0 +1,20 @@
+/** The addresses without gateways whose old connections now pass another instance. */
+import type { AgentState } from "../../core/node/state.ts";
+import type { NewPath } from "../../host/connections/introductions.ts";
+import type { OpenConnections } from "../../host/connections/open-connections.ts";
+import { servedAddress } from "../drain/served-addresses.ts";
+
+/** The end of the guard counts as a change, because the guard has dropped the resets of clients that were gone. */
+export function newPaths(state: AgentState, kernel: OpenConnections): NewPath[] {
+  return state.addresses.flatMap((address): NewPath[] => {
+    const { egress, onHost, packetSize, cut, returning, guarded = false } = address;
+    const hasGateways = onHost === undefined && packetSize === undefined;
+    if (hasGateways || egress.kind !== "channel" || cut || returning) return [];
+    const served = servedAddress(address, state);
+    const connections: NewPath["connections"] = async () => {
+      const sockets = await kernel.sockets(served);
+      return { sockets, translated: await kernel.translated(served, sockets) };
+    };
+    return [{ own: address.private, key: `${address.generation} ${egress.link} ${guarded}`, connections }];
+  });
+}

@@ -1,0 +1,25 @@
+/** The floating addresses whose connections at this host now pass a peer. */
+import type { NewPath } from "../host/connections/introductions.ts";
+import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
+import type { Census } from "./census.ts";
+import type { Roles } from "./roles.ts";
+
+interface Host {
+  readonly addresses: readonly FloatingAddress[];
+  readonly roles: Pick<Roles, "connections" | "left">;
+  readonly census: Pick<Census, "ofPeer" | "passesAnyPort">;
+}
+
+/** Leaves out a holder that may not hand packets on. It would reset an idle connection that survives if the address returns. */
+export function newPaths({ addresses, roles, census }: Host): NewPath[] {
+  return addresses.flatMap(({ address, peers }): NewPath[] => {
+    const left = roles.connections(address);
+    if (left === undefined || roles.left(address) === 0) return [];
+    const holders = peers.filter((peer) => census.ofPeer("holding", peer)?.has(address));
+    const handOn = holders.every(
+      (peer) => census.ofPeer("answering", peer)?.has(address) && census.passesAnyPort(peer),
+    );
+    if (holders.length === 0 || !handOn) return [];
+    return [{ own: address, key: holders.join(), isOneWay: true, connections: () => Promise.resolve(left) }];
+  });
+}

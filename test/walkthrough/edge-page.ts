@@ -1,0 +1,102 @@
+/** Follows the page of an edge on two empty hosts like real ones. The commands and settings come from the pages themselves. */
+import { spawn } from "node:child_process";
+import { appendFileSync } from "node:fs";
+import { expect } from "vitest";
+import { runCommand } from "../../services/lab/command.ts";
+import { providerEnvironment } from "../../services/lab/foreign/provider.ts";
+import { configure, untilReady } from "../../services/lab/lab.ts";
+import type { LabEdge } from "../../services/lab/options.ts";
+import type { Service } from "../../services/lab/plan.ts";
+import { startService } from "../../services/lab/services.ts";
+import { rehearsed } from "../system/edges/rehearsed.ts";
+import { type Initialized, TypedCluster, waitMs } from "../system/secure/typed-cluster.ts";
+import { commandsOf } from "../unit/docs/documented-commands.ts";
+import { blocksOf, pageAt } from "../unit/docs/pages.ts";
+import { blockWith } from "./quotes.ts";
+
+export interface EdgePage {
+  readonly path: string;
+  readonly edge: LabEdge;
+  readonly mtu?: number;
+  /** Takes the place of the page's example. */
+  readonly address: string;
+  /** Default: the address. */
+  readonly reachedAt?: string;
+  /** The network's own services. */
+  readonly services: readonly Omit<Service, "name">[];
+  /** What the reader has before baton. */
+  prepare?(cluster: TypedCluster): Promise<void>;
+  /** What else happens at an instance: while it holds the address, and during the drain. */
+  disturb?(cluster: TypedCluster, host: string): Promise<void>;
+}
+
+export const instances = ["vm-a", "vm-b"] as const;
+
+export function shellAt(cluster: TypedCluster, host: string, script: string): Promise<string> {
+  const [program, ...args] = cluster.inside(host);
+  return runCommand(program, [...args, "sh", "-ec", script]);
+}
+
+/** The program ends with the cluster's namespaces. */
+export function spawnAt(cluster: TypedCluster, host: string, command: readonly string[]): void {
+  const [program, ...args] = cluster.inside(host);
+  spawn(program, [...args, ...command], { stdio: "ignore" });
+}
+
+export async function followPage(page: EdgePage): Promise<void> {
+  const { path, edge, mtu = 1_500, address, reachedAt = address } = page;
+  // The page must supply these two.
+  const { HCLOUD_TOKEN: token = "", AWS_DEFAULT_REGION: _, ...env } = providerEnvironment;
+  await using cluster = await TypedCluster.create({ name: "baton-t-page", edge, env, network: { hosts: "real", mtu } });
+  const services = page.services.map((service) => ({ ...service, name: service.kind }));
+  for (const service of services) {
+    await configure(cluster.lab, service);
+    startService(cluster.lab, service);
+  }
+  await page.prepare?.(cluster);
+  await untilReady(cluster.lab, services, AbortSignal.timeout(waitMs));
+  const wordsOf = (line: string): string[] =>
+    line
+      .trim()
+      .replace(/\d+(\.\d+){3}/, address)
+      .split(" ")
+      .slice(1);
+
+  const init = wordsOf(blockWith("docs/lan.md", "baton init"));
+  const first = await cluster.done<Initialized>("vm-a", [...init, "--directory", cluster.at("vm-a")]);
+  const config = cluster.at("vm-a", "coordinator.yaml");
+  for (const { text } of blocksOf(pageAt(path)))
+    if (text.startsWith("edges:")) appendFileSync(config, text.replace("…", token));
+  cluster.start("vm-a", first);
+  await cluster.join("vm-b", first.joins[0]?.command ?? "");
+  for (const host of instances) {
+    appendFileSync(cluster.at(host, "agent.yaml"), blockWith("docs/edges.md", "rehearsalPort"));
+    await cluster.restart(host, "agent");
+  }
+  for (const { text, place } of commandsOf(pageAt(path))) {
+    if (place !== "block" || /^baton (init|remap)/.test(text)) continue;
+    if (!text.startsWith("baton edges test")) await cluster.eventually("vm-a", wordsOf(text));
+    else expect(await cluster.run("vm-a", [...wordsOf(text), "--config", config])).toMatchObject({ code: 0 });
+  }
+  const greeting = () => shellAt(cluster, "client1", `timeout 3 bash -c 'head -n1 </dev/tcp/${reachedAt}/7440'`);
+  await expect.poll(greeting, { timeout: waitMs, interval: 500 }).toBe("vm-a\n");
+  await cluster.connect("old", reachedAt);
+  await page.disturb?.(cluster, "vm-a");
+  await cluster.expectAlive("old", "vm-a");
+
+  const remap = [...wordsOf(blockWith("docs/lan.md", "baton remap")), "--yes"];
+  let remapped: Promise<unknown> | undefined;
+  const { kinds } = await rehearsed(cluster.inside("client1"), [reachedAt], () => {
+    remapped = cluster.done("vm-a", remap, { timeoutMs: 5 * waitMs }).catch((error: unknown) => error);
+  });
+  expect(
+    kinds.filter(({ faults }) => faults.length > 0),
+    cluster.logEnds(),
+  ).toEqual([]);
+  await cluster.connect("new", reachedAt);
+  for (const host of instances) await page.disturb?.(cluster, host);
+  await cluster.expectAlive("old", "vm-a");
+  await cluster.client.close("old");
+  expect(await remapped).toMatchObject({ outcome: "completed", flows: { cut: 0, lost: 0 } });
+  await cluster.expectAlive("new", "vm-b");
+}
