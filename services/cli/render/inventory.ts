@@ -20,6 +20,7 @@ export function addressJson(view: AddressView): Json {
     ...(view.group !== undefined && { group: view.group }),
     ...(view.standbys && { standbys: view.standbys }),
     ...(view.checks && { checks: view.checks }),
+    ...(view.takenBy && { takenBy: view.takenBy }),
     ...(view.onFailover && { onFailover: view.onFailover }),
     ...(view.warnings && { warnings: view.warnings }),
     ...(view.ports && { ports: view.ports.map((mapping) => ({ ...mapping })) }),

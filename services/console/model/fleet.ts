@@ -87,7 +87,12 @@ function usesIn(tables: FleetTables): readonly Use[] {
   return allUses({ addresses, remaps: [...tables.remaps.values()], floating: [...tables.floating.values()] });
 }
 
-const partNames = { relays: "relay", floating: "floating", "floating-connections": "old connections" } as const;
+const partNames = {
+  taken: "taken over",
+  relays: "relay",
+  floating: "floating",
+  "floating-connections": "old connections",
+} as const;
 
 /** An instance that has an address is not listed for its parts too. */
 function holdingsOf(uses: readonly Use[], { addresses }: FleetTables): readonly Holding[] {

@@ -10,7 +10,8 @@ const verdicts: Readonly<Record<RemapOutcome, (remap: RemapRow) => Verdict>> = {
   completed(remap) {
     const moved = `The address has moved to ${remap.target}`;
     if (!remap.policy.follow) return ["warn", `${moved} at once, without its connections.`];
-    if (remap.flows.lost > 0) return ["warn", `${moved}, and ${remap.source} has lost ${lostText(remap)}.`];
+    if (remap.flows.lost > 0 || remap.flowsUnknown)
+      return ["warn", `${moved}, and ${remap.source} has lost ${lostText(remap)}.`];
     return ["good", `${moved}, and ${remap.source} has finished its connections.`];
   },
   cut: ({ target, flows }) => [

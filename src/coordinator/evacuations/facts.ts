@@ -45,7 +45,9 @@ export function progressFacts({ cluster, inventory }: FactSources): ProgressFact
     address: (address) => inventory.address(address),
     usesOf: (instance) =>
       usesOf(instance, {
-        addresses: cluster.addressesAt(instance).flatMap((address) => inventory.address(address) ?? []),
+        addresses: [...cluster.addressesAt(instance), ...cluster.takers.keys()].flatMap(
+          (address) => inventory.address(address) ?? [],
+        ),
         remaps: cluster.openRemapsAt(instance).map(remapOf),
         floating: cluster.floating.views(instance),
       }),

@@ -40,6 +40,7 @@ export class Takeovers {
 
   constructor(parts: TakeoversParts, onAdopted: (holder: string) => void) {
     this.#parts = parts;
+    parts.cluster.takers = this.#attempts;
     this.#onAdopted = onAdopted;
   }
 

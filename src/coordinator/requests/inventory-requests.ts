@@ -242,7 +242,13 @@ export class InventoryRequests {
     const open = this.#cluster.rememberedOf(address).filter(({ record }) => !hasEnded(record));
     const newest = open.sort((a, b) => Number(b.record.generation - a.record.generation))[0];
     const settings = this.#cluster.inventory.settings.get(address);
-    return { ...addressViewOf(addressRemaps), ...settings, ...(newest && { remap: newest.record.id }) };
+    const takenBy = this.#cluster.takers.get(address)?.instance;
+    return {
+      ...addressViewOf(addressRemaps),
+      ...settings,
+      ...(takenBy && { takenBy }),
+      ...(newest && { remap: newest.record.id }),
+    };
   }
 }
 

@@ -48,6 +48,8 @@ export class ClusterState implements Holdings {
   failoverTroubles: ReadonlyMap<string, readonly string[]> = new Map();
   /** Addresses that a standby is ready to take over without a leader. */
   covered: ReadonlySet<IpAddress> = new Set();
+  /** The instances whose takeovers are not adopted yet. */
+  takers: ReadonlyMap<IpAddress, { readonly instance: string }> = new Map();
   /** Called when a stored record of an address has changed, with the instances that had or have a part in it. */
   onRecord: ((address: IpAddress, instances: readonly string[]) => void) | undefined;
   /** Called when a gateway was stored or removed. */

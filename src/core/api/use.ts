@@ -4,7 +4,7 @@
 export interface Use {
   readonly instance: string;
   readonly address: string;
-  readonly kind: "holds" | "relays" | "arriving" | "leaving" | "floating" | "floating-connections";
+  readonly kind: "holds" | "taken" | "relays" | "arriving" | "leaving" | "floating" | "floating-connections";
   /** Absent: the address, without the ports that have a mapping of their own. */
   readonly ports?: readonly string[] | undefined;
   readonly remap?: string;
@@ -17,6 +17,7 @@ interface Mapping {
 
 interface MappedAddress extends Mapping {
   readonly address: string;
+  readonly takenBy?: string;
   readonly ports?: readonly (Mapping & { readonly port: string })[];
 }
 
@@ -62,12 +63,13 @@ export function usesOfSource({ address, source, target, policy }: Move, facts: U
 }
 
 function usesByMappings(mapped: MappedAddress): Use[] {
-  const { address } = mapped;
+  const { address, takenBy } = mapped;
+  const taken: Use[] = takenBy === undefined ? [] : [{ instance: takenBy, address, kind: "taken" }];
   const usesBy = ({ instance, relay }: Mapping, ports?: readonly string[]): Use[] => [
     { instance, address, ports, kind: "holds" },
     ...(relay === undefined ? [] : [{ instance: relay, address, ports, kind: "relays" } as const]),
   ];
-  return [...usesBy(mapped), ...(mapped.ports ?? []).flatMap((mapping) => usesBy(mapping, [mapping.port]))];
+  return [...usesBy(mapped), ...taken, ...(mapped.ports ?? []).flatMap((mapping) => usesBy(mapping, [mapping.port]))];
 }
 
 /** After the switch, the mapping says whether the target still has the address. */
@@ -89,6 +91,7 @@ export function useText({ instance, address, kind, ports, remap }: Use): string 
   const part = ports === undefined ? address : `${ports.join(", ")} of ${address}`;
   const texts: Record<Use["kind"], string> = {
     holds: `${part} is mapped to ${instance}`,
+    taken: `it has taken ${part} over`,
     relays: `it relays ${part}`,
     arriving: `remap ${remap} moves ${part} to it`,
     leaving: `remap ${remap} still drains its connections of ${part}`,

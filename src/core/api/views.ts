@@ -29,6 +29,8 @@ export interface AddressView extends AddressUpdate {
   readonly edge?: AddressEdge;
   /** Id of the remap in progress. */
   readonly remap?: string;
+  /** An instance that has taken the address over by itself. No remap has followed yet. */
+  readonly takenBy?: string;
   /** What the settings may do to clients. Only the answer to an update has them. */
   readonly warnings?: readonly string[];
 }

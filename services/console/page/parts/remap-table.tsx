@@ -32,6 +32,7 @@ export function DrainEnd({ remaps }: { readonly remaps: readonly RemapRow[] }): 
 function Progress({ remap }: { readonly remap: RemapRow }): ComponentChildren {
   const { atSwitch, remaining, cut, lost } = remap.flows;
   if (!hasFlipped(remap)) return <span class="dim">not switched</span>;
+  if (remap.flowsUnknown) return "unknown";
   if (endMsOf(remap) !== undefined)
     return `${formatCount(atSwitch)}${cut + lost > 0 ? `, of which ${formatCount(cut + lost)} broke` : ""}`;
   return (

@@ -7,9 +7,13 @@ import { Card, Empty, Meter } from "../parts/layout.tsx";
 const groupings = { ports: "By port", networks: "By client network", ages: "By age" } as const;
 const groupsShownMax = 5;
 
-export function Busy({ remap: { address, source, busy, flows, phase } }: { readonly remap: RemapRow }): JSX.Element {
+export function Busy({
+  remap: { address, source, busy, flows, flowsUnknown, phase },
+}: {
+  readonly remap: RemapRow;
+}): JSX.Element {
   const connections = `/addresses/${address}`;
-  const isDrained = phase === "finalizing" || (phase === "draining" && flows.remaining === 0);
+  const isDrained = phase === "finalizing" || (phase === "draining" && flows.remaining === 0 && !flowsUnknown);
   return (
     <Card title={`Who keeps ${source} busy`} aside={<a href={connections}>All connections</a>}>
       {busy === undefined ? (

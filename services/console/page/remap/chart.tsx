@@ -24,6 +24,7 @@ export function Chart({ remap, curve }: { readonly remap: RemapRow; readonly cur
   const { nowMs, isLive, notes } = useCluster();
   const [pointed, setPointed] = useState<number | undefined>();
   const [first, last] = [curve[0], curve.at(-1)];
+  if (remap.flowsUnknown) return <Empty>The connections of {remap.source} are unknown.</Empty>;
   if (first === undefined || last === undefined)
     return (
       <Empty>

@@ -59,7 +59,7 @@ export function Diagram({
       <div class="box source">
         <small>Source</small>
         <InstanceLink name={remap.source} />
-        <span>{counted(old, "old connection")}</span>
+        <span>{remap.flowsUnknown ? "old connections unknown" : counted(old, "old connection")}</span>
       </div>
       {toSource && line("to-source", "From the edge to the source", toSource)}
     </div>

@@ -202,7 +202,7 @@ export class BatonClient implements Disposable {
 
   /**
    * Resolves once the remap drains, or has ended. Then new connections go to the target (`draining`), or the source is free
-   * (`completed`). An aborted remap resolves too: check `phase` and `outcome`.
+   * (`completed`). An aborted remap resolves too: check `phase`, `outcome` and `returned`.
    */
   async waitForRemap(id: string, goal: RemapGoal = "completed", options?: CallOptions): Promise<Remap> {
     for await (const remap of this.watchRemap(id, options)) if (hasReached(remap, goal)) return remap;

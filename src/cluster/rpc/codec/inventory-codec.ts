@@ -24,6 +24,7 @@ export function addressToProto(view: AddressView): AddressMessage {
   const { group = "", standbys = [], checks = [], onFailover, warnings = [], ...same } = rest;
   const mappings = ports.map(({ private: own, ...mapping }) => ({ relay: "", ...mapping, privateAddress: own }));
   return {
+    takenBy: "",
     ...same,
     privateAddress,
     remap,
@@ -50,6 +51,7 @@ export function addressFromProto(message: AddressMessage): Result<AddressView, s
     ...(message.group !== "" && { group: readName("group", message.group) }),
     ...(message.standbys.length > 0 && { standbys: readStandbys(message.standbys) }),
     ...(message.checks.length > 0 && { checks: readChecks("checks", message.checks) }),
+    ...(message.takenBy !== "" && { takenBy: readName("taken_by", message.takenBy) }),
     ...(message.cutOnFailover && { onFailover: "cut" as const }),
     ...(message.warnings.length > 0 && { warnings: readRemarks(message.warnings) }),
     ...(message.ports.length > 0 && {

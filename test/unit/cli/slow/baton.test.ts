@@ -234,7 +234,7 @@ describe("baton remap", () => {
     expect(lines(done.out)).toEqual([
       "203.0.113.10 vm-a → vm-b: preparing",
       "203.0.113.10 vm-a → vm-b: draining, 57 of 200 open",
-      "203.0.113.10 vm-a → vm-b: completed (cut), 0 of 200 open: gw1 is silent",
+      "203.0.113.10 vm-a → vm-b: completed (cut), 0 of 200 open, 57 connections cut: gw1 is silent",
     ]);
   });
 

@@ -14,6 +14,7 @@ test.each<[string, Partial<UseFacts>, boolean]>([
   ["", { remaps: [{ ...back, phase: "aborting" }] }, true],
   ["holds", { addresses: [{ address, instance: "a" }] }, false],
   ["holds", { addresses: [{ ...atB, ports: [{ port: "tcp/22", instance: "a" }] }] }, true],
+  ["taken", { addresses: [{ ...atB, takenBy: "a" }] }, false],
   ["relays", { addresses: [{ ...atB, relay: "a" }] }, true],
   ["arriving", { remaps: [{ ...back, phase: "arming" }] }, false],
   ["leaving", { remaps: [{ ...away, id: "r3", phase: "draining" }] }, false],

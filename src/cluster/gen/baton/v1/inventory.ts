@@ -46,6 +46,8 @@ export interface Address {
   cutOnFailover: boolean;
   /** What the settings may do to clients. Only UpdateAddress sets them. */
   warnings: string[];
+  /** An instance that has taken the address over by itself. No remap has followed yet. */
+  takenBy: string;
 }
 
 /** What brings the packets of an address to its instance, if baton's gateways do not. */
@@ -250,6 +252,7 @@ function createBaseAddress(): Address {
     checks: [],
     cutOnFailover: false,
     warnings: [],
+    takenBy: "",
   };
 }
 
@@ -296,6 +299,9 @@ export const Address: MessageFns<Address> = {
     }
     for (const v of message.warnings) {
       writer.uint32(330).string(v!);
+    }
+    if (message.takenBy !== "") {
+      writer.uint32(338).string(message.takenBy);
     }
     return writer;
   },
@@ -417,6 +423,14 @@ export const Address: MessageFns<Address> = {
             message.warnings.push(reader.string());
             continue;
           }
+          case 42: {
+            if (tag !== 338) {
+              break;
+            }
+
+            message.takenBy = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -451,6 +465,7 @@ export const Address: MessageFns<Address> = {
     message.checks = object.checks?.map((e) => e) || [];
     message.cutOnFailover = object.cutOnFailover ?? false;
     message.warnings = object.warnings?.map((e) => e) || [];
+    message.takenBy = object.takenBy ?? "";
     return message;
   },
 };
