@@ -28,7 +28,7 @@ import { guardedAddresses, type WatchedNodes } from "./watched-nodes.ts";
 export interface FailoversParts {
   readonly cluster: ClusterState;
   readonly reconciler: Pick<Reconciler, "ledMs">;
-  readonly remaps: Pick<RemapRequests, "create">;
+  readonly remaps: Pick<RemapRequests, "create" | "command">;
   readonly nodes: Pick<WatchedNodes, "order" | "orderClaims">;
   readonly brake: BrakeLimits;
   readonly events: Pick<EventPublisher, "audit">;

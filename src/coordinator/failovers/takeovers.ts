@@ -18,7 +18,7 @@ import { standbysOf, type WatchedNodes } from "./watched-nodes.ts";
 
 export interface TakeoversParts {
   readonly cluster: ClusterState;
-  readonly remaps: Pick<RemapRequests, "create">;
+  readonly remaps: Pick<RemapRequests, "create" | "command">;
   readonly nodes: Pick<WatchedNodes, "orderClaims">;
   readonly clock: Clock;
   readonly log: Logger;
@@ -90,9 +90,13 @@ export class Takeovers {
       if (holder?.edge?.name !== "lan" || !isToAdopt(takeover, holder, facts.world)) continue;
       const attempt = before.get(address) ?? { instance, atMs: Number.NEGATIVE_INFINITY };
       this.#attempts.set(address, attempt);
-      if (remaps?.pending !== undefined || clock.monotonicMs() - attempt.atMs < retryMs) continue;
+      const pending = remaps?.pending?.record;
+      if (pending?.target === instance || clock.monotonicMs() - attempt.atMs < retryMs) continue;
       attempt.atMs = clock.monotonicMs();
-      void this.#remap(takeover, holder, facts).then((refusal) => Object.assign(attempt, { refusal }));
+      // Its target would outrank the host that has taken the address, and would not follow that host.
+      if (pending !== undefined)
+        void this.#parts.remaps.command(pending.id, { kind: "abort", by: "failover" }, "failover");
+      else void this.#remap(takeover, holder, facts).then((refusal) => Object.assign(attempt, { refusal }));
     }
   }
 
@@ -145,12 +149,13 @@ export class Takeovers {
 function claimedWith(guarded: Guarded, cluster: ClusterState): Claimed[] {
   const { inventory } = cluster;
   const names = guarded.standbys.map(({ instance }) => instance);
+  const mayReturn = inventory.settings.get(guarded.address)?.standbys?.includes(guarded.holder.instance) === true;
   const companions = companionsOf(inventory, guarded.address).filter((one) => !inventory.settings.get(one)?.standbys);
   return [guarded.address, ...companions].flatMap((address) => {
     const remaps = cluster.addressRemaps(address);
     const holder = remaps && placementOf(remaps);
     if (holder?.edge === undefined || !isAgentEdge(holder.edge.name) || holder.instance !== guarded.holder.instance)
       return [];
-    return { address, holder, standbys: standbysOf(holder, names, cluster), edge: holder.edge, guarded };
+    return { address, holder, standbys: standbysOf(holder, names, cluster), edge: holder.edge, guarded, mayReturn };
   });
 }

@@ -1,8 +1,9 @@
 /** Finds the guarded addresses, and tells the nodes what to watch for them and which snapshots to publish. */
-import type { ClaimOrder, LanAddress } from "../../core/node/claim.ts";
+
 import { fallbackOf } from "../../core/failover/fallback.ts";
 import { type FedSource, type Guarded, peerEnds, watchOrders } from "../../core/failover/guarded.ts";
 import { type AddressRecord, choosePrivate, type Place } from "../../core/inventory/inventory.ts";
+import type { ClaimOrder, LanAddress } from "../../core/node/claim.ts";
 import { type BarrierRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
 import { placementOf, relayOf } from "../../core/remap/address-remaps.ts";
 import { feedsSource, isShared } from "../../core/remap/bypass.ts";

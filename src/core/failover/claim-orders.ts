@@ -13,6 +13,8 @@ export interface Claimed extends Pick<Guarded, "address" | "holder" | "standbys"
   readonly edge: AddressEdge;
   /** The address with the standbys. */
   readonly guarded: Guarded;
+  /** The holder is named among the standbys too. */
+  readonly mayReturn?: boolean;
 }
 
 /** The standbys that may take the address by themselves, in their order. A holder of an older version would not give way. */
@@ -32,13 +34,16 @@ export function claimOrders(
     const [takers, veto, { packetSize }] = [takersOf(claimed, facts), vetoes.get(address), edge];
     const common = { address, generation: holder.generation, checked: guarded.address };
     const holderKernel = facts.world.agents.get(holder.instance)?.hello?.kernel;
+    // The leader may die with the target of a remap, before the source has got its turn.
+    const isNext = claimed.mayReturn && !facts.cordoned.has(holder.instance) && answered(claimed, facts).length > 0;
+    const turns = isNext ? [...takers, holder] : takers;
     for (const place of [holder, ...standbys]) {
-      const turn = takers.indexOf(place);
+      const turn = turns.indexOf(place);
       const ofTaker = turn >= 0 && {
         turn,
         ...(packetSize && { packetSize }),
         ...(veto && { veto }),
-        ...(holderKernel && { holderKernel }),
+        ...(holderKernel && place !== holder && { holderKernel }),
       };
       const own = orders.get(place.instance) ?? [];
       own.push({ ...common, hostAddress: place.private, ...ofTaker });
@@ -53,10 +58,13 @@ export function isMissed({ address, standbys }: Claimed, world: World): boolean 
   return standbys.some(({ instance }) => (claimAt(instance, address, world)?.unanswered ?? 0) > 0);
 }
 
-/** Whether the address would survive its holder without a leader. A network that checks addresses may answer for a dead host. */
+/** The takers that hear the holder. A network that checks addresses may answer for a dead host. */
+function answered(claimed: Claimed, facts: FailoverFacts): readonly Place[] {
+  const hears = ({ instance }: Place): boolean => claimAt(instance, claimed.address, facts.world)?.rival !== undefined;
+  return claimed.edge.tunnel === true ? [] : takersOf(claimed, facts).filter(hears);
+}
+
+/** Whether the address would survive its holder without a leader. */
 export function isCovered(claimed: Claimed, facts: FailoverFacts): boolean {
-  const isReady = (standby: Place): boolean =>
-    claimAt(standby.instance, claimed.address, facts.world)?.rival !== undefined &&
-    obstacleAt(standby, claimed.guarded, facts) === undefined;
-  return claimed.edge.tunnel !== true && takersOf(claimed, facts).some(isReady);
+  return answered(claimed, facts).some((standby) => obstacleAt(standby, claimed.guarded, facts) === undefined);
 }

@@ -105,6 +105,8 @@ export class Claims {
       const next = this.#orders.get(address);
       if (next?.veto !== undefined && next.veto !== claim.order?.veto) claim.veto();
       claim.order = next;
+      // A holder gets a turn only if the network brings its standbys answers.
+      claim.wasAnswered ||= next?.turn !== undefined && next.generation === claim.ordered;
       if (!dismissed.includes(address) || claim.ordered !== undefined) continue;
       claim.taken = undefined;
       claim.release();

@@ -10,6 +10,7 @@ import { onlyEndsRelay } from "./entry.ts";
 import { isFlipped } from "./phase.ts";
 import type { LinkTraffic, RemapLive, RemapState, RunCounts } from "./record.ts";
 import type { Context } from "./transition.ts";
+import type { World } from "./world.ts";
 
 /** Maximum number of agent runs whose counters are kept; the oldest are dropped. */
 const runsMax = 100;
@@ -20,6 +21,13 @@ export function drainReportOf(state: RemapState, { view }: Pick<Context, "view">
   const agent = view.world.agents.get(source);
   if (agent?.connected !== true) return undefined;
   return agent.status.drains.find((drain) => drain.address === address && drain.generation === sourceGeneration);
+}
+
+/** Its reports then say nothing about the connections of this remap. */
+export function hasSourceRebooted({ record: { source, sourceKernel } }: RemapState, { agents }: World): boolean {
+  const agent = agents.get(source);
+  const kernel = agent?.connected === true ? agent.hello?.kernel : undefined;
+  return sourceKernel !== undefined && kernel !== undefined && kernel !== sourceKernel;
 }
 
 /** The switch is over, and neither the source nor the trackers have given a number. */
@@ -37,7 +45,7 @@ export function needsTrackersCount(state: RemapState, { view }: Pick<Context, "v
 
 export function measure<S extends RemapState>(state: S, { view }: Pick<Context, "view">): S {
   const { live } = state;
-  const drain = drainReportOf(state, { view });
+  const drain = hasSourceRebooted(state, view.world) ? undefined : drainReportOf(state, { view });
   const traffic = trafficOf(state, view);
   const counts = countsOf(state, drain, view);
   const sum = (kind: "cut" | "superseded" | "opened") => counts.reduce((total, count) => total + count[kind], 0);
@@ -85,8 +93,11 @@ function countsOf(
   const opened = target?.status.drains.find(
     ({ address, generation }) => address === record.address && generation === record.generation,
   );
+  // A source that follows an earlier holder reports before it has counted its own connections.
+  const isCounting =
+    drain?.atSwitch !== undefined || (isFlipped(record) && record.phase.kind !== "switching") || !record.policy.follow;
   const runs = [
-    { node: record.source, boot: world.agents.get(record.source)?.hello?.boot, report: drain },
+    { node: record.source, boot: world.agents.get(record.source)?.hello?.boot, report: isCounting ? drain : undefined },
     { node: record.target, boot: target?.hello?.boot, report: opened },
   ];
   return runs.reduce<readonly RunCounts[]>((counts, { node, boot, report }) => {

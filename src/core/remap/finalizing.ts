@@ -40,6 +40,7 @@ function removeAll(state: Finalizing, context: Context): Step {
     ...edgeWaits("finalize", state, context.view),
     ...orphanWaits(state, context.view),
     ...checkWaits(state),
+    ...takeoverWaits(state, context),
   ];
   const alone =
     !context.view.later.exists &&
@@ -58,6 +59,15 @@ function removeAll(state: Finalizing, context: Context): Step {
   return record.policy.offlineSource
     ? beginOffline(waiting, record.phase.outcome, context)
     : complete(waiting, record.phase.outcome, context);
+}
+
+/** A source that has taken the address back without a leader is not free. The remap that adopts the takeover shows that. */
+function takeoverWaits({ record: { source, address } }: Finalizing, { view }: Context): Wait[] {
+  const agent = view.world.agents.get(source);
+  const hasTaken =
+    agent?.connected && agent.status.claims?.some((one) => one.address === address && one.takenFrom !== undefined);
+  if (!hasTaken || view.later.returned || view.later.returning) return [];
+  return [{ node: source, what: `to have its takeover of ${address} adopted`, kind: "node" }];
 }
 
 /**

@@ -8,7 +8,7 @@
  * connections.
  */
 
-import { linkReportOf } from "./figures.ts";
+import { hasSourceRebooted, linkReportOf } from "./figures.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
 import type { Context } from "./transition.ts";
 import type { World } from "./world.ts";
@@ -49,11 +49,10 @@ export function kernelOfSource(
 
 /** Why the source counts as lost, as text for operators; undefined if it does not. */
 export function lossOf(state: RemapState, context: Context): string | undefined {
-  const { source, sourceKernel } = state.record;
+  const { source } = state.record;
   const agent = context.view.world.agents.get(source);
   if (agent === undefined) return `${source} was removed from the inventory`;
-  const kernel = agent.hello?.kernel;
-  if (agent.connected && sourceKernel !== undefined && kernel !== undefined && kernel !== sourceKernel)
+  if (hasSourceRebooted(state, context.view.world))
     return `${source} has restarted with another kernel, which ended its connections`;
   const silentMs = context.now.monotonicMs - (state.live.silence?.sinceMs ?? context.now.monotonicMs);
   if (!isSilent(state, context) || silentMs < lostMs(state, context)) return undefined;
