@@ -4,6 +4,7 @@
  */
 import { controlPlaneUsage, simulateControlPlane } from "./control-plane/command.ts";
 import { gossipUsage, simulateGossip } from "./gossip-command.ts";
+import { lanIncidents } from "./incidents/scenario.ts";
 import { placementUsage, simulatePlacement } from "./placement/command.ts";
 
 /** Undefined if the arguments are invalid; otherwise, whether every invariant held. */
@@ -13,6 +14,7 @@ const commands: Readonly<Record<string, (args: readonly string[]) => Holds | Pro
   gossip: simulateGossip,
   placement: simulatePlacement,
   "control-plane": simulateControlPlane,
+  incidents: (args) => simulateControlPlane(args, lanIncidents),
 };
 
 async function main([name = "", ...args]: readonly string[]): Promise<number> {

@@ -30,7 +30,11 @@ export class LanHost {
   }
 
   take(state: Partial<AgentState>, origin: StateOrigin = "leader"): void {
-    this.#ordered = { ...this.#ordered, ...state };
+    this.replace({ ...this.#ordered, ...state }, origin);
+  }
+
+  replace(state: AgentState, origin: StateOrigin = "leader"): void {
+    this.#ordered = state;
     this.claims.note(this.#ordered, origin);
     this.#apply();
   }

@@ -1,11 +1,12 @@
 /** `npm run simulate -- control-plane`: runs one seed, or a range of seeds. */
 import { parseArgs } from "node:util";
 import { faults } from "./faults.ts";
-import { type RunResult, runSeed } from "./run.ts";
+import { controlPlane, type RunResult, runSeed } from "./run.ts";
 
 export const controlPlaneUsage = [
   "npm run simulate -- control-plane [--seed N] [--seeds COUNT] [--keep-going] [--transcript] [--json]",
   ...Object.entries(faults).map(([name, { about }]) => `  ${name.padEnd(18)} ${about}`),
+  "npm run simulate -- incidents, with the same options",
 ].join("\n");
 
 const options = {
@@ -29,23 +30,26 @@ function readArguments(args: readonly string[]) {
 }
 
 /** The violation, the transcript, and the command that repeats the run. */
-export function reportOf({ seed, violation, transcript }: RunResult): string {
+export function reportOf({ seed, violation, transcript }: RunResult, scenario = controlPlane): string {
   if (violation === undefined) return transcript.join("\n");
-  const again = `npm run simulate -- control-plane --seed ${seed} --transcript`;
+  const again = `npm run simulate -- ${scenario.name} --seed ${seed} --transcript`;
   return [`seed ${seed} violates ${violation.rule}: ${violation.what}`, ...transcript, `all of it: ${again}`].join(
     "\n",
   );
 }
 
 /** Returns undefined if the arguments are invalid; otherwise, whether every invariant held. */
-export async function simulateControlPlane(args: readonly string[]): Promise<boolean | undefined> {
+export async function simulateControlPlane(
+  args: readonly string[],
+  scenario = controlPlane,
+): Promise<boolean | undefined> {
   const wanted = readArguments(args);
   if (wanted === undefined) return undefined;
   const sums = new Map<string, number>();
   let [seeds, failed, simulatedMs] = [0, 0, 0];
   for (; seeds < wanted.count && (failed === 0 || wanted["keep-going"]); seeds++) {
-    const result = await runSeed(wanted.first + seeds, wanted.transcript);
-    const text = wanted.json ? JSON.stringify(result) : reportOf(result);
+    const result = await runSeed(wanted.first + seeds, wanted.transcript, scenario);
+    const text = wanted.json ? JSON.stringify(result) : reportOf(result, scenario);
     if (text !== "") process.stdout.write(`${text}\n`);
     if (result.violation !== undefined) failed++;
     simulatedMs += result.simulatedMs;

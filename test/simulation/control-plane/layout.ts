@@ -35,6 +35,8 @@ export interface Layout {
   readonly trackerMs: number;
   /** Time until a gateway sees no more packets of a translation that retires. */
   readonly retireMs: number;
+  /** Absent: {@link bounds}. */
+  readonly bounds?: Bounds;
 }
 
 export function layoutOf(random: Random): Layout {

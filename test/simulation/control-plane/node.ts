@@ -9,6 +9,7 @@ import {
   type EndpointTry,
 } from "../../../src/cluster/rpc/client/endpoint-choice.ts";
 import type { DesiredState } from "../../../src/cluster/rpc/codec/node-codec.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { ReceiptBook } from "../../../src/core/node/receipts.ts";
 import { heartbeatMs, noWatch, type WatchOrder } from "../../../src/core/node/state.ts";
 import type { NodeKind } from "../../../src/core/node/status.ts";
@@ -42,6 +43,10 @@ export class SimulatedNode extends FakeNode {
   /** Its kernel answers packets, whether its process runs or not. */
   get isReachable(): boolean {
     return this.hasPower && !this.#world.network.isIsolated(this.name);
+  }
+
+  trackedFlowsOf(address: IpAddress): number {
+    return this.flowsOf(address);
   }
 
   start(): void {

@@ -35,8 +35,35 @@ export interface RunResult {
   readonly transcript: readonly string[];
 }
 
+export type Fail = (rule: string, what: string) => void;
+
+/** The faults and requests of a run. */
+export interface Troubles {
+  readonly counts: RunResult["events"];
+  /** All faults have ended, and no further one begins. */
+  readonly isCalm: boolean;
+  /** Makes the last checks. */
+  atRest?(): Promise<void>;
+}
+
+export interface Scenario {
+  /** The argument of `npm run simulate`. */
+  readonly name: string;
+  worldOf(random: Random): World;
+  beforeSetUp?(world: World, fail: Fail): void;
+  begin(world: World, fail: Fail, seed: number): Troubles;
+}
+
+export const controlPlane: Scenario = {
+  name: "control-plane",
+  worldOf: (random) => new World(layoutOf(random), random),
+  beforeSetUp: checkEveryStep,
+  begin: (world, _fail, seed) => new Schedule(world, seed % hastyEvery === 0),
+};
+
 /** Time after the last fault within which the cluster must come to rest. */
 const restWithinMs = 90_000;
+const troublesMaxMs = 300_000;
 const lookMs = 250;
 /** Every so many seeds have a hasty operator. */
 const hastyEvery = 5;
@@ -44,9 +71,8 @@ const hastyEvery = 5;
 /** Errors that a coordinator logs because of the faults. Any other one is a violation. */
 const expectedErrors = /no change of the store|StoreFault|is held back|can't move back|have failed within/;
 
-export async function runSeed(seed: number, wholeTranscript = false): Promise<RunResult> {
-  const random = new Random(seed);
-  const world = new World(layoutOf(random), random);
+export async function runSeed(seed: number, wholeTranscript = false, scenario = controlPlane): Promise<RunResult> {
+  const world = scenario.worldOf(new Random(seed));
   const { clock, transcript, ledger, layout } = world;
   let violation: Violation | undefined;
   const fail = (rule: string, what: string): void => {
@@ -54,16 +80,17 @@ export async function runSeed(seed: number, wholeTranscript = false): Promise<Ru
     violation ??= { rule, what };
   };
   const onError = (error: unknown): void => fail("error", String(error));
-  let schedule: Schedule | undefined;
+  let schedule: Troubles | undefined;
   process.on("unhandledRejection", onError);
   try {
-    checkEveryStep(world, fail);
+    scenario.beforeSetUp?.(world, fail);
     await setUp(world);
-    const begun = new Schedule(world, seed % hastyEvery === 0);
+    const begun = scenario.begin(world, fail, seed);
     schedule = begun;
-    await clock.until("the end of the faults", () => violation !== undefined || begun.isCalm);
+    await clock.until("the end of the faults", () => violation !== undefined || begun.isCalm, troublesMaxMs);
     const unrest = await awaitRest(world, () => violation !== undefined);
     if (unrest !== undefined) fail("liveness", `${restWithinMs / 1_000} s after the last fault, ${unrest}`);
+    await begun.atRest?.();
   } catch (error) {
     onError(error);
   }
@@ -83,7 +110,7 @@ export async function runSeed(seed: number, wholeTranscript = false): Promise<Ru
   };
 }
 
-function checkEveryStep(world: World, fail: (rule: string, what: string) => void): void {
+function checkEveryStep(world: World, fail: Fail): void {
   const generations = new Map(world.nodes.map((node) => [node.name, new Map<IpAddress, bigint>()]));
   world.listeners.add((event) => {
     if (event.kind === "applied") endGivenUp(world, event.node, generations.get(event.node.name) ?? new Map());

@@ -15,6 +15,9 @@ import { Provider } from "./provider.ts";
 import type { Surroundings, WorldEvent } from "./surroundings.ts";
 import { Transcript } from "./transcript.ts";
 
+const plainAgent = (world: World, name: string, number: number): SimulatedNode =>
+  new SimulatedNode(world, name, "agent", number);
+
 export class World implements Surroundings, Disposable {
   /** The true time. Each process has a clock of its own. */
   readonly clock = SimulatedClock.withoutEventLoop();
@@ -38,11 +41,11 @@ export class World implements Surroundings, Disposable {
   /** The store's revision after the set-up. A power cut loses only later writes. */
   setUpRevision = 0;
 
-  constructor(layout: Layout, random: Random) {
+  constructor(layout: Layout, random: Random, agentOf = plainAgent) {
     this.layout = layout;
     this.random = random;
     this.network = new Network(this.clock, random, layout.messageMs);
-    this.agents = layout.instances.map((name, index) => new SimulatedNode(this, name, "agent", 11 + index));
+    this.agents = layout.instances.map((name, index) => agentOf(this, name, 11 + index));
     this.gateways = layout.gateways.map((name, index) => new SimulatedNode(this, name, "gateway", 1 + index));
     this.nodes = [...this.agents, ...this.gateways];
     const write = this.store.write.bind(this.store);
@@ -80,7 +83,10 @@ export class World implements Surroundings, Disposable {
       random: this.random.fork(this.processes.length),
       sealKey: this.layout.isSecure ? "secret" : undefined,
       storePath: () => this.network.storePath(name, clock),
-      settings: { bounds, drivers: new Map([[drivenEdge, this.provider.driver(name, clock)]]) },
+      settings: {
+        bounds: this.layout.bounds ?? bounds,
+        drivers: new Map([[drivenEdge, this.provider.driver(name, clock)]]),
+      },
     });
     this.coordinators.set(name, started);
     this.processes.push(started);
@@ -100,7 +106,7 @@ export class World implements Surroundings, Disposable {
     };
     return {
       barrier: (_positions, signal) => later(undefined, signal),
-      count: (address, owner, signal) => later(this.agentNamed(owner)?.flowsOf(address), signal),
+      count: (address, owner, signal) => later(this.agentNamed(owner)?.trackedFlowsOf(address), signal),
     };
   }
 

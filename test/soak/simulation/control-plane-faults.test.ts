@@ -8,7 +8,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
-import { runSeed } from "../../simulation/control-plane/run.ts";
+import { controlPlane, runSeed, type Scenario } from "../../simulation/control-plane/run.ts";
+import { lanIncidents } from "../../simulation/incidents/scenario.ts";
 
 interface KnownFault {
   readonly fault: string;
@@ -17,6 +18,7 @@ interface KnownFault {
   readonly to: string;
   /** The violation by which it shows. */
   readonly shows: RegExp;
+  readonly scenario?: Scenario;
 }
 
 const knownFaults: readonly KnownFault[] = [
@@ -76,6 +78,30 @@ const knownFaults: readonly KnownFault[] = [
     to: "const written = this.#writes.write(state.record, places, audit); this.#commit(state); if (!(await written)) return false;",
     shows: /^R2/,
   },
+  {
+    fault: "a host that takes an address without asking the LAN",
+    file: "src/core/failover/claims.ts",
+    from: "(claim.isFree || isOnDevice(address))",
+    to: "true",
+    shows: /^X8/,
+    scenario: lanIncidents,
+  },
+  {
+    fault: "a share that keeps feeding a failed source",
+    file: "src/core/node/bypass.ts",
+    from: "share: { ...share, percent: 100 }",
+    to: "share",
+    shows: /^W6, W8/,
+    scenario: lanIncidents,
+  },
+  {
+    fault: "an evacuation that is completed although its address has come back",
+    file: "src/core/evacuation/progress.ts",
+    from: "facts.usesOf(record.source)",
+    to: "[]",
+    shows: /^V8/,
+    scenario: lanIncidents,
+  },
 ];
 
 const seedsMax = 1_000;
@@ -95,19 +121,19 @@ describe("the simulation of the control plane", () => {
 
   it.each(knownFaults)(
     "finds $fault",
-    async ({ fault, file, from, to, shows }) => {
+    async ({ fault, file, from, to, shows, scenario = controlPlane }) => {
       const path = join(copy, file);
       const source = readFileSync(path, "utf8");
       expect(source.split(from)).toHaveLength(2);
       writeFileSync(path, source.split(from).join(to));
-      const args = [join(copy, "test/simulation/main.ts"), "control-plane", "--seeds", String(seedsMax)];
+      const args = [join(copy, "test/simulation/main.ts"), scenario.name, "--seeds", String(seedsMax)];
       const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8", timeout: timeoutMs });
       writeFileSync(path, source);
       const [line, seed, violation] = /^seed (\d+) violates (.*)$/m.exec(stdout) ?? [];
       process.stdout.write(`${fault}: ${line ?? "not found"}\n`);
       expect([status, violation], stderr).toEqual([1, expect.stringMatching(shows)]);
       expect(stdout).toMatch(/REQUEST|FAULT/);
-      expect((await runSeed(Number(seed))).violation).toBeUndefined();
+      expect((await runSeed(Number(seed), false, scenario)).violation).toBeUndefined();
     },
     timeoutMs,
   );

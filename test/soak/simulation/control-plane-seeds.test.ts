@@ -57,7 +57,13 @@ describe("the simulated control plane", () => {
       const shares = split(part, Math.ceil((part.last - part.first + 1) / availableParallelism()));
       const failures = (await Promise.all(shares.map((share) => failuresIn(share, end.signal)))).flat();
       const failed = failures.map(({ seed }) => seed);
-      expect(failed, failures.slice(0, reportsMax).map(reportOf).join("\n\n")).toEqual([]);
+      expect(
+        failed,
+        failures
+          .slice(0, reportsMax)
+          .map((result) => reportOf(result))
+          .join("\n\n"),
+      ).toEqual([]);
     },
   );
 });

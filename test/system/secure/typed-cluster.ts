@@ -270,13 +270,18 @@ export class TypedCluster implements AsyncDisposable {
     await this.powerOn(host);
   }
 
-  /** Opens connections from client1 to a public address. Both ends check every byte. */
-  async connect(group: string, to: string): Promise<void> {
+  /** Starts the test server at each instance that has none. */
+  async serve(): Promise<void> {
     for (const { name, role } of this.lab.plan.hosts) {
       if (role !== "instance" || this.#serving.has(name)) continue;
       this.#traffic.use(await startServer(this.inside(name), name));
       this.#serving.add(name);
     }
+  }
+
+  /** Opens connections from client1 to a public address. Both ends check every byte. */
+  async connect(group: string, to: string): Promise<void> {
+    await this.serve();
     await this.client.open({ group, kind: "push", to, count: connections, intervalMs: 200 });
     await this.client.open({ group, kind: "echo", to, count: connections });
   }
