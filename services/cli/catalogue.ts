@@ -29,6 +29,10 @@ export const catalogue = {
     summary: "hold connections through a remap of a spare address, and say whether the network keeps them",
   },
   floating: { summary: "keep the connections of an address that keepalived or other software moves" },
+  "drain-at-shutdown": {
+    takes: "[options] [duration]",
+    summary: "let this host move its addresses away before each shutdown",
+  },
   flows: {
     takes: "[options] <address>",
     summary: "list the open connections of a public or floating address and the instances that own them",

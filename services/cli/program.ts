@@ -26,6 +26,7 @@ const loaders: Readonly<Record<CommandName, Load>> = {
   edges: async () => (await import("./commands/edges.ts")).registerEdges,
   rehearse: async () => (await import("./commands/rehearse.ts")).registerRehearse,
   floating: async () => (await import("./commands/floating.ts")).registerFloating,
+  "drain-at-shutdown": async () => (await import("./commands/drain-at-shutdown.ts")).registerDrainAtShutdown,
   flows: async () => (await import("./commands/flows.ts")).registerFlows,
   cluster: async () => (await import("./commands/cluster.ts")).registerCluster,
   init: async () => (await import("./commands/init.ts")).registerInit,

@@ -41,6 +41,8 @@ export const floatingFields = {
       }
     })
     .refine((entries) => peersOf(entries).length <= allPeersMax, { error: `at most ${allPeersMax} different peers` }),
+  /** Shell commands with which this host gives up its addresses and may hold them again. Absent: keepalived moves them. */
+  mover: z.strictObject({ drain: z.string().trim().min(1), resume: z.string().trim().min(1) }).optional(),
   /** A UDP flow ends when this host has sent nothing in it for this long. */
   udpIdleMs: z.int().min(1_000).max(3_600_000).default(120_000),
   /** A peer that was alive after a move counts as dead when it has been silent for this long. */

@@ -3,6 +3,7 @@
  * tells the peers its role for each address.
  */
 
+import { keepHandover } from "./handover/upkeep.ts";
 import type { IpAddress } from "../core/flow/address.ts";
 import { Introductions } from "../host/connections/introductions.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
@@ -232,6 +233,7 @@ export class FloatingAgent implements Disposable {
       if (hasNewSets) this.#writes++;
       this.#report(addresses.map(({ address }) => address));
     }
+    if (isDamaged) keepHandover(this.#config, this.census.netfilter);
     this.#fault = undefined;
   }
 

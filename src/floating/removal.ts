@@ -1,9 +1,11 @@
 /** Removes from the kernel what baton has added for floating addresses. */
+
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { addressFamilies } from "../core/flow/address.ts";
 import { removeLeftKeepAlives } from "../host/connections/keep-alives.ts";
 import { fastTable } from "../host/dataplane/floating/fast-path.ts";
+import { removeVrrpTable } from "../host/dataplane/floating/vrrp-rules.ts";
 import { removeGate } from "../host/dataplane/nft/boot-gate.ts";
 import { defaultMarks } from "../host/dataplane/nft/mark.ts";
 import { listDevices } from "../host/kernel/devices/device.ts";
@@ -12,6 +14,7 @@ import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { SavedSysctls } from "../host/kernel/sysctl.ts";
 import type { FloatingConfig } from "./config.ts";
 import { historyPath } from "./history/history-file.ts";
+import { HandoverFile } from "./handover/record.ts";
 import { ledgerFile } from "./letting-go/ledger.ts";
 import { plansFile } from "./planned/plans.ts";
 import { WishFile } from "./planned/wish.ts";
@@ -36,6 +39,8 @@ export function removeFloating(
   // This fails if the kernel has no such table.
   nftables.run(`delete table ${fastTable}\n`);
   nftables.apply(addressFamilies.map(removeTable).join("") + (leavesGate ? "" : removeGate));
+  new HandoverFile(config).remove();
+  nftables.apply(removeVrrpTable);
   applyRouting(routes, { addresses: [], peers: [], served: [], marks: defaultMarks });
   removeLeftKeepAlives();
   removeTunnels(routes, listDevices(routes), []);

@@ -12,3 +12,15 @@ export const floating = {
   waitWithDeadline: run("baton floating wait --deadline 10m --on-deadline cut", isFree),
   remove: run("baton floating rm 10.0.1.100", /^Removed /m),
 } as const satisfies Record<string, Step>;
+
+const drainsAtShutdown = /^This host drains at shutdown, for at most 5m\.$/m;
+
+/** test/soak/debian/debian-shutdown.test.ts types these. */
+export const draining = {
+  add: run("baton floating add 10.0.1.100 --peer 10.0.1.12 --drain-at-shutdown 5m", drainsAtShutdown),
+  drain: run("baton floating drain", isFree),
+  drainWithDeadline: run("baton floating drain --deadline 10m --on-deadline cut", isFree),
+  resume: run("baton floating resume", /^This host may hold its addresses again\.$/m),
+  on: run("baton drain-at-shutdown 5m", drainsAtShutdown),
+  off: run("baton drain-at-shutdown off", /^This host does not drain at shutdown\.$/m),
+} as const satisfies Record<string, Step>;

@@ -1,4 +1,5 @@
 /** `baton floating`: addresses that other software moves between this host and its peers. These commands need no cluster. */
+import { addShutdownOption, registerHandover } from "./floating-drain.ts";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
 import { tunnelKinds } from "../../../src/host/dataplane/floating/tunnel.ts";
@@ -20,7 +21,7 @@ export function registerFloating(program: Command, host: Host): void {
     examples: [
       { command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "once on each host" },
       { command: "baton floating", what: "list the addresses, their holders and the peers' health" },
-      { command: "baton floating wait", what: "wait until this host has no connection of them" },
+      { command: "baton floating drain", what: "hand them to a peer, and wait for their connections" },
     ],
   });
   const command = (text: CommandText, isDefault = false): Command =>
@@ -39,7 +40,7 @@ export function registerFloating(program: Command, host: Host): void {
     action(host, async (options: FloatingOptions) => (await import("../floating/list.ts")).list(shell, options)),
   );
 
-  withAddOptions(
+  const add = withAddOptions(
     command({
       usage: "add",
       summary: "add a floating address, or replace its peers, and start the agent",
@@ -55,7 +56,28 @@ export function registerFloating(program: Command, host: Host): void {
         (await import("../floating/add.ts")).add(shell, address, options),
       ),
     );
+  addShutdownOption(add, host);
 
+  registerHandover(command, host);
+  registerWaitAndHistory(command, host);
+
+  command({
+    usage: "rm",
+    summary: "remove a floating address; the last one leaves the host as it was",
+    examples: [{ command: "baton floating rm 10.0.1.100", what: "the address itself stays where it is" }],
+  })
+    .aliases(removeAliases)
+    .argument("<address>", "the floating address", floatingArgument)
+    .option("--force", "remove it although that breaks connections")
+    .action(
+      action(host, async (address: IpAddress, options: RemoveOptions) =>
+        (await import("../floating/remove.ts")).remove(shell, address, options),
+      ),
+    );
+}
+
+function registerWaitAndHistory(command: (text: CommandText) => Command, host: Host): void {
+  const { shell } = host;
   const wait = command({
     usage: "wait",
     summary: "wait until this host neither holds a floating address nor has a connection of one",
@@ -82,20 +104,6 @@ export function registerFloating(program: Command, host: Host): void {
   }).action(
     action(host, async (options: FloatingOptions) => (await import("../floating/history.ts")).history(shell, options)),
   );
-
-  command({
-    usage: "rm",
-    summary: "remove a floating address; the last one leaves the host as it was",
-    examples: [{ command: "baton floating rm 10.0.1.100", what: "the address itself stays where it is" }],
-  })
-    .aliases(removeAliases)
-    .argument("<address>", "the floating address", floatingArgument)
-    .option("--force", "remove it although that breaks connections")
-    .action(
-      action(host, async (address: IpAddress, options: RemoveOptions) =>
-        (await import("../floating/remove.ts")).remove(shell, address, options),
-      ),
-    );
 }
 
 function withAddOptions(command: Command): Command {

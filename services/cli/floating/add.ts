@@ -1,4 +1,6 @@
 /** `baton floating add` */
+import { formatDuration } from "../../../src/core/api/duration.ts";
+import type { ShutdownLimit } from "../shutdown/limit.ts";
 import { apply, newDocument, validText, without } from "./edit.ts";
 import { isDeepStrictEqual } from "node:util";
 import { findWanted, type Wanted, type WantedOptions } from "./wanted.ts";
@@ -22,7 +24,9 @@ import { agentFile, type FloatingOptions, type HostConfig, readFloating } from "
 import type { PortOptions } from "./port-options.ts";
 import { choosePorts, portArguments } from "./ports.ts";
 
-export type AddOptions = WantedOptions & ChannelSettings & PortOptions & { readonly dryRun?: true };
+export type AddOptions = WantedOptions &
+  ChannelSettings &
+  PortOptions & { readonly dryRun?: true; readonly drainAtShutdown?: ShutdownLimit };
 
 const keyFileOf = ({ directory }: FloatingOptions): string => join(hostFiles(directory).configuration, "floating.key");
 
@@ -119,7 +123,7 @@ function stepsAtPeer(
   { address: peer, local, tunnel }: PeerPath,
   entry: FloatingAddress,
   settings: ChannelSettings,
-  given: PortOptions,
+  given: AddOptions,
   isSame: boolean,
 ): string[] {
   const options = [
@@ -128,6 +132,9 @@ function stepsAtPeer(
     ...(settings.return === undefined ? [] : [`--return ${settings.return}`]),
     ...(tunnel === undefined ? [] : [`--local ${peer}`]),
     ...portArguments(entry, given),
+    ...(typeof given.drainAtShutdown === "number"
+      ? [`--drain-at-shutdown ${formatDuration(given.drainAtShutdown)}`]
+      : []),
   ];
   const open =
     tunnel &&

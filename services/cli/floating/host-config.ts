@@ -22,18 +22,18 @@ export const addHint = "baton floating add ADDRESS --peer PEER";
 export const agentFile = ({ directory }: FloatingOptions): string => configFile(hostFiles(directory), "agent");
 
 /** The settings that both kinds of an agent's configuration have. */
-export interface HostConfig extends Pick<FloatingConfig, "name" | "stateDirectory" | "floating"> {
+export interface HostConfig extends Pick<FloatingConfig, "name" | "stateDirectory" | "mover" | "floating"> {
   readonly isInCluster: boolean;
   /** `floating`, with the removed addresses and peers that still drain. */
   readonly served: readonly FloatingAddress[];
 }
 
 /** The schema that the agent reads this host's file with. */
-export async function schemaOf(
-  isInCluster: boolean,
-): Promise<
+export async function schemaOf(isInCluster: boolean): Promise<
   z.ZodType<
-    Pick<HostConfig, "name" | "stateDirectory"> & { readonly floating?: FloatingConfig["floating"] | undefined }
+    Pick<HostConfig, "name" | "stateDirectory" | "mover"> & {
+      readonly floating?: FloatingConfig["floating"] | undefined;
+    }
   >
 > {
   return isInCluster ? (await import("../../../src/agent/config.ts")).agentConfigSchema : floatingConfigSchema;
@@ -47,11 +47,12 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
   const isInCluster = hasSetting(file, "coordinators");
   const loaded = loadConfig(await schemaOf(isInCluster), file, {});
   if (!loaded.ok) throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"), `correct ${file}`);
-  const { name, stateDirectory, floating = [] } = loaded.value;
+  const { name, stateDirectory, mover, floating = [] } = loaded.value;
   const files = new AddressStateFiles(loaded.value);
   return {
     name,
     stateDirectory,
+    mover,
     floating,
     served: union(floating, files.withoutForced(files.read()?.served ?? [])),
     isInCluster,

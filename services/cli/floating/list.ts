@@ -1,5 +1,6 @@
 /** `baton floating list` */
 
+import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import type { Json } from "../../../src/core/api/json.ts";
 import { Census, countOf } from "../../../src/floating/census.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
@@ -34,6 +35,7 @@ export interface HostDescription {
 export function describeHost(config: HostConfig | undefined): HostDescription {
   const { floating: wanted = [], served: addresses = [] } = config ?? {};
   const losses = config === undefined ? [] : recentLosses(config, addresses);
+  const isDrained = config !== undefined && new HandoverFile(config).read()?.mover !== undefined;
   using census = new Census();
   const resting = addresses.filter((entry) => census.isResting(entry)).map(({ address }) => address);
   const surveyed = surveyPeers(census, addresses);
@@ -48,6 +50,7 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
       ...(resting.includes(address) && { resting: true }),
       holdsHere: census.holds(address),
       holders,
+      ...(isDrained && { drained: true }),
       connectionsHere: countOf(connections),
       databaseWarnings: databases.filter((warning) => warning.address === address),
       letGo: losses.filter((loss) => loss.address === address),
@@ -68,6 +71,7 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
   ]);
   const lines = [
     ...table(["ADDRESS", "HOLDER", "CONNECTIONS HERE", "PEERS"], rows, ["CONNECTIONS HERE"]),
+    ...(isDrained ? [["This host is drained. To undo that: baton floating resume"]] : []),
     ...describeDrains(wanted, addresses).map((sentence) => [sentence]),
     ...resting.map((address) => [
       `No drain is planned, so a move of ${address} breaks its connections, as without baton.`,

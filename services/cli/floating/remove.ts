@@ -1,4 +1,6 @@
 /** `baton floating rm` */
+import { setShutdownLimit } from "../shutdown/units.ts";
+import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import { apply, validText, without } from "./edit.ts";
 import { rmSync } from "node:fs";
 import { type IpAddress } from "../../../src/core/flow/address.ts";
@@ -26,12 +28,19 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
   if (config === undefined) return exitCodes.refused;
   const agentStays = config.isInCluster || config.floating.some((other) => other.address !== address);
   if (!options.force) for (const each of agentStays ? [entry] : config.served) expectNoDrain(each);
+  if (!options.force && new HandoverFile(config).read() !== undefined)
+    throw new CommandFailed(
+      exitCodes.refused,
+      "this host is drained",
+      "run  baton floating resume  first, or give --force",
+    );
   const state = new AddressStateFiles(config);
   if (agentStays) {
     const text = await validText(without([address], config, options), options);
     if (options.force) state.force(address);
     return apply(shell, text, options, { removed: address }, [`Removed ${address}.`]);
   }
+  if (options.directory === undefined) setShutdownLimit("off");
   stopAgent(hostFiles(options.directory));
   await using _claim = await claimHost("baton floating rm");
   prepareStateDirectory(config.stateDirectory);

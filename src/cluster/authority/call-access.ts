@@ -34,6 +34,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.RemapService/AbortAndCutRemap": operators,
   "baton.v1.EvacuationService/PlanEvacuation": people,
   "baton.v1.EvacuationService/Evacuate": operators,
+  "baton.v1.EvacuationService/EvacuateSelf": ["agent"],
   "baton.v1.EvacuationService/GetEvacuation": people,
   "baton.v1.EvacuationService/ListEvacuations": people,
   "baton.v1.EvacuationService/WatchEvacuation": people,

@@ -7,6 +7,15 @@ import { Machine, stepMs } from "./machine.ts";
 
 const cable = { port: "to-lb1", linkAddress: "02:00:00:00:01:11" };
 
+/** Starts the servers of both hosts. */
+export type Application = (pair: FloatingPair) => Promise<void>;
+
+const testServers: Application = async (pair) => {
+  await pair.machine.run("systemctl enable --now server");
+  await pair.lan.serve("lb2", { bound: true });
+  await pair.untilServing();
+};
+
 export class FloatingPair implements AsyncDisposable {
   readonly lan: Lan;
   readonly machine: Machine;
@@ -16,8 +25,8 @@ export class FloatingPair implements AsyncDisposable {
     this.machine = machine;
   }
 
-  /** Both hosts run keepalived and the test server, and lb1 holds the address. Neither has configured baton. */
-  static async start(system: string, family: 4 | 6): Promise<FloatingPair> {
+  /** Both hosts run keepalived and the application, and lb1 holds the address. Neither has configured baton. */
+  static async start(system: string, family: 4 | 6, application: Application = testServers): Promise<FloatingPair> {
     await using cleanUp = new AsyncDisposableStack();
     const lan = cleanUp.use(new Lan(family));
     const { port } = cable;
@@ -25,17 +34,18 @@ export class FloatingPair implements AsyncDisposable {
     const network = { namespace: lan.inside("switch").at(-1) ?? "", cables: [cable] };
     const pair = new FloatingPair(lan, cleanUp.use(await Machine.boot({ system, clock: "real", network })));
     await pair.machine.run(hostScript(lan));
-    await lan.serve("lb2", { bound: true });
     lan.startKeepalived("lb2", 100);
-    await pair.untilServing();
+    await application(pair);
     await pair.untilHeldBy("lb1");
     cleanUp.move();
     return pair;
   }
 
-  async installAtPeer(): Promise<void> {
+  async installAtPeer(...options: string[]): Promise<void> {
     const { lan } = this;
-    expect(await lan.floating("lb2", "add", lan.address, "--peer", lan.own("lb1"))).toMatchObject({ code: 0 });
+    expect(await lan.floating("lb2", "add", lan.address, "--peer", lan.own("lb1"), ...options)).toMatchObject({
+      code: 0,
+    });
     lan.startAgent("lb2");
     await lan.untilHealthy("lb2");
   }
@@ -102,7 +112,7 @@ table inet firewall {
     ct state established,related accept
     iif lo accept
     meta l4proto { icmp, icmpv6, vrrp } accept
-    th dport 7000-7003 accept
+    th dport { 7000-7003, 8080 } accept
   }
 }
 END
@@ -115,6 +125,5 @@ END
 printf '%s\\n' net.ipv4.ip_nonlocal_bind=1 net.ipv6.ip_nonlocal_bind=1 net.ipv4.conf.all.rp_filter=1 >/etc/sysctl.d/pair.conf
 systemctl restart systemd-sysctl systemd-networkd nftables
 /lib/systemd/systemd-networkd-wait-online
-systemctl enable --now server
 systemctl start keepalived`;
 }

@@ -75,7 +75,7 @@ export class Machine implements AsyncDisposable {
 
   /** Lets systemd stop all services, and returns when the machine has booted again. */
   async reboot(): Promise<void> {
-    const restarts = () => this.#console().split("reboot: Restarting system").length;
+    const restarts = () => this.console().split("reboot: Restarting system").length;
     const before = restarts();
     await this.#agent.start("systemctl reboot", this.#within(stepMs));
     await until("the machine to restart", stepMs, () => restarts() > before);
@@ -88,11 +88,11 @@ export class Machine implements AsyncDisposable {
 
   async #untilBooted(): Promise<void> {
     await this.#agent.untilAnswers(this.#within(stepMs)).catch((cause: unknown) => {
-      throw new Error(`the machine does not boot:\n${this.#console()}`, { cause });
+      throw new Error(`the machine does not boot:\n${this.console()}`, { cause });
     });
   }
 
-  #console(): string {
+  console(): string {
     return readFileSync(this.#consoleFile, "utf8");
   }
 

@@ -1,7 +1,10 @@
 /** An unchanged Pacemaker moves a floating address with its resource agent IPaddr2, under live connections. */
+
 import { describe, expect, it } from "vitest";
+import { configure, handOver, resume } from "../../system/floating/draining.ts";
 import { Lan } from "../../system/floating/lan.ts";
 import { Traffic } from "../../system/floating/traffic.ts";
+import { blockWith } from "../../walkthrough/quotes.ts";
 import { Pacemaker } from "./pacemaker.ts";
 
 function resourceXml(parameters: Readonly<Record<string, string | number>>): string {
@@ -60,4 +63,34 @@ describe("when Pacemaker moves an address", { timeout: 600_000 }, () => {
       expect(await pacemaker.command("crm_mon", "-1", "--failcounts")).not.toMatch(/fail/i);
     },
   );
+});
+
+it("`baton floating drain` and `resume` work with the documented commands", { timeout: 600_000 }, async () => {
+  await using lan = new Lan(4);
+  await using pacemaker = new Pacemaker(lan);
+  await Promise.all([
+    pacemaker.untilOnline(),
+    lan.install("--keep", "planned"),
+    ...lan.hosts.map((host) => lan.serve(host)),
+  ]);
+  const create = (scope: string, xml: string) =>
+    pacemaker.command("cibadmin", "--create", "--scope", scope, "--xml-text", xml);
+  await create("resources", resourceXml({ ip: lan.address }));
+  await create("constraints", '<rsc_location id="first" rsc="floating" node="lb1" score="100"/>');
+  await lan.untilHeldBy("lb1");
+  configure(
+    lan,
+    "lb1",
+    blockWith("docs/movers.md", "crm_resource").replaceAll("crm_", `${pacemaker.prefix.join(" ")} crm_`),
+  );
+  const traffic = new Traffic(lan, { udp: false });
+  await traffic.open("old", "lb1");
+  const drain = await handOver(lan, "lb1");
+  await traffic.open("at the peer", "lb2");
+  await traffic.close("old");
+  await drain.prints(/This host is free\./);
+  expect(await lan.floating("lb1", "drain")).toMatchObject({ code: 0 });
+  await resume(lan, "lb1");
+  await lan.untilHeldBy("lb1");
+  await traffic.close("at the peer");
 });

@@ -48,11 +48,16 @@ export class Pacemaker implements AsyncDisposable {
     await Promise.all(running.map((node) => once(node, "close")));
   }
 
-  #run(...command: string[]) {
+  /** Runs the command that follows on the first node. */
+  get prefix(): string[] {
     const [host = ""] = this.#lan.hosts;
     const own = `/proc/${this.#nodes.get(host)?.pid}/ns`;
     const enter = [`--mount=${own}/mnt`, `--uts=${own}/uts`, `--ipc=${own}/ipc`, `--pid=${own}/pid_for_children`];
-    return this.#lan.run(host, "nsenter", ...enter, ...command);
+    return ["nsenter", ...enter];
+  }
+
+  #run(...command: string[]) {
+    return this.#lan.run(this.#lan.hosts[0] ?? "", ...this.prefix, ...command);
   }
 }
 

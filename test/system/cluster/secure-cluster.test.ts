@@ -1,6 +1,6 @@
 /** Three hosts from nothing to a first remap, with the commands of docs/security.md (SPEC A1, A6). */
 import { spawn } from "node:child_process";
-import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type CommandResult, tryCommand } from "../../../services/lab/command.ts";
@@ -50,6 +50,26 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
     await cluster.client.close("before");
     const open = async () => await done<unknown[]>("gw1", "remaps", "--open");
     await expect.poll(open, { timeout: waitMs }).toEqual([]);
+  });
+
+  it("lets an instance evacuate itself at its shutdown, and no other (A3)", async () => {
+    const shutDown = (directory: string) => run("vm-b", ["drain-at-shutdown", "5m", "--now", "--directory", directory]);
+    const misnamed = join(cluster.directory, "misnamed");
+    mkdirSync(misnamed);
+    const config = readFileSync(join(at("vm-b"), "agent.yaml"), "utf8");
+    writeFileSync(join(misnamed, "agent.yaml"), config.replace(/^name: .*/m, "name: vm-a"));
+    expect(await shutDown(misnamed)).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining("vm-b may evacuate only itself"),
+    });
+
+    const ended = shutDown(at("vm-b"));
+    const evacuations = () => done<unknown[]>("gw1", "evacuations", "list");
+    await expect.poll(evacuations, { timeout: waitMs }).toMatchObject([{ phase: "draining", requestedBy: "vm-b" }]);
+    await cluster.expectAlive("after", "vm-b");
+    await cluster.client.close("after");
+    expect(await ended).toMatchObject({ code: 0, stdout: expect.stringContaining("203.0.113.10 to vm-a: completed") });
+    expect(await shutDown(at("vm-b"))).toMatchObject({ code: 0, stdout: expect.stringContaining("has no address") });
   });
 
   it("refuses a token that was used, also on standard input, and changes nothing", async () => {

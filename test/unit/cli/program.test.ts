@@ -22,7 +22,7 @@ const commands = leavesOf(program, ["baton"]);
 const services = ["agent", "gateway", "tracker", "coordinator"];
 const labPrograms = ["demo", "lab"];
 /** They work on this host, and need no coordinator's endpoint. */
-const local = ["init", "join", "backup", "restore", "reconnect", "edges", "rehearse"];
+const local = ["init", "join", "backup", "restore", "reconnect", "edges", "rehearse", "drain-at-shutdown"];
 const asking = commands.filter(
   ([name]) =>
     ![...services, ...labPrograms, ...local, "completion", "config", "floating"].includes(name.split(" ")[1] ?? ""),
@@ -69,8 +69,11 @@ describe("the command tree", () => {
       "baton rehearse",
       "baton floating list",
       "baton floating add",
+      "baton floating drain",
+      "baton floating resume",
       "baton floating wait",
       "baton floating rm",
+      "baton drain-at-shutdown",
       "baton flows",
       "baton cluster members",
       "baton cluster begin-anew",

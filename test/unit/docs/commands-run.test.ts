@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
 import { building } from "../../walkthrough/building.ts";
 import { composing } from "../../walkthrough/composing.ts";
-import { floating } from "../../walkthrough/floating.ts";
+import { draining, floating } from "../../walkthrough/floating.ts";
 import { installing } from "../../walkthrough/installing.ts";
 import { measuring } from "../../walkthrough/measuring.ts";
 import { firstSteps, operating, pairSteps } from "../../walkthrough/operating.ts";
@@ -35,6 +35,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
     "test/system/operations/alone/deb.script.sh",
     "baton console --listen 0.0.0.0:7480 --read-only",
   ],
+  ["systemctl reboot", "test/soak/debian/debian-shutdown.test.ts", 'run("systemctl reboot")'],
   ["systemctl stop keepalived", "test/soak/debian/debian-floating.test.ts", 'run("systemctl stop keepalived")'],
   [
     "baton addresses --floating --json",
@@ -96,6 +97,7 @@ const steps = [
   composing,
   Object.values(floating),
   Object.values(packages),
+  Object.values(draining),
   ...[operating, building, installing, measuring].flatMap((all) => Object.values(all)),
 ].flat();
 const exceptions = [...elsewhere.map(([command]) => command), ...notRun];

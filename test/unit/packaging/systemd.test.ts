@@ -12,7 +12,7 @@ const text = (name: string): string => readFileSync(join(folder, name), "utf8");
 const hasAnalyze = spawnSync("systemd-analyze", ["--version"]).status === 0;
 
 describe("the systemd units", () => {
-  it("are one for each service, and a boot gate for agents and gateways", () => {
+  it("are one for each service, a boot gate for agents and gateways, and two for the drain at shutdown", () => {
     expect(units).toEqual([
       "baton-agent-gate.service",
       "baton-agent.service",
@@ -20,6 +20,8 @@ describe("the systemd units", () => {
       "baton-gateway-gate.service",
       "baton-gateway.service",
       "baton-nats.service",
+      "baton-resume.service",
+      "baton-shutdown.service",
       "baton-tracker.service",
     ]);
   });

@@ -265,6 +265,17 @@ export class BatonClient implements Disposable {
     return valid(evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "evacuate", message, options)));
   }
 
+  /** For an agent whose host shuts down. A call with the same key returns the evacuation's present state. */
+  async evacuateSelf(
+    request: { readonly source: string; readonly withinMs: number; readonly idempotencyKey: string },
+    options?: CallOptions,
+  ): Promise<Evacuation> {
+    const message = { ...request, ...this.#originOf(request) };
+    return valid(
+      evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "evacuateSelf", message, options)),
+    );
+  }
+
   async getEvacuation(id: string, options?: CallOptions): Promise<Evacuation> {
     return valid(evacuationFromProto(await this.#calls.ask(EvacuationServiceClient, "getEvacuation", { id }, options)));
   }

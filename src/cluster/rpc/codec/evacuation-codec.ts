@@ -1,4 +1,5 @@
 /** Converts evacuations, their plans and their requests to and from protobuf messages. */
+
 import {
   type Evacuation,
   type EvacuationMove,
@@ -13,7 +14,9 @@ import {
   parallelDefault,
   parallelMax,
 } from "../../../core/api/evacuation.ts";
+import { defaultPolicy } from "../../../core/api/policy.ts";
 import type { Result } from "../../../core/api/result.ts";
+import { cutWithin } from "../../../core/evacuation/time-limit.ts";
 import * as proto from "../../gen/baton/v1/evacuation.ts";
 import { nodesMax } from "../limits.ts";
 import { readEnum } from "./enums.ts";
@@ -59,6 +62,23 @@ export function readEvacuationOrder(request: proto.EvacuateRequest): EvacuationO
     parallel: readInteger("parallel", request.parallel, 0, parallelMax) || parallelDefault,
     confirmed: readList("confirmed", request.confirmed, movesMax, readMove),
     idempotencyKey: readIdempotencyKey(request.idempotencyKey),
+    requestedBy: readText("requested_by", request.requestedBy),
+  };
+}
+
+const ownEvacuation = { withinMaxMs: 3_600_000, lingerMs: 500 } as const;
+
+/** Throws a FieldFault. All remaps start at once, because each counts its deadline from its own switch. */
+export function readOwnEvacuation(request: proto.EvacuateSelfRequest): EvacuationOrder {
+  const source = readName("source", request.source);
+  const cut = cutWithin(readInteger("within_ms", request.withinMs, 0, ownEvacuation.withinMaxMs));
+  return {
+    source,
+    to: [],
+    policy: { ...defaultPolicy, ...cut, onDeadline: "cut", lingerMs: ownEvacuation.lingerMs },
+    parallel: parallelMax,
+    confirmed: [],
+    idempotencyKey: `self.${source}.${readIdempotencyKey(request.idempotencyKey)}`,
     requestedBy: readText("requested_by", request.requestedBy),
   };
 }

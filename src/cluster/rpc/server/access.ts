@@ -2,12 +2,14 @@
  * Refuses calls that the caller's role does not allow, and replaces the names that requests claim by the proven one. So
  * the services behind it can rely on `requested_by`, and on the name of a node.
  */
+
 import { ServerInterceptingCall, type ServerInterceptingCallInterface, type ServerInterceptor } from "@grpc/grpc-js";
 import { systemClock } from "../../../runtime/clock.ts";
 import type { Logger } from "../../../runtime/log.ts";
 import { type Caller, provenName, refusalOf } from "../../authority/call-access.ts";
 import type { Identity } from "../../authority/identity.ts";
 import type { Subject } from "../../authority/role.ts";
+import type { EvacuateSelfRequest } from "../../gen/baton/v1/evacuation.ts";
 import { NodeKind, type NodeReport } from "../../gen/baton/v1/node.ts";
 import { toServiceError } from "../codec/errors.ts";
 import { callerKey } from "./handler.ts";
@@ -47,7 +49,7 @@ export function accessControl({ identity, callerAt, onRefused }: AccessOptions):
           },
           onReceiveMessage: (message: unknown, pass: (message: unknown) => void) => {
             if (caller.kind !== "certified") return pass(message);
-            const claim = claimedNode(message, caller.subject);
+            const claim = claimedNode(message, caller.subject) ?? claimedSource(called, message, caller.subject);
             if (claim === undefined) pass(withProvenName(message, provenName(caller)));
             else refuse(claim);
           },
@@ -71,6 +73,12 @@ function claimedNode(message: unknown, { role, name }: Subject): string | undefi
     return `the certificate is that of ${name}, and the node calls itself ${report.value.name}`;
   const isOwnKind = (role === "agent" || role === "gateway") && kinds[role] === report.value.kind;
   return isOwnKind ? undefined : `the certificate of ${name} is for the role ${role}, and the node claims another one`;
+}
+
+/** Why an agent's evacuation is refused: it names another instance than the certificate. */
+function claimedSource(call: string, message: unknown, { name }: Subject): string | undefined {
+  if (call !== "baton.v1.EvacuationService/EvacuateSelf") return undefined;
+  return (message as EvacuateSelfRequest).source === name ? undefined : `${name} may evacuate only itself`;
 }
 
 function withProvenName(message: unknown, name: string | undefined): unknown {

@@ -8,7 +8,13 @@ import {
   type StopEvacuationRequest,
   type WatchEvacuationRequest,
 } from "../../gen/baton/v1/evacuation.ts";
-import { evacuationToProto, planToProto, readEvacuationOrder, readEvacuationQuery } from "../codec/evacuation-codec.ts";
+import {
+  evacuationToProto,
+  planToProto,
+  readEvacuationOrder,
+  readEvacuationQuery,
+  readOwnEvacuation,
+} from "../codec/evacuation-codec.ts";
 import { readId, readText } from "../codec/fields.ts";
 import { handlers, type OnBug, streamHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
@@ -31,6 +37,7 @@ export function evacuationService(api: EvacuationApi, onBug: OnBug): Service {
     {
       planEvacuation: answer(readEvacuationQuery, (query) => api.plan(query), planToProto),
       evacuate: answer(readEvacuationOrder, (order) => api.start(order), evacuationToProto),
+      evacuateSelf: answer(readOwnEvacuation, (order) => api.start(order), evacuationToProto),
       getEvacuation: answer(
         ({ id }: GetEvacuationRequest) => readId("id", id),
         (id) => api.get(id),

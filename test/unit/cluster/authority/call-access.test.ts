@@ -45,6 +45,7 @@ function reached(definition: ServiceDefinition): Service {
 const answer = Object.assign(new Error("reached"), { code: 12, details: "reached" });
 
 const methods = [...definitions, HealthService as ServiceDefinition].flatMap((definition) => Object.values(definition));
+const { evacuateSelf } = EvacuationServiceService;
 const reflection = Object.keys(callAccess).filter((call) => call.startsWith("grpc.reflection."));
 
 describe("the table of gRPC calls", () => {
@@ -78,12 +79,15 @@ describe("the table of gRPC calls", () => {
     return dial(HealthClient, server.endpoints[0] ?? "", {}, identity);
   }
 
-  async function call(role: CallerRole, path: string): Promise<string> {
+  async function call(role: CallerRole, path: string, name = `the-${role}`): Promise<string> {
     const client = clients.get(role);
     if (client === undefined) throw new Error(`no client for ${role}`);
     return await new Promise((resolve) => {
-      const empty = (): Buffer => Buffer.alloc(0);
-      const stream = client.makeBidiStreamRequest(path, empty, (bytes) => bytes, new Metadata());
+      const request = (): Buffer =>
+        path === evacuateSelf.path
+          ? evacuateSelf.requestSerialize({ source: name, withinMs: 0, idempotencyKey: "", requestedBy: "" })
+          : Buffer.alloc(0);
+      const stream = client.makeBidiStreamRequest(path, request, (bytes) => bytes, new Metadata());
       stream.once("error", (error) => resolve(fromServiceError(error).code));
       stream.once("data", () => {
         resolve("answered");
@@ -100,6 +104,10 @@ describe("the table of gRPC calls", () => {
   it("has every call that a server of baton offers, and no other", () => {
     const offered = methods.map(({ path }) => path.slice(1));
     expect(Object.keys(callAccess).toSorted()).toEqual([...offered, ...reflection].toSorted());
+  });
+
+  it("refuses an agent that evacuates another instance", async () => {
+    expect(await call("agent", evacuateSelf.path, "another")).toBe("ACCESS_DENIED");
   });
 
   const cells = Object.entries(callAccess).flatMap(([name, roles]) =>

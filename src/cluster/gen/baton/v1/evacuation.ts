@@ -125,6 +125,15 @@ export interface EvacuateRequest {
   undo: boolean;
 }
 
+export interface EvacuateSelfRequest {
+  source: string;
+  /** The remaps cut their last connections gradually before this time has passed. At most an hour. */
+  withinMs: number;
+  /** As in EvacuateRequest, but each instance has its own keys. */
+  idempotencyKey: string;
+  requestedBy: string;
+}
+
 export interface EvacuationMove {
   address: string;
   target: string;
@@ -602,6 +611,97 @@ export const EvacuateRequest: MessageFns<EvacuateRequest> = {
     message.idempotencyKey = object.idempotencyKey ?? "";
     message.requestedBy = object.requestedBy ?? "";
     message.undo = object.undo ?? false;
+    return message;
+  },
+};
+
+function createBaseEvacuateSelfRequest(): EvacuateSelfRequest {
+  return { source: "", withinMs: 0, idempotencyKey: "", requestedBy: "" };
+}
+
+export const EvacuateSelfRequest: MessageFns<EvacuateSelfRequest> = {
+  encode(message: EvacuateSelfRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.source !== "") {
+      writer.uint32(10).string(message.source);
+    }
+    if (message.withinMs !== 0) {
+      writer.uint32(16).uint32(message.withinMs);
+    }
+    if (message.idempotencyKey !== "") {
+      writer.uint32(26).string(message.idempotencyKey);
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(34).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EvacuateSelfRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEvacuateSelfRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.source = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.withinMs = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.idempotencyKey = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<EvacuateSelfRequest>, I>>(base?: I): EvacuateSelfRequest {
+    return EvacuateSelfRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<EvacuateSelfRequest>, I>>(object: I): EvacuateSelfRequest {
+    const message = createBaseEvacuateSelfRequest();
+    message.source = object.source ?? "";
+    message.withinMs = object.withinMs ?? 0;
+    message.idempotencyKey = object.idempotencyKey ?? "";
+    message.requestedBy = object.requestedBy ?? "";
     return message;
   },
 };
@@ -1222,6 +1322,19 @@ export const EvacuationServiceService = {
     responseSerialize: (value: Evacuation): Buffer => Buffer.from(Evacuation.encode(value).finish()),
     responseDeserialize: (value: Buffer): Evacuation => Evacuation.decode(value),
   },
+  /**
+   * Evacuates an instance that is about to shut down. An agent may name only its own instance, and chooses neither
+   * targets nor a policy. It follows the evacuation by repeating the call.
+   */
+  evacuateSelf: {
+    path: "/baton.v1.EvacuationService/EvacuateSelf" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: EvacuateSelfRequest): Buffer => Buffer.from(EvacuateSelfRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): EvacuateSelfRequest => EvacuateSelfRequest.decode(value),
+    responseSerialize: (value: Evacuation): Buffer => Buffer.from(Evacuation.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Evacuation => Evacuation.decode(value),
+  },
   getEvacuation: {
     path: "/baton.v1.EvacuationService/GetEvacuation" as const,
     requestStream: false as const,
@@ -1274,6 +1387,11 @@ export interface EvacuationServiceServer extends UntypedServiceImplementation {
    * evacuation whose remaps have not all started, the call returns it if it is the same, and replaces it otherwise.
    */
   evacuate: handleUnaryCall<EvacuateRequest, Evacuation>;
+  /**
+   * Evacuates an instance that is about to shut down. An agent may name only its own instance, and chooses neither
+   * targets nor a policy. It follows the evacuation by repeating the call.
+   */
+  evacuateSelf: handleUnaryCall<EvacuateSelfRequest, Evacuation>;
   getEvacuation: handleUnaryCall<GetEvacuationRequest, Evacuation>;
   listEvacuations: handleUnaryCall<ListEvacuationsRequest, ListEvacuationsResponse>;
   /** Sends the evacuation now, then again after changes, until it has ended. */
@@ -1314,6 +1432,25 @@ export interface EvacuationServiceClient extends Client {
   ): ClientUnaryCall;
   evacuate(
     request: EvacuateRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Evacuation) => void,
+  ): ClientUnaryCall;
+  /**
+   * Evacuates an instance that is about to shut down. An agent may name only its own instance, and chooses neither
+   * targets nor a policy. It follows the evacuation by repeating the call.
+   */
+  evacuateSelf(
+    request: EvacuateSelfRequest,
+    callback: (error: ServiceError | null, response: Evacuation) => void,
+  ): ClientUnaryCall;
+  evacuateSelf(
+    request: EvacuateSelfRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Evacuation) => void,
+  ): ClientUnaryCall;
+  evacuateSelf(
+    request: EvacuateSelfRequest,
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Evacuation) => void,

@@ -1,0 +1,49 @@
+/** Lets the coordinators move this instance's addresses away. It acts with the agent's certificate. */
+import { agentConfigSchema } from "../../../src/agent/config.ts";
+import { Identity } from "../../../src/cluster/authority/identity.ts";
+import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
+import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
+import { type Evacuation, isOpen } from "../../../src/core/api/evacuation.ts";
+import { loadConfig } from "../../../src/runtime/config.ts";
+import { exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { agentFile, type FloatingOptions } from "../floating/host-config.ts";
+import type { Shell } from "../shell.ts";
+
+const pollMs = 500;
+/** A cluster that does not answer delays the shutdown by this much. */
+const firstAnswerMs = 10_000;
+
+export async function evacuateSelf(shell: Shell, withinMs: number, options: FloatingOptions): Promise<void> {
+  const { terminal, clock, idempotencyKey } = shell;
+  const loaded = loadConfig(agentConfigSchema, agentFile(options), {});
+  if (!loaded.ok) throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"));
+  const { name, coordinators: named, identity: identityFile } = loaded.value;
+  const identity = identityFile === undefined ? undefined : Identity.read(identityFile);
+  useIdentity(identity);
+  const learnt = identity === undefined ? [] : knownEndpoints(identity).all("coordinators");
+  const signal = clock.timeout(withinMs, shell.signal);
+  using coordinators = new BatonClient([...learnt, ...named], { signal, requestedBy: name });
+  const request = { source: name, withinMs, idempotencyKey };
+  const shown = new Set<string>();
+  let evacuation: Evacuation | undefined;
+  try {
+    do {
+      if (evacuation !== undefined) await clock.sleep(pollMs, signal);
+      evacuation = await coordinators.evacuateSelf(request, evacuation ? {} : { timeoutMs: firstAnswerMs });
+      for (const { address, target, state, error } of evacuation.moves) {
+        const line = `${address} to ${target}: ${state}${error ? ` (${error.message})` : ""}`;
+        if (!shown.has(line)) terminal.lines([[line]]);
+        shown.add(line);
+      }
+    } while (isOpen(evacuation));
+  } catch (error) {
+    if (!(error instanceof Error && error.name === "TimeoutError")) throw error;
+  }
+  if (evacuation === undefined) throw new CommandFailed(exitCodes.unreachable, "no leading coordinator has answered");
+  if (evacuation.phase !== "completed")
+    throw new CommandFailed(exitCodes.failed, `evacuation ${evacuation.id} is not completed, but ${evacuation.phase}`);
+  const back = `${name} is evacuated. To bring its addresses back: baton evacuate ${name} --undo`;
+  terminal.lines([[evacuation.moves.length === 0 ? `${name} has no address to evacuate.` : back]]);
+}

@@ -1,0 +1,22 @@
+/** The agent's part in a handover. */
+import { vrrpTable } from "../../host/dataplane/floating/vrrp-rules.ts";
+import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { listObjects } from "../../host/kernel/nftables/nft-objects.ts";
+import { setVrrpRules } from "../movers/keepalived.ts";
+import { HandoverFile, isOfThisBoot } from "./record.ts";
+
+/**
+ * Ends a handover that a reboot has undone. Restores the rules for keepalived after a firewall has removed them, and removes
+ * those that a saved firewall has loaded.
+ */
+export function keepHandover(directory: { readonly stateDirectory: string }, netfilter: NetlinkSocket): void {
+  const file = new HandoverFile(directory);
+  const record = file.read();
+  if (record !== undefined && record.mover !== "commands" && !isOfThisBoot(record)) file.remove();
+  // A command may change the file meanwhile. It does so before it changes the rules.
+  let hasRules = listObjects(netfilter, vrrpTable).chains.length > 0;
+  while (hasRules !== (file.read()?.mover === "keepalived")) {
+    hasRules = !hasRules;
+    setVrrpRules(hasRules);
+  }
+}

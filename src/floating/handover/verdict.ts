@@ -1,0 +1,62 @@
+/** Decides whether this host may give up its addresses. Pure. */
+import type { Trouble } from "../peer-paths.ts";
+import type { PeerReadiness, Readiness } from "../planned/readiness.ts";
+import type { Service } from "../planned/wish.ts";
+
+export interface Objection extends Trouble {
+  /** The host gives up its wish if the objection still holds this long after the announcement. */
+  readonly patienceMs: number;
+}
+
+const answerMs = 15_000;
+/** A peer that has just resumed or started needs a moment to say so. */
+const settledMs = 3_000;
+
+/**
+ * Undefined if the host may go on. Any peer that stays may get an address, so each of them must be ready.
+ * @param lacksTooMuch whether a peer that does not listen at some services must not get their address
+ */
+export function objectionTo(
+  { isPrepared, peers }: Readiness,
+  lacksTooMuch: (peer: PeerReadiness) => boolean,
+): Objection | undefined {
+  for (const ofAddress of Map.groupBy(peers, ({ address }) => address).values()) {
+    const alive = ofAddress.filter(({ trouble }) => trouble === undefined);
+    const trouble = ofAddress[0]?.trouble;
+    if (alive.length === 0 && trouble !== undefined) return { ...trouble, patienceMs: settledMs };
+    const staying = alive.filter(({ wantsToDrain }) => !wantsToDrain);
+    if (staying.length === 0)
+      return {
+        found: `${alive.map(({ peer }) => peer).join(", ")} is drained, or has begun to drain`,
+        next: "run  baton floating resume  there when it is ready, and try again",
+        patienceMs: alive.every(({ goesFirst }) => goesFirst) ? settledMs : 3 * settledMs,
+      };
+    const late =
+      alive.find((peer) => !peer.isPrepared) ?? staying.find((peer) => !peer.isOlder && peer.unanswered.length > 0);
+    if (late !== undefined || !isPrepared) {
+      const found = `baton's agent on ${isPrepared ? late?.peer : "this host"} has not prepared the drain`;
+      return { found, next: "start or restart that agent; if it runs, read its log", patienceMs: answerMs };
+    }
+    const lacking = staying.find((peer) => peer.missing.length > 0 && lacksTooMuch(peer));
+    if (lacking !== undefined) {
+      const next = "start the server there, or leave the port out with  baton floating add --except";
+      return { found: lackText(lacking), next, patienceMs: 0 };
+    }
+  }
+  return undefined;
+}
+
+/** What the operator should know although the host goes on. */
+export function warningsOf({ peers }: Readiness): string[] {
+  const warnings = peers.flatMap((each) => {
+    if (each.trouble !== undefined) return each.trouble.found;
+    if (each.isOlder) return `${each.peer} has an earlier version of baton, which does not say where it listens`;
+    return each.missing.length > 0 && !each.wantsToDrain ? lackText(each) : [];
+  });
+  return [...new Set(warnings)];
+}
+
+function lackText({ peer, address, missing }: PeerReadiness): string {
+  const portOf = ({ protocol, port }: Service): string => `${protocol}/${port}`;
+  return `${peer} does not listen at ${missing.map(portOf).join(", ")} of ${address}`;
+}

@@ -1,0 +1,61 @@
+/** Pairs and commands for the tests of `baton floating drain`. */
+import { appendFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect } from "vitest";
+import { repositoryRoot } from "../../check/files.ts";
+import type { Lan } from "./lan.ts";
+import { type Site, withinMs } from "./site.ts";
+import { Traffic } from "./traffic.ts";
+
+let commands = 0;
+
+/** keepalived runs on all hosts. lb1 holds the address, and has the connections of the group `old`. */
+export async function startPair(lan: Lan, { keep = "all", more = "" } = {}): Promise<Traffic> {
+  for (const [index, host] of lan.hosts.entries()) {
+    lan.startKeepalived(host, 150 - 50 * index, more);
+    if (more === "nopreempt") await lan.untilHeldBy("lb1");
+  }
+  await Promise.all([lan.install("--keep", keep), ...lan.hosts.map((host) => lan.serve(host, { bound: true }))]);
+  await lan.untilHeldBy("lb1");
+  const traffic = new Traffic(lan, { udp: false });
+  await traffic.open("old", "lb1");
+  return traffic;
+}
+
+export function configure(site: Site, host: string, yaml: string): void {
+  appendFileSync(join(site.directory(host), "agent.yaml"), yaml);
+}
+
+export interface RunningDrain {
+  prints(pattern: RegExp): Promise<void>;
+  kill(signal: NodeJS.Signals): Promise<void>;
+}
+
+export function startDrain(site: Site, host: string): RunningDrain {
+  const name = `drain-${commands++}`;
+  site.start(name, host, join(repositoryRoot, "bin/baton"), "floating", "drain", "--directory", site.directory(host));
+  return {
+    prints: async (pattern) => await expect.poll(() => site.log(name), { timeout: withinMs }).toMatch(pattern),
+    kill: (signal) => site.kill(name, signal),
+  };
+}
+
+/** Returns when a peer has the address. */
+export async function handOver(site: Site, host: string): Promise<RunningDrain> {
+  const drain = startDrain(site, host);
+  await drain.prints(/has taken \S+ over/);
+  return drain;
+}
+
+export async function resume(site: Site, host: string): Promise<void> {
+  expect(await site.floating(host, "resume", "--json")).toMatchObject({ code: 0, stdout: '{"resumed":true}\n' });
+}
+
+/** How many SYNs the clients have repeated. */
+export function repeatedSyns(site: Site): number {
+  const at = (client: string) =>
+    Number(/SynRetrans +(\d+)/.exec(site.sh(client, "nstat -asz TcpExtTCPSynRetrans"))?.[1]);
+  return at("near") + at("far");
+}
+
+export const failure = (code: number, stderr: RegExp) => ({ code, stderr: expect.stringMatching(stderr) });

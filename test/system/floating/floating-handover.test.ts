@@ -1,0 +1,55 @@
+/** `baton floating drain` and `resume` with an unchanged keepalived. Each test begins with lb1 as the holder. */
+import { beforeAll, expect, it } from "vitest";
+import { failure, handOver, resume, startPair } from "./draining.ts";
+import { Lan } from "./lan.ts";
+import { withinMs } from "./site.ts";
+import type { Traffic } from "./traffic.ts";
+
+let lan: Lan;
+let traffic: Traffic;
+
+beforeAll(async () => {
+  lan = new Lan(4);
+  traffic = await startPair(lan);
+  return () => lan[Symbol.asyncDispose]();
+});
+
+const tables = (): string => lan.sh("lb1", "nft list tables");
+
+it("refuses while the peer does not listen at a port in use", async () => {
+  const script = `require("node:net").createServer().listen(443, "${lan.address}", () => console.log("ready"))`;
+  lan.start("extra", "lb1", process.execPath, "-e", script);
+  await expect.poll(() => lan.log("extra"), { timeout: withinMs }).toContain("ready");
+  expect(await lan.floating("lb1", "drain")).toMatchObject(failure(3, /10.0.1.12 does not listen at tcp\/443 of/));
+  expect(lan.holds("lb1")).toBe(true);
+  await lan.kill("extra", "SIGKILL");
+});
+
+it("hands the address over, stays drained through Ctrl-C and a firewall's restart, and resumes (Z1)", async () => {
+  await traffic.visit(100);
+  const drain = await handOver(lan, "lb1");
+  await traffic.open("at the peer", "lb2");
+  await traffic.endVisits();
+  await drain.kill("SIGINT");
+  await drain.prints(/This host stays drained.*baton floating resume/s);
+  lan.sh("lb1", "nft flush ruleset");
+  await expect.poll(tables, { timeout: withinMs }).toContain("baton_vrrp");
+  await traffic.close("old");
+  expect(await lan.floating("lb1", "drain")).toMatchObject({ code: 0, stdout: expect.stringMatching(/is free\.\n$/) });
+  expect(await lan.floating("lb2", "drain")).toMatchObject(failure(3, /10.0.1.11 is drained/));
+  expect((await lan.floating("lb1", "list")).stdout).toContain("This host is drained");
+  await resume(lan, "lb1");
+  await lan.untilHeldBy("lb1");
+  await traffic.close("at the peer");
+  expect(tables()).not.toContain("baton_vrrp");
+});
+
+it("takes the address back when the agent is killed and the peer dies (Z13)", async () => {
+  await traffic.open("kept", "lb1");
+  const drain = await handOver(lan, "lb1");
+  await lan.kill("agent-lb1", "SIGKILL");
+  lan.sh("switch", "ip link set to-lb2 nomaster");
+  await drain.prints(/has undone the drain.*no peer holds 10.0.1.100 any more/s);
+  expect(lan.holds("lb1")).toBe(true);
+  await traffic.close("kept");
+});
