@@ -1,7 +1,8 @@
 /** Follows the page of an edge on two empty hosts like real ones. The commands and settings come from the pages themselves. */
 import { spawn } from "node:child_process";
-import { appendFileSync } from "node:fs";
+import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { expect } from "vitest";
+import { parseDocument } from "yaml";
 import { runCommand } from "../../services/lab/command.ts";
 import { providerEnvironment } from "../../services/lab/foreign/provider.ts";
 import { configure, untilReady } from "../../services/lab/lab.ts";
@@ -24,6 +25,8 @@ export interface EdgePage {
   readonly reachedAt?: string;
   /** The network's own services. */
   readonly services: readonly Omit<Service, "name">[];
+  /** If the page asks for another one than `init` and `join` find. */
+  privateAddress?(host: string): string;
   /** What the reader has before baton. */
   prepare?(cluster: TypedCluster): Promise<void>;
   /** What else happens at an instance: while it holds the address, and during the drain. */
@@ -70,7 +73,10 @@ export async function followPage(page: EdgePage): Promise<void> {
   cluster.start("vm-a", first);
   await cluster.join("vm-b", first.joins[0]?.command ?? "");
   for (const host of instances) {
-    appendFileSync(cluster.at(host, "agent.yaml"), blockWith("docs/edges.md", "rehearsalPort"));
+    const file = cluster.at(host, "agent.yaml");
+    const settings = parseDocument(readFileSync(file, "utf8") + blockWith("docs/edges.md", "rehearsalPort"));
+    if (page.privateAddress) settings.set("privateAddresses", [page.privateAddress(host)]);
+    writeFileSync(file, settings.toString());
     await cluster.restart(host, "agent");
   }
   for (const { text, place } of commandsOf(pageAt(path))) {
@@ -84,11 +90,16 @@ export async function followPage(page: EdgePage): Promise<void> {
   await page.disturb?.(cluster, "vm-a");
   await cluster.expectAlive("old", "vm-a");
 
-  const remap = [...wordsOf(blockWith("docs/lan.md", "baton remap")), "--yes"];
+  // The rehearsal's UDP flows would hold the drain for minutes.
+  const remap = [...wordsOf(blockWith("docs/lan.md", "baton remap")), "--yes", "--udp-idle", "5s", "--linger", "2s"];
   let remapped: Promise<unknown> | undefined;
-  const { kinds } = await rehearsed(cluster.inside("client1"), [reachedAt], () => {
-    remapped = cluster.done("vm-a", remap, { timeoutMs: 5 * waitMs }).catch((error: unknown) => error);
-  });
+  const { kinds } = await rehearsed(
+    cluster.inside("client1"),
+    [reachedAt, ...(edge === "cloud" ? [] : ["--hold", "6s"])],
+    () => {
+      remapped = cluster.done("vm-a", remap, { timeoutMs: 5 * waitMs }).catch((error: unknown) => error);
+    },
+  );
   expect(
     kinds.filter(({ faults }) => faults.length > 0),
     cluster.logEnds(),

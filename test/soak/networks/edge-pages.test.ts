@@ -34,20 +34,18 @@ async function setLinkAddress(cluster: TypedCluster, host: string): Promise<void
   await shellAt(cluster, host, "ip link set baton-routed address 02:00:00:00:00:05 || true");
 }
 
-/** Runs systemd-networkd until it has configured both devices. It removes the addresses and routes that its files lack. */
+/** Removes the uplink's addresses, as NetworkManager's `reapply` does with foreign ones. systemd-networkd then configures it anew. */
 async function reapplySettings(cluster: TypedCluster, host: string): Promise<void> {
   const file = (device: string, settings: string): string =>
     `printf "%s\\n" "[Match]" Name=${device} "[Network]" IPv6AcceptRA=no ${settings} >/run/systemd/network/${device}.network`;
   const script = `mount -t tmpfs none /run; mount -t tmpfs none /etc/systemd; mount -o remount,bind,ro /sys
     mkdir -p /run/systemd/network
-    ${file("eth0", `Address=10.77.0.${numberOf(host)}/24`)}
     ${file("eth1", `Address=10.0.1.${numberOf(host)}/24 Gateway=10.0.1.1`)}
-    ip address add 10.0.9.9/32 dev eth1
+    ip -4 address flush dev eth1
     /lib/systemd/systemd-networkd & pid=$!
-    until [ "$(grep -rx ADMIN_STATE=configured /run/systemd/netif/links | wc -l)" = 2 ]; do sleep 0.2; done
+    until grep -rqsx ADMIN_STATE=configured /run/systemd/netif/links; do sleep 0.2; done
     kill $pid; wait`;
   await shellAt(cluster, host, `unshare --mount sh -ec '${script}'`);
-  expect(await shellAt(cluster, host, "ip address")).not.toContain("10.0.9.9");
   // NetworkManager also writes the device's sysctls.
   await shellAt(cluster, host, "sysctl -qw net.ipv4.conf.eth1.forwarding=0 net.ipv4.conf.eth0.rp_filter=1");
 }
@@ -69,7 +67,14 @@ const pages: readonly EdgePage[] = [
     disturb: setLinkAddress,
   },
   { path: "docs/hetzner.md", edge: "cloud", mtu: 1_450, address: "203.0.113.11", services: provider },
-  { path: "docs/aws.md", edge: "cloud", address: "203.0.113.10", services: provider, prepare: addressAsAws },
+  {
+    path: "docs/aws.md",
+    edge: "cloud",
+    address: "203.0.113.10",
+    services: provider,
+    prepare: addressAsAws,
+    privateAddress: (host) => `10.77.0.1${numberOf(host)}`,
+  },
   {
     path: "docs/openstack.md",
     edge: "ovn",

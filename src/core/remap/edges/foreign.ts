@@ -52,8 +52,9 @@ function refusals({ name }: AddressEdge, { policy, source, target, world }: Prop
 
 /** A network that needs a tunnel filters each machine's packets. Its firewall has missed what has passed the holder. */
 function returnRemarks({ tunnel }: AddressEdge, { target, remaps }: Proposal): string[] {
+  if (tunnel !== true) return [];
   const owners = remapsInForce(remaps).flatMap((state) => drainingOwners(remaps, state));
-  if (tunnel !== true || !owners.some(({ owner }) => owner === target)) return [];
+  if (!owners.some(({ owner }) => owner === target)) return [];
   return [
     `${target} still drains, and its connections hang if the provider's firewall checks TCP windows: let the drain end first, or test the network with  baton rehearse --return`,
   ];

@@ -83,3 +83,24 @@ it.each([
     });
   },
 );
+
+it("a return to an instance that still drains gets a warning on a network that filters each machine", () => {
+  const { record } = remap("vm-a", "vm-b", 1n, "flip");
+  const away = {
+    record: { ...record, id: "r1", phase: { kind: "draining" }, owners: [{ remap: "r1", owner: "vm-a" }] },
+  };
+  const remaps = { base: { generation: 2n }, flipped: [away] };
+  const remarks = (target: string, network: { tunnel?: true }): string[] => {
+    const proposal = {
+      address,
+      source: "vm-b",
+      target,
+      policy: { follow: true },
+      world: { agents: new Map() },
+      remaps,
+    };
+    return announcingEdge({ name: "lan", onHost: true, ...network }, "lan").remarks(proposal as unknown as Proposal);
+  };
+  expect(remarks("vm-a", { tunnel: true })).toEqual([expect.stringContaining("checks TCP windows")]);
+  expect([...remarks("vm-c", { tunnel: true }), ...remarks("vm-a", {})]).toEqual([]);
+});
