@@ -1,5 +1,7 @@
 /** Runs a walkthrough on fresh Debian hosts: containers with systemd, in the network of a lab that has no services. */
-import { spawn } from "node:child_process";
+import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { promisify } from "node:util";
+import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -44,7 +46,21 @@ export async function performOnHosts(
   }
 }
 
-async function boot({ root, share }: Files, host: Host): Promise<Terminal> {
+/** The files of a Debian with systemd and these further packages. Later runs use them again. */
+export async function debianWith(name: string, suite: string, further: string): Promise<string> {
+  const root = `/var/tmp/baton-debian/${name}-${suite}`;
+  if (existsSync(root)) return root;
+  const fresh = `${root}.new`;
+  rmSync(fresh, { recursive: true, force: true });
+  mkdirSync(fresh, { recursive: true });
+  const packages = `--include=systemd-sysv,dbus,netbase,iproute2,iputils-ping,nftables,${further}`;
+  const options = ["--quiet", "--variant=apt", "--dpkgopt=force-unsafe-io", packages];
+  await promisify(execFile)("unshare", ["--mount", "mmdebstrap", ...options, suite, fresh]);
+  renameSync(fresh, root);
+  return root;
+}
+
+export async function boot({ root, share }: Files, host: Pick<Host, "name" | "namespace">): Promise<Terminal> {
   const script = [join(import.meta.dirname, "boot.sh"), root, share, host.namespace, host.name];
   const container = spawn("unshare", ["--mount", "sh", ...script], { stdio: ["pipe", "pipe", "inherit"] });
   const ended = once(container, "exit");

@@ -1,12 +1,12 @@
 /** The commands that baton advises, on hosts with systemd and the firewalld of Debian 12 and 13. Needs Debian's mirror. */
 import { execFile } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { beforeAll, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
-import { performOnHosts } from "../../walkthrough/hosts.ts";
+import { debianWith, performOnHosts } from "../../walkthrough/hosts.ts";
 import { exits, on, retry, run, type Step, start } from "../../walkthrough/step.ts";
 
 const timeout = 20 * 60_000;
@@ -70,23 +70,12 @@ const steps: readonly Step[] = [
   ...echoes("tunnelled"),
 ];
 
-/** The files of a Debian with firewalld. Later runs use them again. */
-async function rootOf(suite: string): Promise<string> {
-  const root = `/var/tmp/baton-debian/firewalld-${suite}`;
-  if (existsSync(root)) return root;
-  const fresh = `${root}.new`;
-  rmSync(fresh, { recursive: true, force: true });
-  mkdirSync(fresh, { recursive: true });
-  const packages = "--include=systemd-sysv,dbus,netbase,iproute2,iputils-ping,nftables,firewalld";
-  const options = ["--quiet", "--variant=apt", "--dpkgopt=force-unsafe-io", packages];
-  await execute("unshare", ["--mount", "mmdebstrap", ...options, suite, fresh]);
-  renameSync(fresh, root);
-  return root;
-}
-
 it.each(["trixie", "bookworm"])(
   "the advised commands let a gateway and a target forward on %s",
   { timeout },
   async (suite) =>
-    performOnHosts({ root: await rootOf(suite), share }, steps, { name: "baton-t-firewalld", mtu: 1600 }),
+    performOnHosts({ root: await debianWith("firewalld", suite, "firewalld"), share }, steps, {
+      name: "baton-t-firewalld",
+      mtu: 1600,
+    }),
 );

@@ -62,7 +62,7 @@ describe("the upgrade of a fleet (V7)", { timeout: 600_000 }, () => {
   it("works as a loop", () => expectUpgrade("sh", "-c", blockWith("docs/fleet.md", "for host in")));
 
   it("works as an Ansible play", async () => {
-    writeFileSync(join(directory, "play.yaml"), blockWith("docs/fleet.md", "serial: 1"));
+    writeFileSync(join(directory, "play.yaml"), blockWith("docs/fleet.md", "delegate_to"));
     const variables = { upgrade: "ssh {{ inventory_hostname }}", ansible_python_interpreter: "/usr/bin/python3" };
     const inventory = ["--inventory", hosts.join()];
     await expectUpgrade("ansible-playbook", ...inventory, "--extra-vars", JSON.stringify(variables), "play.yaml");

@@ -6,7 +6,6 @@
 import { sleep } from "../../../../src/runtime/retry.ts";
 import type { OpenLab } from "../../directory.ts";
 import { createLab, hostOf, rebootHost, serviceOf } from "../../lab.ts";
-import { LabError } from "../../lab-error.ts";
 import { defaultOptions, type LabEdge } from "../../options.ts";
 import { addCommands } from "../../pair/configuration.ts";
 import { untilHeldBy } from "../../pair/holder.ts";
@@ -18,7 +17,7 @@ import type { Screen } from "../screen.ts";
 import { connectionSets, faultsOf, type Move, moves, udpFlows } from "./outcome.ts";
 import { address, MeasuredPair } from "./pair.ts";
 import { comparisonLines } from "./text.ts";
-import { runWait, waitArguments } from "./wait.ts";
+import { runDrain, drainArguments } from "./drain.ts";
 
 const names = { alone: "baton-demo-alone", withBaton: "baton-demo-floating" } as const;
 /** How long the connections carry traffic before a move, and after it. */
@@ -31,12 +30,13 @@ async function together<T>(steps: readonly Promise<T>[]): Promise<T[]> {
   return await Promise.all(steps);
 }
 
+/** Returns the drain's report. */
 async function upgrade(
   alone: MeasuredPair,
   withBaton: MeasuredPair,
   screen: Screen,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<readonly string[]> {
   const onBoth = async (step: (pair: MeasuredPair) => Promise<void>): Promise<void> => {
     await together([step(alone), step(withBaton)]);
     signal.throwIfAborted();
@@ -56,32 +56,30 @@ async function upgrade(
   await open(away);
 
   screen.title(`\n${away.title}`);
-  await onBoth(({ lab }) => stopService(lab, serviceOf(lab, `keepalived-${away.from}`), signal));
+  screen.say(`  Without baton, keepalived stops. With it: ${away.from}# baton ${drainArguments.join(" ")}`);
+  const [counted, output] = [Promise.withResolvers<void>(), [] as string[]];
+  const onLine = (line: string): void => {
+    screen.say(`    ${line}`);
+    output.push(line);
+    if (line.startsWith("by port")) counted.resolve();
+  };
+  const draining = runDrain(withBaton.lab, away.from, onLine, signal);
+  await together([
+    stopService(alone.lab, serviceOf(alone.lab, `keepalived-${away.from}`), signal),
+    Promise.race([counted.promise, draining]),
+  ]);
   await arrive(away);
   await open(back);
-
-  screen.title(`\n${away.from}# baton ${waitArguments.join(" ")}`);
-  const counted = Promise.withResolvers<void>();
-  const waiting = runWait(
-    withBaton.lab,
-    away.from,
-    (line) => {
-      screen.say(`  ${line}`);
-      counted.resolve();
-    },
-    signal,
-  );
-  await Promise.race([counted.promise, waiting]);
   screen.say(`  (The client ends its connections to ${away.from}. A UDP flow counts for ${udpIdleMs / 1000} s more.)`);
   await onBoth((pair) => pair.close(away));
-  const code = await waiting;
-  if (code !== 0) throw new LabError(`baton floating wait failed with exit code ${code}`);
+  await draining;
 
   screen.title(`\n${back.title}`);
   await onBoth(({ lab }) => rebootHost(lab, hostOf(lab, back.to), true, signal));
   await arrive(back);
   await sleep(trafficMs, signal);
   await onBoth((pair) => pair.close(back));
+  return output.filter((line) => line.includes(" kept, "));
 }
 
 /** Returns the exit code. */
@@ -97,9 +95,11 @@ export async function runFloatingDemo(screen: Screen, signal: AbortSignal): Prom
   await using withBaton = new MeasuredPair(await labs[1]);
   for (const host of pairHosts)
     for (const args of addCommands(withBaton.lab.plan, host)) screen.say(`  ${host}# baton ${args.join(" ")}`);
-  await upgrade(alone, withBaton, screen, signal);
+  const report = await upgrade(alone, withBaton, screen, signal);
   const outcomes = await Promise.all([alone.finish(), withBaton.finish()]);
   const faults = faultsOf(...outcomes);
   screen.print((paint) => comparisonLines(...outcomes, faults, paint));
+  screen.title("\nThe drain's report");
+  for (const line of report) screen.say(`  ${line}`);
   return faults.length === 0 ? 0 : 1;
 }

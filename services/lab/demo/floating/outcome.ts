@@ -4,7 +4,7 @@ import type { DatagramSummary, Kind, KindSummary, Visit } from "../../traffic/pr
 
 /** Each move has the connections that the former holder accepted before it. */
 export const moves = [
-  { from: pairHosts[0], to: pairHosts[1], title: `keepalived stops on ${pairHosts[0]}` },
+  { from: pairHosts[0], to: pairHosts[1], title: `${pairHosts[0]} gives up the address` },
   { from: pairHosts[1], to: pairHosts[0], title: `${pairHosts[0]} reboots and takes the address back` },
 ] as const;
 export type Move = (typeof moves)[number];
