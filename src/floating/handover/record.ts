@@ -2,7 +2,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { networkIdentity } from "../../host/kernel/network-identity.ts";
+import { networkIdentity, systemBootId } from "../../host/kernel/network-identity.ts";
 import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
 import { moverKinds } from "../movers/mover.ts";
 
@@ -15,7 +15,7 @@ const recordSchema = z.object({
 
 export type HandoverRecord = z.infer<typeof recordSchema>;
 
-export const isOfThisBoot = ({ boot }: HandoverRecord): boolean => boot === networkIdentity();
+export const isOfThisBoot = ({ boot }: HandoverRecord): boolean => boot === networkIdentity(systemBootId());
 
 export class HandoverFile {
   readonly #file: string;
@@ -36,7 +36,10 @@ export class HandoverFile {
 
   /** Keeps the other fields. */
   update(fields: Omit<HandoverRecord, "boot">): void {
-    writeDurableFile(this.#file, `${JSON.stringify({ ...this.read(), ...fields, boot: networkIdentity() })}\n`);
+    writeDurableFile(
+      this.#file,
+      `${JSON.stringify({ ...this.read(), ...fields, boot: networkIdentity(systemBootId()) })}\n`,
+    );
   }
 
   remove(): void {

@@ -1,7 +1,7 @@
 /** The file with a host's last moves. The agent and the commands that cut both change it, and neither waits for the other. */
 import { renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { networkIdentity } from "../../host/kernel/network-identity.ts";
+import { networkIdentity, systemBootId } from "../../host/kernel/network-identity.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
 import { type History, historySchema, inBoot, type Look, type Move, type Observation, observe } from "./moves.ts";
 
@@ -20,7 +20,7 @@ export function lookTime(): Pick<Look, "atMs" | "uptimeMs"> {
 
 export class HistoryFile {
   readonly #path: string;
-  readonly #boot = networkIdentity();
+  readonly #boot = networkIdentity(systemBootId());
   readonly #warn: (message: string) => void;
   /** The last look at each address, without its time. */
   readonly #looks = new Map<string, string>();

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { ticketsMax } from "../../host/dataplane/floating/reports.ts";
-import { bootId } from "../../host/kernel/sysctl.ts";
+import { systemBootId } from "../../host/kernel/network-identity.ts";
 import { addressField } from "../../runtime/config-fields.ts";
 import { writeDurableFile } from "../../runtime/durable-file.ts";
 import { readRecord } from "./record.ts";
@@ -40,7 +40,7 @@ export class WishFile {
   /** A reboot withdraws the wish. */
   read(): Wish | undefined {
     const wish = readRecord(this.path, wishSchema);
-    if (wish?.phase !== "leaving" || wish.boot === bootId()) return wish;
+    if (wish?.phase !== "leaving" || wish.boot === systemBootId()) return wish;
     return { ...wish, phase: "returning", services: [], since: new Date(Date.now() - uptime() * 1_000).toISOString() };
   }
 
@@ -62,7 +62,7 @@ export class WishFile {
   }
 
   #write(fields: Omit<Wish, "since" | "boot">): Wish {
-    const wish = { ...fields, boot: bootId(), since: new Date().toISOString() };
+    const wish = { ...fields, boot: systemBootId(), since: new Date().toISOString() };
     writeDurableFile(this.path, `${JSON.stringify(wish)}\n`);
     return wish;
   }

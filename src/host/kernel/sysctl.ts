@@ -155,7 +155,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-export function bootId(): string {
+function bootId(): string {
   return readSysctl(bootIdPath) ?? "";
 }
 

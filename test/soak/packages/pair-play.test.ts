@@ -58,7 +58,10 @@ it("installs baton on a pair of slow hosts, and upgrades both while no connectio
   await traffic.visit(100);
 
   writeFileSync(join(share, "play.yaml"), blockWith("docs/fleet.md", "--from keepalived"));
-  writeFileSync(join(share, "hosts"), lan.hosts.map((host) => `${host} ansible_user=root ansible_host=${lan.own(host)}\n`).join(""));
+  writeFileSync(
+    join(share, "hosts"),
+    lan.hosts.map((host) => `${host} ansible_user=root ansible_host=${lan.own(host)}\n`).join(""),
+  );
   // In place of an upgrade: ends all connections of the host's server.
   const upgrade = "sh -c 'systemctl restart server && touch /upgraded'";
   const ssh = "-F none -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -i key";
