@@ -19,6 +19,7 @@ import { routesDirectly } from "../dataplane/nft/virtual-services.ts";
 import {
   createConntrack,
   deleteConntrack,
+  entryTimeouts,
   openConntrack,
   renewConntrack,
   streamConntrack,
@@ -123,6 +124,7 @@ export class IpvsEntries implements Disposable {
     const adopts = this.#kernel.ipvsWasUntracked();
     let added = 0;
     const [services, expiries, nowMs] = [listIpvsServices(), new Map<string, number>(), this.#clock.monotonicMs()];
+    const { established } = entryTimeouts();
     const match = (connection: IpvsConnection): void => {
       if (connection.original.destination !== own || !isTranslated(connection)) return;
       const entry = entries.get(keyOf(connection));
@@ -132,7 +134,7 @@ export class IpvsEntries implements Disposable {
         if (connection.protocol === "udp") expiries.set(keyOf(connection), expiryMs);
         // IPVS keeps a UDP flow that a drain has ended. It gets a new entry only after a further datagram.
         const isSilent = expiryMs - (this.#expiries.get(own)?.get(keyOf(connection)) ?? -Infinity) < expiryErrorMs;
-        if (!isSilent || entry !== undefined) this.#keepDirect(connection, entry);
+        if (!isSilent || entry !== undefined) this.#keepDirect(connection, entry, established);
         return;
       }
       // The flow's first packet went into a channel. IPVS can't add its translation to an entry that exists.
@@ -150,11 +152,13 @@ export class IpvsEntries implements Disposable {
     return added;
   }
 
-  #keepDirect(connection: IpvsConnection, entry: ConntrackRecord | undefined): void {
+  #keepDirect(connection: IpvsConnection, entry: ConntrackRecord | undefined, establishedSeconds: number): void {
     if ((connection.tcpState ?? "ESTABLISHED") !== "ESTABLISHED") return;
     if (entry === undefined || isUnanswered(entry)) {
       if (entry !== undefined) deleteConntrack(this.#conntrack, entry);
-      const [mark, timeoutSeconds] = [adoptedMark(this.#kernel.marks), connection.expiresSeconds];
+      const mark = adoptedMark(this.#kernel.marks);
+      // With less than the full timeout a connection would look idle.
+      const timeoutSeconds = connection.protocol === "tcp" ? establishedSeconds : connection.expiresSeconds;
       createConntrack(this.#conntrack, { ...connection, mark, timeoutSeconds, isAnswered: true });
     } else if (entry.tcpState === "ESTABLISHED" && (entry.timeoutSeconds ?? 0) < renewalSeconds)
       renewConntrack(this.#conntrack, entry, 2 * renewalSeconds);
