@@ -106,7 +106,7 @@ export class DirectorPair implements AsyncDisposable {
       const peers = at("outer", hostNumbers[host === "lb1" ? "lb2" : "lb1"]);
       const entries = floating.map((address, index) => ({ address, peers: [peers[index]] }));
       await this.machine.run(`
-echo '${stringify({ stateDirectory: `/run/${host}/state`, floating: entries })}' >/run/${host}/agent.yaml
+echo '${stringify({ name: host, stateDirectory: `/run/${host}/state`, floating: entries })}' >/run/${host}/agent.yaml
 ${startUnit("agent", host)} -p Type=notify baton agent --config /run/${host}/agent.yaml`);
     }
   }
