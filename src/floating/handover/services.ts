@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
+import { listIpvsServices } from "../../host/kernel/ipvs.ts";
 import { listTcpListeners, listTcpSockets, listUdpPorts } from "../../host/kernel/sockets/sock-diag.ts";
 import { type Census, countOf } from "../census.ts";
 import { listenersOf } from "../planned/listeners.ts";
@@ -13,11 +14,19 @@ const hostUdpPorts = [53, 67, 68, 111, 123, 161, 546, 547, 5353, 5355];
 const firstEphemeralPort = (): number =>
   Number.parseInt(readFileSync("/proc/sys/net/ipv4/ip_local_port_range", "utf8"), 10);
 
+function virtualPorts({ address }: FloatingAddress, protocol: Service["protocol"]): number[] {
+  return listIpvsServices().flatMap(({ service }) =>
+    "port" in service && service.address === address && service.protocol === protocol && service.port > 0
+      ? service.port
+      : [],
+  );
+}
+
 /** With `keep: planned`, baton learns UDP flows only during a drain. Until then, a UDP server counts in their place. */
 export function mayHaveConnections(census: Census, addresses: readonly FloatingAddress[]): boolean {
   const chosenFrom = firstEphemeralPort();
   const servesUdp = (entry: FloatingAddress): boolean =>
-    [...(listUdpPorts(census.diag, entry.address) ?? [])].some(
+    [...(listUdpPorts(census.diag, entry.address) ?? []), ...virtualPorts(entry, "udp")].some(
       (port) => port < chosenFrom && !hostUdpPorts.includes(port) && isFollowed(entry, "udp", port),
     );
   return (
@@ -49,7 +58,10 @@ export function servicesInUse(census: Census, addresses: readonly FloatingAddres
       original.destination === address ? original.destinationPort : [],
     );
     const ofUdp = udp.map(({ port }) => port).filter((port) => port < chosenFrom);
-    return [...at("tcp", [...own, ...passedOn]), ...at("udp", ofUdp)];
+    return [
+      ...at("tcp", [...own, ...passedOn, ...virtualPorts(entry, "tcp")]),
+      ...at("udp", [...ofUdp, ...virtualPorts(entry, "udp")]),
+    ];
   });
   return services
     .filter(listens)

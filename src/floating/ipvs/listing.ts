@@ -30,7 +30,10 @@ export function readIpvsLayout(addresses: readonly IpAddress[]): FloatingLayout[
   return services.length === 0 ? undefined : { services, isTracked: readSysctl(ipvsTrackingPath) === "1" };
 }
 
-/** The TCP connections that depend on this host, by floating address. */
+/**
+ * The TCP connections that depend on this host, by floating address. Linux 6.1 searches its table from the start for each page
+ * of the listing, so the time grows with the square of the table's size.
+ */
 export function listBalanced(
   census: IpvsCensus,
   addresses: readonly IpAddress[],

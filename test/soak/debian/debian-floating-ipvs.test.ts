@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import type { ListedAddress } from "../../system/floating/site.ts";
 import type { Conversations } from "../../system/translated/conversations.ts";
-import { DirectorPair, floating, type Host } from "./director-pair.ts";
+import { DirectorPair, floating, type Host, hosts } from "./director-pair.ts";
 import { stepMs } from "./machine.ts";
 import { installedSystem, packageUnderTest } from "./system.ts";
 
@@ -65,20 +65,30 @@ describe("a pair with virtual servers, with direct routing and with NAT", () => 
     await fresh.expectAnswers("not cut");
   });
 
-  it("leaves to the holder what the sync daemon has copied, and keeps the rest", async () => {
+  it("drains beside the sync daemon, and cuts only what the holder does not know", async () => {
     await pair.startSyncDaemons();
     const copied = await pair.open(["tcp"]);
     await pair.run("lb1", "until [ $(grep -c 'ESTABLISHED SYNC' /proc/net/ip_vs_conn_sync) = 4 ]; do sleep 0.5; done");
-    await expectCount("lb1", 0);
-    await pair.move("lb1");
+    const drain = pair.run("lb2", "baton floating drain --deadline 12s --on-deadline cut");
+    await Promise.race([drain, pair.untilHeldBy("lb1")]);
     const later = await pair.open(["tcp"]);
-    for (const group of [fresh, copied]) await group.expectAnswers("back");
-    await expectCount("lb2", 4);
-    expect(await pair.run("lb2", "baton floating wait --deadline 1s --on-deadline cut")).toMatch(
-      /8 connections were cut/,
-    );
+    for (const group of [fresh, copied]) await group.expectAnswers("drained");
+    expect(await drain).toMatch(/8 connections were cut/);
     await fresh.expectReset();
     for (const group of [copied, later]) await group.expectAnswers("not cut");
-    for (const group of [copied, later]) await group.close();
+    await pair.run("lb2", "baton floating resume");
+    await pair.untilHeldBy("lb2");
+    for (const group of [copied, later]) await group.expectAnswers("resumed");
+  });
+
+  it("loses its connections in a move without baton", async () => {
+    await pair.machine.run("systemctl stop agent-lb1 agent-lb2");
+    // The rule stops the sync daemon's messages.
+    const rules = "flush ruleset; table ip t { chain c { type filter hook input priority 0; udp dport 8848 drop; }; }";
+    for (const host of hosts) await pair.run(host, `nft '${rules}'`);
+    const group = await pair.open(["tcp"]);
+    await pair.move("lb1");
+    await group.say("moved");
+    await group.expectReset();
   });
 });

@@ -126,9 +126,9 @@ ${startUnit("agent", host)} -p Type=notify baton agent --config /run/${host}/age
         host,
         `sysctl -qw net.ipv4.vs.sync_threshold='1 0'
 sed -i 's/#lvs_sync_daemon/lvs_sync_daemon/' /run/${host}/keepalived.conf
-kill -HUP $(cat /run/${host}/main.pid)
-until ip maddress show dev eth1 | grep -q 224.0.0.81; do sleep 0.5; done`,
+kill -HUP $(cat /run/${host}/main.pid)`,
       );
+    await this.machine.run("until pgrep ^ipvs-m && pgrep ^ipvs-b; do sleep 0.5; done");
   }
 
   [Symbol.asyncDispose](): Promise<void> {
