@@ -104,7 +104,10 @@ function remapMethods(fake: FakeCluster, unary: Unary, asked: Asked[], bugs: unk
   return {
     createRemap: unary("createRemap", () => fresh({})),
     getRemap: unary("getRemap", fresh),
-    listRemaps: unary("listRemaps", () => ({ remaps: [fresh({ id: "r2" }), fresh({ id: "r1" })], nextPageToken: "" })),
+    listRemaps: unary("listRemaps", ({ openOnly }: { readonly openOnly: boolean }) => {
+      const hasEnded = fake.watched?.at(-1)?.phase === "completed";
+      return { remaps: openOnly && hasEnded ? [] : [fresh({ id: "r2" }), fresh({ id: "r1" })], nextPageToken: "" };
+    }),
     abortRemap: unary("abortRemap", () => fresh({ id: "remap-back" })),
     cutRemap: unary("cutRemap", fresh),
     releaseRemap: unary("releaseRemap", fresh),
