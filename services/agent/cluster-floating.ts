@@ -13,7 +13,8 @@ import { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
 import type { FloatingReport } from "../../src/core/node/status.ts";
 import { Census } from "../../src/floating/census.ts";
-import { FloatingAgent, tickMs } from "../../src/floating/floating-agent.ts";
+import { FloatingAgent } from "../../src/floating/floating-agent.ts";
+import { tickMs } from "../../src/floating/pace.ts";
 import { sysctlFile } from "../../src/floating/removal.ts";
 import { surveyPeers } from "../../src/floating/survey.ts";
 import { peersOf } from "../../src/host/dataplane/floating/layout.ts";
@@ -35,7 +36,7 @@ export interface ClusterLinks {
 /** The shortest pause after a listing of the flows, and the largest share of the time that listings may take. */
 const listingPauseMs = 1_000;
 const listingShare = 0.1;
-/** Time between two ticks of an agent without floating addresses. */
+/** The shortest time between two ticks of an agent without floating addresses. */
 const idleTickMs = 250;
 
 export class ClusterFloating implements Disposable {
@@ -100,8 +101,8 @@ export class ClusterFloating implements Disposable {
   async #tick(member: FloatingMember, signal: AbortSignal): Promise<never> {
     for (;;) {
       member.tick();
-      await sleep(this.agent.addresses.length > 0 ? tickMs : idleTickMs, signal);
-      this.agent.tick();
+      if (this.agent.addresses.length === 0) await sleep(idleTickMs, signal);
+      await this.agent.tick(signal);
     }
   }
 

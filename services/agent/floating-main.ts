@@ -2,7 +2,7 @@
 
 import { AddressStateFiles } from "../../src/floating/address-state.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../src/floating/config.ts";
-import { FloatingAgent, tickMs } from "../../src/floating/floating-agent.ts";
+import { FloatingAgent } from "../../src/floating/floating-agent.ts";
 import { removeFloating, sysctlFile } from "../../src/floating/removal.ts";
 import { configFileSource } from "../../src/floating/sources/config-file.ts";
 import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
@@ -10,7 +10,7 @@ import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { notifyReady } from "../../src/host/kernel/systemd-notify.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
-import { isAbort, sleep } from "../../src/runtime/retry.ts";
+import { isAbort } from "../../src/runtime/retry.ts";
 import { prepareStateDirectory } from "../../src/runtime/state-file.ts";
 import { awaitPeers } from "./floating-start.ts";
 import type { RunOptions } from "./run-options.ts";
@@ -52,10 +52,7 @@ async function serve(
   await using _admin =
     config.admin && (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, agent));
   log.info({ floating: config.floating.map(({ address }) => address) }, "agent started");
-  const tick = async (): Promise<void> => {
-    await sleep(tickMs, signal);
-    agent.tick();
-  };
+  const tick = (): Promise<void> => agent.tick(signal);
   const keepTicking = async (): Promise<never> => {
     await awaitPeers(agent, tick);
     notifyReady(log);

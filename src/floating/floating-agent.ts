@@ -25,6 +25,7 @@ import { Ledger } from "./letting-go/ledger.ts";
 import { LostFlows } from "./letting-go/lost-flows.ts";
 import { StallWatch } from "./letting-go/stall-watch.ts";
 import { newPaths } from "./new-paths.ts";
+import { type Due, Pace } from "./pace.ts";
 import { hasNewLinkAddress } from "./peers.ts";
 import { Plans } from "./planned/plans.ts";
 import { Reporter } from "./reporter.ts";
@@ -32,10 +33,6 @@ import { Roles } from "./roles.ts";
 import type { AddressSource } from "./sources/source.ts";
 import { surveyPeers, troublesOf } from "./survey.ts";
 
-/** Time between two calls of {@link FloatingAgent.tick}. */
-export const tickMs = 50;
-/** Ticks between looks at the peers' link-layer addresses, reports, counts of a drain, and complete checks of the kernel. */
-const every = { neighbours: 4, report: 10, count: 20, check: 40 } as const;
 /** The largest share of the time that counting may take. */
 const countShare = 0.1;
 
@@ -49,6 +46,7 @@ export class FloatingAgent implements Disposable {
   readonly census = this.#resources.use(new Census());
   readonly #kernel: FloatingKernel;
   readonly #events = this.#resources.use(new RoutingEvents());
+  readonly #pace = this.#resources.use(new Pace(this.#events));
   readonly roles: Roles = new Roles(
     this.census,
     () => this.addresses,
@@ -70,7 +68,6 @@ export class FloatingAgent implements Disposable {
   readonly #introductions: Introductions;
   #hasCut = false;
   #nextCountMs = 0;
-  #ticks = 0;
   #writes = 0;
   /** Why the last tick has failed. */
   #fault: string | undefined;
@@ -154,16 +151,18 @@ export class FloatingAgent implements Disposable {
     ];
   }
 
-  /** A failure is logged, and the next complete check tries again. */
-  tick(): void {
-    const ticks = ++this.#ticks;
-    const isCheck = ticks % every.check === 0;
-    if (ticks % every.report === 0) this.#report(this.addresses.map(({ address }) => address));
+  /** Waits until work is due, and does it. A failure is logged, and the next complete check tries again. Throws the abort reason. */
+  async tick(signal: AbortSignal): Promise<void> {
+    const due = await this.#pace.next(signal);
+    const isCheck = due.check;
+    if (due.report) this.#report(this.addresses.map(({ address }) => address));
     else if (this.#kernel.layout !== undefined) this.#reporter.sendToBusy(this.#kernel.layout, this.#kernel.busy);
-    if (this.addresses.length > 0 || this.#fault !== undefined) this.#attempt(() => this.#keepKernel(ticks));
-    if (ticks % every.report === 0) this.#changeList(() => this.#list.checkDrains(this.roles));
+    if (this.addresses.length > 0 || this.#fault !== undefined) this.#attempt(() => this.#keepKernel(due));
+    else this.#events.take();
+    if (this.#isBusy) this.#pace.stir();
+    if (due.report) this.#changeList(() => this.#list.checkDrains(this.roles));
     this.#stalls.tick(this.addresses);
-    if (ticks % every.report === 0) this.#attempt(() => this.#introductions.set(newPaths(this)));
+    if (due.report) this.#attempt(() => this.#introductions.set(newPaths(this)));
     for (const ledger of [this.ledger, this.#doubts]) ledger.flush(this.addresses);
     if (isCheck) this.databases.update(this.addresses);
     if (isCheck) this.#attempt(() => this.#logTroubles());
@@ -171,6 +170,11 @@ export class FloatingAgent implements Disposable {
 
   [Symbol.dispose](): void {
     this.#resources.dispose();
+  }
+
+  get #isBusy(): boolean {
+    const drains = this.addresses.some(({ address }) => this.roles.isDraining(address));
+    return drains || this.#kernel.busy.length > 0 || this.#plans.isActive || this.#fault !== undefined;
   }
 
   #changeList(change: () => void): void {
@@ -195,14 +199,15 @@ export class FloatingAgent implements Disposable {
     }
   }
 
-  #keepKernel(ticks: number): void {
+  #keepKernel(due: Due): void {
     const kernel = this.#kernel;
     const [tables, isRerouted] = [kernel.tables.check(), this.#events.take()];
-    const [isCheck, isReport] = [ticks % every.check === 0, ticks % every.report === 0];
+    const [isCheck, isReport] = [due.check, due.report];
+    if (tables !== "quiet" || isRerouted) this.#pace.stir();
     const mayTry = this.#fault === undefined || isReport;
     if (tables === "damaged" && mayTry) this.#reconcile(true);
-    const mayBeBypassed = ticks % every.neighbours === 0 && kernel.busy.length > 0;
-    const needsCount = this.#hasCut || ticks % every.count === 0 || (mayBeBypassed && this.roles.hasNewBypass());
+    const mayBeBypassed = due.neighbours && kernel.busy.length > 0;
+    const needsCount = this.#hasCut || due.count || (mayBeBypassed && this.roles.hasNewBypass());
     if (isRerouted || (needsCount && performance.now() >= this.#nextCountMs)) this.#updateRoles(isRerouted);
     const peers = kernel.layout?.peers ?? [];
     const hasNewPlans = isReport && this.#plans.update(this.addresses, this.roles);
@@ -211,7 +216,7 @@ export class FloatingAgent implements Disposable {
       tables === "disturbed" ||
       isRerouted ||
       (isReport && (peers.length !== this.#list.numbers.size || kernel.hasOtherBusyPeers())) ||
-      (ticks % every.neighbours === 0 && hasNewLinkAddress(this.census.routes, peers));
+      (due.neighbours && hasNewLinkAddress(this.census.routes, peers));
     if (isCheck || (isStale && mayTry)) this.#reconcile(false);
     if (isReport && kernel.layout?.isFollowing) this.#tellLosses();
     if (this.#plans.isActive && kernel.layout !== undefined) this.#reporter.sendLetters(kernel.layout, isReport);
@@ -230,6 +235,7 @@ export class FloatingAgent implements Disposable {
     };
     const hasNewSets = isDamaged || addresses !== this.#kernel.layout?.addresses;
     if (this.#kernel.set(wanted, isDamaged)) {
+      this.#pace.stir();
       if (hasNewSets) this.#writes++;
       this.#report(addresses.map(({ address }) => address));
     }

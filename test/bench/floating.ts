@@ -39,6 +39,8 @@ interface Memory {
 export interface FloatingResult {
   readonly bench: "floating";
   readonly atRest: readonly Row[];
+  /** With `--keep planned`, and no drain. */
+  readonly planned: { readonly atRest: readonly Row[]; readonly processorShare: number };
   readonly handedOn: readonly Row[];
   readonly idle: Memory & { readonly processorShare: number };
   /** The first host's agent after all loads, when it counts the flows that it has left. */
@@ -67,18 +69,26 @@ async function measureCosts(
   await using plain = new Segment("plain");
   await using control = new Segment("control");
   await using baton = new Segment("baton");
+  await using planned = new Segment("planned");
+  await planned.startAgents(installation, "--keep", "planned");
   await baton.startAgents(installation);
+  await planned.untilPeerIs("idle", "first", installation, signal);
   await baton.untilPeerIs("idle", "first", installation, signal);
   // An agent that has just started keeps the rules of a drain for some seconds.
   while (baton.namespaces.first.exec("nft", "list", "tables").includes("guard")) await sleep(200, signal);
-  await using meter = await Meter.start(plain.path, [control.path, baton.path]);
-  const measure = async (names: readonly LoadName[], where: string): Promise<Row[]> => {
-    const rows: Row[] = [];
+  await using meter = await Meter.start(plain.path, [control.path, baton.path, planned.path]);
+  const measure = async (names: readonly LoadName[], where: string): Promise<(Row & { planned: Cost })[]> => {
+    const rows = [];
     for (const load of names) {
       signal.throwIfAborted();
       say(`${where}: ${loads[load].title}`);
       const costOf = await meter.measure(load, rounds);
-      rows.push({ load, baton: costOf(baton.path.name), control: costOf(control.path.name) });
+      rows.push({
+        load,
+        baton: costOf(baton.path.name),
+        planned: costOf(planned.path.name),
+        control: costOf(control.path.name),
+      });
     }
     return rows;
   };
@@ -86,15 +96,25 @@ async function measureCosts(
 
   say("the idle agent");
   const pid = baton.agentPid("first");
-  const beforeNs = processorNsOf(pid);
-  await sleep(seconds * 1_000, signal);
-  const idle = { ...memoryOf(pid), processorShare: (processorNsOf(pid) - beforeNs) / (seconds * 1e9) };
+  const shareOf = async (agent: number): Promise<number> => {
+    const beforeNs = processorNsOf(agent);
+    await sleep(seconds * 1_000, signal);
+    return (processorNsOf(agent) - beforeNs) / (seconds * 1e9);
+  };
+  const [processorShare, plannedShare] = await Promise.all([shareOf(pid), shareOf(planned.agentPid("first"))]);
+  const idle = { ...memoryOf(pid), processorShare };
 
   baton.moveToSecond();
-  for (const segment of [plain, control]) segment.routeThroughSecond();
+  for (const segment of [plain, control, planned]) segment.routeThroughSecond();
   await baton.untilPeerIs("busy", "second", installation, signal);
   const handedOn = await measure(handedLoads, "handed on");
-  return { atRest, handedOn, idle, draining: memoryOf(pid) };
+  return {
+    atRest,
+    planned: { atRest: atRest.map((row) => ({ ...row, baton: row.planned })), processorShare: plannedShare },
+    handedOn,
+    idle,
+    draining: memoryOf(pid),
+  };
 }
 
 /** The time from the death of a host that drains until each of its clients has a reset. */
@@ -126,7 +146,7 @@ function memoryOf(pid: number): Memory {
   return { residentBytes: bytes("VmRSS"), anonymousBytes: bytes("RssAnon"), peakBytes: bytes("VmHWM") };
 }
 
-export function floatingTable({ atRest, handedOn, idle, draining, resetMs }: FloatingResult): string {
+export function floatingTable({ atRest, planned, handedOn, idle, draining, resetMs }: FloatingResult): string {
   const line = (title: string, ...cells: readonly string[]): string =>
     title.padEnd(40) + cells.map((cell) => cell.padStart(22)).join("");
   const costs = (title: string, rows: readonly Row[]): string[] => [
@@ -145,12 +165,13 @@ export function floatingTable({ atRest, handedOn, idle, draining, resetMs }: Flo
   const inSeconds = (timeMs: number): string => `${(timeMs / 1_000).toFixed(1)} s`;
   return [
     ...costs("at the holder", atRest),
+    ...costs("at the holder, with --keep planned", planned.atRest),
     ...costs("handed on, beside plain routing", handedOn),
     line("memory of the agent", "resident", "of that anonymous", "peak"),
     memory("  idle", idle),
     memory("  draining", draining),
     "",
-    `The idle agent uses ${(idle.processorShare * 100).toFixed(2)} % of a processor.`,
+    `The idle agent uses ${(idle.processorShare * 100).toFixed(2)} % of a processor, and ${(planned.processorShare * 100).toFixed(2)} % with --keep planned.`,
     `Clients of a dead peer get resets after ${inSeconds(resetMs.min)} to ${inSeconds(resetMs.max)}, median ${inSeconds(resetMs.median)}.`,
   ].join("\n");
 }

@@ -23,8 +23,14 @@ export class Baton {
   }
 
   /** `willWait`: with the default of `udpIdleMs`, `floating wait` would take two minutes. */
-  async add(place: Place, entries: readonly { address: string; peer: string }[], willWait: boolean): Promise<void> {
-    for (const { address, peer } of entries) await this.floating(place, `add ${address} --peer ${peer}`);
+  async add(
+    place: Place,
+    entries: readonly { address: string; peer: string }[],
+    willWait: boolean,
+    keep?: string,
+  ): Promise<void> {
+    for (const { address, peer } of entries)
+      await this.floating(place, `add ${address} --peer ${peer}${keep ? ` --keep ${keep}` : ""}`);
     if (willWait) appendFileSync(place.file("baton/agent.yaml"), "udpIdleMs: 5000\n");
   }
 

@@ -58,9 +58,13 @@ async function runEvent(name: EventName, control: Side, subject: Side, hasMoved:
     traffic.isPoolIdle = false;
   });
   if (event.isLast) return { ...step, findings: failures };
-  const terms = { ...event, lagMs: event.moves ? subject.pair.movedAtMs - control.pair.movedAtMs : 0 };
+  const terms = {
+    ...event,
+    isResting: subject.pair.scenario.keep === "planned",
+    lagMs: event.moves ? subject.pair.movedAtMs - control.pair.movedAtMs : 0,
+  };
   const watchedMs = performance.now() + watchMs;
-  const endMs = watchedMs + hangMs + retransmissionAfterMs(event.silenceMs ?? 0);
+  const endMs = watchedMs + hangMs + retransmissionAfterMs(terms.isResting ? 0 : (event.silenceMs ?? 0));
   const isDecided = (): boolean =>
     subject.traffic.unanswered(watchedMs).length === 0 ||
     performance.now() > endMs ||

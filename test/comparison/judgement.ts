@@ -33,6 +33,8 @@ export interface Terms {
   readonly silenceMs?: number;
   /** How much later keepalived moved the address in the subject than in the control. */
   readonly lagMs?: number;
+  /** baton must make no difference: it may neither keep a connection nor wait for a host. */
+  readonly isResting?: boolean;
 }
 
 export interface Finding {
@@ -100,6 +102,18 @@ const rules = [
 ] as const;
 
 export function judge(groups: readonly GroupFigures[], terms: Terms): readonly Finding[] {
+  if (!terms.isResting) return findingsOf(groups, terms);
+  const { keeps: _, ...plain } = { ...terms, silenceMs: 0 };
+  const swapped = groups.map((group) => ({
+    ...group,
+    name: `${group.name}, with the pairs swapped`,
+    control: group.subject,
+    subject: group.control,
+  }));
+  return [...findingsOf(groups, plain), ...findingsOf(swapped, { ...plain, lagMs: -(terms.lagMs ?? 0) })];
+}
+
+function findingsOf(groups: readonly GroupFigures[], terms: Terms): readonly Finding[] {
   return groups.flatMap((group) =>
     rules.flatMap(([rule, test]) => {
       const faults = group.subject.flatMap((client) => test(client, group, terms) || []);

@@ -39,6 +39,7 @@ const command = new Command("npm run compare --")
   .addOption(namesOption("--traits", traitNames).default([]))
   .addOption(namesOption("--events", eventNames).default(["move"]))
   .addOption(new Option("--family <number>", "default: both").choices(["4", "6"]))
+  .addOption(new Option("--keep <moves>", "clients must then be neither worse nor better off").choices(["planned"]))
   .option("--jobs <count>", "scenarios that run at once", positive, Math.min(16, 4 * availableParallelism()))
   .option("--baton <path>", 'bin/baton of another version, or "none" to compare two controls', thisBaton)
   .option("--figures", "print the clients' figures also for scenarios that pass")
@@ -49,6 +50,7 @@ const options = command.opts<{
   traits: TraitName[];
   events: EventName[];
   family?: string;
+  keep?: "planned";
   jobs: number;
   baton: string;
   figures?: true;
@@ -58,13 +60,13 @@ const options = command.opts<{
 function named(): readonly Scenario[] {
   const wanted = ([4, 6] as const)
     .filter((family) => Number(options.family ?? family) === family)
-    .map((family) => ({ family, traits: options.traits, events: options.events }));
+    .map((family) => ({ family, traits: options.traits, events: options.events, keep: options.keep }));
   const possible = wanted.filter((scenario) => objectionTo(scenario) === undefined);
   return possible.length > 0 ? possible : command.error(`error: ${wanted.map(objectionTo)[0]}`);
 }
 
 const runs =
-  options.seeds?.map((seed) => ({ label: `seed ${seed} `, scenario: draw(seed) })) ??
+  options.seeds?.map((seed) => ({ label: `seed ${seed} `, scenario: { ...draw(seed), keep: options.keep } })) ??
   named().map((scenario) => ({ label: "", scenario }));
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 

@@ -146,6 +146,8 @@ export class Pair implements AsyncDisposable {
     );
     await this.loadRules(host);
     if (!isFirst) await this.baton?.loadGate(place);
+    if (scenario.keep && (await machines.sh(host, "nft list tables")).includes("baton_gate"))
+      throw new Error("the boot gate was loaded without a drain");
     await machines.connect(host, true);
     await this.#serve([
       { machine: host, port: ports.server, command: place.server(host, place.address, ports.server) },
@@ -172,7 +174,7 @@ export class Pair implements AsyncDisposable {
     ];
     if (has(this.scenario, "innerGateway"))
       entries.push({ address: place.at("inner", "floating"), peer: place.at("inner", other(host)) });
-    await this.baton?.add(place, entries, this.scenario.events.includes("wait"));
+    await this.baton?.add(place, entries, this.scenario.events.includes("wait"), this.scenario.keep);
     await this.baton?.start(place);
   }
 

@@ -60,5 +60,5 @@ export function draw(seed: number): Scenario {
 /** The options of `npm run compare` that repeat the scenario. */
 export function optionsOf(scenario: Scenario): string {
   const named = scenario.traits.length === 0 ? "" : ` --traits ${scenario.traits.join(",")}`;
-  return `--family ${scenario.family}${named} --events ${scenario.events.join(",")}`;
+  return `--family ${scenario.family}${named} --events ${scenario.events.join(",")}${scenario.keep ? " --keep planned" : ""}`;
 }

@@ -230,6 +230,8 @@ export const traits: Readonly<Record<TraitName, Trait>> = table;
 
 /** What a pair must know of its scenario. */
 export interface PairPlan {
+  /** With `planned` no event is a drain, so the subject must fare like the control. */
+  readonly keep?: "planned" | undefined;
   readonly family: Family;
   readonly traits: readonly TraitName[];
   readonly events: readonly string[];

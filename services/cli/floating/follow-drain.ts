@@ -4,6 +4,7 @@ import { Drain } from "../../../src/floating/drain/drain.ts";
 import type { Progress } from "../../../src/floating/drain/progress.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
 import { recentDoubts, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -35,10 +36,9 @@ export async function followDrain(
   const history = new HistoryFile(config, (message) => terminal.note(`warning: ${message}`));
   using drain = new Drain(shell, addresses, history);
   try {
-    await untilFree(shell, drain, options, watch);
+    await untilFree(shell, drain, options, () => recentDoubts(config, addresses), watch);
   } finally {
-    for (const { found, next } of [...recentLosses(config, addresses), ...recentDoubts(config, addresses)])
-      terminal.note(`warning: ${found}\nnext: ${next}`);
+    for (const { found, next } of recentLosses(config, addresses)) terminal.note(`warning: ${found}\nnext: ${next}`);
   }
   while (!history.note([])) await clock.sleep(pollMs.cutting, signal);
   const [{ cut, unanswered }, letGo, all] = [drain, recentLosses(config, addresses), history.moves()];
@@ -56,6 +56,7 @@ async function untilFree(
   shell: Shell,
   drain: Drain,
   options: DrainOptions & FloatingOptions,
+  doubts: () => readonly Trouble[],
   watch?: Watch,
 ): Promise<void> {
   const { clock, signal } = shell;
@@ -63,8 +64,14 @@ async function untilFree(
   const deadlineMs = clock.monotonicMs() + deadline;
   const idle = closeIdle === undefined ? undefined : { closeIdleMs: closeIdle };
   using view = openDrainView(shell, options);
+  const told = new Set<string>();
   for (;;) {
     await watch?.();
+    for (const { found, next } of doubts().filter((doubt) => !told.has(doubt.found))) {
+      told.add(found);
+      view.clear();
+      shell.terminal.note(`warning: ${found}\nnext: ${next}`);
+    }
     const progress = drain.look();
     const leftMs = deadlineMs - clock.monotonicMs();
     if (progress.busy.length === 0) return view.clear();

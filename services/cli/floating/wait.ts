@@ -31,6 +31,10 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
 
 /** A host is also free if the address or a peer is mistyped. */
 function warnOfPeers({ terminal }: Shell, census: Census, addresses: readonly FloatingAddress[]): void {
+  for (const { address } of addresses.filter((entry) => census.isResting(entry)))
+    terminal.note(
+      `warning: no drain is planned, so baton keeps no connection of ${address}\nnext: use baton floating drain`,
+    );
   const surveyed = surveyPeers(census, addresses);
   const troubles = troublesOf(surveyed);
   for (const { found, next } of troubles) terminal.note(`warning: ${found}\nnext: ${next}`);

@@ -7,7 +7,9 @@ import { sleep } from "../../runtime/retry.ts";
 import type { AddressSource } from "./source.ts";
 
 /** Unlike inotify, polling also notices a replaced symbolic link or directory. */
-const pollMs = 250;
+const pollMs = 1_000;
+/** A file that has just changed may be incomplete. */
+const settlingMs = 250;
 
 export function configFileSource(
   schema: z.ZodType<{ readonly floating?: readonly FloatingAddress[] | undefined }>,
@@ -19,8 +21,7 @@ export function configFileSource(
       let read: string | undefined;
       for (;;) {
         const version = versionOf(file);
-        await sleep(pollMs, signal);
-        // A file that has just changed may be incomplete.
+        await sleep(version === read ? pollMs : settlingMs, signal);
         if (version === read || version !== versionOf(file)) continue;
         read = version;
         const loaded = loadConfig(schema, file, env);

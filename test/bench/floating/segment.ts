@@ -40,9 +40,9 @@ export class Segment implements AsyncDisposable {
     this.#sendTo("first");
   }
 
-  async startAgents(installation: Installation): Promise<void> {
+  async startAgents(installation: Installation, ...options: readonly string[]): Promise<void> {
     for (const host of hosts) {
-      await this.#floating(installation, host, "add", floatingAddress, "--peer", own[peerOf[host]]);
+      await this.#floating(installation, host, "add", floatingAddress, "--peer", own[peerOf[host]], ...options);
       const config = join(this.#directory(installation, host), "agent.yaml");
       const command = ["netns", "exec", this.namespaces[host].name, installation.baton, "agent", "--config", config];
       const agent = spawn("ip", command, { env: installation.env, stdio: ["ignore", "ignore", "inherit"] });

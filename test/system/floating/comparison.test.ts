@@ -6,6 +6,10 @@ import { reportOf } from "../../comparison/report.ts";
 import { draw } from "../../comparison/scenario.ts";
 
 const cases = [
+  {
+    name: "nor better off with --keep planned and no drain (Z11)",
+    scenario: { family: 4, traits: [], events: ["move", "reboot-standby", "crash-holder"], keep: "planned" } as const,
+  },
   ...[1, 2, 3].map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
   ...Object.entries(kinds)
     .flatMap(([kind, rest]) =>
