@@ -94,7 +94,7 @@ export class FloatingAgent implements Disposable {
         roles: this.roles,
         ledger: this.ledger,
         doubts: this.#doubts,
-        isPlanned: (address) => this.#plans.has(address),
+        isPlanned: () => this.#plans.ticket !== undefined,
         log,
         onDoubt: () => this.#attempt(() => this.#reconcile(this.#kernel.tables.check() === "damaged")),
         onCut: () => {

@@ -1,0 +1,56 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { Plans } from "../../../src/floating/planned/plans.ts";
+import { WishFile } from "../../../src/floating/planned/wish.ts";
+import type { Role } from "../../../src/host/dataplane/floating/reports.ts";
+import type { PeerSet } from "../../../src/host/dataplane/floating/sets.ts";
+
+const [address, peer] = ["10.0.1.100", "10.0.1.12"] as [IpAddress, IpAddress];
+
+function newHost() {
+  const directory = { stateDirectory: mkdtempSync(join(tmpdir(), "baton-plans-")) };
+  onTestFinished(() => rmSync(directory.stateDirectory, { recursive: true }));
+  /** Starts an agent, and runs it for a minute. The peer's sets in `noted` have the address. */
+  const rests = (role: Role, ...noted: PeerSet[]): boolean => {
+    const ofPeer = (kind: PeerSet) => new Set(noted.includes(kind) ? [address] : []);
+    const plans = new Plans(directory, { ofPeer, addressesIn: () => new Set() }, { info: vi.fn(), error: vi.fn() });
+    const roles = { of: () => role, isDraining: () => role === "draining" };
+    for (let update = 0; update < 120; update++) plans.update([{ address, peers: [peer], keep: "planned" }], roles);
+    return plans.resting.includes(address);
+  };
+  return { wishes: new WishFile(directory), rests };
+}
+
+test("a host stays prepared through its reboot and the address's return, until its peer has drained (Z11)", () => {
+  const { wishes, rests } = newHost();
+  expect(rests("holder", "released")).toBe(true);
+  const wish = wishes.announce({ held: [address], services: [] });
+  expect(rests("holder", "released")).toBe(false);
+  writeFileSync(wishes.path, JSON.stringify({ ...wish, boot: "earlier" }));
+  expect(wishes.read()?.phase).toBe("returning");
+  // The phase begins with the boot, and this machine may have run for long.
+  writeFileSync(wishes.path, JSON.stringify({ ...wishes.read(), since: new Date() }));
+  expect(rests("idle", "holding")).toBe(false);
+  expect(rests("holder", "released", "plans", "answering")).toBe(false);
+  expect(rests("holder", "released")).toBe(true);
+  expect(rests("idle", "holding")).toBe(true);
+});
+
+test("a peer stays prepared while the host is off and while it drains itself, but not for a host that has died", () => {
+  const { rests } = newHost();
+  expect(rests("holder", "plans", "leaves")).toBe(false);
+  expect(rests("draining", "holding")).toBe(false);
+  expect(rests("holder", "plans")).toBe(true);
+});
+
+test("a host stops waiting for an address that does not come back", () => {
+  const { wishes, rests } = newHost();
+  wishes.announce({ held: [address], services: [] });
+  wishes.withdraw();
+  expect(rests("idle", "holding")).toBe(false);
+  writeFileSync(wishes.path, JSON.stringify({ ...wishes.read(), since: new Date(Date.now() - 601_000) }));
+  expect(rests("idle", "holding")).toBe(true);
+});
