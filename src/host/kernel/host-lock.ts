@@ -52,11 +52,12 @@ export async function lockHolderPid(): Promise<number | "none" | "unknown"> {
 async function askHolder(): Promise<string> {
   const socket = connect(path).setEncoding("utf8").setTimeout(answerTimeoutMs);
   let answer = "";
+  const late = new Error("no answer");
   try {
-    socket.on("timeout", () => socket.destroy());
+    socket.on("timeout", () => socket.destroy(late));
     for await (const piece of socket) answer = `${answer}${String(piece)}`.slice(0, answerBytesMax);
-  } catch {
-    return ended;
+  } catch (error) {
+    if (error !== late) return ended;
   }
   return answer === "" ? "another baton process (not responding)" : answer;
 }
