@@ -59,8 +59,8 @@ export function addSet(group: Command, host: Host): void {
           else shell.terminal.lines(addressTable([view]));
           for (const warning of view.warnings ?? []) shell.terminal.note(`warning: ${warning}`);
           if (options.standby) {
-            const { failoverRisks } = await import("../status/failover-risks.ts");
-            const risks = await failoverRisks(shell, await usableEndpoints(shell, options), view);
+            const { gatherRisks } = await import("../status/failover-risks.ts");
+            const risks = await gatherRisks(shell, await usableEndpoints(shell, options), view);
             for (const risk of risks) shell.terminal.note(`warning: ${risk}`);
           }
           return exitCodes.done;

@@ -23,6 +23,13 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
     expect(added).toMatchObject({ code: 3, stderr: expect.stringMatching(cause) });
   });
 
+  it("warn that a failover behind BGP would not survive the control host", async () => {
+    await cluster.done("vm-a", ["addresses", "add", "203.0.113.10", "--instance", "vm-a", "--edge", "routed"]);
+    await cluster.eventually("vm-a", ["addresses", "set", "203.0.113.10", "--standby", "vm-b"]);
+    expect(cluster.log("vm-a", "commands")).toContain("warning: if vm-a dies while it holds 203.0.113.10");
+    await cluster.done("vm-a", ["addresses", "rm", "203.0.113.10"]);
+  });
+
   it("report a second holder, and an address that would die with the control host (X9)", async () => {
     await pair.exec("vm-b", "ip", "address", "add", `${address}/32`, "dev", "eth0");
     await expect.poll(() => pair.status(), patiently).toMatch(/degraded.*has two holders.*clients lose 10.77.0.100/);
