@@ -54,7 +54,7 @@ const keepalivedConfig = families.flatMap((family) =>
   ),
 );
 
-/** The server has the director's only address too, so it can't answer the director's neighbour requests. */
+/** The server has the virtual addresses too, so it could not answer a neighbour request from one of them. */
 async function startDirectServer({ fixture, machine }: LabMachine, resources: AsyncDisposableStack): Promise<Ends> {
   const [namespace, { linkAddress }] = [resources.use(new Namespace("ipvs-server")), directServer];
   const { cables, defaultVia } = hostOf(fixture.lab, "vm-b");

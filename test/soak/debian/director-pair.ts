@@ -124,8 +124,7 @@ ${startUnit("agent", host)} -p Type=notify baton agent --config /run/${host}/age
     for (const host of hosts)
       await this.run(
         host,
-        `sysctl -qw net.ipv4.vs.sync_threshold='1 0'
-sed -i 's/#lvs_sync_daemon/lvs_sync_daemon/' /run/${host}/keepalived.conf
+        `sed -i 's/#lvs_sync_daemon/lvs_sync_daemon/' /run/${host}/keepalived.conf
 kill -HUP $(cat /run/${host}/main.pid)`,
       );
     await this.machine.run("until pgrep ^ipvs-m && pgrep ^ipvs-b; do sleep 0.5; done");
