@@ -3,7 +3,7 @@
  * so every fault hits both at the same moment. Neither address moves back by itself.
  */
 import { spawn } from "node:child_process";
-import { rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, vi } from "vitest";
 import { runCommand } from "../../../services/lab/command.ts";
@@ -81,7 +81,7 @@ export class CoveringPair {
 
   async fail(host: Machine, fault: Fault): Promise<void> {
     if (fault === "unplugged") return await this.#setCable(host, "down");
-    if (fault === "rebooted") for (const service of servicesOf(host)) await this.cluster.stop(host, service);
+    if (fault === "rebooted") await this.#shutDown(host);
     await this.cluster.powerOff(host);
   }
 
@@ -124,6 +124,15 @@ export class CoveringPair {
       { stdio: "ignore" },
     );
     return { [Symbol.dispose]: () => void child.kill("SIGKILL") };
+  }
+
+  /** Does what systemd does after `baton drain-at-shutdown`. keepalived hands its address over when it stops. */
+  async #shutDown(host: Machine): Promise<void> {
+    const { cluster } = this;
+    await cluster.run(host, ["drain-at-shutdown", "15s", "--now", "--directory", cluster.at(host)]);
+    process.kill(Number(readFileSync(join(cluster.directory, `keepalived-${host}.pid`), "utf8")), "SIGTERM");
+    await expect.poll(() => this.has(host, controlAddress), patiently).toBe(false);
+    for (const service of servicesOf(host)) await cluster.stop(host, service);
   }
 
   async #setCable(host: Machine, state: "up" | "down"): Promise<void> {
