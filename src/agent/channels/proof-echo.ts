@@ -34,5 +34,6 @@ export function answerProof(
     flags: tcpFlags.psh | tcpFlags.ack,
     payload: encodeProof({ ...proof, kind: "reply" }, family),
   });
-  return { packet: answer, destination: tcp.source };
+  // The kernel checks the size before the rules choose the channel, and the clients' device may have a smaller MTU.
+  return { packet: answer, destination: link.hostAddress === undefined ? tcp.source : link.peerPrivate };
 }
