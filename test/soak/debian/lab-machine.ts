@@ -15,7 +15,7 @@ import type { Client } from "../../../services/lab/traffic/driver.ts";
 import { clientAddress, LabFixture, publicAddress, until } from "../../system/lab-fixture.ts";
 import { Machine, stepMs } from "./machine.ts";
 
-const patientCoordinator = {
+export const patientCoordinator = {
   BATON_BOUNDS_PREPARING_MS: "120000",
   BATON_BOUNDS_ARMING_MS: "120000",
   BATON_LEASE_MS: "20000",
@@ -160,7 +160,7 @@ systemctl enable --now server-${host} baton-agent-gate baton-${name}`);
   }
 }
 
-async function replaceByTaps(fabric: string, hosts: readonly Host[]): Promise<void> {
+export async function replaceByTaps(fabric: string, hosts: readonly Host[]): Promise<void> {
   await killAllIn(
     hosts.map(({ namespace }) => namespace),
     AbortSignal.timeout(stepMs),

@@ -12,9 +12,15 @@ import { GuestAgent } from "./guest-agent.ts";
 /** Limit of one step. Emulation is about twenty times slower than the host, which may be busy as well. */
 export const stepMs = 600_000;
 
+const emulators = {
+  amd64: { command: ["qemu-system-x86_64", "-cpu", "Westmere"], console: "ttyS0" },
+  arm64: { command: ["qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a72"], console: "ttyAMA0" },
+};
+
 export interface MachinePlan {
-  /** Directory with disk.img, vmlinuz and initrd. Changes of the disk survive a reboot, and end with QEMU. */
+  /** Directory with vmlinuz, initrd and mostly disk.img. Changes of the disk survive a reboot, and end with QEMU. */
   readonly system: string;
+  readonly architecture?: keyof typeof emulators;
   /**
    * `instructions`: the clock advances by a nanosecond with each instruction. Programs then meet their own time limits
    * however slow the emulation is, but can't work with programs outside the machine.
@@ -103,17 +109,18 @@ export class Machine implements AsyncDisposable {
   }
 }
 
-function qemuCommand({ system, clock, network }: MachinePlan, socket: string, consoleFile: string): string[] {
-  const kernelOptions =
-    "root=/dev/vda rw console=ttyS0 quiet net.ifnames=0 mitigations=off cryptomgr.notests no_timer_check tsc=reliable init_on_alloc=0 norandmaps";
+function qemuCommand(plan: MachinePlan, socket: string, consoleFile: string): string[] {
+  const { system, clock, network, architecture = "amd64" } = plan;
+  const [emulator, disk] = [emulators[architecture], join(system, "disk.img")];
+  const kernelOptions = `root=/dev/vda rw console=${emulator.console} quiet net.ifnames=0 mitigations=off cryptomgr.notests no_timer_check tsc=reliable init_on_alloc=0 norandmaps`;
   return [
     network === undefined ? [] : ["ip", "netns", "exec", network.namespace],
-    ["qemu-system-x86_64", "-nodefaults", "-display", "none", "-accel", "tcg", "-m", "3072"],
+    [...emulator.command, "-nodefaults", "-display", "none", "-accel", "tcg", "-m", "3072"],
     // With two emulated processors, Node.js crashes while V8 recompiles WebAssembly.
-    ["-cpu", "Westmere", "-smp", "1"],
+    ["-smp", "1"],
     clock === "real" ? [] : ["-icount", "shift=0"],
     ["-kernel", join(system, "vmlinuz"), "-initrd", join(system, "initrd"), "-append", kernelOptions],
-    ["-drive", `file=${join(system, "disk.img")},format=raw,if=virtio,cache=unsafe,snapshot=on`],
+    existsSync(disk) ? ["-drive", `file=${disk},format=raw,if=virtio,cache=unsafe,snapshot=on`] : [],
     ["-chardev", `socket,id=agent,path=${socket},server=on,wait=off`, "-serial", `file:${consoleFile}`],
     ["-device", "virtio-serial", "-device", "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"],
     ["-device", "virtio-rng-pci"],
