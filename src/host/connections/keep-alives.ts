@@ -12,6 +12,7 @@ import {
 } from "../dataplane/nft/keep-alive-table.ts";
 import { buildTcpPacket, keepAliveFrom, parseTcpPacket } from "../dataplane/packets/packet.ts";
 import { Nftables } from "../kernel/nftables/nftables.ts";
+import { TableWatch } from "../kernel/nftables/table-watch.ts";
 import { RawIpSocket } from "../kernel/sockets/raw-socket.ts";
 import { subscribeToFreeGroup } from "./free-group.ts";
 import type { TcpConnections } from "./open-connections.ts";
@@ -43,12 +44,13 @@ export async function sendKeepAlives(
   );
   const round = { own, group, tag: randomInt(2 ** 32) };
   const nftables = resources.use(new Nftables());
-  nftables.apply(keepAliveTable(round));
-  resources.defer(() => void nftables.run(removeKeepAliveTable(round)));
+  const apply = (commands: string): void => void TableWatch.own(() => nftables.apply(commands));
+  apply(keepAliveTable(round));
+  resources.defer(() => void TableWatch.own(() => nftables.run(removeKeepAliveTable(round))));
   for (let start = 0; start < ends.length; start += batch.connections) {
     signal.throwIfAborted();
     const some = ends.slice(start, start + batch.connections);
-    nftables.apply(awaitAnswers(round, some));
+    apply(awaitAnswers(round, some));
     for (const probe of some.map((end) => probeFor(round, end))) raw.send(buildTcpPacket(probe), probe.destination);
     await context.clock.sleep(batch.pauseMs, signal);
   }
@@ -61,7 +63,7 @@ export function removeLeftKeepAlives(): void {
   using nftables = new Nftables();
   const listing = nftables.run("list chains");
   const commands = listing.ok ? removeKeepAliveTables(listing.output) : "";
-  if (commands !== "") nftables.run(commands);
+  if (commands !== "") TableWatch.own(() => nftables.run(commands));
 }
 
 function endsOf(own: IpAddress, { sockets, translated }: TcpConnections): ProbedEnd[] {
