@@ -12,7 +12,7 @@ trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
 
 packages=linux-image-amd64,initramfs-tools,zstd,systemd-sysv,udev,dbus,kmod,procps,qemu-guest-agent,adduser,netbase
-packages+=,iproute2,iputils-ping,nftables,ufw,nats-server,wireguard-tools,socat,curl,tcpdump,conntrack,keepalived
+packages+=,iproute2,iputils-ping,nftables,ufw,nats-server,wireguard-tools,socat,curl,tcpdump,conntrack,keepalived,haproxy
 # A mount namespace of its own, so that an interrupted build leaves no mount behind.
 # shellcheck disable=SC2016 # mmdebstrap's shell expands the hooks
 unshare --mount mmdebstrap --quiet --variant=apt --include="$packages" \
@@ -37,6 +37,7 @@ cat >"$root/etc/fstab" <<END
 share /share 9p trans=virtio,ro,msize=512000 0 0
 END
 chroot "$root" systemctl --quiet enable systemd-networkd nftables
+chroot "$root" systemctl --quiet disable haproxy
 chroot "$root" systemctl --quiet mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer getty.target
 cp "$root"/boot/vmlinuz-* "$directory/vmlinuz"
 cp "$root"/boot/initrd.img-* "$directory/initrd"
