@@ -4,6 +4,7 @@ import type { Remap } from "../../src/core/api/remap.ts";
 import { type Use, type UseFacts, usesOf, usesOfSource, useText } from "../../src/core/api/use.ts";
 import { exitCodes } from "./exit-code.ts";
 import { CommandFailed } from "./failure.ts";
+import type { Shell } from "./shell.ts";
 
 /** The instance has no part in any address. */
 export async function expectFree(coordinators: BatonClient, instance: string): Promise<void> {
@@ -32,4 +33,11 @@ function expectNone([use]: readonly Use[]): void {
     ? `run baton floating on ${use.instance}`
     : `see what has changed: baton remaps --address ${use.address}`;
   throw new CommandFailed(exitCodes.failed, useText(use), next);
+}
+
+/** A host can take an address over without a leader, and only its agent reports that. */
+export async function warnIfOffline({ terminal }: Shell, coordinators: BatonClient, instance: string): Promise<void> {
+  const instances = await coordinators.listInstances();
+  if (instances.some(({ name, connected }) => name === instance && !connected))
+    terminal.note(`warning: the agent of ${instance} is offline, so its host may hold an address that baton can't see`);
 }

@@ -7,7 +7,7 @@ import { remapToJson } from "../../../src/core/api/remap-json.ts";
 import { endNote, phaseText } from "../../../src/core/api/report.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { expectFree, expectFreeSources } from "../free.ts";
+import { expectFree, expectFreeSources, warnIfOffline } from "../free.ts";
 import { progressLines } from "../render/evacuation.ts";
 import { Screen } from "../screen.ts";
 import type { Shell } from "../shell.ts";
@@ -59,6 +59,7 @@ export async function watchEvacuation(
   if (options.goal !== "completed") return exitCodes.done;
   const remaps = [...all.values()].flatMap((one) => (one.kind === "moving" ? one.remap : []));
   await (options.undo ? expectFreeSources(coordinators, remaps) : expectFree(coordinators, options.source));
+  if (!options.undo) await warnIfOffline(shell, coordinators, options.source);
   return exitCodes.done;
 }
 

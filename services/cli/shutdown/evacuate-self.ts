@@ -5,6 +5,7 @@ import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
 import { type Evacuation, isOpen } from "../../../src/core/api/evacuation.ts";
+import { isFloatingUseText } from "../../../src/core/api/use.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -42,8 +43,14 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
     if (!(error instanceof Error && error.name === "TimeoutError")) throw error;
   }
   if (evacuation === undefined) throw new CommandFailed(exitCodes.unreachable, "no leading coordinator has answered");
-  if (evacuation.phase !== "completed")
-    throw new CommandFailed(exitCodes.failed, `evacuation ${evacuation.id} is not completed, but ${evacuation.phase}`);
+  expectEvacuated(evacuation);
   const back = `${name} is evacuated. To bring its addresses back: baton evacuate ${name} --undo`;
   terminal.lines([[evacuation.moves.length === 0 ? `${name} has no address to evacuate.` : back]]);
+}
+
+/** Floating addresses drain at the same time, and that drain has its own result. */
+export function expectEvacuated({ id, phase, inUse }: Pick<Evacuation, "id" | "phase" | "inUse">): void {
+  if (phase !== "completed")
+    throw new CommandFailed(exitCodes.failed, `evacuation ${id} is not completed, but ${phase}`);
+  if (inUse !== undefined && !isFloatingUseText(inUse)) throw new CommandFailed(exitCodes.failed, inUse);
 }

@@ -83,6 +83,9 @@ export class Evacuations {
   }
 
   plan(query: EvacuationQuery): Result<EvacuationPlan> {
+    const rollCall = this.#options.cluster.rollCall?.reason;
+    if (rollCall !== undefined)
+      return refuse("NODE_HELD_BACK", `the addresses of ${query.source} are not known yet: ${rollCall}`);
     const open = this.#open().map((record) => observe(record, this.#facts));
     const facts = planFacts(this.#options, query.source, open);
     if (query.undo !== true) return planEvacuation(query, facts);

@@ -87,7 +87,9 @@ export class Takeovers {
       const { address, instance } = takeover;
       const remaps = cluster.addressRemaps(address);
       const holder = remaps && placementOf(remaps);
-      if (holder?.edge?.name !== "lan" || !isToAdopt(takeover, holder, facts.world)) continue;
+      const group = [address, ...companionsOf(cluster.inventory, address)];
+      const standbys = group.flatMap((one) => cluster.inventory.settings.get(one)?.standbys ?? []);
+      if (holder?.edge?.name !== "lan" || !isToAdopt(takeover, holder, standbys, facts.world)) continue;
       const attempt = before.get(address) ?? { instance, atMs: Number.NEGATIVE_INFINITY };
       this.#attempts.set(address, attempt);
       const pending = remaps?.pending?.record;

@@ -16,6 +16,7 @@ import { areSamePorts } from "../../core/flow/port.ts";
 import { type Inventory } from "../../core/inventory/inventory.ts";
 import { companionsOf } from "../../core/inventory/settings.ts";
 import { withOwnChecks } from "../../core/remap/checks.ts";
+import { withReturnPathOf } from "../../core/remap/direct-routing.ts";
 import { relayLinkOf } from "../../core/remap/entry.ts";
 import { hasEnded } from "../../core/remap/phase.ts";
 import { type Plan, planRemap, type RemapRequest, startRemap } from "../../core/remap/plan.ts";
@@ -134,7 +135,8 @@ export class RemapRequests {
     if (newest === undefined || newest.record.target !== target || hasEnded(newest.record)) return undefined;
     const endsRelay = relayLinkOf(newest.record) !== undefined && policy.steer === undefined;
     const wantsRelay = policy.steer === "source" && newest.record.policy.steer === undefined;
-    const wanted = withOwnChecks(policy, address, this.#cluster.inventory);
+    const { inventory, world } = this.#cluster;
+    const wanted = withReturnPathOf(newest.record, withOwnChecks(policy, address, inventory), world);
     return endsRelay || wantsRelay || !haveSameOptions(newest.record.policy, wanted) ? undefined : remapOf(newest);
   }
 
@@ -235,7 +237,8 @@ export class RemapRequests {
 /** Adds the address's settings. A failover has chosen its target by the checks, and an adopted move has happened already. */
 function policyOf({ address, policy, failover, adopted }: RemapRequest, inventory: Inventory): RemapPolicy {
   if (failover === undefined) return adopted === undefined ? withOwnChecks(policy, address, inventory) : policy;
-  return inventory.settings.get(address)?.onFailover === "cut" ? { ...policy, follow: false } : policy;
+  const group = [address, ...companionsOf(inventory, address)];
+  return group.some((one) => inventory.settings.get(one)?.onFailover === "cut") ? { ...policy, follow: false } : policy;
 }
 
 /** Options that say how the target takes over don't apply to the way back. */

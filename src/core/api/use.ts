@@ -100,3 +100,8 @@ export function useText({ instance, address, kind, ports, remap }: Use): string 
   };
   return `${instance} is in use: ${texts[kind]}`;
 }
+
+/** For a text of {@link useText}. Floating uses come last, so an instance whose first use is floating has no other kind. */
+export function isFloatingUseText(text: string): boolean {
+  return text.includes(" the floating address ");
+}

@@ -1,5 +1,5 @@
 /** What the leader concludes from the agents' reports about their claims. */
-import type { IpAddress } from "../flow/address.ts";
+import { type IpAddress, parsePrefix, prefixContains } from "../flow/address.ts";
 import type { Holder } from "../inventory/inventory.ts";
 import type { ClaimReport } from "../node/claim.ts";
 import type { World } from "../remap/world.ts";
@@ -31,9 +31,24 @@ export function takeoversIn({ agents }: World): Takeover[] {
   return found;
 }
 
-/** A takeover from an earlier holder gives way by itself, unless the present holder does not have the address. */
-export function isToAdopt({ instance, address, takenFrom }: Takeover, holder: Holder, world: World): boolean {
+/**
+ * The report of a host that is no standby needs other evidence. A takeover from an earlier holder gives way by itself, unless
+ * the present holder does not have the address.
+ */
+export function isToAdopt(takeover: Takeover, holder: Holder, standbys: readonly string[], world: World): boolean {
+  const { instance, address, takenFrom } = takeover;
   if (instance === holder.instance) return false;
-  const isAway = world.agents.get(holder.instance)?.connected !== true;
-  return takenFrom >= holder.generation || isAway || claimAt(holder.instance, address, world)?.holds === false;
+  const isStandby = standbys.includes(instance);
+  if (world.agents.get(holder.instance)?.connected !== true) return isStandby || isNeighbour(takeover, holder, world);
+  const claim = claimAt(holder.instance, address, world);
+  return claim?.holds === false || (takenFrom >= holder.generation && (isStandby || claim?.rival !== undefined));
+}
+
+/** The clients' LAN may be another network than that of the private addresses. */
+function isNeighbour({ instance, address }: Takeover, holder: Holder, { agents }: World): boolean {
+  const owned = (agents.get(instance)?.hello?.devices ?? []).flatMap(({ addresses }) => addresses);
+  return owned.some((own) => {
+    const network = own.address === address ? undefined : parsePrefix(`${own.address}/${own.prefixLength}`);
+    return network !== undefined && [holder.private, address].some((one) => prefixContains(network, one));
+  });
 }

@@ -89,6 +89,8 @@ export class Claims {
     for (const [address, claim] of this.#claims) {
       if (claim.ordered === undefined || announced.has(address)) continue;
       claim.ordered = undefined;
+      // No leader adopts what the recorded holder has taken by hand, so that rank ends with the order.
+      if (origin === "leader" && claim.taken?.generation === byHandGeneration) claim.taken = undefined;
       if (claim.taken === undefined) claim.release();
     }
     const onHost = origin === "disk" ? [] : addresses.filter((entry) => entry.onHost !== undefined);

@@ -1,6 +1,6 @@
 /** The checks of a remap: what the target's agent is asked to run, what it has found, and what the remap then waits for. */
 
-import { type Check, type CheckResult, isUrlCheck, partsOfCheck, portOfCheck } from "../api/check.ts";
+import { type Check, type CheckResult, checksMax, isUrlCheck, partsOfCheck, portOfCheck } from "../api/check.ts";
 import type { BatonError } from "../api/error.ts";
 import type { RemapPolicy } from "../api/policy.ts";
 import type { IpAddress } from "../flow/address.ts";
@@ -88,6 +88,10 @@ export function withOwnChecks(
 
 /** A caller can only name a command. The agent's own configuration says what it is. */
 export function checkRefusals(checks: readonly Check[], instance: string, world: World): BatonError[] {
+  if (checks.length > checksMax) {
+    const message = `with those of the address there are ${checks.length} checks, but at most ${checksMax} are possible: name fewer, or add --skip-checks`;
+    return [{ code: "INVALID_ARGUMENT", message }];
+  }
   const hello = world.agents.get(instance)?.hello;
   if (checks.length === 0 || hello === undefined) return [];
   const tooOld = lackOf(checks.some(isUrlCheck) ? "url-checks" : "checks", [instance], world);

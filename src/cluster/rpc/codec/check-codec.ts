@@ -1,6 +1,13 @@
 /** Converts checks, and what nodes watch for failovers, to and from protobuf messages. The readers throw a FieldFault. */
 
-import { type Check, type CheckResult, checkForms, checksMax, parseCheck } from "../../../core/api/check.ts";
+import {
+  type Check,
+  type CheckResult,
+  checkForms,
+  checksMax,
+  isUrlCheck,
+  parseCheck,
+} from "../../../core/api/check.ts";
 import type { Result } from "../../../core/api/result.ts";
 import type { BarrierRequest, CheckRequest, WatchOrder } from "../../../core/node/state.ts";
 import * as proto from "../../gen/baton/v1/node.ts";
@@ -16,6 +23,20 @@ function readCheck(text: string, field: string): Check {
 
 export function readChecks(field: string, texts: readonly string[]): readonly Check[] {
   return [...new Set(readList(field, texts, checksMax, readCheck))];
+}
+
+interface CheckFields {
+  readonly checks: string[];
+  readonly allChecks: string[];
+}
+
+/** For answers. A client of version 0.3.0 refuses a whole list if `checks` has a form that it does not know. */
+export function checksToProto(all: readonly Check[] = []): CheckFields {
+  return { checks: all.filter((check) => !isUrlCheck(check)), allChecks: all.some(isUrlCheck) ? [...all] : [] };
+}
+
+export function checkTextsOf({ checks = [], allChecks = [] }: Partial<CheckFields>): string[] {
+  return allChecks.length > 0 ? allChecks : checks;
 }
 
 export function readCheckResult({ check, passing, message }: CheckResult, field: string): CheckResult {

@@ -14,7 +14,7 @@ import type {
   UpdateAddressRequest,
 } from "../../gen/baton/v1/inventory.ts";
 import { addressesMax, addressesPerDeviceMax, nodesMax } from "../limits.ts";
-import { readChecks } from "./check-codec.ts";
+import { checksToProto, checkTextsOf, readChecks } from "./check-codec.ts";
 import { decode, readAddress, readCount, readId, readList, readName, readText, readTroubles } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 import { readRemarks } from "./remap-codec.ts";
@@ -32,7 +32,7 @@ export function addressToProto(view: AddressView): AddressMessage {
     ports: mappings,
     group,
     standbys: [...standbys],
-    checks: [...checks],
+    ...checksToProto(checks),
     cutOnFailover: onFailover === "cut",
     warnings: [...warnings],
     edge: edge && { tunnel: false, packetSize: 0, ...edge },
@@ -50,7 +50,7 @@ export function addressFromProto(message: AddressMessage): Result<AddressView, s
     ...(message.edge !== undefined && { edge: readEdge(message.edge) }),
     ...(message.group !== "" && { group: readName("group", message.group) }),
     ...(message.standbys.length > 0 && { standbys: readStandbys(message.standbys) }),
-    ...(message.checks.length > 0 && { checks: readChecks("checks", message.checks) }),
+    ...(checkTextsOf(message).length > 0 && { checks: readChecks("checks", checkTextsOf(message)) }),
     ...(message.takenBy !== "" && { takenBy: readName("taken_by", message.takenBy) }),
     ...(message.cutOnFailover && { onFailover: "cut" as const }),
     ...(message.warnings.length > 0 && { warnings: readRemarks(message.warnings) }),

@@ -1,5 +1,5 @@
 /**
- * Converts a remap's policy to and from protobuf messages, by the table in src/core/api/policy.ts. This file names no option.
+ * Converts a remap's policy to and from protobuf messages, by the table in src/core/api/policy.ts. This file names only `checks`.
  * It does not compile if the table and remap.proto differ in a field, its type, or a word of an enum.
  */
 import type { Check } from "../../../core/api/check.ts";
@@ -16,7 +16,7 @@ import {
 import type { UdpPolicy } from "../../../core/api/udp-policy.ts";
 import type { Port } from "../../../core/flow/port.ts";
 import * as proto from "../../gen/baton/v1/remap.ts";
-import { readChecks } from "./check-codec.ts";
+import { checksToProto, checkTextsOf, readChecks } from "./check-codec.ts";
 import { readEnum } from "./enums.ts";
 import { readDuration } from "./fields.ts";
 import { readPorts } from "./port-codec.ts";
@@ -63,7 +63,7 @@ type Within<Part extends Whole, Whole> = Part;
 
 /** Each line is an error that names the field, if one side lacks it or has another type. */
 export type AgreementWithProto = [
-  Within<TableFields, MessageFields<proto.RemapPolicy>>,
+  Within<TableFields, MessageFields<Omit<proto.RemapPolicy, "allChecks">>>,
   Within<TableFields, MessageFields<proto.RemapPolicyRequest>>,
   Within<MessageFields<proto.RemapPolicy>, TableFields>,
   Within<MessageFields<proto.RemapPolicyRequest>, TableFields>,
@@ -91,7 +91,7 @@ const fields = Object.fromEntries(
 ) as Record<OptionName, Conversion<unknown, unknown> & { readonly path: string }>;
 
 export function policyToProto(policy: RemapPolicy): proto.RemapPolicy {
-  return proto.RemapPolicy.fromPartial(writeOptions(policy));
+  return proto.RemapPolicy.fromPartial({ ...writeOptions(policy), ...checksToProto(policy.checks) });
 }
 
 /** The coordinator replaces omitted fields by its defaults. */
@@ -102,9 +102,10 @@ export function policyRequestToProto(policy: Partial<RemapPolicy>): proto.RemapP
 /** The policy of a request or an answer, completed by defaults. Throws a FieldFault. */
 export function readPolicy(message: proto.RemapPolicy | proto.RemapPolicyRequest | undefined): RemapPolicy {
   if (message === undefined) return defaultPolicy;
+  const given = { ...message, checks: checkTextsOf(message) };
   return policyFrom((name) => {
     const { path, read } = fields[name];
-    return message[name] === undefined ? undefined : read(path, message[name]);
+    return given[name] === undefined ? undefined : read(path, given[name]);
   });
 }
 

@@ -171,3 +171,11 @@ test("a coordinator without evacuations is named as the cause", async () => {
   const ran = await start(["evacuate", "vm-a"], { BATON_ENDPOINT: endpoint }).ended;
   expect(ran).toMatchObject({ code: 3, err: expect.stringContaining("next: upgrade all coordinators") });
 });
+
+test("--wait completed warns if the instance's agent is offline", async () => {
+  const cluster = await twoAddresses();
+  cluster.cutOff.add("vm-b");
+  await cluster.clock.advance(30_000);
+  const ran = await run(cluster, "evacuate vm-b --wait completed");
+  expect(ran).toMatchObject({ code: 0, err: expect.stringContaining("the agent of vm-b is offline") });
+});

@@ -13,6 +13,8 @@ import {
   instanceFromProto,
   instanceToProto,
 } from "../../../../src/cluster/rpc/codec/inventory-codec.ts";
+import { policyToProto, readPolicy } from "../../../../src/cluster/rpc/codec/policy-codec.ts";
+import { defaultPolicy } from "../../../../src/core/api/policy.ts";
 import type { AddressView, GatewayView, InstanceView, MemberView, ShardView } from "../../../../src/core/api/views.ts";
 import { ip } from "./remap-samples.ts";
 
@@ -76,4 +78,13 @@ describe("the cluster on the wire", () => {
     expect(memberFromProto(memberToProto({ ...member, load: Number.NaN }))).toMatchObject({ ok: false });
     expect(memberFromProto(memberToProto({ ...member, load: 1.5 }))).toMatchObject({ ok: false });
   });
+});
+
+it("answers keep new forms of checks out of the field that version 0.3.0 reads", () => {
+  const checks = ["https:443/", "tcp:80", "http://www.example.com:80/"];
+  const ofAddress = addressToProto({ ...address, checks });
+  const ofPolicy = policyToProto({ ...defaultPolicy, checks });
+  expect([ofAddress.checks, ofPolicy.checks]).toEqual([["tcp:80"], ["tcp:80"]]);
+  expect(addressFromProto(ofAddress)).toMatchObject({ value: { checks } });
+  expect(readPolicy(ofPolicy).checks).toEqual(checks);
 });

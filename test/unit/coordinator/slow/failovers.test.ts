@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import type { RemapPolicy } from "../../../../src/core/api/policy.ts";
 import type { AddressUpdate } from "../../../../src/core/api/requests.ts";
 import { nodeFeatures } from "../../../../src/core/node/status.ts";
-import { ip, publicA } from "../../../support/fake-cluster.ts";
+import { ip, publicA, publicB } from "../../../support/fake-cluster.ts";
 import { SimulatedCluster } from "../../../support/simulated-cluster.ts";
 import {
   allRemaps,
@@ -13,6 +13,7 @@ import {
   quickPolicy,
   remapRequest,
   storedAudits,
+  twoAddresses,
 } from "../../../support/simulated-requests.ts";
 
 const names = ["vm-a", "vm-b", "vm-c", "vm-d", "vm-e", "vm-f"];
@@ -186,6 +187,24 @@ describe("an address on a LAN", () => {
     expect(await allRemaps(cluster)).toMatchObject([{ requestedBy: "failover", policy: { follow: true } }]);
   });
 
+  it.each<[string, (cluster: SimulatedCluster) => unknown]>([
+    ["has given way", (cluster) => Object.assign(cluster.node("vm-a"), { claims: [missed] })],
+    [
+      "has a rival",
+      (cluster) =>
+        Object.assign(cluster.node("vm-a"), { claims: [{ ...missed, holds: true, rival: "02:00:00:00:00:03" }] }),
+    ],
+    ["is not heard", (cluster) => cluster.cutOff.add("vm-a")],
+  ])("is adopted at a neighbour that is no standby only when the holder %s (W7)", async (_what, confirm) => {
+    const cluster = await onLan();
+    await cluster.ask((leader) => leader.updateAddress(address, { standbys: [] }, "ops"));
+    cluster.node("vm-c").claims = [{ address, holds: true, unanswered: 0, takenFrom: 1n }];
+    expect(await holdersAfter(cluster, 3_000)).toEqual(["vm-a"]);
+    confirm(cluster);
+    cluster.node("vm-a").report();
+    expect(await holdersAfter(cluster, 30_000)).toEqual(["vm-c"]);
+  });
+
   it.each([
     ["10.77.0.255", "the broadcast address"],
     ["10.77.0.0", "the address of the network"],
@@ -333,4 +352,34 @@ it("a failover cuts on request, also at the next leader, and leaves a store that
     .filter((record) => record?.kind === "address-settings" || record?.phase?.kind === "completed");
   expect(read).toHaveLength(2);
   expect(JSON.stringify(read)).not.toMatch(/"https:|onFailover/);
+});
+
+it("a failover that cuts also cuts the other addresses of the group (W3)", async () => {
+  const cluster = await twoAddresses();
+  const update = { group: "web", standbys: ["vm-b"], checks: ["tcp:80"], onFailover: "cut" } as const;
+  await cluster.ask((leader) => leader.updateAddress(publicB, { group: "web" }, "ops"));
+  await cluster.ask((leader) => leader.updateAddress(publicA, update, "ops"));
+  await cluster.clock.advance(2_000);
+  cluster.node("vm-a").failsChecks = true;
+  await cluster.clock.advance(5_000);
+  expect((await allRemaps(cluster)).map(({ policy }) => policy.follow)).toEqual([false, false]);
+});
+
+it("a remap is refused if it has more than eight checks with those of the address", async () => {
+  const cluster = await guarded({ checks: Array.from({ length: 8 }, (_, index) => `tcp:${index + 1}`) });
+  const request = remapRequest(publicA, "vm-b", { policy: { ...quickPolicy, checks: ["tcp:80"] } });
+  const answer = await answerTo(cluster, (leader) => leader.createRemap(request));
+  expect(answer).toMatchObject({ error: { message: expect.stringContaining("9 checks, but at most 8") } });
+});
+
+it("a repeated request finds the remap whose return path IPVS has decided", async () => {
+  const cluster = await guarded({ group: "web" });
+  cluster.node("vm-a").listeners = [{ port: "tcp/80", address: ip("10.77.0.11"), directRouting: true }];
+  cluster.node("vm-a").open(publicA, 1);
+  const create = async (idempotencyKey: string) => {
+    await cluster.clock.advance(3_000);
+    return await cluster.ask((leader) => leader.createRemap(remapRequest(publicA, "vm-b", { idempotencyKey })));
+  };
+  const { id } = await create("first");
+  expect(await create("second")).toMatchObject({ id, policy: { returnPath: "direct" } });
 });

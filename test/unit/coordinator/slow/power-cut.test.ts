@@ -339,6 +339,14 @@ describe("the roll call after a restore", () => {
     return { site, orders: () => site.orders.length - before };
   }
 
+  it("refuses to evacuate a member that has no address in the backup (Y4)", async () => {
+    const { site } = await restored("vm-b", true);
+    await site.clock.advance(2 * longMs);
+    const leader = site.leaders[0]?.coordinator.leader;
+    const plan = leader?.evacuations.plan({ source: "vm-b", to: [], policy: defaultPolicy });
+    expect(plan).toMatchObject({ error: { code: "NODE_HELD_BACK" } });
+  });
+
   it("orders nothing until a member has reconnected, also under the next leader (Y4)", async () => {
     const { site, orders } = await restored("vm-b", true);
     await site.clock.advance(2 * longMs);

@@ -137,3 +137,8 @@ test("a confirmed plan keeps its targets, drops addresses that have left, and is
   expect(confirmPlan(now, [gone, { address: own.address, target: "new" }])).toMatchObject(going("new"));
   expect(confirmPlan(now, [gone])).toMatchObject(refusal(`has got ${own.address} since`));
 });
+
+test("a held-back instance is not evacuated, even if the store has no address for it", () => {
+  const held = { ...instance("a", "10.0.0.1"), heldBack: "its state is unknown" };
+  expect(plan([], { instances: [held], addresses: [] })).toMatchObject(refusal("a is held back"));
+});

@@ -156,6 +156,17 @@ describe("two holders (X9)", () => {
     expect(a.state.addresses).toEqual(entry(1n, undefined, { quiet: true }).addresses);
   });
 
+  it("end with the target of a remap, also if its source had taken its own address by force", () => {
+    const { a, b, run } = lan();
+    a.restart("host");
+    a.claims.takeByHand(place, true);
+    run(20);
+    b.take(entry(2n));
+    b.take(entry(2n, "lan"));
+    a.take(entry(1n, undefined, { cut: true }));
+    expect(run(40)).toEqual(["b"]);
+  });
+
   it("are reported if the other one has no claim", () => {
     const { a, c, run } = lan();
     Object.assign(c, { hasAgent: false, has: new Set([address]) });

@@ -48,6 +48,8 @@ export interface Address {
   warnings: string[];
   /** An instance that has taken the address over by itself. No remap has followed yet. */
   takenBy: string;
+  /** Replaces `checks` if one has HTTPS or a host name. `checks` lacks those, because clients of version 0.3.0 refuse them. */
+  allChecks: string[];
 }
 
 /** What brings the packets of an address to its instance, if baton's gateways do not. */
@@ -253,6 +255,7 @@ function createBaseAddress(): Address {
     cutOnFailover: false,
     warnings: [],
     takenBy: "",
+    allChecks: [],
   };
 }
 
@@ -302,6 +305,9 @@ export const Address: MessageFns<Address> = {
     }
     if (message.takenBy !== "") {
       writer.uint32(338).string(message.takenBy);
+    }
+    for (const v of message.allChecks) {
+      writer.uint32(346).string(v!);
     }
     return writer;
   },
@@ -431,6 +437,14 @@ export const Address: MessageFns<Address> = {
             message.takenBy = reader.string();
             continue;
           }
+          case 43: {
+            if (tag !== 346) {
+              break;
+            }
+
+            message.allChecks.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -466,6 +480,7 @@ export const Address: MessageFns<Address> = {
     message.cutOnFailover = object.cutOnFailover ?? false;
     message.warnings = object.warnings?.map((e) => e) || [];
     message.takenBy = object.takenBy ?? "";
+    message.allChecks = object.allChecks?.map((e) => e) || [];
     return message;
   },
 };

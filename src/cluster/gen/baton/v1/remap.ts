@@ -405,7 +405,11 @@ export interface RemapPolicy {
     | bigint
     | undefined;
   /** The address's own checks are not added to `checks`. The target needs no BGP session. */
-  skipChecks?: boolean | undefined;
+  skipChecks?:
+    | boolean
+    | undefined;
+  /** Replaces `checks` if one has HTTPS or a host name. `checks` lacks those, because clients of version 0.3.0 refuse them. */
+  allChecks: string[];
 }
 
 export interface CreateRemapRequest {
@@ -901,6 +905,7 @@ function createBaseRemapPolicy(): RemapPolicy {
     cutOverMs: undefined,
     closeIdleMs: undefined,
     skipChecks: undefined,
+    allChecks: [],
   };
 }
 
@@ -980,6 +985,9 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
     }
     if (message.skipChecks !== undefined) {
       writer.uint32(168).bool(message.skipChecks);
+    }
+    for (const v of message.allChecks) {
+      writer.uint32(322).string(v!);
     }
     return writer;
   },
@@ -1149,6 +1157,14 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
             message.skipChecks = reader.bool();
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.allChecks.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1193,6 +1209,7 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
       ? BigInt(object.closeIdleMs)
       : undefined;
     message.skipChecks = object.skipChecks ?? undefined;
+    message.allChecks = object.allChecks?.map((e) => e) || [];
     return message;
   },
 };
