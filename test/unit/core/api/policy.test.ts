@@ -58,6 +58,7 @@ describe("the options of a policy", () => {
       name,
       type.wire.kind === "enum" ? type.wire.name : kinds[type.wire.kind].declaration,
     ]);
+    if (message === "RemapPolicy") inTable.push(["allChecks", kinds.checks.declaration]);
     expect(Object.fromEntries(inProto)).toEqual(Object.fromEntries(inTable));
   });
 
