@@ -48,6 +48,7 @@ async function run(shell: Shell, limit: ShutdownLimit | undefined, options: Opti
     if (limit !== "off" && (await readFloating(options)) === undefined)
       throw new CommandFailed(exitCodes.refused, "this host has no agent", `run  ${addHint}  or  baton join`);
     setShutdownLimit(limit);
+    if (limit !== "off") await (await import("../shutdown/obstacle.ts")).warnOfObstacle(shell);
   }
   shell.terminal.lines([[describeShutdown(readShutdownLimit())]]);
   return exitCodes.done;

@@ -43,10 +43,11 @@ export function addShutdownOption(add: Command, { shell }: Host): void {
       const { drainAtShutdown: limit, directory, dryRun } = given();
       if (typeof limit === "number" && !dryRun) expectShutdownUnits(directory);
     })
-    .hook("postAction", () => {
+    .hook("postAction", async () => {
       const { drainAtShutdown: limit, directory, dryRun, json } = given();
       if (limit === undefined || directory !== undefined || dryRun) return;
       setShutdownLimit(limit);
+      if (limit !== "off") await (await import("../shutdown/obstacle.ts")).warnOfObstacle(shell);
       if (!json) shell.terminal.lines([[describeShutdown(limit)]]);
     });
 }

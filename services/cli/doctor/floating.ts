@@ -1,11 +1,12 @@
 /** The checks of `baton doctor` for an agent with floating addresses. */
 import { Census } from "../../../src/floating/census.ts";
-import { floatingConfigSchema } from "../../../src/floating/config.ts";
+import { type FloatingConfig, floatingConfigSchema } from "../../../src/floating/config.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
+import { shutdownObstacle } from "../shutdown/obstacle.ts";
 import type { CheckResult } from "./check.ts";
 import { checkKeepalived } from "./keepalived.ts";
 
@@ -21,7 +22,7 @@ export function checkFloating(file: string): CheckResult[] {
 
 export function checkPeers(
   addresses: readonly FloatingAddress[],
-  config: { readonly stateDirectory: string },
+  config: Pick<FloatingConfig, "stateDirectory" | "mover">,
 ): CheckResult[] {
   const name = "floating peers";
   try {
@@ -34,6 +35,8 @@ export function checkPeers(
       ({ found, next }): CheckResult => ({ name: "floating connections", state: "failed", found, next }),
     );
     const others = [...databases, ...losses, ...checkKeepalived(addresses, (address) => census.holds(address))];
+    const obstacle = addresses.length > 0 && shutdownObstacle(config);
+    if (obstacle) others.push({ name: "drain at shutdown", state: "limited", ...obstacle });
     if (troubles.length === 0) return [{ name, state: "ok", found: "all return test packets of full size" }, ...others];
     return [...troubles.map((trouble): CheckResult => ({ name, state: "failed", ...trouble })), ...others];
   } catch (error) {

@@ -1,5 +1,6 @@
 /** `baton floating rm` */
 import { setShutdownLimit } from "../shutdown/units.ts";
+import { Handover } from "../../../src/floating/handover/handover.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import { apply, validText, without } from "./edit.ts";
 import { rmSync } from "node:fs";
@@ -16,6 +17,7 @@ import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { hostFiles, stopAgent } from "../setup/host-files.ts";
 import type { Shell } from "../shell.ts";
+import { takeBack } from "./drain.ts";
 import { agentFile, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
 
 export interface RemoveOptions extends FloatingOptions {
@@ -28,12 +30,17 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
   if (config === undefined) return exitCodes.refused;
   const agentStays = config.isInCluster || config.floating.some((other) => other.address !== address);
   if (!options.force) for (const each of agentStays ? [entry] : config.served) expectNoDrain(each);
-  if (!options.force && new HandoverFile(config).read() !== undefined)
+  const isDrained = new HandoverFile(config).read() !== undefined;
+  if (!options.force && isDrained)
     throw new CommandFailed(
       exitCodes.refused,
       "this host is drained",
       "run  baton floating resume  first, or give --force",
     );
+  if (isDrained && config.floating.every((other) => other.address === address)) {
+    using handover = new Handover(config, shell);
+    shell.terminal.note(await takeBack(handover, config.mover?.resume));
+  }
   const state = new AddressStateFiles(config);
   if (agentStays) {
     const text = await validText(without([address], config, options), options);

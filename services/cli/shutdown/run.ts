@@ -49,10 +49,13 @@ async function drainFloating(
   if (mayHaveConnections(census, config.served)) {
     const views = surveyPeers(census, config.served);
     const [trouble] = troublesOf(views);
-    if (trouble !== undefined && [...views.values()].flat().every((peer) => peer.trouble !== undefined))
+    const leftOut = [...views].flatMap(([address, peers]) => (peers.every((peer) => peer.trouble) ? address : []));
+    if (trouble !== undefined && leftOut.length === views.size)
       throw new CommandFailed(exitCodes.refused, `no peer is healthy: ${trouble.found}`, trouble.next);
+    for (const address of leftOut)
+      shell.terminal.note(`warning: ${address} has no healthy peer, so baton does not keep its connections`);
     const { deadlineMs: deadline, cutOverMs: cutOver } = cutWithin(leftMs());
-    await drain(shell, { ...options, atShutdown: true, onDeadline: "cut", deadline, cutOver });
+    await drain(shell, { ...options, atShutdown: true, leftOut, onDeadline: "cut", deadline, cutOver });
     return;
   }
   using handover = new Handover(config, shell);

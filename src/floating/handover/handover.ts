@@ -2,7 +2,7 @@
 import { announcements } from "../../host/dataplane/packets/announcement.ts";
 import { listDevices } from "../../host/kernel/devices/device.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
-import type { IpAddress } from "../../core/flow/address.ts";
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { Census } from "../census.ts";
@@ -14,7 +14,7 @@ import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
 import { WishFile } from "../planned/wish.ts";
 import { HandoverFile } from "./record.ts";
 import { servicesInUse } from "./services.ts";
-import { objectionTo, warningsOf } from "./verdict.ts";
+import { lacksAll, objectionTo, warningsOf } from "./verdict.ts";
 
 export interface HandoverSettings {
   readonly stateDirectory: string;
@@ -73,10 +73,9 @@ export class Handover implements Disposable {
     for (;;) {
       const wish = this.#wishes.read();
       if (wish?.phase !== "leaving") return resumed;
-      // A shutdown moves the addresses anyway, so one missing port is no reason to break the connections of the others.
-      const lacksTooMuch = ({ missing }: PeerReadiness): boolean =>
-        !atShutdown || missing.length === wish.services.length;
       const readiness = readReadiness(this.#census, this.#addresses, wish);
+      // A shutdown moves the addresses anyway, so one missing port is no reason to break the connections of the others.
+      const lacksTooMuch = (peer: PeerReadiness): boolean => !atShutdown || lacksAll(readiness, peer, wish.services);
       const objection = objectionTo(readiness, lacksTooMuch);
       if (objection === undefined) for (const text of warningsOf(readiness)) warn(text);
       if (objection === undefined || clock.monotonicMs() - beganMs >= objection.patienceMs) return objection;
@@ -85,13 +84,26 @@ export class Handover implements Disposable {
   }
 
   /** Returns when peers hold all addresses. @throws Error if the mover fails */
-  async giveUp(): Promise<Trouble | undefined> {
+  async giveUp(warn: (text: string) => void): Promise<Trouble | undefined> {
+    let unproven = this.#needingProof(warn);
     this.file.update({ mover: this.mover.kind });
+    if (this.mover.kind === "commands") this.#wishes.keepAcrossBoots();
     await this.mover.drain(this.#context.signal);
     return await this.#untilNone(
-      () => this.held()[0] ?? this.#withoutHolder(),
+      () => {
+        unproven = unproven.filter(
+          ({ address, peers }) => !peers.some((peer) => this.#census.ofPeer("serving", peer)?.has(address)),
+        );
+        return this.held()[0] ?? this.#withoutHolder() ?? unproven[0];
+      },
       () => this.mover.takeoverMs(),
-      (address) => ({ found: `no peer has taken ${address} over`, next: this.mover.remedy }),
+      (address) =>
+        unproven.some((entry) => entry.address === address)
+          ? {
+              found: `no client's packet for ${address} has arrived at a peer`,
+              next: `check that the peer announces the address to its router; ${this.mover.remedy}`,
+            }
+          : { found: `no peer has taken ${address} over`, next: this.mover.remedy },
     );
   }
 
@@ -132,6 +144,20 @@ export class Handover implements Disposable {
       const own = addresses.filter(({ address }) => linkAddress !== "" && held.includes(address));
       for (const frame of own.flatMap(({ address }) => announcements(address, linkAddress))) socket.send(frame, index);
     }
+  }
+
+  /** A peer that has an address already may not announce it. Only clients' packets that arrive there show that it does. */
+  #needingProof(warn: (text: string) => void): FloatingAddress[] {
+    const shared = this.mover.fallsBack ? [] : this.held().filter((entry) => this.holdersOf(entry).length > 0);
+    // Version 0.3.0 does not report clients' packets.
+    const provable = shared.filter(
+      ({ address, peers }) =>
+        this.#census.addressesIn(familyOf(address), "addressed")?.has(address) &&
+        peers.some((peer) => this.#census.ofPeer("extended", peer)?.has(address)),
+    );
+    for (const { address } of shared.filter((entry) => !provable.includes(entry)))
+      warn(`baton sees no client's packet for ${address}, so it can't check that a peer announces the address`);
+    return provable;
   }
 
   /** Of the addresses that this host has given up. */

@@ -1,5 +1,5 @@
 /** The agent's part in a handover. */
-import { vrrpTable } from "../../host/dataplane/floating/vrrp-rules.ts";
+import { areInForce, vrrpTable } from "../../host/dataplane/floating/vrrp-rules.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { listObjects } from "../../host/kernel/nftables/nft-objects.ts";
 import { setVrrpRules } from "../movers/keepalived.ts";
@@ -14,7 +14,9 @@ export function keepHandover(directory: { readonly stateDirectory: string }, net
   const record = file.read();
   if (record !== undefined && record.mover !== "commands" && !isOfThisBoot(record)) file.remove();
   // A command may change the file meanwhile. It does so before it changes the rules.
-  let hasRules = listObjects(netfilter, vrrpTable).chains.length > 0;
+  const { chains } = listObjects(netfilter, vrrpTable);
+  let hasRules = areInForce(chains);
+  if (!hasRules && chains.length > 0) setVrrpRules(false);
   while (hasRules !== (file.read()?.mover === "keepalived")) {
     hasRules = !hasRules;
     setVrrpRules(hasRules);

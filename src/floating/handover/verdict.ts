@@ -46,6 +46,13 @@ export function objectionTo(
   return undefined;
 }
 
+/** Whether the peer listens at none of the services, of all addresses that it shares with this host. */
+export function lacksAll({ peers }: Readiness, { peer }: PeerReadiness, services: readonly Service[]): boolean {
+  return peers
+    .filter((each) => each.peer === peer)
+    .every(({ address, missing }) => missing.length === services.filter((each) => each.address === address).length);
+}
+
 /** What the operator should know although the host goes on. */
 export function warningsOf({ peers }: Readiness): string[] {
   const warnings = peers.flatMap((each) => {

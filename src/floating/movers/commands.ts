@@ -19,6 +19,7 @@ export function commandMover(commands: MoverCommands, lock: string): Mover {
     fallsBack: false,
     remedy: "check that the command mover.drain moves every floating address, and that a peer may take them",
     obstacle: () => undefined,
+    addresses: () => [],
     drain: (signal) => run("drain", signal),
     takeoverMs: () => takeoverMaxMs,
     overlapMs: () => 0,

@@ -11,12 +11,17 @@ import {
   vrrpProtocol,
   vrrpRules,
   vrrpTable,
+  vrrpVersions,
 } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
+import { KernelError } from "../../host/kernel/kernel-error.ts";
 import { listObjects } from "../../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../../host/kernel/nftables/nftables.ts";
+import { commit } from "../../host/kernel/nftables/set-changes.ts";
 import { streamSetKeys } from "../../host/kernel/nftables/set-elements.ts";
+import { bypassRenames } from "../../host/kernel/nftables/table-copy.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
+import { findKeepalived, readKeepalived } from "../keepalived/host-source.ts";
 import type { Mover } from "./mover.ts";
 
 const authenticationHeader = 51;
@@ -45,6 +50,7 @@ export const keepalived: Mover = {
       next: `if another program moves the addresses, ${commands}`,
     };
   },
+  addresses: () => readKeepalived(findKeepalived()).addresses.map(({ address }) => address),
   drain: async () => setVrrpRules(true),
   takeoverMs() {
     const { isAnswered, overlaps, intervalMs } = readElection();
@@ -62,6 +68,15 @@ export const keepalived: Mover = {
 export function setVrrpRules(isWanted: boolean): void {
   using nftables = new Nftables();
   nftables.apply(removeVrrpTable + (isWanted ? vrrpRules() : ""));
+  if (!isWanted) return;
+  using netfilter = openConntrack();
+  try {
+    const renames = bypassRenames(netfilter, vrrpTable);
+    if (renames.length > 0) commit(netfilter, renames, "rename the chains for keepalived");
+  } catch (error) {
+    // The agent and a command may both set the rules, and a firewall may remove them.
+    if (!(error instanceof KernelError && (error.errno === "ENOENT" || error.errno === "EEXIST"))) throw error;
+  }
 }
 
 /** What the rules have seen. `intervalMs` is the longest one, or 0 if this host has not advertised. */
@@ -73,7 +88,10 @@ function readElection(): { isAnswered: boolean; overlaps: boolean; intervalMs: n
   return {
     isAnswered: heardSets.flatMap(keysOf).length > 0,
     overlaps: overlapSets.flatMap(keysOf).length > 0,
-    intervalMs: Math.max(0, ...keysOf(sentSet).map(intervalMsOf)),
+    intervalMs: Math.max(
+      0,
+      ...vrrpVersions.flatMap((version) => keysOf(sentSet(version)).map((key) => intervalMsOf(version, key))),
+    ),
   };
 }
 

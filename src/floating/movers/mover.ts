@@ -1,4 +1,5 @@
 /** A mover is the program that decides which host holds the floating addresses. */
+import type { IpAddress } from "../../core/flow/address.ts";
 import type { Trouble } from "../peer-paths.ts";
 
 export const moverKinds = ["keepalived", "commands"] as const;
@@ -11,6 +12,8 @@ export interface Mover {
   readonly remedy: string;
   /** Why it can't make this host give up an address. */
   obstacle(): Trouble | undefined;
+  /** All addresses that {@link drain} moves, as far as baton can tell. */
+  addresses(): IpAddress[];
   /** Makes this host give up its addresses. It may return before they have moved, and may be repeated. */
   drain(signal: AbortSignal): Promise<void>;
   /** How long after {@link drain} a peer may still take over. The answer may change meanwhile. */

@@ -19,6 +19,7 @@ const wishSchema = z.object({
   /** When the phase began. */
   since: z.string(),
   boot: z.string(),
+  outlastsBoot: z.boolean().optional(),
   /** Tells the answers to this wish from those to an earlier one. */
   ticket: z.int().min(0).lt(ticketsMax),
   /** The addresses that this host held before the drain. */
@@ -37,10 +38,10 @@ export class WishFile {
     this.path = join(stateDirectory, "floating-wish.json");
   }
 
-  /** A reboot withdraws the wish. */
+  /** A reboot withdraws the wish, except after {@link keepAcrossBoots}. */
   read(): Wish | undefined {
     const wish = readRecord(this.path, wishSchema);
-    if (wish?.phase !== "leaving" || wish.boot === systemBootId()) return wish;
+    if (wish?.phase !== "leaving" || wish.outlastsBoot || wish.boot === systemBootId()) return wish;
     return { ...wish, phase: "returning", services: [], since: new Date(Date.now() - uptime() * 1_000).toISOString() };
   }
 
@@ -53,7 +54,14 @@ export class WishFile {
       ticket: earlier === undefined ? randomInt(ticketsMax) : (earlier.ticket + 1) % ticketsMax,
       held: [...new Set([...(earlier?.phase === "leaving" ? earlier.held : []), ...held])],
       services: [...services],
+      ...(earlier?.phase === "leaving" && earlier.outlastsBoot && { outlastsBoot: true }),
     });
+  }
+
+  /** For a mover that may still avoid this host after a reboot. */
+  keepAcrossBoots(): void {
+    const wish = this.read();
+    if (wish?.phase === "leaving") this.#write({ ...wish, outlastsBoot: true });
   }
 
   withdraw(): void {

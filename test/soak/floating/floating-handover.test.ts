@@ -1,5 +1,5 @@
 /** Variants and failures of `baton floating drain`, and the drain at shutdown without systemd. */
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import {
   configure,
@@ -190,5 +190,64 @@ describe("the drain at shutdown", { timeout: 300_000 }, () => {
     lan.sh("switch", "ip link set to-lb2 nomaster");
     await expect.poll(async () => (await lan.listed("lb1")).peers[0]?.healthy, patiently).toBe(false);
     expect(await run("5m", "--now")).toMatchObject(failure(3, /no peer is healthy/));
+  });
+});
+
+describe("a drain on a host that is not as expected", { timeout: 300_000 }, () => {
+  it("outlasts the reload of a saved firewall, whose copy does nothing without an agent", async () => {
+    await using lan = new Lan(4);
+    await startPair(lan);
+    await (await handOver(lan, "lb1")).kill("SIGINT");
+    const saved = `${lan.directory("lb1")}.nft`;
+    lan.sh("lb1", `(echo flush ruleset; nft list ruleset) >${saved} && nft -f ${saved}`);
+    await expect
+      .poll(() => lan.sh("lb1", "nft list table inet baton_vrrp || true"), patiently)
+      .toContain("chain output  {");
+    await lan.untilHeldBy("lb2");
+    await lan.kill("agent-lb1", "SIGKILL");
+    lan.sh("lb1", `nft -f ${saved}`);
+    await expect.poll(() => lan.holds("lb1") && !lan.holds("lb2"), patiently).toBe(true);
+  });
+
+  it("refuses to move an address that baton lacks, and at shutdown leaves out one without a peer", async () => {
+    await using lan = new Lan(4);
+    await startPair(lan, { more: "virtual_ipaddress_excluded {\n10.0.1.101/24\n}" });
+    lan.start("extra", "lb1", process.execPath, "-e", 'net.createServer().listen(443, () => console.log("ready"))');
+    await expect.poll(() => lan.log("extra"), patiently).toContain("ready");
+    lan.start("visitor", "near", process.execPath, "-e", 'net.connect(443, "10.0.1.101", () => console.log("open"))');
+    await expect.poll(() => lan.log("visitor"), patiently).toContain("open");
+    expect(await lan.floating("lb1", "drain")).toMatchObject(failure(3, /also moves 10.0.1.101,/));
+    await lan.floating("lb1", "add", "10.0.1.101", "--peer", "10.0.1.12");
+    await expect.poll(async () => (await lan.listed("lb1")).peers[0]?.healthy, patiently).toBe(true);
+    expect(
+      await lan.baton("lb1", "drain-at-shutdown", "15s", "--now", "--directory", lan.directory("lb1")),
+    ).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining("has taken 10.0.1.100 over"),
+      stderr: expect.stringContaining("10.0.1.101 has no healthy peer"),
+    });
+  });
+
+  it("is undone if the peer has the address but no BGP session", async () => {
+    await using site = new Routed(4);
+    await site.begin({});
+    await site.kill("bird-lb2", "SIGKILL");
+    site.hold("lb2", true);
+    configure(site, "lb1", blockWith("docs/movers.md", "dev lo"));
+    expect(await site.floating("lb1", "drain")).toMatchObject(failure(1, /has undone.*no client's packet/s));
+    await site.untilRouted("lb1", "lb1");
+  });
+
+  it("is undone when the last address is removed", async () => {
+    await using lan = new Lan(4);
+    lan.move("lb2");
+    await lan.install();
+    const ban = `${lan.directory("lb1")}.ban`;
+    configure(lan, "lb1", `mover: { drain: touch ${ban}, resume: rm -f ${ban} }\n`);
+    await lan.floating("lb1", "drain");
+    expect(existsSync(ban)).toBe(true);
+    await lan.kill("agent-lb1", "SIGTERM");
+    expect(await lan.floating("lb1", "rm", lan.address, "--force")).toMatchObject({ code: 0 });
+    expect(existsSync(ban)).toBe(false);
   });
 });

@@ -54,3 +54,17 @@ test("a host stops waiting for an address that does not come back", () => {
   writeFileSync(wishes.path, JSON.stringify({ ...wishes.read(), since: new Date(Date.now() - 601_000) }));
   expect(rests("idle", "holding")).toBe(true);
 });
+
+test("a wish that is kept across boots ends only when it is withdrawn", () => {
+  const { wishes } = newHost();
+  const phaseAfterBoot = () => {
+    const wish = wishes.announce({ held: [address], services: [] });
+    writeFileSync(wishes.path, JSON.stringify({ ...wish, boot: "earlier" }));
+    return wishes.read()?.phase;
+  };
+  wishes.announce({ held: [address], services: [] });
+  wishes.keepAcrossBoots();
+  expect(phaseAfterBoot()).toBe("leaving");
+  wishes.withdraw();
+  expect(phaseAfterBoot()).toBe("returning");
+});

@@ -30,6 +30,6 @@ it.each([
 );
 
 it("reads the interval of both versions of VRRP", () => {
-  expect(intervalMsOf(Uint8Array.of(0x21, 51, 0, 1, 1, 3))).toBe(3_000);
-  expect(intervalMsOf(Uint8Array.of(0x31, 51, 0, 1, 1, 44))).toBe(3_000);
+  expect(intervalMsOf(2, Uint8Array.of(1, 3))).toBe(3_000);
+  expect(intervalMsOf(3, Uint8Array.of(1, 44))).toBe(3_000);
 });

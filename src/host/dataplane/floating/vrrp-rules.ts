@@ -3,10 +3,14 @@
  * priority 0, at which a backup takes over even without preemption. Those of other hosts arrive with 255, so this host becomes a
  * backup and stays one while they arrive.
  */
+import { bypassOf, finalChainName, padded } from "../nft/saved-copies.ts";
+
 export const vrrpTable = "inet baton_vrrp";
 export const vrrpProtocol = 112;
-/** The first six bytes of each advertisement that this host has sent. */
-export const sentSet = "sent";
+export const vrrpVersions = [2, 3] as const;
+type VrrpVersion = (typeof vrrpVersions)[number];
+/** The two bytes with the interval, of each advertisement that this host has sent. */
+export const sentSet = (version: VrrpVersion): string => `sent_v${version}`;
 const families = ["ipv4", "ipv6"] as const;
 /** The instances in which another host has advertised a priority above 1. */
 export const heardSets: readonly string[] = families.map((family) => `heard_${family}`);
@@ -18,6 +22,11 @@ export const removeVrrpTable = `add table ${vrrpTable}\ndelete table ${vrrpTable
 /** An advertisement's bytes from the priority to the checksum. */
 const field = "@th,16,48";
 const routerId = "@th,8,8";
+/** nft 1.0.2 can't read its own listing of a set of raw fields. So the sets take their types from named fields of the same size. */
+const keyOfBits = { 8: "ip ttl", 16: "udp length" } as const;
+
+/** False for the chains of a saved copy, which changes no packet. */
+export const areInForce = (chains: readonly string[]): boolean => chains.map(finalChainName).includes(padded("output"));
 
 /** If the bits `mask` of {@link field} are `value`, the bits `flip` change. */
 export interface BitChange {
@@ -53,20 +62,26 @@ function ruleOf({ mask, value, flip }: BitChange): string {
 export function vrrpRules(): string {
   const set = (name: string, key: string): string => `set ${name} { typeof ${key}; size 4096; flags dynamic; }`;
   const chain = (name: string, ...rules: string[]): string => [`chain ${name} {`, ...rules, "}"].join("\n");
-  const atHook = (hook: string, ...rules: string[]): string =>
-    chain(hook, `type filter hook ${hook} priority mangle`, `meta l4proto != ${vrrpProtocol} accept`, ...rules);
+  const atHook = (hook: string, ...rules: string[]): string => {
+    const [type, bypass] = [`type filter hook ${hook} priority mangle`, bypassOf({ name: hook })];
+    return [
+      chain(bypass.name, type, ...bypass.rules),
+      chain(hook, type, `meta l4proto != ${vrrpProtocol} accept`, ...rules),
+    ].join("\n");
+  };
   const isFirstOf = (heard: string): string => `@th,16,8 > 1 ${routerId} != ${heard} add ${heard} { ${routerId} }`;
   const each = (rule: (family: string) => string): string[] =>
     families.map((family) => `meta nfproto ${family} ${rule(family)}`);
   return [
     `table ${vrrpTable} {`,
-    set(sentSet, "@th,0,48"),
-    ...[...heardSets, ...overlapSets, "mastered"].map((name) => set(name, routerId)),
+    ...vrrpVersions.map((version) => set(sentSet(version), keyOfBits[16])),
+    ...[...heardSets, ...overlapSets, "mastered"].map((name) => set(name, keyOfBits[8])),
     chain("priority_one", ...priorityChanges("set", 1).map(ruleOf)),
     atHook(
       "output",
       ...priorityChanges("clear", 8).map(ruleOf),
-      `add @${sentSet} { @th,0,48 } add @mastered { ${routerId} }`,
+      ...vrrpVersions.map((version) => `@th,0,8 0x${version}1 add @${sentSet(version)} { @th,32,16 }`),
+      `add @mastered { ${routerId} }`,
       // Neighbours may have learnt either master. At the priority 1, unlike 0, the other one repeats its gratuitous ARP.
       ...each((family) => `${routerId} @heard_${family} goto priority_one`),
     ),
@@ -85,6 +100,6 @@ export function vrrpRules(): string {
 }
 
 /** The time between advertisements, from an element of {@link sentSet}. */
-export function intervalMsOf([versionAndType = 0, , , , high = 0, low = 0]: Uint8Array): number {
-  return versionAndType >> 4 === 2 ? low * 1_000 : (((high & 0xf) << 8) | low) * 10;
+export function intervalMsOf(version: VrrpVersion, [high = 0, low = 0]: Uint8Array): number {
+  return version === 2 ? low * 1_000 : (((high & 0xf) << 8) | low) * 10;
 }

@@ -1,0 +1,27 @@
+import { expect, it } from "vitest";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { lacksAll } from "../../../src/floating/handover/verdict.ts";
+import type { PeerReadiness } from "../../../src/floating/planned/readiness.ts";
+import type { Service } from "../../../src/floating/planned/wish.ts";
+
+const [first, second, peer] = ["10.0.1.100", "10.0.1.101", "10.0.1.12"] as [IpAddress, IpAddress, IpAddress];
+const serviceAt = (address: IpAddress): Service => ({ address, protocol: "tcp", port: 443 });
+const ready = {
+  hasHeard: true,
+  isPrepared: true,
+  wantsToDrain: false,
+  goesFirst: false,
+  isOlder: false,
+  unanswered: [],
+};
+const answer = (address: IpAddress, lacks: boolean): PeerReadiness => ({
+  ...ready,
+  address,
+  peer,
+  missing: lacks ? [serviceAt(address)] : [],
+});
+
+it.each([true, false])("a peer lacks all services only if it also lacks those of a second address: %s", (lacks) => {
+  const peers = [answer(first, true), answer(second, lacks)] as const;
+  expect(lacksAll({ isPrepared: true, peers }, peers[0], [first, second].map(serviceAt))).toBe(lacks);
+});
