@@ -3,7 +3,6 @@
  * tells the peers its role for each address.
  */
 
-import { keepHandover } from "./handover/upkeep.ts";
 import type { IpAddress } from "../core/flow/address.ts";
 import { Introductions } from "../host/connections/introductions.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
@@ -18,6 +17,7 @@ import { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
 import { DatabaseWarnings } from "./databases.ts";
 import { FloatingKernel, type KernelSettings } from "./floating-kernel.ts";
+import { keepHandover } from "./handover/upkeep.ts";
 import { HistoryFile } from "./history/history-file.ts";
 import { MoveRecorder } from "./history/recorder.ts";
 import { IpvsTakeover } from "./ipvs/takeover.ts";

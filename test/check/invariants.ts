@@ -96,13 +96,16 @@ function range(first: string, last: string): string[] {
 function pageOf(sections: readonly Section[], tests: ReadonlyMap<string, ReadonlySet<string>>): string {
   const untested = [...tests].filter(([, paths]) => paths.size === 0).map(([name]) => name);
   const link = (path: string): string =>
-    `[${path.replace(/^test\/(\w+\/)(?:.*\/)?(.*)\.test\.ts$/, "$1$2").replace("/", ": ")}](../${path})`;
+    `[${path
+      .replace(/^test\/(\w+\/)(?:.*\/)?(.*)\.test\.ts$/, "$1$2")
+      .replace("system/", "")
+      .replace("/", ": ")}](../${path})`;
   const row = (name: string): string =>
     `| ${name} | ${[...(tests.get(name) ?? [])].toSorted().map(link).join("<br>") || "**none**"} |`;
   return [
     "# Invariants and their tests",
     "",
-    "`npm run invariants` writes this page from [SPEC.md](../SPEC.md) and from the tests that cite its numbers.",
+    "`npm run invariants` writes this page from [SPEC.md](../SPEC.md) and from the tests that cite its numbers. A name without a kind is a system test.",
     "",
     untested.length === 0 ? "Every invariant is cited by a test." : `Not cited by any test: ${untested.join(", ")}.`,
     ...sections.flatMap(({ heading, ids }) => [

@@ -1,10 +1,11 @@
 /** Runs a walkthrough on fresh Debian hosts: containers with systemd, in the network of a lab that has no services. */
-import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
-import { promisify } from "node:util";
+
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
+import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { promisify } from "node:util";
 import { onTestFinished } from "vitest";
 import { createLabDirectory, labDirectory } from "../../services/lab/directory.ts";
 import { removeLab } from "../../services/lab/lab.ts";

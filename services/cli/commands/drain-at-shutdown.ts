@@ -9,6 +9,7 @@ import { limitArgument, type ShutdownLimit } from "../shutdown/limit.ts";
 import { describeShutdown, expectShutdownUnits, readShutdownLimit, setShutdownLimit } from "../shutdown/units.ts";
 
 interface Options {
+  readonly json?: true;
   readonly now?: true;
   readonly afterBoot?: true;
   readonly directory?: string;
@@ -33,6 +34,7 @@ export function registerDrainAtShutdown(program: Command, host: Host): void {
     .addOption(
       new Option("--directory <directory>", "use the configuration below this directory").env("BATON_DIRECTORY"),
     )
+    .addOption(new Option("--json", "print the setting as JSON").conflicts(["now", "afterBoot"]))
     .action(action(host, (limit: ShutdownLimit | undefined, options: Options) => run(host.shell, limit, options)));
 }
 
@@ -50,6 +52,8 @@ async function run(shell: Shell, limit: ShutdownLimit | undefined, options: Opti
     setShutdownLimit(limit);
     if (limit !== "off") await (await import("../shutdown/obstacle.ts")).warnOfObstacle(shell);
   }
-  shell.terminal.lines([[describeShutdown(readShutdownLimit())]]);
+  const present = readShutdownLimit();
+  if (options.json) shell.terminal.json({ limitMs: present === "off" ? null : present });
+  else shell.terminal.lines([[describeShutdown(present)]]);
   return exitCodes.done;
 }

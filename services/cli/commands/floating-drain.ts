@@ -3,8 +3,6 @@ import type { Command } from "commander";
 import { action, type CommandText, type Host } from "../command.ts";
 import { type DrainOptions, drainOptions } from "../floating/drain-options.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
-import { limitArgument, type ShutdownLimit } from "../shutdown/limit.ts";
-import { describeShutdown, expectShutdownUnits, setShutdownLimit } from "../shutdown/units.ts";
 
 export function registerHandover(command: (text: CommandText) => Command, host: Host): void {
   const drain = command({
@@ -28,26 +26,4 @@ export function registerHandover(command: (text: CommandText) => Command, host: 
       (await import("../floating/drain.ts")).resume(host.shell, options),
     ),
   );
-}
-
-/** The command refuses before it has changed anything, and sets the limit only if it succeeds. */
-export function addShutdownOption(add: Command, { shell }: Host): void {
-  const given = () => add.opts<FloatingOptions & { drainAtShutdown?: ShutdownLimit; dryRun?: true }>();
-  add
-    .option(
-      "--drain-at-shutdown <duration>",
-      "drain before each shutdown, for at most this long, or off",
-      limitArgument,
-    )
-    .hook("preAction", () => {
-      const { drainAtShutdown: limit, directory, dryRun } = given();
-      if (typeof limit === "number" && !dryRun) expectShutdownUnits(directory);
-    })
-    .hook("postAction", async () => {
-      const { drainAtShutdown: limit, directory, dryRun, json } = given();
-      if (limit === undefined || directory !== undefined || dryRun) return;
-      setShutdownLimit(limit);
-      if (limit !== "off") await (await import("../shutdown/obstacle.ts")).warnOfObstacle(shell);
-      if (!json) shell.terminal.lines([[describeShutdown(limit)]]);
-    });
 }

@@ -1,17 +1,20 @@
 /** `baton floating`: addresses that other software moves between this host and its peers. These commands need no cluster. */
-import { addShutdownOption, registerHandover } from "./floating-drain.ts";
+
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
 import { tunnelKinds } from "../../../src/host/dataplane/floating/tunnel.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type CommandText, type Host, removeAliases } from "../command.ts";
-import { drainOptions } from "../floating/drain-options.ts";
 import type { AddOptions } from "../floating/add.ts";
-import type { RemoveOptions } from "../floating/remove.ts";
+import { drainOptions } from "../floating/drain-options.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
 import { portOptions } from "../floating/port-options.ts";
+import type { RemoveOptions } from "../floating/remove.ts";
 import type { WaitOptions } from "../floating/wait.ts";
 import { choice } from "../policy-options.ts";
+import { limitArgument } from "../shutdown/limit.ts";
+import { type ShutdownOption, withShutdownLimit } from "../shutdown/option.ts";
+import { registerHandover } from "./floating-drain.ts";
 
 export function registerFloating(program: Command, host: Host): void {
   const { shell } = host;
@@ -40,7 +43,7 @@ export function registerFloating(program: Command, host: Host): void {
     action(host, async (options: FloatingOptions) => (await import("../floating/list.ts")).list(shell, options)),
   );
 
-  const add = withAddOptions(
+  withAddOptions(
     command({
       usage: "add",
       summary: "add a floating address, or replace its peers, and start the agent",
@@ -51,12 +54,18 @@ export function registerFloating(program: Command, host: Host): void {
     }),
   )
     .argument("[address]", "the address that moves; with --from, only this one", floatingArgument)
+    .option(
+      "--drain-at-shutdown <duration>",
+      "drain before each shutdown, for at most this long, or off",
+      limitArgument,
+    )
     .action(
-      action(host, async (address: IpAddress | undefined, options: AddOptions) =>
-        (await import("../floating/add.ts")).add(shell, address, options),
+      action(host, async (address: IpAddress | undefined, options: AddOptions & ShutdownOption) =>
+        withShutdownLimit(shell, options, async () =>
+          (await import("../floating/add.ts")).add(shell, address, options),
+        ),
       ),
     );
-  addShutdownOption(add, host);
 
   registerHandover(command, host);
   registerWaitAndHistory(command, host);

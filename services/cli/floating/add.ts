@@ -1,12 +1,10 @@
 /** `baton floating add` */
-import { formatDuration } from "../../../src/core/api/duration.ts";
-import type { ShutdownLimit } from "../shutdown/limit.ts";
-import { apply, newDocument, validText, without } from "./edit.ts";
-import { isDeepStrictEqual } from "node:util";
-import { findWanted, type Wanted, type WantedOptions } from "./wanted.ts";
+
 import { randomBytes } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { formatDuration } from "../../../src/core/api/duration.ts";
 import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
 import { AddressStateFiles } from "../../../src/floating/address-state.ts";
 import { Census } from "../../../src/floating/census.ts";
@@ -20,9 +18,12 @@ import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { hostFiles, prepareFiles } from "../setup/host-files.ts";
 import type { Shell } from "../shell.ts";
+import type { ShutdownLimit } from "../shutdown/limit.ts";
+import { apply, newDocument, validText, without } from "./edit.ts";
 import { agentFile, type FloatingOptions, type HostConfig, readFloating } from "./host-config.ts";
 import type { PortOptions } from "./port-options.ts";
 import { choosePorts, portArguments } from "./ports.ts";
+import { findWanted, type Wanted, type WantedOptions } from "./wanted.ts";
 
 export type AddOptions = WantedOptions &
   ChannelSettings &

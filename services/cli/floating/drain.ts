@@ -1,8 +1,9 @@
 /** `baton floating drain` and `baton floating resume` */
-import { Census, countOf } from "../../../src/floating/census.ts";
-import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
+
 import { spawn } from "node:child_process";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { Census, countOf } from "../../../src/floating/census.ts";
+import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { entryOf } from "../../../src/floating/draining.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";

@@ -1,10 +1,11 @@
 /** Changes the agent's configuration, and starts the agent. */
-import type { JsonObject } from "../../../src/core/api/json.ts";
+
 import { readFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { Document, isSeq, parseDocument } from "yaml";
-import { type IpAddress } from "../../../src/core/flow/address.ts";
+import type { JsonObject } from "../../../src/core/api/json.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { describeDrains } from "../../../src/floating/draining.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
 import { decodeConfigText } from "../../../src/runtime/config-text.ts";

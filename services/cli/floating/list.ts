@@ -1,10 +1,10 @@
 /** `baton floating list` */
 
-import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import type { Json } from "../../../src/core/api/json.ts";
 import { Census, countOf } from "../../../src/floating/census.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
+import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import { recentDoubts, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";

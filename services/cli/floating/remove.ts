@@ -1,12 +1,11 @@
 /** `baton floating rm` */
-import { setShutdownLimit } from "../shutdown/units.ts";
-import { Handover } from "../../../src/floating/handover/handover.ts";
-import { HandoverFile } from "../../../src/floating/handover/record.ts";
-import { apply, validText, without } from "./edit.ts";
+
 import { rmSync } from "node:fs";
-import { type IpAddress } from "../../../src/core/flow/address.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { AddressStateFiles } from "../../../src/floating/address-state.ts";
 import { Census, countOf } from "../../../src/floating/census.ts";
+import { Handover } from "../../../src/floating/handover/handover.ts";
+import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import { removeFloating } from "../../../src/floating/removal.ts";
 import { type PeerView, surveyPeers } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
@@ -17,7 +16,9 @@ import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { hostFiles, stopAgent } from "../setup/host-files.ts";
 import type { Shell } from "../shell.ts";
+import { setShutdownLimit } from "../shutdown/units.ts";
 import { takeBack } from "./drain.ts";
+import { apply, validText, without } from "./edit.ts";
 import { agentFile, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
 
 export interface RemoveOptions extends FloatingOptions {

@@ -1,11 +1,11 @@
 /** What a host does at its shutdown, and at the next boot. */
 
-import { mayHaveConnections } from "../../../src/floating/handover/services.ts";
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { cutWithin } from "../../../src/core/evacuation/time-limit.ts";
 import { Census } from "../../../src/floating/census.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { HandoverFile, isOfThisBoot } from "../../../src/floating/handover/record.ts";
+import { mayHaveConnections } from "../../../src/floating/handover/services.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed, explainFailure } from "../failure.ts";

@@ -9,7 +9,7 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { FlowSummaryWatch } from "../drain/flow-summary-watch.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 import type { CheckRunner } from "./check-runner.ts";
-import { type Daemons } from "./daemons.ts";
+import type { Daemons } from "./daemons.ts";
 import type { Listeners } from "./listeners.ts";
 
 export interface ServiceWatchParts {

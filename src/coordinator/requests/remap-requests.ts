@@ -13,7 +13,7 @@ import type { Page, RemapQuery } from "../../core/api/requests.ts";
 import { accept, type Failure, type Result, refuse, reject } from "../../core/api/result.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { areSamePorts } from "../../core/flow/port.ts";
-import { type Inventory } from "../../core/inventory/inventory.ts";
+import type { Inventory } from "../../core/inventory/inventory.ts";
 import { companionsOf } from "../../core/inventory/settings.ts";
 import { withOwnChecks } from "../../core/remap/checks.ts";
 import { withReturnPathOf } from "../../core/remap/direct-routing.ts";

@@ -1,9 +1,10 @@
 /** The steps in which this host hands its floating addresses to its peers, and takes them back. */
+
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { announcements } from "../../host/dataplane/packets/announcement.ts";
 import { listDevices } from "../../host/kernel/devices/device.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
-import { familyOf, type IpAddress } from "../../core/flow/address.ts";
-import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { Census } from "../census.ts";
 import { commandMover, type MoverCommands } from "../movers/commands.ts";

@@ -22,10 +22,22 @@ const commands = leavesOf(program, ["baton"]);
 const services = ["agent", "gateway", "tracker", "coordinator"];
 const labPrograms = ["demo", "lab"];
 /** They work on this host, and need no coordinator's endpoint. */
-const local = ["init", "join", "backup", "restore", "reconnect", "edges", "rehearse", "drain-at-shutdown"];
+const local = [
+  "init",
+  "join",
+  "backup",
+  "restore",
+  "reconnect",
+  "edges",
+  "rehearse",
+  "drain-at-shutdown",
+  "addresses take",
+];
 const asking = commands.filter(
   ([name]) =>
-    ![...services, ...labPrograms, ...local, "completion", "config", "floating"].includes(name.split(" ")[1] ?? ""),
+    ![...services, ...labPrograms, ...local, "completion", "config", "floating"].some((start) =>
+      `${name} `.startsWith(`baton ${start} `),
+    ),
 );
 
 function helpOf(command: Command): string {
@@ -43,6 +55,7 @@ describe("the command tree", () => {
       "baton addresses list",
       "baton addresses add",
       "baton addresses set",
+      "baton addresses take",
       "baton addresses rm",
       "baton instances list",
       "baton instances rm",
@@ -72,6 +85,7 @@ describe("the command tree", () => {
       "baton floating drain",
       "baton floating resume",
       "baton floating wait",
+      "baton floating history",
       "baton floating rm",
       "baton drain-at-shutdown",
       "baton flows",

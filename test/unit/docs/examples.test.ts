@@ -95,6 +95,8 @@ describe("a command in the documents", () => {
 
   /** Values for the placeholders in running text, such as `baton remaps show ID`. */
   const placeholders: Readonly<Record<string, string>> = {
+    "[address]": "10.0.1.100",
+    "[duration]": "5m",
     ADDRESS: "203.0.113.10",
     COUNT: "4",
     DURATION: "10m",

@@ -14,10 +14,10 @@ import { pairHosts } from "../../plan.ts";
 import { stopService } from "../../services.ts";
 import { reserveLabs } from "../labs.ts";
 import type { Screen } from "../screen.ts";
+import { drainArguments, runDrain } from "./drain.ts";
 import { connectionSets, faultsOf, type Move, moves, udpFlows } from "./outcome.ts";
 import { address, MeasuredPair } from "./pair.ts";
 import { comparisonLines } from "./text.ts";
-import { runDrain, drainArguments } from "./drain.ts";
 
 const names = { alone: "baton-demo-alone", withBaton: "baton-demo-floating" } as const;
 /** How long the connections carry traffic before a move, and after it. */

@@ -11,7 +11,7 @@ import { hasReached } from "../phase.ts";
 import type { Proposal } from "../proposal.ts";
 import type { RemapState, Wait } from "../record.ts";
 import { addressOf, agentWait, type View } from "../waits.ts";
-import { type World } from "../world.ts";
+import type { World } from "../world.ts";
 import { foreignEdge } from "./foreign.ts";
 
 /** How long both instances announce the address. baton can't see when routers have learnt a route. */
