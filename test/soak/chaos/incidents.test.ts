@@ -42,8 +42,9 @@ const ofHost = (fault: Fault): Incident => ({
   endsConnections: fault === "killed",
   begin: (pair, host) => pair.fail(host, fault).then(() => () => pair.mend(host, fault)),
 });
-const refusal =
-  "table inet sick { chain c { type filter hook input priority 0; tcp dport 8080 tcp flags syn reject with tcp reset; }; }";
+/** The server accepts no new connection. */
+const hang =
+  "table inet sick { chain c { type filter hook input priority 0; tcp dport { 7000-7003, 8080 } tcp flags == syn drop; }; }";
 
 const incidents: Record<string, Incident> = {
   reboot: ofHost("killed"),
@@ -51,7 +52,7 @@ const incidents: Record<string, Incident> = {
   sick: {
     endsConnections: false,
     begin: (pair, host) =>
-      pair.exec(host, "nft", refusal).then(() => () => pair.exec(host, "nft", "delete table inet sick")),
+      pair.exec(host, "nft", hang).then(() => () => pair.exec(host, "nft", "delete table inet sick")),
   },
   restore: {
     endsConnections: true,
