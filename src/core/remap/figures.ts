@@ -7,7 +7,7 @@ import type { RemapFlows } from "../api/remap.ts";
 import type { LinkId } from "../node/state.ts";
 import type { DrainReport, LinkReport } from "../node/status.ts";
 import { onlyEndsRelay } from "./entry.ts";
-import { isFlipped } from "./phase.ts";
+import { isFlipped, isSourceLost } from "./phase.ts";
 import type { LinkTraffic, RemapLive, RemapState, RunCounts } from "./record.ts";
 import type { Context } from "./transition.ts";
 import type { World } from "./world.ts";
@@ -33,6 +33,9 @@ export function hasSourceRebooted({ record: { source, sourceKernel } }: RemapSta
 /** The switch is over, and neither the source nor the trackers have given a number. */
 export function areFlowsUnknown({ record, live }: RemapState): boolean {
   if (!isFlipped(record) || record.phase.kind === "switching" || onlyEndsRelay(record)) return false;
+  // A share or an affinity may have given it connections after its last count.
+  const wasFed = record.policy.sharePercent !== undefined || record.policy.clientAffinityMs !== undefined;
+  if (wasFed && isSourceLost(record) && live.flows.lost === 0) return true;
   return live.flows.atSwitch === 0 && !live.counts.some(({ node }) => node === record.source);
 }
 

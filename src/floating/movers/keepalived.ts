@@ -20,6 +20,7 @@ import { Nftables } from "../../host/kernel/nftables/nftables.ts";
 import { commit } from "../../host/kernel/nftables/set-changes.ts";
 import { streamSetKeys } from "../../host/kernel/nftables/set-elements.ts";
 import { bypassRenames } from "../../host/kernel/nftables/table-copy.ts";
+import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
 import { findKeepalived, readKeepalived } from "../keepalived/host-source.ts";
 import type { Mover } from "./mover.ts";
@@ -67,7 +68,7 @@ export const keepalived: Mover = {
 /** @throws Error with nft's message */
 export function setVrrpRules(isWanted: boolean): void {
   using nftables = new Nftables();
-  nftables.apply(removeVrrpTable + (isWanted ? vrrpRules() : ""));
+  TableWatch.own(() => nftables.apply(removeVrrpTable + (isWanted ? vrrpRules() : "")));
   if (!isWanted) return;
   using netfilter = openConntrack();
   try {
