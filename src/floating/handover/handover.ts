@@ -15,7 +15,7 @@ import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
 import { WishFile } from "../planned/wish.ts";
 import { HandoverFile } from "./record.ts";
 import { servicesInUse } from "./services.ts";
-import { lacksAll, objectionTo, warningsOf } from "./verdict.ts";
+import { hasHealthyPeers, lacksAll, objectionTo, warningsOf } from "./verdict.ts";
 
 export interface HandoverSettings {
   readonly stateDirectory: string;
@@ -71,13 +71,16 @@ export class Handover implements Disposable {
   async untilReady(warn: (text: string) => void): Promise<Trouble | undefined> {
     const { clock, signal } = this.#context;
     const [beganMs, atShutdown] = [clock.monotonicMs(), this.file.read()?.atShutdown];
+    // The drain at shutdown has checked the peers before its announcement.
+    let wasHealthy = atShutdown === true;
     for (;;) {
       const wish = this.#wishes.read();
       if (wish?.phase !== "leaving") return resumed;
       const readiness = readReadiness(this.#census, this.#addresses, wish);
       // A shutdown moves the addresses anyway, so one missing port is no reason to break the connections of the others.
       const lacksTooMuch = (peer: PeerReadiness): boolean => !atShutdown || lacksAll(readiness, peer, wish.services);
-      const objection = objectionTo(readiness, lacksTooMuch);
+      wasHealthy ||= hasHealthyPeers(readiness);
+      const objection = objectionTo(readiness, lacksTooMuch, wasHealthy);
       if (objection === undefined) for (const text of warningsOf(readiness)) warn(text);
       if (objection === undefined || clock.monotonicMs() - beganMs >= objection.patienceMs) return objection;
       await clock.sleep(pollMs, signal);

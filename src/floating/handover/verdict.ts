@@ -8,22 +8,25 @@ export interface Objection extends Trouble {
   readonly patienceMs: number;
 }
 
-const answerMs = 15_000;
+const answerMs = 30_000;
 /** A peer that has just resumed or started needs a moment to say so. */
 const settledMs = 3_000;
 
 /**
  * Undefined if the host may go on. Any peer that stays may get an address, so each of them must be ready.
  * @param lacksTooMuch whether a peer that does not listen at some services must not get their address
+ * @param wasHealthy every address has had a healthy peer. An agent sends no test packets while it writes the rules of the drain.
  */
 export function objectionTo(
   { isPrepared, peers }: Readiness,
   lacksTooMuch: (peer: PeerReadiness) => boolean,
+  wasHealthy = false,
 ): Objection | undefined {
   for (const ofAddress of Map.groupBy(peers, ({ address }) => address).values()) {
     const alive = ofAddress.filter(({ trouble }) => trouble === undefined);
     const trouble = ofAddress[0]?.trouble;
-    if (alive.length === 0 && trouble !== undefined) return { ...trouble, patienceMs: settledMs };
+    if (alive.length === 0 && trouble !== undefined)
+      return { ...trouble, patienceMs: wasHealthy ? answerMs : settledMs };
     const staying = alive.filter(({ wantsToDrain }) => !wantsToDrain);
     if (staying.length === 0)
       return {
@@ -44,6 +47,11 @@ export function objectionTo(
     }
   }
   return undefined;
+}
+
+export function hasHealthyPeers({ peers }: Readiness): boolean {
+  const served = new Set(peers.flatMap(({ address, trouble }) => (trouble === undefined ? address : [])));
+  return peers.every(({ address }) => served.has(address));
 }
 
 /** Whether the peer listens at none of the services, of all addresses that it shares with this host. */
