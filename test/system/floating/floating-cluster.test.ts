@@ -98,9 +98,11 @@ describe("floating addresses in a cluster", { timeout: 300_000 }, () => {
     const [ofOther, ofOwner] = [lb3.handedTo("lb1"), lb3.handedTo("lb2")];
     // The counters leave out the fast path. Each busy flow leaves it ten times a second.
     await eventually(() => lb3.handedTo("lb2")).toBeGreaterThan(ofOwner + 100);
-    expect(lb3.handedTo("lb1")).toBe(ofOther);
+    // Each silent client answers up to five keep-alive packets.
+    const withAnswers = ofOther + 5 * 5;
+    expect(lb3.handedTo("lb1")).toBeLessThanOrEqual(withAnswers);
     lb3.misplace("lb2", "lb1");
-    await eventually(() => lb3.handedTo("lb1")).toBeGreaterThan(ofOther);
+    await eventually(() => lb3.handedTo("lb1")).toBeGreaterThan(withAnswers);
     await traffic.expectProgress();
 
     await eventually(async () => (await cluster.baton("addresses")).stdout).toMatch(
