@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { lacksAll } from "../../../src/floating/handover/verdict.ts";
+import { lacksAll, objectionTo } from "../../../src/floating/handover/verdict.ts";
 import type { PeerReadiness } from "../../../src/floating/planned/readiness.ts";
 import type { Service } from "../../../src/floating/planned/wish.ts";
 
@@ -24,4 +24,11 @@ const answer = (address: IpAddress, lacks: boolean): PeerReadiness => ({
 it.each([true, false])("a peer lacks all services only if it also lacks those of a second address: %s", (lacks) => {
   const peers = [answer(first, true), answer(second, lacks)] as const;
   expect(lacksAll({ isPrepared: true, peers }, peers[0], [first, second].map(serviceAt))).toBe(lacks);
+});
+
+it("waits longer for test packets if the peer was healthy when the drain began", () => {
+  const peers = [{ ...answer(first, false), trouble: { found: "no test packets", next: "" } }];
+  const patienceMs = (wasHealthy: boolean) =>
+    objectionTo({ isPrepared: false, peers }, () => true, wasHealthy)?.patienceMs;
+  expect([false, true].map(patienceMs)).toEqual([3_000, 30_000]);
 });
