@@ -38,6 +38,7 @@ const askedByHolder = `${hops.offered}-${hops.askedByHolder}`;
 const routedBack = [hops.delivered, hops.probe, hops.declined, hops.returned, hops.askedByOther, hops.offered]
   .map((code) => code - 1)
   .join(", ");
+export const doubtfulPacketsPerSecond = 5_000;
 
 /** The chains `from_peers` and `search`, and those of each peer. */
 export function peerChains(scope: Scope, places: Places): Chain[] {
@@ -56,7 +57,7 @@ export function peerChains(scope: Scope, places: Places): Chain[] {
       name: "from_peers",
       rules: [...peers.map((peer) => `${fromPeer(peer)} jump ${chainOf("from", peer)}`), strangersReport],
     },
-    { name: "routed_back", rules: peers.map((peer) => `${fromPeer(peer)} ${words.ttl} { ${routedBack} } drop`) },
+    { name: "routed_back", rules: againstLoops(scope) },
     { name: "keep_flow", rules: keepFlow },
     {
       name: "search",
@@ -68,6 +69,23 @@ export function peerChains(scope: Scope, places: Places): Chain[] {
       ],
     },
     ...peers.flatMap((peer) => [...asking(scope, places, peer), ...answering(scope, places, peer)]),
+  ];
+}
+
+/**
+ * A peer with a new link-layer address looks like a client until the agent has noticed. Its answers would circle between the
+ * hosts meanwhile. A client's packet can have the same time to live, so a limit ends each loop.
+ */
+function againstLoops({ words: { ttl }, peers, sets }: Scope): string[] {
+  const answers = [hops.probeReturned, hops.delivered, hops.declined, hops.returned, hops.askedByOther].join(", ");
+  const limit = `limit rate over ${doubtfulPacketsPerSecond}/second burst 200 packets drop`;
+  return [
+    ...peers.flatMap((peer) => [`${fromPeer(peer)} ${ttl} { ${routedBack} } drop`, `${fromPeer(peer)} return`]),
+    ...when(
+      peers.some(({ tunnel }) => tunnel === undefined),
+      `${ttl} { ${answers} } ${limit}`,
+      `${ttl} ${askedByHolder} ${sets.away.has} ${limit}`,
+    ),
   ];
 }
 
@@ -97,7 +115,7 @@ function asking(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
   const ask = [
     `${idle.has} ${sets.away.lacks} return`,
     ...skipDead(scope, peer),
-    `${words.ttl} > ${hops.probeReturned} jump routed_back`,
+    `${words.ttl} >= ${hops.probeReturned} jump routed_back`,
     `${sets.away.has} ${count} ${copyTo(scope, peer, hops.askedByOther)} drop`,
     ...places.of(peer, "ask"),
     `goto ${chainOf("hand_to", peer)}`,
