@@ -26,6 +26,7 @@ describe.each([4, 6] as const)("old connections of a floating IPv%i address", { 
 
   async function expectFollowed(): Promise<void> {
     for (const host of lan.hosts) await lan.untilHealthy(host);
+    expect(lan.sh("far", "grep Icmp6InRedirects /proc/net/snmp6")).toMatch(/\s0\n/);
     await traffic.expectProgress();
     await traffic.expectProgress();
   }

@@ -18,6 +18,7 @@ import { ipvsRules } from "./ipvs-rules.ts";
 import { type FloatingLayout, handedCounter, ofFamily, partOf, peersOf, sharedWith } from "./layout.ts";
 import { isDead, livenessRules } from "./liveness-rules.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
+import { nextHopRules } from "./next-hop-rules.ts";
 import { pathTestRules } from "./path-test-rules.ts";
 import { answerUnknown, peerChains } from "./peer-rules.ts";
 import { proxyRules } from "./proxy-rules.ts";
@@ -63,6 +64,7 @@ const features: readonly ((scope: Scope) => FeatureRules)[] = [
   proxyRules,
   tunnelRules,
   livenessRules,
+  nextHopRules,
 ];
 
 const errorLimit = "limit rate 1000/second burst 1000 packets";
