@@ -25,12 +25,18 @@ export function withAccessTables(page: string): string {
   return text;
 }
 
+/** Calls share a row if they belong to the same service, and the same roles may make them. */
 function callTable(): readonly string[] {
-  const rows = Object.entries(callAccess).map(([call, allowed]) => {
-    const cells = callerRoles.map((role) => (allowed.includes(role) ? "yes" : ""));
-    return row([`\`${call.replace(/^baton\.v1\./, "")}\``, ...cells]);
+  const calls = Object.entries(callAccess).map(([call, allowed]) => {
+    const [service = "", method = ""] = call.replace(/^baton\.v1\./, "").split("/");
+    return { service, method, callers: callerRoles.filter((role) => allowed.includes(role)).join(", ") };
   });
-  return [row(["call", ...callerRoles]), row(["---", ...callerRoles.map(() => "---")]), ...rows];
+  const rows = [...Map.groupBy(calls, ({ service }) => service)].flatMap(([service, own]) =>
+    [...Map.groupBy(own, ({ callers }) => callers)].map(([callers, group]) =>
+      row([code(service), group.map(({ method }) => code(method)).join(", "), callers]),
+    ),
+  );
+  return [...header("service", "calls", "roles"), ...rows];
 }
 
 /** Whether a permission of NATS includes a subject, or all subjects of another permission. */
@@ -48,31 +54,32 @@ export const natsRows: readonly (readonly [verb: "publish" | "subscribe", subjec
   [...new Set(roles.flatMap((role) => natsAccess[role][verb]))].toSorted().map((subject) => [verb, subject] as const),
 );
 
-/** Subjects share a row if they concern the same stream, or its consumers, and the same roles may use them. */
+/** Subjects share an entry if the same roles may use them. Streams with the same permissions are named together. */
 function natsTable(): readonly string[] {
   const groups = Map.groupBy(natsRows, ([verb, subject]) => {
-    const cells = roles.map((role) =>
-      natsAccess[role][verb].some((pattern) => covers(pattern, subject)) ? "yes" : "",
-    );
-    return [purposeOf(subject), verb, ...cells].join(" | ");
+    const allowed = roles.filter((role) => natsAccess[role][verb].some((pattern) => covers(pattern, subject)));
+    return `${allowed.join(", ")} may ${verb}`;
   });
-  const rows = [...groups].map(([cells, group]) =>
-    row([group.map(([, subject]) => `\`${subject}\``).join(" "), cells]),
-  );
-  return [row(["subjects", "for", "action", ...roles]), row(["---", "---", "---", ...roles.map(() => "---")]), ...rows];
-}
-
-function purposeOf(subject: string): string {
-  const stream = /BATON_[A-Z]+|KV_baton/.exec(subject)?.[0];
-  if (stream === undefined) return subject.startsWith("$JS.") ? "JetStream" : "";
-  if (/^\$JS\.(?:ACK|FC)\./.test(subject)) return `answers to consumers of ${stream}`;
-  return /\.(?:STREAM|DIRECT)\./.test(subject) ? `reading ${stream}` : `consumers of ${stream}`;
+  const stream = /BATON_[A-Z]+|KV_baton/;
+  return [...groups].flatMap(([permission, group]) => {
+    const subjects = group.map(([, subject]) => subject);
+    const forms = Map.groupBy(subjects, (subject) => subject.replace(stream, "<stream>"));
+    const byStreams = Map.groupBy(forms, ([, each]) => each.flatMap((one) => one.match(stream) ?? []).join(", "));
+    const lists = [...byStreams].map(
+      ([streams, each]) => `${streams && `for ${streams}: `}${each.map(([form]) => code(form)).join(" ")}`,
+    );
+    return lists.length === 1
+      ? [`- ${permission} ${lists[0]}`]
+      : [`- ${permission}`, ...lists.map((list) => `  - ${list}`)];
+  });
 }
 
 function gossipTable(): readonly string[] {
-  const cells = roles.map((role) => (gossipRoles.includes(role) ? "yes" : ""));
-  return [row(["gossip", ...roles]), row(["---", ...roles.map(() => "---")]), row(["gets the key", ...cells])];
+  return [`These roles get the key without which members refuse gossip: ${gossipRoles.join(", ")}.`];
 }
+
+const code = (text: string): string => `\`${text}\``;
+const header = (...names: readonly string[]): string[] => [row(names), row(names.map(() => "---"))];
 
 function row(cells: readonly string[]): string {
   return `| ${cells.join(" | ")} |`;

@@ -53,7 +53,7 @@ const curlFloating = (path: string): string =>
   `npm run lab -- exec client1 -- curl --noproxy '*' -sSN 10.0.1.100:8080/${path}`;
 const floatingAtLb1 = "npm run lab -- exec lb1 -- baton floating";
 
-/** The pair of docs/lab.md. The output of a command in the background goes to /run/output. */
+/** What the lab suggests for a pair. The output of a command in the background goes to /run/output. */
 export const pairSteps: readonly Step[] = [
   run("npm run lab -- up --edge keepalived", /lab baton is up.*lab -- stop keepalived-lb1/s),
   start(curlFloating("lines")),

@@ -1,41 +1,64 @@
-/** The walkthrough of docs/tutorial.md: the commands of the page in their order, and nothing else. */
+/** The walkthroughs of the tutorials: the commands of each page in their order, and nothing else. */
 import { blockWith } from "./quotes.ts";
 import { empty, exits, retry, run, type Step } from "./step.ts";
 
-const ask = "baton lab exec client1 -- curl -sS 203.0.113.10";
-const writeServer = /^echo '[^']+'.*/m.exec(blockWith("docs/tutorial.md", "createServer"))?.[0] ?? "";
+const prepareShell = run(`export PATH="$PWD/bin:$PATH" no_proxy='*'`, empty);
+const makeDirectory = run("dir=$(mktemp -d)", empty);
+const downloadGets = (line: RegExp): Step => exits(124, retry("timeout 3 tail -n 0 -f $dir/download", line));
+const cleanUp = run("rm -r $dir; baton lab down", /lab baton is removed/);
 
-export const tutorial: readonly Step[] = [
-  run("npm run lab -- up --instances 2 --trackers 1", /lab baton is up/),
-  run('export PATH="$PWD/bin:$PATH"', empty),
+const askPair = "baton lab exec client1 -- curl -sS 10.0.1.100:8080/whoami";
+
+const pair: readonly Step[] = [
+  run("npm run lab -- up --edge keepalived", /lab baton is up/),
+  prepareShell,
+  makeDirectory,
+
+  run("baton lab exec client1 -- curl -sSN 10.0.1.100:8080/lines </dev/null >$dir/download & download=$!"),
+  retry("baton lab exec lb1 -- baton floating", /^10\.0\.1\.100 +this host +1 +10\.0\.1\.12 ok$/m),
+
+  run("baton lab exec lb1 -- baton floating drain </dev/null >$dir/drain 2>&1 & drain=$!"),
+  retry(askPair, /^lb2$/),
+  downloadGets(/^lb1, line \d+$/m),
+
+  run("kill $download; wait $drain"),
+  run("cat $dir/drain", /^This host is free\.$/m),
+
+  run("baton lab exec lb1 -- baton floating resume", /may hold its addresses again/),
+  retry(askPair, /^lb1$/),
+  cleanUp,
+];
+
+const askCluster = "baton lab exec client1 -- curl -sS 10.77.0.100";
+const writeServer = /^echo '[^']+'.*/m.exec(blockWith("docs/tutorial-cluster.md", "createServer"))?.[0] ?? "";
+
+const cluster: readonly Step[] = [
+  run("npm run lab -- up --edge lan --instances 2 --trackers 1", /lab baton is up/),
+  prepareShell,
   run('eval "$(baton lab env)"', empty),
-  run("baton addresses", /203\.0\.113\.10 +vm-a/),
+  run("baton addresses", /10\.77\.0\.100 +vm-a/),
 
-  run("dir=$(mktemp -d)", empty),
+  makeDirectory,
   run('start() { baton lab exec "$@" </dev/null >>$dir/log 2>&1 & }', empty),
   run(writeServer, empty),
-  run('start vm-a -- node $dir/server.cjs "version 1 on vm-a"; server=$!'),
-  retry(ask, /^version 1 on vm-a$/),
+  run('start vm-a -- node $dir/server.cjs "version 1"'),
+  retry(askCluster, /^version 1$/),
 
-  run("start client1 -- curl -sSN 203.0.113.10/stream -o $dir/download; download=$!"),
-  retry("baton flows 203.0.113.10", /^tcp +198\.51\.100\.2 +\d+ +80 +vm-a +open /m),
+  run("start client1 -- curl -sSN 10.77.0.100/stream -o $dir/download; download=$!"),
+  retry("baton flows 10.77.0.100", /^tcp +\S+ +\d+ +80 +vm-a +open /m),
 
-  run('start vm-b -- node $dir/server.cjs "version 2 on vm-b"'),
-  retry("baton lab exec vm-b -- curl -sS localhost", /^version 2 on vm-b$/),
-
-  run("baton remap 203.0.113.10 --to vm-b --wait draining", /draining, 1 of 1 open/),
-  run(ask, /^version 2 on vm-b$/),
-  exits(124, run("timeout 3 tail -n 0 -f $dir/download", /^version 1 on vm-a, line \d+$/m)),
+  run('start vm-b -- node $dir/server.cjs "version 2"'),
+  retry("baton lab exec vm-b -- curl -sS localhost", /^version 2$/),
+  run("baton remap 10.77.0.100 --to vm-b --check http:80/ --wait draining", /draining, 1 of 1 open/),
+  run(askCluster, /^version 2$/),
+  downloadGets(/^version 1$/m),
 
   run("kill $download", empty),
   retry("baton remaps", /vm-a → vm-b +completed/),
-
-  exits(130, run("kill $server; wait $server")),
-  run('start vm-a -- node $dir/server.cjs "version 2 on vm-a"'),
-  retry("baton lab exec vm-a -- curl -sS localhost", /^version 2 on vm-a$/),
-  run("baton remap 203.0.113.10 --to vm-a --wait completed", /completed/),
-  run(ask, /^version 2 on vm-a$/),
-
-  run("rm -r $dir", empty),
-  run("baton lab down", /lab baton is removed/),
+  cleanUp,
 ];
+
+export const tutorials: Readonly<Record<string, readonly Step[]>> = {
+  "docs/tutorial-pair.md": pair,
+  "docs/tutorial-cluster.md": cluster,
+};

@@ -57,7 +57,7 @@ export interface WaitingFor {
 
 /** The old connections of a drain don't work. */
 export interface RemapStall {
-  /** Where their packets are lost. docs/remaps.md lists the places; later versions may add some. */
+  /** Where their packets are lost. docs/runbook.md lists the places; later versions may add some. */
   readonly place: string;
   readonly message: string;
 }

@@ -33,7 +33,7 @@ const dayMs = 86_400_000;
 const members = ["gw1", "vm-a", "vm-b"];
 const roleOf = (host: string): string => (host === "gw1" ? "gateway" : "agent");
 
-/** As under "Without authentication" in docs/installing.md, with the host's directory in place of the system's. */
+/** As under "Generated files" in docs/by-hand.md, with the host's directory in place of the system's. */
 async function configure(cluster: TypedCluster, host: string, args: readonly string[], natsHost = "c1"): Promise<void> {
   const [service] = args;
   const { stdout } = await cluster.run(host, ["config", ...args]);

@@ -2,16 +2,16 @@
 import { it } from "vitest";
 import { firstSteps, pairSteps } from "../../walkthrough/operating.ts";
 import { performInSandbox } from "../../walkthrough/sandbox.ts";
-import { tutorial } from "../../walkthrough/tutorial.ts";
+import { tutorials } from "../../walkthrough/tutorial.ts";
 
-it("the tutorial upgrades a server while a download continues", { timeout: 240_000 }, () =>
-  performInSandbox("checkout", tutorial),
+it.each(Object.entries(tutorials))("%s moves an address during a download", { timeout: 240_000 }, (_page, steps) =>
+  performInSandbox("checkout", steps),
 );
 
 it("the commands of docs/lab.md start a lab, move an address and remove the lab", { timeout: 240_000 }, () =>
   performInSandbox("checkout", firstSteps),
 );
 
-it("the commands of docs/lab.md stop keepalived while a download continues", { timeout: 240_000 }, () =>
+it("the commands that the lab suggests stop keepalived while a download continues", { timeout: 240_000 }, () =>
   performInSandbox("checkout", pairSteps),
 );

@@ -11,7 +11,7 @@ import { measuring } from "../../walkthrough/measuring.ts";
 import { firstSteps, operating, pairSteps } from "../../walkthrough/operating.ts";
 import { packages } from "../../walkthrough/packages.ts";
 import { blockWith } from "../../walkthrough/quotes.ts";
-import { tutorial } from "../../walkthrough/tutorial.ts";
+import { tutorials } from "../../walkthrough/tutorial.ts";
 import { commandsOf, type DocumentedCommand, documentedCommands, isTypedAs } from "./documented-commands.ts";
 import { pageAt } from "./pages.ts";
 
@@ -91,14 +91,13 @@ const notRun = [
 ];
 
 const steps = [
-  tutorial,
   firstSteps,
   pairSteps,
   composing,
   Object.values(floating),
   Object.values(packages),
   Object.values(draining),
-  ...[operating, building, installing, measuring].flatMap((all) => Object.values(all)),
+  ...[tutorials, operating, building, installing, measuring].flatMap((all) => Object.values(all)),
 ].flat();
 const exceptions = [...elsewhere.map(([command]) => command), ...notRun];
 
@@ -113,10 +112,13 @@ describe("a command in the README or in docs", () => {
     ).toEqual([]);
   });
 
-  it("of the tutorial is run in the order of the page, with no step between", () => {
-    const typed = commandsOf(pageAt("docs/tutorial.md")).filter(({ place }) => place === "block");
-    expect(tutorial.map(({ command }) => command)).toEqual(typed.map(({ text }) => text));
-  });
+  it.each(Object.entries(tutorials))(
+    "of %s is run in the order of the page, with no step between",
+    (path, tutorial) => {
+      const typed = commandsOf(pageAt(path)).filter(({ place }) => place === "block");
+      expect(tutorial.map(({ command }) => command)).toEqual(typed.map(({ text }) => text));
+    },
+  );
 
   it.each(elsewhere)("`%s` is run by %s", (_command, file, code) => {
     expect(readFileSync(join(repositoryRoot, file), "utf8")).toContain(code);

@@ -45,8 +45,8 @@ describe("a configuration in the documents", () => {
   };
   const whole = (service: string): string => {
     const isExample = ({ language, info }: Block) => language === "yaml" && info.join(" ") === service;
-    const block = blocksOf(pageAt("docs/installing.md")).find(isExample);
-    if (block === undefined) throw new Error(`docs/installing.md has no configuration of a ${service}`);
+    const block = blocksOf(pageAt("docs/by-hand.md")).find(isExample);
+    if (block === undefined) throw new Error(`docs/by-hand.md has no configuration of a ${service}`);
     return block.text;
   };
 
@@ -221,9 +221,16 @@ describe("a link in the documents", () => {
     expect(broken).toEqual([]);
   });
 
-  it("leads from the README to every page", () => {
-    const named = links.filter(({ from }) => from === "README.md").map(({ target }) => target);
-    expect(pages.map(({ path }) => path).filter((path) => path !== "README.md" && !named.includes(path))).toEqual([]);
+  it("leads from the manual's index to every page", () => {
+    const index = "docs/README.md";
+    const named = links.filter(({ from }) => from === index).map(({ target }) => join("docs", target).split("#")[0]);
+    expect(pages.map(({ path }) => path).filter((path) => path !== index && !named.includes(path))).toEqual([]);
+  });
+
+  it("leads from no page for a first pair or a first LAN to the page about gateways", () => {
+    const firstPages = ["tutorial-pair", "tutorial-cluster", "installing", "floating", "movers", "lan", "cluster"];
+    const paths = ["README.md", ...firstPages.map((name) => pageAt(`docs/${name}.md`).path)];
+    expect(links.filter(({ from, target }) => paths.includes(from) && target.includes("gateways.md"))).toEqual([]);
   });
 });
 
