@@ -28,6 +28,6 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { fetch-depth: 0, persist-credentials: false }
-      - run: .ci/in-debian npm run soak -- "$PART"
+      - run: .ci/in-debian npm run soak -- --full "$PART"
         env:
           PART: ${{ matrix.part }}

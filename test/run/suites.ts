@@ -11,6 +11,8 @@ import { oneFailure, readLastLine, sum, type Tally, tallyOf } from "./tally.ts";
 export interface SuiteOptions {
   readonly environment?: NodeJS.ProcessEnv;
   readonly limitMinutes?: number;
+  /** Gets both outputs of the suite. Without it, they are printed. */
+  readonly write?: (output: Buffer | string) => void;
 }
 
 /** Time between SIGTERM and SIGKILL for a suite that takes too long. */
@@ -45,27 +47,31 @@ export async function runVitest(
 /** A program that fails without a failed test, or leaves no result, counts as one failure. */
 async function counted(
   [program = "", ...args]: readonly string[],
-  { environment, limitMinutes }: SuiteOptions,
+  { environment, limitMinutes, write }: SuiteOptions,
   read: (lastOutput: string) => Tally | undefined,
 ): Promise<Tally> {
-  const env = { ...process.env, ...(process.stdout.isTTY && { FORCE_COLOR: "1" }), ...environment };
+  const env = { ...process.env, ...(process.stdout.isTTY && !write && { FORCE_COLOR: "1" }), ...environment };
   const child = spawn(program, args, {
     cwd: repositoryRoot,
     env,
-    stdio: ["ignore", "pipe", "inherit"],
+    stdio: ["ignore", "pipe", "pipe"],
   });
+  const print = write ?? ((output: Buffer | string): void => void process.stdout.write(output));
+  child.stderr.on("data", write ?? ((piece: Buffer) => process.stderr.write(piece)));
+  // A process that a test has left behind may keep the standard error open.
+  const ended = Promise.all([once(child, "exit"), once(child.stdout, "close")]).finally(() => child.stderr.destroy());
   let lastOutput = "";
   child.stdout.on("data", (piece: Buffer) => {
     lastOutput = `${lastOutput}${piece}`.slice(-1_000);
-    process.stdout.write(piece);
+    print(piece);
   });
   const end = (): void => {
-    process.stdout.write(`${args.join(" ")} took longer than ${limitMinutes} minutes\n`);
+    print(`${args.join(" ")} took longer than ${limitMinutes} minutes\n`);
     child.kill("SIGTERM");
     setTimeout(() => child.kill("SIGKILL"), killGraceMs).unref();
   };
   using _limit = limitMinutes === undefined ? undefined : setTimeout(end, limitMinutes * 60_000);
-  const [code] = await once(child, "close");
+  const [[code]] = await ended;
   const tally = read(lastOutput) ?? oneFailure;
   return code === 0 || tally.failed > 0 ? tally : sum([tally, oneFailure]);
 }

@@ -7,9 +7,12 @@ import { parseArgs } from "node:util";
 import { lastLine } from "../run/tally.ts";
 import { type SoakLine, soakList } from "../simulation/soak-list.ts";
 import { processorMs } from "../simulation/stopwatch.ts";
+import { isFull } from "./extent.ts";
 
 const wrongUsage = 2;
 const seedsMax = 10_000;
+/** The usual soak runs these with one seed. The others compare many seeds, or clusters of thousands. */
+const usual = ["scenarios", "placement"];
 
 function usage(): string {
   const names = soakList.map(({ name, about }) => `  ${name.padEnd(12)} ${about}`);
@@ -20,8 +23,11 @@ function usage(): string {
 function readArguments(): { readonly lines: readonly SoakLine[]; readonly seeds: number | undefined } | undefined {
   try {
     const { values } = parseArgs({ options: { only: { type: "string" }, seeds: { type: "string" } } });
-    const lines = soakList.filter(({ name }) => values.only === undefined || name === values.only);
+    const lines = soakList.filter(({ name }) =>
+      values.only === undefined ? isFull || usual.includes(name) : name === values.only,
+    );
     const seeds = values.seeds === undefined ? undefined : Number(values.seeds);
+    if (values.only === undefined && seeds === undefined && !isFull) return { lines, seeds: 1 };
     if (lines.length === 0) return undefined;
     if (seeds !== undefined && !(Number.isInteger(seeds) && seeds >= 1 && seeds <= seedsMax)) return undefined;
     return { lines, seeds };

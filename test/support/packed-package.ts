@@ -10,6 +10,9 @@ import { repositoryRoot } from "../check/files.ts";
 
 const run = promisify(execFile);
 
+/** Every build replaces the folder dist, so tests lock this file while they build. */
+export const buildLock: string = join(repositoryRoot, "packaging/tsconfig.json");
+
 export interface Outcome {
   readonly code: number;
   readonly stdout: string;
@@ -30,7 +33,7 @@ export class PackedPackage implements Disposable {
     const cache = join(repositoryRoot, "node_modules/.cache");
     mkdirSync(cache, { recursive: true });
     const project = mkdtempSync(join(cache, "project-"));
-    await run("npm", ["pack", "--silent", "--pack-destination", project], { cwd: repositoryRoot });
+    await run("flock", [buildLock, "npm", "pack", "--silent", "--pack-destination", project], { cwd: repositoryRoot });
     const [archive = ""] = readdirSync(project);
     const target = join(project, "node_modules/baton");
     mkdirSync(target, { recursive: true });

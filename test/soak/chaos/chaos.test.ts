@@ -11,13 +11,14 @@ import { fabricPrefixes } from "../../../services/lab/addresses.ts";
 import { readCardWatch, startCardWatch } from "../../../services/lab/demo/watch.ts";
 import { provider } from "../../system/edges/provider.ts";
 import { LabFixture } from "../../system/lab-fixture.ts";
+import { isFull } from "../extent.ts";
 import { readCounts, readKernels, withHeapProbe } from "./census.ts";
 import { describeCounts, growthOf } from "./growth.ts";
 import { describeRound, planChaos, type Round, readSettings } from "./plan.ts";
 import { ChaosRun } from "./run.ts";
 import { type Site, sites } from "./sites.ts";
 
-const { seed, remaps } = readSettings(process.env, randomInt(1, 2 ** 31));
+const { seed, remaps } = readSettings(process.env, randomInt(1, 2 ** 31), isFull ? 200 : undefined);
 const timeout = 900_000 + remaps * 30_000;
 /** Services load code and open connections in the first rounds, so the first measurement follows them. */
 const warmUpRounds = 5;

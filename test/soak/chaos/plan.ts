@@ -98,11 +98,12 @@ export function describeRound({ moves, fault }: Round): string {
 export function readSettings(
   environment: NodeJS.ProcessEnv,
   randomSeed: number,
+  remaps = 40,
 ): { readonly seed: number; readonly remaps: number } {
   const read = (name: string, fallback: number): number => {
     const text = environment[name] || String(fallback);
     if (!/^[1-9]\d{0,14}$/.test(text)) throw new Error(`${name}=${text}: expected a whole number above 0`);
     return Number(text);
   };
-  return { seed: read("CHAOS_SEED", randomSeed), remaps: read("CHAOS_REMAPS", 200) };
+  return { seed: read("CHAOS_SEED", randomSeed), remaps: read("CHAOS_REMAPS", remaps) };
 }

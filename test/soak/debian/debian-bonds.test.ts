@@ -1,5 +1,5 @@
 /**
- * Bonds and VLANs on Debian 12's own kernel, with failovers during drains. It needs what test/soak/debian/debian.test.ts needs. Each
+ * Bonds and VLANs on Debian's own kernel, with failovers during drains. It needs what test/soak/debian/debian.test.ts needs. Each
  * test continues the one before.
  */
 import { beforeAll, describe, expect, it, vi } from "vitest";
@@ -9,7 +9,7 @@ import { bridgeFiltering, endDrains, intoBridge, moveAddresses, Streams } from "
 import { explainFailures } from "./journal.ts";
 import { LabMachine } from "./lab-machine.ts";
 import { stepMs } from "./machine.ts";
-import { installedSystem, packageUnderTest } from "./system.ts";
+import { systemUnderTest } from "./system.ts";
 
 vi.setConfig({ testTimeout: stepMs, hookTimeout: 3 * stepMs });
 
@@ -38,8 +38,7 @@ ${moveAddresses("bond0", "vlan7", `for n in 1 2; do ${atSwitch} link set port$n 
 let lab: LabMachine;
 
 beforeAll(async () => {
-  using built = await packageUnderTest();
-  lab = await LabMachine.start(await installedSystem("bookworm", built.file), "client2", [host]);
+  lab = await LabMachine.start(await systemUnderTest(), "client2", [host]);
   await lab.machine.run("ip netns add switch");
   await lab.runAt(host, bondScript);
   await lab.startInstance(host);
@@ -60,7 +59,7 @@ ${atSwitch} link set $port up`,
   );
 }
 
-describe("on Debian 12, a direct channel follows", () => {
+describe("on Debian, a direct channel follows", () => {
   let [source, target] = ["vm-b", host];
   let drains = 0;
 

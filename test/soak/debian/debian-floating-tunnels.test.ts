@@ -1,15 +1,16 @@
 /**
- * Each kind of tunnel between the hosts of a floating address, on Debian 12's own kernel and in the sandbox of the agent's
+ * Each kind of tunnel between the hosts of a floating address, on Debian's own kernel and in the sandbox of the agent's
  * unit. It needs what test/soak/debian/debian.test.ts needs.
  */
 import { beforeAll, describe, expect, it, vi } from "vitest";
 import { Traffic } from "../../system/floating/traffic.ts";
 import { until } from "../../system/lab-fixture.ts";
 import { expectWhole } from "../../system/live-remap.ts";
+import { inFull } from "../extent.ts";
 import { explainFailures } from "./journal.ts";
 import { stepMs } from "./machine.ts";
 import { families, floatingAddress, RoutedMachine } from "./routed-machine.ts";
-import { installedSystem, packageUnderTest } from "./system.ts";
+import { systemUnderTest } from "./system.ts";
 
 vi.setConfig({ testTimeout: 3 * stepMs, hookTimeout: 6 * stepMs });
 
@@ -18,7 +19,7 @@ const tunnels = [
   { kind: "gre", devices: ["gre", "ip6gre"] },
   { kind: "ipip", devices: ["ipip", "ip6tnl"] },
   { kind: "wireguard", devices: ["wireguard", "wireguard"] },
-  { kind: "vxlan", devices: ["vxlan", "vxlan"] },
+  ...inFull({ kind: "vxlan", devices: ["vxlan", "vxlan"] }),
 ] as const;
 
 interface Device {
@@ -30,8 +31,7 @@ interface Device {
 let site: RoutedMachine;
 
 beforeAll(async () => {
-  using built = await packageUnderTest();
-  site = await RoutedMachine.start(await installedSystem("bookworm", built.file));
+  site = await RoutedMachine.start(await systemUnderTest());
   return () => site[Symbol.asyncDispose]();
 });
 explainFailures(() => site.machine);
@@ -42,7 +42,7 @@ async function tunnelDevices(): Promise<{ index: number; kind: string | undefine
   return own.map(({ ifindex, linkinfo }) => ({ index: ifindex, kind: linkinfo?.info_kind }));
 }
 
-describe("on Debian 12, where a router checks source addresses", () => {
+describe("on Debian, where a router checks source addresses", () => {
   it.each(tunnels)(
     "connections of both families survive two moves through $kind (Z1, Z8)",
     async ({ kind, devices }) => {

@@ -1,14 +1,15 @@
 /**
- * Floating addresses on Debian 12's own kernel, from the Debian package, with systemd and Debian's keepalived. The virtual
+ * Floating addresses on Debian's own kernel, from the Debian package, with systemd and Debian's keepalived. The virtual
  * machine is the holder and the old host in turn. It needs what test/soak/debian/debian.test.ts needs.
  */
 import { beforeAll, describe, expect, it, vi } from "vitest";
 import { Traffic } from "../../system/floating/traffic.ts";
 import { floating } from "../../walkthrough/floating.ts";
+import { inFull, isFull } from "../extent.ts";
 import { FloatingPair } from "./floating-pair.ts";
 import { explainFailures } from "./journal.ts";
 import { stepMs } from "./machine.ts";
-import { installedPackage, installedSystem, packageUnderTest, patienceFile } from "./system.ts";
+import { installedPackage, patienceFile, release, systemUnderTest } from "./system.ts";
 
 vi.setConfig({ testTimeout: 3 * stepMs, hookTimeout: 6 * stepMs });
 
@@ -20,11 +21,10 @@ let pair: FloatingPair;
 let traffic: Traffic;
 
 beforeAll(async () => {
-  using built = await packageUnderTest();
-  system = await installedSystem("bookworm", built.file);
+  system = await systemUnderTest();
 });
 
-describe.each([4, 6] as const)("keepalived on Debian 12 with IPv%i", (family) => {
+describe.each([4, ...inFull(6)] as const)("keepalived on Debian with IPv%i", (family) => {
   usePair(family);
   describe("at the old host", () => asOldHost(family));
   describe("at the holder", asHolder);
@@ -66,7 +66,7 @@ async function restartFirewall(): Promise<void> {
 
 function asOldHost(family: 4 | 6): void {
   it("`baton floating add` starts the agent under open connections, and returns when the rules are there", async () => {
-    expect(await run("uname -r")).toMatch(/^6\.1\./);
+    expect(await run("uname -r")).toMatch(new RegExp(`^${release.kernel}[.]`));
     await traffic.open("old", "lb1");
     await pair.type(floating.add);
     const tables = await run("nft list tables");
@@ -85,8 +85,8 @@ function asOldHost(family: 4 | 6): void {
     await pair.type(floating.listAtOldHost);
   });
 
-  // Unpacking takes minutes, so only one family has this test.
-  if (family === 4)
+  // Unpacking takes minutes. test/soak/packages/formats.test.ts upgrades without emulation.
+  if (family === 4 && isFull)
     it("keeps them through an upgrade of the package, which restarts the agent", async () => {
       await expectNewAgent(`dpkg --install ${installedPackage}`);
       await traffic.expectProgress();

@@ -1,4 +1,4 @@
-/** A plain reboot of a load balancer with Debian 12's kernel, systemd, keepalived and HAProxy, and baton's package. */
+/** A plain reboot of a load balancer with Debian's kernel, systemd, keepalived and HAProxy, and baton's package. */
 import { writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
@@ -6,10 +6,11 @@ import type { Kind } from "../../../services/lab/traffic/protocol.ts";
 import { until } from "../../system/lab-fixture.ts";
 import { expectWhole } from "../../system/live-remap.ts";
 import { draining } from "../../walkthrough/floating.ts";
+import { inFull } from "../extent.ts";
 import { type Application, FloatingPair } from "./floating-pair.ts";
 import { explainFailures } from "./journal.ts";
 import { stepMs } from "./machine.ts";
-import { installedSystem, packageUnderTest } from "./system.ts";
+import { systemUnderTest } from "./system.ts";
 
 vi.setConfig({ testTimeout: 3 * stepMs, hookTimeout: 6 * stepMs });
 
@@ -38,8 +39,7 @@ const haproxy: Application = async ({ lan, machine }) => {
 };
 
 beforeAll(async () => {
-  using built = await packageUnderTest();
-  system = await installedSystem("bookworm", built.file);
+  system = await systemUnderTest();
 });
 
 async function open(group: string, server: string, ...more: Kind[]): Promise<void> {
@@ -65,7 +65,7 @@ async function finish(group: string, server: string): Promise<void> {
   for (const kind of await client.close(group)) expectWhole(kind, "closed", server);
 }
 
-describe.each(["all", "planned"])("with --keep %s", (keep) => {
+describe.each(["all", ...inFull("planned")])("with --keep %s", (keep) => {
   beforeAll(async () => {
     pair = await FloatingPair.start(system, 4, haproxy);
     client = pair.lan.client("far");
@@ -76,8 +76,8 @@ describe.each(["all", "planned"])("with --keep %s", (keep) => {
   explainFailures(() => pair.machine);
 
   it("a reboot breaks no connection, and neither does the address's return (Z1)", reboot);
+  it("a drain by hand outlasts restarts of the services, and `off` leaves no file", byHand);
   if (keep === "all") it("a shutdown cuts long connections gradually before its limit", cut);
-  else it("a drain by hand outlasts restarts of the services, and `off` leaves no file", byHand);
 });
 
 async function reboot(): Promise<void> {

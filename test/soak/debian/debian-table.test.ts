@@ -1,23 +1,22 @@
-/** A small connection table on the kernel of Debian 12, in QEMU. The size of the table can't be set in a namespace. */
+/** A small connection table on the kernel of Debian, in QEMU. The size of the table can't be set in a namespace. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { publicAddress } from "../../system/lab-fixture.ts";
 import { agentMetric, readTable } from "../../system/tracking/table.ts";
 import { explainFailures } from "./journal.ts";
 import { eventually, LabMachine } from "./lab-machine.ts";
 import { stepMs } from "./machine.ts";
-import { installedSystem, packageUnderTest } from "./system.ts";
+import { systemUnderTest } from "./system.ts";
 
 vi.setConfig({ testTimeout: 2 * stepMs, hookTimeout: 3 * stepMs });
 const entriesMax = 1_024;
 const perRound = 25;
 
-describe("an agent on Debian 12", () => {
+describe("an agent on Debian", () => {
   let lab: LabMachine;
   const shell = (script: string) => lab.machine.run(script);
 
   beforeAll(async () => {
-    using built = await packageUnderTest();
-    lab = await LabMachine.start(await installedSystem("bookworm", built.file), "vm-a");
+    lab = await LabMachine.start(await systemUnderTest(), "vm-a");
     await shell(`modprobe nf_conntrack; sysctl net.netfilter.nf_conntrack_max=${entriesMax}`);
     await lab.startInstance("vm-a");
     await lab.untilReady();

@@ -17,34 +17,24 @@ import {
   tunnelAddressOf,
   uplinkScript,
 } from "../../system/separate-networks.ts";
+import { inFull, isFull } from "../extent.ts";
 import { explainFailures } from "./journal.ts";
 import { eventually, LabMachine } from "./lab-machine.ts";
 import { Machine, stepMs } from "./machine.ts";
-import { installedSystem, packageUnderTest, patienceFile } from "./system.ts";
+import { patienceFile, release, systemUnderTest } from "./system.ts";
 
 const testMs = 6 * stepMs;
 vi.setConfig({ testTimeout: testMs, hookTimeout: testMs });
 
-const releases = [
-  { version: 12, suite: "bookworm", kernel: "6.1" },
-  { version: 13, suite: "trixie", kernel: "6.12" },
-];
 const restarts = ["systemctl restart systemd-networkd", "systemctl restart nftables"];
 /** The administrator allows the application's ports, and nothing for baton. */
 const allowServer = `ufw allow ${Object.values(ports).join(",")}/tcp`;
 
-let packageFile: string;
 let system: string;
 
-beforeAll(async () => {
-  const built = await packageUnderTest();
-  packageFile = built.file;
-  return () => built[Symbol.dispose]();
-});
-
-describe.each(releases)("Debian $version", ({ suite, kernel }) => {
+describe(`Debian ${release.version}`, () => {
   beforeAll(async () => {
-    system = await installedSystem(suite, packageFile);
+    system = await systemUnderTest();
   });
 
   describe("as instance", () => {
@@ -55,7 +45,8 @@ describe.each(releases)("Debian $version", ({ suite, kernel }) => {
   });
   describe("as gateway", asGateway);
   describe("at both ends of a tunnel", atBothEnds);
-  describe("alone", () => alone(kernel));
+  // The parts docs and packages show the same with systemd, on this machine's kernel.
+  if (isFull) describe("alone", () => alone(release.kernel));
 });
 
 /** The lab of the suite that is running. */
@@ -191,10 +182,10 @@ function asGateway(): void {
 const tunnels = [
   { family: "ipv4", kind: "gre", device: "gre" },
   { family: "ipv4", kind: "ipip", device: "ipip" },
-  { family: "ipv4", kind: "wireguard", device: "wireguard" },
+  ...inFull({ family: "ipv4", kind: "wireguard", device: "wireguard" }),
   { family: "ipv6", kind: "gre", device: "ip6gre" },
   { family: "ipv6", kind: "ipip", device: "ip6tnl" },
-  { family: "ipv6", kind: "wireguard", device: "wireguard" },
+  ...inFull({ family: "ipv6", kind: "wireguard", device: "wireguard" }),
 ] as const;
 
 /** The instance that has the address, and the other one. */
@@ -265,7 +256,7 @@ function sharingNoNetwork(): void {
       for (const host of instances) await lab.restartAgent(host, { tunnelAddress: tunnelAddressOf(host, outer) });
     });
 
-    it.each(families)("chooses wireguard, and keeps all connections over %s", async (family) => {
+    it.each(isFull ? families : [outer])("chooses wireguard, and keeps all connections over %s", async (family) => {
       const address = addressesOf[family].publicAddress;
       const [, target] = await endsOf(address);
       const { channel } = await startFollowing(address, target);

@@ -1,14 +1,25 @@
 /** Builds the disk of a Debian release on which baton's package is installed. */
+
+import { fail } from "node:assert";
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
-import { repositoryRoot } from "../../check/files.ts";
+import { builtDeb } from "../built-packages.ts";
 
 const run = promisify(execFile);
 const cache = process.env["CACHE"] ?? "/var/tmp/baton-debian";
+
+const releases = [
+  { version: "12", suite: "bookworm", kernel: "6.1" },
+  { version: "13", suite: "trixie", kernel: "6.12" },
+] as const;
+
+/** The variable DEBIAN_VERSION chooses it. */
+export const release: (typeof releases)[number] =
+  releases.find(({ version }) => version === (process.env["DEBIAN_VERSION"] || "12")) ??
+  fail("DEBIAN_VERSION must be 12 or 13");
 
 /** Where the system keeps the package's file. */
 export const installedPackage = "/root/baton.deb";
@@ -26,14 +37,12 @@ mkdir -p "root$(dirname ${patienceFile})"
 printf '[Unit]\\nJobRunningTimeoutSec=10min\\n[Service]\\nTimeoutStartSec=10min\\nEnvironment=NODE_COMPILE_CACHE=/var/lib/baton/cache\\n' >root${patienceFile}
 umount root`;
 
-/** Builds the package, unless the variable DEB names one. */
 export async function packageUnderTest(): Promise<Disposable & { readonly file: string }> {
-  const directory = mkdtempSync(join(tmpdir(), "baton-deb-"));
-  using cleanUp = new DisposableStack();
-  cleanUp.defer(() => rmSync(directory, { recursive: true, force: true }));
-  const named = process.env["DEB"];
-  if (!named) await run("sh", [join(repositoryRoot, "packaging/deb/build"), directory]);
-  return Object.assign(cleanUp.move(), { file: named || join(directory, readdirSync(directory)[0] ?? "") });
+  return { file: await builtDeb(), [Symbol.dispose]: () => undefined };
+}
+
+export async function systemUnderTest(): Promise<string> {
+  return await installedSystem(release.suite, await builtDeb());
 }
 
 /** Returns the directory of the system. It is built again only for another package or another image. */

@@ -9,12 +9,12 @@ import { repositoryRoot } from "../../check/files.ts";
 import { building } from "../../walkthrough/building.ts";
 import { performOnHosts } from "../../walkthrough/hosts.ts";
 import { installing } from "../../walkthrough/installing.ts";
-import { measuring } from "../../walkthrough/measuring.ts";
 import { operating } from "../../walkthrough/operating.ts";
 import { performInSandbox } from "../../walkthrough/sandbox.ts";
+import { builtDeb } from "../built-packages.ts";
 
 const timeout = 30 * 60_000;
-const sh = (...args: string[]) => promisify(execFile)("sh", args, { cwd: repositoryRoot });
+const execute = promisify(execFile);
 
 describe("documented commands in a checkout", { timeout }, () => {
   it.each(Object.entries(operating))("%s", (_name, steps) => performInSandbox("checkout", steps));
@@ -30,16 +30,13 @@ describe("documented commands on fresh Debian hosts", { timeout }, () => {
 
   beforeAll(async () => {
     share = mkdtempSync(join(tmpdir(), "baton-hosts-"));
-    await sh("test/walkthrough/debian-root.sh", cache);
-    await sh("packaging/deb/build", share);
+    const script = join(repositoryRoot, "test/walkthrough/debian-root.sh");
+    await execute("flock", [script, "sh", script, cache]);
+    await execute("cp", [await builtDeb(), share]);
     return () => rmSync(share, { recursive: true, force: true });
   }, timeout);
 
   it.each(Object.entries(installing))("%s", (_name, steps) =>
     performOnHosts({ root: join(cache, "root"), share }, steps),
   );
-});
-
-describe("documented measurements", { timeout }, () => {
-  it.each(Object.entries(measuring))("%s", (_name, steps) => performInSandbox("checkout", steps));
 });

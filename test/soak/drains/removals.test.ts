@@ -14,6 +14,7 @@ import type { Client } from "../../../services/lab/traffic/driver.ts";
 import { none } from "../../support/none.ts";
 import type { RemovalReport } from "../../system/kernel/remover.script.ts";
 import { LabFixture, until } from "../../system/lab-fixture.ts";
+import { inFull } from "../extent.ts";
 
 const connections = 20;
 const progressMs = 30_000;
@@ -25,8 +26,10 @@ const remover = fileURLToPath(new URL("../../system/kernel/remover.script.ts", i
 /** `special` is a thing that the target has only with this channel. */
 const remaps = [
   { family: "ipv4", channel: "direct", special: "delete table netdev baton" },
-  { family: "ipv4", channel: "vxlan", special: "device baton" },
-  { family: "ipv6", channel: "direct", special: "delete table netdev baton" },
+  ...inFull(
+    { family: "ipv4", channel: "vxlan", special: "device baton" },
+    { family: "ipv6", channel: "direct", special: "delete table netdev baton" },
+  ),
   { family: "ipv6", channel: "vxlan", special: "device baton" },
 ] as const;
 

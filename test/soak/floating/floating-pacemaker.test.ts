@@ -5,6 +5,7 @@ import { configure, handOver, resume } from "../../system/floating/draining.ts";
 import { Lan } from "../../system/floating/lan.ts";
 import { Traffic } from "../../system/floating/traffic.ts";
 import { blockWith } from "../../walkthrough/quotes.ts";
+import { inFull } from "../extent.ts";
 import { Pacemaker } from "./pacemaker.ts";
 
 function resourceXml(parameters: Readonly<Record<string, string | number>>): string {
@@ -19,7 +20,7 @@ function resourceXml(parameters: Readonly<Record<string, string | number>>): str
 
 describe("when Pacemaker moves an address", { timeout: 600_000 }, () => {
   it.each([
-    [4, {}],
+    ...inFull([4, {}]),
     // baton's copy of the address has this prefix length, too.
     [4, { cidr_netmask: 32 }],
     [6, { cidr_netmask: 64 }],

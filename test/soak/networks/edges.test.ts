@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { LiveTraffic, runLiveSuite } from "../../system/edges/live-suite.ts";
 import { kernelState } from "../../system/kernel-state.ts";
 import { LabFixture } from "../../system/lab-fixture.ts";
+import { inFull } from "../extent.ts";
 
 const families = ["ipv4", "ipv6"] as const;
 
@@ -26,7 +27,7 @@ describe("edge lan", { timeout: 900_000 }, () => {
 });
 
 describe("edge routed", { timeout: 900_000 }, () => {
-  it.each(families)("keeps connections behind BIRD, in %s (X1, X2)", async (family) => {
+  it.each([...inFull("ipv4"), "ipv6"] as const)("keeps connections behind BIRD, in %s (X1, X2)", async (family) => {
     await using fixture = await LabFixture.start("edge-bgp", { edge: "bgp", hosts: "real", instances: 3, family });
     const routes = () =>
       fixture.exec("router1", "ip", family === "ipv4" ? "-4" : "-6", "route", "show", fixture.publicAddress);

@@ -10,6 +10,7 @@ import { unpackCheckout } from "../../support/checkout.ts";
 import { performOnHosts } from "../../walkthrough/hosts.ts";
 import { packages } from "../../walkthrough/packages.ts";
 import { empty, exits, on, retry, run, type Step, write } from "../../walkthrough/step.ts";
+import { builtPackages } from "../built-packages.ts";
 
 vi.setConfig({ testTimeout: 20 * 60_000, hookTimeout: 30 * 60_000 });
 const execute = promisify(execFile);
@@ -19,12 +20,9 @@ const released = "6a57899";
 const address = "10.77.0.100";
 let share: string;
 
-/** The variable PACKAGES names a directory with packages that are built already. */
 beforeAll(async () => {
   share = mkdtempSync(join(tmpdir(), "baton-formats-"));
-  const built = process.env["PACKAGES"];
-  if (built) cpSync(built, share, { recursive: true });
-  else await execute("npm", ["run", "package", "--", "--output", share], { cwd: repositoryRoot });
+  cpSync(await builtPackages(), share, { recursive: true });
   await execute("sh", [
     join(repositoryRoot, "test/walkthrough/debian-root.sh"),
     cache,

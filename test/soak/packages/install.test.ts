@@ -9,12 +9,14 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
+import { builtPackages } from "../built-packages.ts";
+import { inFull, isFull } from "../extent.ts";
 
 const run = promisify(execFile);
 const minuteMs = 60_000;
 const megabyte = 1_000_000;
 const installedBytesMax = 80 * megabyte;
-const nodeVersions = ["20.20.2", "22", "24"] as const;
+const nodeVersions = ["20.20.2", ...inFull("22"), "24"] as const;
 const quiet = ["--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"];
 
 describe("an installed baton", () => {
@@ -57,9 +59,9 @@ describe("an installed baton", () => {
       await run("npm", ["install", ...quiet, `node-linux-${process.arch}@${version}`], { cwd: project });
       nodes.set(version, join(project, `node_modules/node-linux-${process.arch}/bin`));
     }
-    await run("npm", ["pack", "--silent", "--pack-destination", directory], { cwd: repositoryRoot });
-    archive = join(directory, readdirSync(directory).find((name) => name.endsWith(".tgz")) ?? "");
-  }, 15 * minuteMs);
+    const built = await builtPackages();
+    archive = join(built, readdirSync(built).find((name) => name.endsWith(".tgz")) ?? "");
+  }, 30 * minuteMs);
 
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -73,7 +75,7 @@ describe("an installed baton", () => {
     for (const version of nodeVersions) await expectRemap(version, join(project, "node_modules/.bin/baton"));
   });
 
-  it.each(["include", "omit"])(
+  it.each([...inFull("include"), "omit"])(
     "from a checkout works after `npm ci --%s=dev` of npm 9.2, the version in Debian 12",
     {
       timeout: 10 * minuteMs,
@@ -103,12 +105,14 @@ describe("an installed baton", () => {
     await expectRemap("20.20.2", join(prefix, "bin/baton"));
   });
 
-  it("works if npm has built it from a git repository", { timeout: 20 * minuteMs }, async () => {
-    const project = inProject("git");
-    const { stdout: commit } = await run("git", ["rev-parse", "HEAD"], { cwd: repositoryRoot });
-    const clone = join(directory, "repository.git");
-    await run("git", ["clone", "--quiet", "--bare", repositoryRoot, clone]);
-    await run("npm", ["install", ...quiet, `git+file://${clone}#${commit.trim()}`], { cwd: project });
-    await expectRemap("20.20.2", join(project, "node_modules/.bin/baton"));
-  });
+  // The part docs installs from a repository too, and only starts the command.
+  if (isFull)
+    it("works if npm has built it from a git repository", { timeout: 20 * minuteMs }, async () => {
+      const project = inProject("git");
+      const { stdout: commit } = await run("git", ["rev-parse", "HEAD"], { cwd: repositoryRoot });
+      const clone = join(directory, "repository.git");
+      await run("git", ["clone", "--quiet", "--bare", repositoryRoot, clone]);
+      await run("npm", ["install", ...quiet, `git+file://${clone}#${commit.trim()}`], { cwd: project });
+      await expectRemap("20.20.2", join(project, "node_modules/.bin/baton"));
+    });
 });

@@ -9,6 +9,7 @@ import { repositoryRoot } from "../../check/files.ts";
 import { unpackCheckout } from "../../support/checkout.ts";
 import { performOnHosts } from "../../walkthrough/hosts.ts";
 import { exits, on, retry, run, type Step, write } from "../../walkthrough/step.ts";
+import { builtDeb } from "../built-packages.ts";
 
 const timeout = 20 * 60_000;
 const execute = promisify(execFile);
@@ -21,11 +22,11 @@ beforeAll(async () => {
   share = mkdtempSync(join(tmpdir(), "baton-hosts-"));
   using checkout = await unpackCheckout(released);
   await execute("npm", ["ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], { cwd: checkout.root });
-  await execute("sh", [join(repositoryRoot, "test/walkthrough/debian-root.sh"), cache]);
-  for (const [name, root] of Object.entries({ released: checkout.root, present: repositoryRoot })) {
-    mkdirSync(join(share, name));
-    await execute("sh", [join(root, "packaging/deb/build"), join(share, name)]);
-  }
+  const script = join(repositoryRoot, "test/walkthrough/debian-root.sh");
+  await execute("flock", [script, "sh", script, cache]);
+  for (const name of ["released", "present"]) mkdirSync(join(share, name));
+  await execute("sh", [join(checkout.root, "packaging/deb/build"), join(share, "released")]);
+  await execute("cp", [await builtDeb(), join(share, "present")]);
   await execute("apt-get", ["download", "nats-server"], { cwd: share });
   return () => rmSync(share, { recursive: true, force: true });
 }, timeout);

@@ -10,7 +10,7 @@ import { Traffic } from "../../system/floating/traffic.ts";
 import { boot, debianWith } from "../../walkthrough/hosts.ts";
 import { blockWith } from "../../walkthrough/quotes.ts";
 import { retry, run, type Step, write } from "../../walkthrough/step.ts";
-import { packageUnderTest } from "../debian/system.ts";
+import { builtDeb } from "../built-packages.ts";
 
 const execute = promisify(execFile);
 const timeout = 20 * 60_000;
@@ -38,8 +38,7 @@ it("installs baton on a pair of slow hosts, and upgrades both while no connectio
   const share = mkdtempSync(join(tmpdir(), "baton-pair-"));
   onTestFinished(() => rmSync(share, { recursive: true, force: true }));
   const root = await debianWith("pair", "bookworm", "keepalived,openssh-server,python3-apt,xz-utils");
-  using built = await packageUnderTest();
-  const deb = built.file;
+  const deb = await builtDeb();
   await execute("sh", ["-ec", `dpkg-deb --extract ${deb} files; ssh-keygen -q -t ed25519 -N '' -f key`], {
     cwd: share,
   });

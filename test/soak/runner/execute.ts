@@ -1,15 +1,19 @@
-/** Runs one part of the soak, and counts its tests. */
+/** Runs one job of the soak, and counts its tests. */
 import { runScript, runVitest } from "../../run/suites.ts";
-import type { Tally } from "../../run/tally.ts";
-import type { Part } from "./parts.ts";
+import { oneFailure, type Tally } from "../../run/tally.ts";
+import type { Job } from "./jobs.ts";
 
-export async function execute({ work }: Part): Promise<Tally> {
-  switch (work.kind) {
-    case "projects":
-      return await runVitest(work.projects, work.folders, { environment: work.environment });
-    case "script":
-      return await runScript(work.path);
-    default:
-      return work satisfies never;
+export async function execute(
+  { part, path }: Job,
+  isFull: boolean,
+  write: (output: Buffer | string) => void,
+): Promise<Tally> {
+  const environment = { ...part.environment, SOAK_FULL: String(isFull) };
+  const options = { environment, write, limitMinutes: isFull ? 300 : 90 };
+  try {
+    return await (part.project === undefined ? runScript(path, options) : runVitest([part.project], [path], options));
+  } catch (error) {
+    write(`FAILED ${path}\n${String(error)}\n`);
+    return oneFailure;
   }
 }

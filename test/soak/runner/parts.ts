@@ -1,95 +1,80 @@
-/** The parts of the soak, in the order in which they run. Pure. */
-
-/** Runs projects of vitest, or some of their folders. */
-interface Projects {
-  readonly kind: "projects";
-  readonly projects: readonly string[];
-  /** Each ends with a slash. Without one, the whole projects run. */
-  readonly folders: readonly string[];
-  readonly environment: Readonly<Record<string, string>>;
-}
-
-/** A program whose last line is "N passed, N failed". */
-interface Script {
-  readonly kind: "script";
-  readonly path: string;
-}
+/** The parts of the soak, in the order in which their files start. The long files come first. Pure. */
 
 export interface Part {
   readonly name: string;
   readonly about: string;
-  readonly work: Projects | Script;
+  /** A project of vitest. Without one, each path is a script whose last line is "N passed, N failed". */
+  readonly project?: string;
+  /** Patterns of paths. Each file or folder that matches is one job. */
+  readonly paths: readonly string[];
+  /** Further patterns for the full soak. */
+  readonly fullPaths?: readonly string[];
+  readonly environment?: Readonly<Record<string, string>>;
+  /** Jobs with the same lock run one after another. */
+  readonly lock?: string;
+  /** It runs only if it is named, and in the full soak. */
+  readonly isOptional?: true;
 }
 
 /** The tests in the folder of test/soak that has the part's name. */
 function folder(name: string, about: string): Part {
-  return {
-    name,
-    about,
-    work: { kind: "projects", projects: ["soak"], folders: [`test/soak/${name}/`], environment: {} },
-  };
+  const paths = [`test/soak/${name}/{,alone/}*.test.ts`];
+  return { name, about, project: "soak", paths, fullPaths: [`test/soak/${name}/full/**/*.test.ts`] };
 }
 
-const packetsAndRemaps = ["test/system/kernel/packets/", "test/system/basic/remap/", "test/system/remap/"];
+/** Files of CI that run again with other settings. */
+const packetsAndRemaps = {
+  // The projects of the system tests, and that of the soak.
+  project: "s*",
+  paths: ["test/system/kernel/packets/*.test.ts", "test/system/basic/remap/**/remap-{live,udp,tcp-edges}.test.ts"],
+  fullPaths: ["test/system/{basic/,}remap/**/*.test.ts"],
+};
 
 export const parts: readonly Part[] = [
+  { ...folder("debian", "the kernel and systemd of Debian 12, in QEMU"), lock: "qemu" },
   {
-    name: "system",
-    about: "the system tests that npm test leaves out",
-    work: { kind: "projects", projects: ["system-further*"], folders: [], environment: {} },
+    name: "debian-13",
+    about: "floating and LAN addresses on Debian 13; only by name, or with --full",
+    project: "soak",
+    paths: ["test/soak/debian/debian-{floating,floating-tunnels,shutdown,lan}.test.ts"],
+    fullPaths: ["test/soak/debian/debian{,-bonds,-table}.test.ts"],
+    environment: { DEBIAN_VERSION: "13" },
+    lock: "qemu",
+    isOptional: true,
   },
-  folder("simulation", "the control plane in simulated time"),
-  folder("chaos", "random remaps and faults in real labs"),
-  folder("remaps", "remaps with every option and channel"),
-  folder("drains", "drains with affinity, shares, stalls and faults"),
-  folder("networks", "edges, links, firewalls and NAT"),
-  folder("floating", "floating addresses and failover"),
-  folder("load", "many flows and remaps, and a full table"),
-  folder("trackers", "trackers, shards and flow events"),
-  folder("gossip", "members, invalid datagrams and removed rules"),
+  folder("docs", "documented commands and the console's demo"),
   folder("store", "backups, power cuts and control hosts"),
   folder("security", "certificates and their replacement"),
   folder("packages", "installation, upgrades and alerts"),
-  folder("docs", "documented commands and the console's demo"),
-  folder("debian", "the kernels and systemd of Debian, in QEMU"),
-  {
-    name: "containers",
-    about: "baton in Docker",
-    work: { kind: "projects", projects: ["containers*"], folders: [], environment: {} },
-  },
+  folder("chaos", "random remaps and faults in real labs"),
+  folder("floating", "floating addresses and failover"),
+  folder("networks", "edges, links, firewalls and NAT"),
+  { name: "containers", about: "baton in Docker", project: "containers-long", paths: ["test/containers/long"] },
+  folder("drains", "drains with affinity, shares, stalls and faults"),
+  folder("trackers", "trackers, shards and flow events"),
+  folder("gossip", "members, invalid datagrams and removed rules"),
+  folder("remaps", "remaps with every option and channel"),
   {
     name: "normal-way",
     about: "packets and remaps without the fast paths",
-    work: {
-      kind: "projects",
-      projects: ["system*", "soak"],
-      folders: [...packetsAndRemaps, "test/soak/remaps/"],
-      environment: { BATON_FAST_PATH: "false" },
-    },
+    ...packetsAndRemaps,
+    fullPaths: [...packetsAndRemaps.fullPaths, "test/soak/remaps/**/*.test.ts"],
+    environment: { BATON_FAST_PATH: "false" },
   },
   {
     name: "on-demand",
     about: "packets and remaps with tracking on demand",
-    work: {
-      kind: "projects",
-      projects: ["system*"],
-      folders: packetsAndRemaps,
-      environment: { BATON_TRACKING: "on-demand", BATON_CONNTRACK_WATCH_MS: "1000" },
-    },
+    ...packetsAndRemaps,
+    environment: { BATON_TRACKING: "on-demand", BATON_CONNTRACK_WATCH_MS: "1000" },
   },
+  folder("load", "many flows and remaps, and a full table"),
+  { name: "figures", about: "gossip and placement in large simulated clusters", paths: ["test/soak/figures.ts"] },
+  folder("simulation", "the control plane in simulated time"),
   {
     name: "properties",
     about: "the property tests with new seeds",
-    work: {
-      kind: "projects",
-      projects: ["unit"],
-      folders: ["test/property/"],
-      environment: { PROPERTY_SEED: "random" },
-    },
-  },
-  {
-    name: "figures",
-    about: "gossip and placement in large simulated clusters",
-    work: { kind: "script", path: "test/soak/figures.ts" },
+    project: "unit",
+    paths: ["test/property"],
+    environment: { PROPERTY_SEED: "random" },
   },
 ];

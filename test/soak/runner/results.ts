@@ -1,51 +1,55 @@
-/** Runs parts of the soak one after another, whatever their results are, and writes the table at the end. */
-import { lastLine, oneFailure, sum, type Tally } from "../../run/tally.ts";
-import type { Part } from "./parts.ts";
+/** The tables at the end of a soak. Pure. */
+import { lastLine, sum, type Tally } from "../../run/tally.ts";
+import type { Job } from "./jobs.ts";
+import type { Attempt } from "./journal.ts";
 
 export interface Result {
-  readonly name: string;
-  readonly tally: Tally;
-  readonly durationMs: number;
+  readonly job: Job;
+  /** Oldest first. */
+  readonly attempts: readonly Attempt[];
 }
 
-export async function runParts(
-  parts: readonly Part[],
-  execute: (part: Part) => Promise<Tally>,
-  say: (text: string) => void,
-): Promise<readonly Result[]> {
-  const results: Result[] = [];
-  for (const part of parts) {
-    say(`\n== ${part.name}: ${part.about}`);
-    const startMs = performance.now();
-    const tally = await execute(part).catch((error: unknown) => {
-      say(`${part.name} could not run: ${String(error)}`);
-      return oneFailure;
-    });
-    results.push({ name: part.name, tally, durationMs: performance.now() - startMs });
-  }
-  return results;
+/** The newest attempt of each job counts, and so do the failures of earlier ones. */
+export function tallyOfAll(results: readonly Result[]): Tally {
+  const counted = ({ tally }: Attempt, index: number, all: readonly Attempt[]): Tally =>
+    index === all.length - 1 ? tally : { passed: 0, failed: tally.failed, leftOut: [] };
+  return sum(results.flatMap(({ attempts }) => attempts.map(counted)));
 }
 
-export function totalOf(results: readonly Result[]): Result {
-  const durationMs = results.reduce((total, result) => total + result.durationMs, 0);
-  return { name: "total", tally: sum(results.map(({ tally }) => tally)), durationMs };
+export function lineOf({ part, path }: Job, { tally, startMs, endMs, load, log }: Attempt): string {
+  const figures = `${clockTime(endMs - startMs)}  load ${(load?.toFixed(1) ?? "?").padStart(4)}`;
+  const line = `${figures}  ${part.name.padEnd(10)}  ${path}`;
+  return tally.failed > 0 ? `failed  ${line}: ${log}` : `passed  ${line}`;
 }
 
-/** The skipped tests, the table, and the last line that `npm test` has, too. */
-export function summaryOf(results: readonly Result[]): string {
-  const total = totalOf(results);
+/** A line for each attempt, the skipped tests, the table of the parts, and the last line that `npm test` has, too. */
+export function summaryOf(title: string, results: readonly Result[]): string {
+  const total = tallyOfAll(results);
   const row = (name: string, ...cells: readonly (string | number)[]): string =>
     name.padEnd(12) + cells.map((cell) => String(cell).padStart(9)).join("");
   return [
-    ...total.tally.leftOut.map((test) => `skipped: ${test}`),
+    ...results.flatMap(({ job, attempts }) => attempts.map((attempt) => lineOf(job, attempt))),
+    ...total.leftOut.map((test) => `skipped: ${test}`),
     "",
+    title,
     row("part", "passed", "failed", "skipped", "time"),
-    ...[...results, total].map(({ name, tally, durationMs }) =>
-      row(name, tally.passed, tally.failed, tally.leftOut.length, clockTime(durationMs)),
-    ),
+    ...[...Map.groupBy(results, ({ job }) => job.part.name), ["total", results] as const].map(([name, some]) => {
+      const { passed, failed, leftOut } = tallyOfAll(some);
+      return row(name, passed, failed, leftOut.length, clockTime(elapsedMs(some)));
+    }),
     "",
-    lastLine(total.tally),
+    lastLine(total),
   ].join("\n");
+}
+
+/** The time during which at least one of the attempts ran. */
+function elapsedMs(results: readonly Result[]): number {
+  let [totalMs, untilMs] = [0, 0];
+  for (const { startMs, endMs } of results.flatMap(({ attempts }) => attempts).sort((a, b) => a.startMs - b.startMs)) {
+    totalMs += Math.max(0, endMs - Math.max(startMs, untilMs));
+    untilMs = Math.max(untilMs, endMs);
+  }
+  return totalMs;
 }
 
 /** Hours, minutes and seconds: "1:02:03". */

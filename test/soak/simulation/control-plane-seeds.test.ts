@@ -1,5 +1,5 @@
 /**
- * The simulation of the control plane with 100,000 seeds, or with as many as BATON_SIMULATION_SEEDS says. Each part of the
+ * The simulation of the control plane with many seeds, or with as many as BATON_SIMULATION_SEEDS says. Each part of the
  * seeds is shared among one process for each processor.
  */
 import { spawn } from "node:child_process";
@@ -11,13 +11,14 @@ import { describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
 import { reportOf } from "../../simulation/control-plane/command.ts";
 import type { RunResult } from "../../simulation/control-plane/run.ts";
+import { isFull } from "../extent.ts";
 
 interface Range {
   readonly first: number;
   readonly last: number;
 }
 
-const seeds = Number(process.env["BATON_SIMULATION_SEEDS"] ?? 100_000);
+const seeds = Number(process.env["BATON_SIMULATION_SEEDS"] ?? (isFull ? 100_000 : 3_000));
 const partSeeds = 10_000;
 const partTimeoutMs = 7_200_000;
 /** Further failures of a part are only named by their seeds. */

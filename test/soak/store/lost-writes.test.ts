@@ -7,7 +7,7 @@ import { address, beginCluster, endDrain, expectCopies, remap } from "../../syst
 import { backUp, restore } from "../../system/secure/restoring.ts";
 import { TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
 
-const name = "baton-t-lost";
+const name = "baton-t-writes";
 const soon = { timeout: waitMs, interval: 500 };
 
 /** Returns a function that types a command as this person, on the client's behalf. */

@@ -3,12 +3,13 @@ import { afterAll, beforeAll, describe, it, vi } from "vitest";
 import type { LabOptions } from "../../../services/lab/options.ts";
 import { newNatsServer } from "../../support/nats-server.ts";
 import { hasLoopDevices } from "../../system/power/disk.ts";
-import { cutMs, moments, PowerCuts } from "../../system/power/power-cuts.ts";
+import { cutMs, type Moment, moments, PowerCuts } from "../../system/power/power-cuts.ts";
+import { isFull } from "../extent.ts";
 
 /** The stages `return` and `barrier` are stored, and logged, only if they last 200 ms. */
 const delayMs = 150;
 
-function cutInEveryPhase(options: Partial<LabOptions>, natsServer?: string): void {
+function cutAtEach(some: readonly Moment[], options: Partial<LabOptions>, natsServer?: string): void {
   let cuts: PowerCuts;
 
   beforeAll(async () => {
@@ -21,15 +22,19 @@ function cutInEveryPhase(options: Partial<LabOptions>, natsServer?: string): voi
     vi.unstubAllEnvs();
   });
 
-  it.each(moments)("at %s moves no address back, and breaks no connection (F12)", async (moment) => {
+  it.each(some)("at %s moves no address back, and breaks no connection (F12)", async (moment) => {
     await cuts.cutAt(moment);
   });
 }
 
 describe.skipIf(!hasLoopDevices)("a power cut of one control host", { timeout: cutMs }, () => {
-  cutInEveryPhase({ gateways: 2, secure: true });
+  cutAtEach(moments, { gateways: 2, secure: true });
 });
 
 describe.skipIf(!hasLoopDevices || !newNatsServer)("a power cut of three control hosts", { timeout: cutMs }, () => {
-  cutInEveryPhase({ nats: 3, coordinators: 3, trackers: 3 }, newNatsServer);
+  cutAtEach(
+    isFull ? moments : ["arming", "flip", "draining"],
+    { nats: 3, coordinators: 3, trackers: 3 },
+    newNatsServer,
+  );
 });

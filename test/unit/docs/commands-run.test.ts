@@ -24,7 +24,7 @@ const [twoMachines, drivers] = [
 const elsewhere: readonly (readonly [command: string, file: string, code: string])[] = [
   ["npm test", ".ci/run", " npm test\n"],
   ["npm run demo", ".ci/run", " npm run demo;"],
-  ["npm run package", "test/soak/packages/formats.test.ts", '"npm", ["run", "package"'],
+  ["npm run package", "test/soak/built-packages.ts", "npm run package --"],
   ["baton demo", "package.json", '"demo": "sh bin/setup lab && bin/baton demo"'],
   ["baton demo floating", "test/system/operations/lab-pair.test.ts", '["demo", "floating"]'],
   ["baton demo --console", "test/support/console-demo.ts", '["demo", "--console"]'],
@@ -63,7 +63,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton addresses --json", drivers, 'fixture.baton("addresses")'],
   ["sh bin/setup edges", "package.json", "sh bin/setup soak"],
   ["baton rehearse 203.0.113.11", "test/system/edges/rehearsed.ts", '"rehearse", ...options'],
-  ["npm run test:containers", "test/soak/packages/containers.test.ts", '"npm", ["run", "test:containers"'],
+  ["npm run test:containers", "test/soak/packages/alone/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];
 

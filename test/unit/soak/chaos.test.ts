@@ -42,7 +42,7 @@ describe.each(sites)("the chaos plan for the lab $name", (site) => {
 
 describe("the chaos run", () => {
   it("takes its seed and its length from the environment, and refuses other text than a number", () => {
-    expect(readSettings({}, 5)).toEqual({ seed: 5, remaps: 200 });
+    expect(readSettings({}, 5)).toEqual({ seed: 5, remaps: 40 });
     expect(readSettings({ CHAOS_SEED: "9", CHAOS_REMAPS: "30" }, 5)).toEqual({ seed: 9, remaps: 30 });
     expect(() => readSettings({ CHAOS_REMAPS: "many" }, 5)).toThrow("CHAOS_REMAPS=many");
   });

@@ -1,79 +1,136 @@
 import { spawnSync } from "node:child_process";
-import { globSync, writeFileSync } from "node:fs";
-import { mkdtempDisposable } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
-import { describe, expect, it, vi } from "vitest";
+import { setImmediate } from "node:timers/promises";
+import { beforeEach, describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
+import { lastLine, type Tally } from "../../run/tally.ts";
+import { revision } from "../../soak/revision.ts";
 import { execute } from "../../soak/runner/execute.ts";
-import { type Part, parts } from "../../soak/runner/parts.ts";
-import { runParts, summaryOf } from "../../soak/runner/results.ts";
+import { type Job, jobsOf, nextJob } from "../../soak/runner/jobs.ts";
+import { Journal } from "../../soak/runner/journal.ts";
+import { parts } from "../../soak/runner/parts.ts";
+import { runPool } from "../../soak/runner/pool.ts";
+import { summaryOf } from "../../soak/runner/results.ts";
+
+const jobOf = (name: string, path: string, lock?: string): Job => ({
+  part: { name, about: "", paths: [], ...(lock && { lock }) },
+  path,
+});
+const tallyOf = (passed: number, failed: number, ...leftOut: string[]): Tally => ({ passed, failed, leftOut });
+
+let directory: string;
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), "baton-soak-test-"));
+  return () => rmSync(directory, { recursive: true });
+});
 
 describe("the parts of the soak", () => {
-  const folders = parts.flatMap(({ work }) => (work.kind === "projects" ? work.folders : []));
-  const testsIn = (folder: string): string[] => globSync(`${folder}**/*.test.ts`, { cwd: repositoryRoot });
-
-  it("have every test of test/soak in one of their folders", () => {
-    expect(folders.flatMap(testsIn)).toEqual(expect.arrayContaining(testsIn("test/soak/")));
+  it.each([false, true])("have every test of test/soak, and those in folders named full: %s", (isFull) => {
+    const paths = parts.flatMap((part) => jobsOf(part, isFull)).map(({ path }) => path);
+    const left = globSync("test/soak/**/*.test.ts", { cwd: repositoryRoot }).filter((path) => !paths.includes(path));
+    expect(left.sort()).toEqual(
+      isFull ? [] : globSync("test/soak/*/full/**/*.test.ts", { cwd: repositoryRoot }).sort(),
+    );
   });
 
-  it("name only folders that have tests", () => {
-    expect(folders.filter((folder) => testsIn(folder).length === 0)).toEqual([]);
+  it("have no pattern without a file", () => {
+    const patterns = parts.flatMap(({ paths }) => paths);
+    expect(patterns.filter((pattern) => globSync(pattern, { cwd: repositoryRoot }).length === 0)).toEqual([]);
+  });
+});
+
+describe("the jobs of the soak", () => {
+  it("run side by side, unless they share a lock or a file, or one is in a folder named alone", () => {
+    const [alone, locked, plain] = [jobOf("a", "x/alone/1"), jobOf("a", "2", "qemu"), jobOf("a", "3")];
+    expect(nextJob([alone, locked, plain], [])).toBe(locked);
+    expect(nextJob([alone, jobOf("b", "4", "qemu"), plain], [locked])).toBe(plain);
+    expect(nextJob([alone, jobOf("b", "3")], [plain])).toBeUndefined();
+    expect(nextJob([alone], [])).toBe(alone);
+    expect(nextJob([plain], [alone])).toBeUndefined();
+  });
+
+  it.each([1, 2])("run at most %i at a time", async (jobsMax) => {
+    let [running, most] = [0, 0];
+    const jobs = ["1", "2", "3", "4"].map((path) => jobOf("a", path));
+    await runPool(jobs, jobsMax, async () => {
+      most = Math.max(most, ++running);
+      await setImmediate();
+      running--;
+    });
+    expect([running, most]).toEqual([0, Math.min(jobsMax, availableParallelism())]);
+  });
+
+  it.each([
+    ['console.log("2 passed, 3 failed"); process.exitCode = 1', "2 passed, 3 failed"],
+    ['process.kill(process.pid, "SIGKILL")', "0 passed, 1 failed"],
+    ['console.log("1 passed, 0 failed"); process.exitCode = 1', "1 passed, 1 failed"],
+    ['console.log("4 passed, 0 failed")', "4 passed, 0 failed"],
+  ])("leave their output and result: %s", async (code, line) => {
+    const job = jobOf("a", join(directory, "script.js"));
+    writeFileSync(job.path, `console.error("a remark"); ${code}`);
+    const { log } = await new Journal(directory).record(job, (write) => execute(job, false, write));
+    expect(new Journal(directory).attempts(job).map(({ tally }) => lastLine(tally))).toEqual([line]);
+    expect(readFileSync(log, "utf8")).toContain("a remark");
+  });
+
+  it.each([
+    ["a test has passed\n", []],
+    ["FAILED a test\nits reason\n", [{ tally: { failed: 1 } }]],
+  ])("have a result after an interruption only if a test had failed: %j", (output, attempts) => {
+    const job = jobOf("a", "1");
+    void new Journal(directory).record(job, (write) => new Promise(() => write(output)));
+    expect(new Journal(directory).attempts(job)).toMatchObject(attempts);
   });
 });
 
 describe("the runner of the soak", () => {
-  it("goes on after a part that fails, crashes or can't start", async () => {
-    using _silence = vi.spyOn(process.stdout, "write").mockReturnValue(true);
-    await using directory = await mkdtempDisposable(join(tmpdir(), "baton-soak-test-"));
-    const scripts = {
-      fails: 'console.log("2 passed, 3 failed"); process.exitCode = 1',
-      crashes: 'process.kill(process.pid, "SIGKILL")',
-      exits: 'console.log("1 passed, 0 failed"); process.exitCode = 1',
-      throws: "",
-      passes: 'console.log("4 passed, 0 failed")',
-    };
-    const some = Object.entries(scripts).map(([name, code]): Part => {
-      const path = join(directory.path, `${name}.js`);
-      writeFileSync(path, code);
-      return { name, about: "", work: { kind: "script", path } };
+  const soak = (...words: string[]) =>
+    spawnSync(process.execPath, ["test/soak.ts", "--results", directory, ...words], {
+      cwd: repositoryRoot,
+      env: { PATH: process.env["PATH"], HOME: process.env["HOME"] },
+      encoding: "utf8",
     });
-    const start = (part: Part) => (part.name === "throws" ? Promise.reject(new Error("no")) : execute(part));
-    const results = await runParts(some, start, () => undefined);
-    expect(results.map(({ name, tally }) => `${name} ${tally.passed} ${tally.failed}`)).toEqual([
-      "fails 2 3",
-      "crashes 0 1",
-      "exits 1 1",
-      "throws 0 1",
-      "passes 4 0",
+
+  it("counts the failures of earlier attempts, and the time of simultaneous ones once", () => {
+    const attempt = (tally: Tally, startMs: number, endMs: number) => ({ tally, startMs, endMs, load: 2, log: "log" });
+    const summary = summaryOf("commit abc", [
+      {
+        job: jobOf("chaos", "1"),
+        attempts: [attempt(tallyOf(2, 1), 0, 3_723e3), attempt(tallyOf(3, 0), 5e6, 5_001e3)],
+      },
+      { job: jobOf("debian", "2"), attempts: [attempt(tallyOf(10, 0, "boots"), 1e3, 60e3)] },
+    ]);
+    expect(summary.split("\n")).toEqual([
+      "failed  1:02:03  load  2.0  chaos       1: log",
+      "passed  0:00:01  load  2.0  chaos       1",
+      "passed  0:00:59  load  2.0  debian      2",
+      "skipped: boots",
+      "",
+      "commit abc",
+      "part           passed   failed  skipped     time",
+      "chaos               3        1        0  1:02:04",
+      "debian             10        0        1  0:00:59",
+      "total              13        1        1  1:02:04",
+      "",
+      "13 passed, 1 failed",
     ]);
   });
 
-  it("ends with one table", () => {
-    const summary = summaryOf([
-      { name: "chaos", tally: { passed: 2, failed: 1, leftOut: [] }, durationMs: 3_723_000 },
-      { name: "debian", tally: { passed: 10, failed: 0, leftOut: ["boots"] }, durationMs: 59_000 },
-    ]);
-    expect(summary.split("\n")).toEqual([
-      "skipped: boots",
-      "",
-      "part           passed   failed  skipped     time",
-      "chaos               2        1        0  1:02:03",
-      "debian             10        0        1  0:00:59",
-      "total              12        1        1  1:03:02",
-      "",
-      "12 passed, 1 failed",
-    ]);
+  it("does not run a file again that has failed on this commit", async () => {
+    const job = jobOf("figures", "test/soak/figures.ts");
+    await new Journal(join(directory, revision())).record(job, async () => tallyOf(5, 1));
+    const printed = new RegExp(`0 of 1 files to run.*\ncommit ${revision()}\n.*\n5 passed, 1 failed\n$`, "s");
+    expect(soak("figures")).toMatchObject({ status: 1, stdout: expect.stringMatching(printed) });
   });
 
   it("lists its parts, and runs none if one name is unknown", () => {
-    const soak = (...words: string[]) =>
-      spawnSync(process.execPath, ["test/soak.ts", ...words], { cwd: repositoryRoot, encoding: "utf8" });
     expect(soak("--list").stdout.match(/(?<=^ {2})\S+/gm)).toEqual(parts.map(({ name }) => name));
     expect(soak("figures", "kaos")).toMatchObject({
       status: 2,
       stdout: "",
-      stderr: expect.stringMatching(/no part kaos/),
+      stderr: expect.stringMatching(/file kaos/),
     });
   });
 });

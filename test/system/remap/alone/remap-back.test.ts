@@ -1,4 +1,4 @@
-/** An address that is remapped back and forth under load (SPEC D1, D2, R4). test/soak repeats it more often. */
+/** An address that is remapped back and forth under load (SPEC D1, D2, R4). The chaos run repeats it more often. */
 import { describeToAndFro } from "../../to-and-fro.ts";
 
 describeToAndFro({ theme: "back", remaps: 20 });

@@ -2,10 +2,10 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, test } from "vitest";
-import { compare } from "../../comparison/compare.ts";
-import { reportOf } from "../../comparison/report.ts";
-import { draw } from "../../comparison/scenario.ts";
-import { type Checkout, unpackCheckout } from "../../support/checkout.ts";
+import { compare } from "../../../comparison/compare.ts";
+import { reportOf } from "../../../comparison/report.ts";
+import { draw } from "../../../comparison/scenario.ts";
+import { type Checkout, unpackCheckout } from "../../../support/checkout.ts";
 
 let released: Checkout;
 beforeAll(async () => {

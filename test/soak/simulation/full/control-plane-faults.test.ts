@@ -7,9 +7,9 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { repositoryRoot } from "../../check/files.ts";
-import { controlPlane, runSeed, type Scenario } from "../../simulation/control-plane/run.ts";
-import { lanIncidents } from "../../simulation/incidents/scenario.ts";
+import { repositoryRoot } from "../../../check/files.ts";
+import { controlPlane, runSeed, type Scenario } from "../../../simulation/control-plane/run.ts";
+import { lanIncidents } from "../../../simulation/incidents/scenario.ts";
 
 interface KnownFault {
   readonly fault: string;

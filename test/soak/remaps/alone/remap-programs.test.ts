@@ -6,10 +6,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { runCommand } from "../../../services/lab/command.ts";
-import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
-import { addressesOf, LabFixture, until } from "../../system/lab-fixture.ts";
-import { Program } from "../program.ts";
+import { runCommand } from "../../../../services/lab/command.ts";
+import { formatEndpoint } from "../../../../src/runtime/endpoint.ts";
+import { addressesOf, LabFixture, until } from "../../../system/lab-fixture.ts";
+import { inFull } from "../../extent.ts";
+import { Program } from "../../program.ts";
 
 const client = "client1";
 const instances = { "vm-a": "192.0.2.1", "vm-b": "192.0.2.2" } as const;
@@ -32,7 +33,7 @@ process.stdin.resume().on("end", async () => {
   console.log(JSON.stringify(answers.filter((answer, index) => answer !== answers[index - 1])));
 });`;
 
-describe.each(["ipv4", "ipv6"] as const)("programs that use UDP over %s", (family) => {
+describe.each(["ipv4", ...inFull("ipv6")] as const)("programs that use UDP over %s", (family) => {
   const { clientAddress, publicAddress, privateOf } = addressesOf[family];
   const directory = mkdtempSync(join(tmpdir(), "baton-programs-"));
   const programs: Program[] = [];

@@ -1,6 +1,6 @@
 /** Sends ten million random datagrams to one member. test/property does the same with a hundredth of them. */
 import { expect, it } from "vitest";
-import { fuzzDatagrams } from "../../support/fuzz-datagrams.ts";
+import { fuzzDatagrams } from "../../../support/fuzz-datagrams.ts";
 
 const datagrams = 10_000_000;
 

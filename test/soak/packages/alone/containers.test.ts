@@ -3,7 +3,7 @@ import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { globSync, readFileSync, readlinkSync } from "node:fs";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { repositoryRoot } from "../../check/files.ts";
+import { repositoryRoot } from "../../../check/files.ts";
 
 const timeout = 15 * 60_000;
 const containersAtLeast = 5;

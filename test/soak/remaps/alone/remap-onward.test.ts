@@ -1,6 +1,6 @@
 /** Five remaps in a chain under many connections, so that the last holder follows five owners. */
 import { expect, test } from "vitest";
-import { LabFixture, publicAddress as to, until } from "../../system/lab-fixture.ts";
+import { LabFixture, publicAddress as to, until } from "../../../system/lab-fixture.ts";
 
 const connections = 10_000;
 const datagramFlows = 2_000;

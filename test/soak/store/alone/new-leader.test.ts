@@ -1,8 +1,8 @@
 /** How soon the nodes of a small cluster find a new leader: real coordinators, and the product's client in simulated nodes. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { checkHealth } from "../../../src/cluster/rpc/client/health-client.ts";
-import { waitFor } from "../../../src/runtime/retry.ts";
-import { ScaleCluster } from "../../bench/scale/cluster.ts";
+import { checkHealth } from "../../../../src/cluster/rpc/client/health-client.ts";
+import { waitFor } from "../../../../src/runtime/retry.ts";
+import { ScaleCluster } from "../../../bench/scale/cluster.ts";
 
 const signal = AbortSignal.timeout(180_000);
 const foundWithinMs = 2_000;

@@ -2,11 +2,12 @@
 import { availableParallelism } from "node:os";
 import { setTimeout as pass } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { Lan } from "../../system/floating/lan.ts";
-import { withinMs } from "../../system/floating/site.ts";
-import { expectWhole } from "../../system/live-remap.ts";
+import { Lan } from "../../../system/floating/lan.ts";
+import { withinMs } from "../../../system/floating/site.ts";
+import { expectWhole } from "../../../system/live-remap.ts";
+import { isFull } from "../../extent.ts";
 
-const drainMs = 1_000 * Number(process.env["BATON_DRAIN_SECONDS"] ?? 300);
+const drainMs = 1_000 * Number(process.env["BATON_DRAIN_SECONDS"] ?? (isFull ? 300 : 60));
 const groups = [
   ...Array.from({ length: 9 }, () => ({ kind: "echo", count: 1_000, intervalMs: 10_000 }) as const),
   { kind: "echo", count: 500 },

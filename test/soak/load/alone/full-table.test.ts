@@ -1,13 +1,15 @@
-/** A host that tracked nothing before its agent takes short flows for minutes, as fast as this machine sends them. */
+/** A host that tracked nothing before its agent takes short flows, as fast as this machine sends them. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { Actor } from "../../system/kernel/actor.ts";
-import { publicAddress, until } from "../../system/lab-fixture.ts";
-import { OperatedLab } from "../../system/operated-lab.ts";
-import type { Burst, ShortFlowCalls } from "../../system/tracking/short-flows.script.ts";
-import { agentMetric, readTable } from "../../system/tracking/table.ts";
+import { Actor } from "../../../system/kernel/actor.ts";
+import { publicAddress, until } from "../../../system/lab-fixture.ts";
+import { OperatedLab } from "../../../system/operated-lab.ts";
+import type { Burst, ShortFlowCalls } from "../../../system/tracking/short-flows.script.ts";
+import { agentMetric, readTable } from "../../../system/tracking/table.ts";
+import { isFull } from "../../extent.ts";
 
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 300_000 });
 const perSecond = 20_000;
+const floodSeconds = isFull ? 150 : 30;
 
 let lab: OperatedLab;
 let flows: Actor<ShortFlowCalls>;
@@ -49,14 +51,14 @@ async function openFlows(): Promise<number> {
 
 describe("a full connection table never makes the kernel drop a connection (D41)", () => {
   it("with short TCP connections, whose events go on", async () => {
-    await flood("tcp", "vm-a", 150);
+    await flood("tcp", "vm-a", floodSeconds);
     expect(await agentMetric(at("vm-a"), "tracking_pauses_total")).toBe(0);
   });
 
   it("with UDP questions: the agent pauses, says so, and catches up", async () => {
     const troubles = new Set<string>();
     const client = lab.fixture.client();
-    await flood("udp", "vm-a", 150, async () => {
+    await flood("udp", "vm-a", floodSeconds, async () => {
       const [instance] = await lab.calls.listInstances();
       if (troubles.size === 0 && instance?.troubles?.length) await lab.open(client, 20);
       for (const trouble of instance?.troubles ?? []) troubles.add(trouble);
@@ -74,8 +76,8 @@ describe("a full connection table never makes the kernel drop a connection (D41)
     const client = lab.fixture.client();
     const { group } = await lab.open(client, 20);
     await lab.fixture.remap("vm-b", "draining", "--udp", "move");
-    await flood("tcp", "vm-b", 45);
-    await flood("udp", "vm-b", 45);
+    await flood("tcp", "vm-b", 0.3 * floodSeconds);
+    await flood("udp", "vm-b", 0.3 * floodSeconds);
     for (const { failures } of await client.close(group)) expect(failures).toEqual({});
   });
 });

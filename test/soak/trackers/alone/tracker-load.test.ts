@@ -1,9 +1,10 @@
 /** One of four trackers has three times the load of the others, caused by work that is unrelated to its shards. */
 import { expect, test } from "vitest";
-import { BusyTracker } from "../../support/busy-tracker.ts";
-import { compareWithTrackers, Traffic } from "../../support/flow-traffic.ts";
-import { ip, keyOf } from "../../support/flows.ts";
-import { TrackerCluster } from "../../support/tracker-cluster.ts";
+import { BusyTracker } from "../../../support/busy-tracker.ts";
+import { compareWithTrackers, Traffic } from "../../../support/flow-traffic.ts";
+import { ip, keyOf } from "../../../support/flows.ts";
+import { TrackerCluster } from "../../../support/tracker-cluster.ts";
+import { isFull } from "../../extent.ts";
 
 const shards = 16;
 const addresses = Array.from({ length: 32 }, (_, n) => ip(`203.0.113.${10 + n}`)) as [ReturnType<typeof ip>];
@@ -15,8 +16,8 @@ const usualLoad = 0.18;
 const busyLoad = 0.65;
 const timesMin = 3;
 const givenWithinMs = 180_000;
-/** How long the cluster is observed afterwards: enough for two more moves, with a longer delay before each. */
-const watchedMs = 200_000;
+/** How long the cluster is observed afterwards. The full soak has time for two more moves, with a longer delay before each. */
+const watchedMs = isFull ? 200_000 : 40_000;
 /** The busy tracker keeps at least half of its 8 copies, of 32 in the cluster. */
 const keptMin = 4;
 const timeoutMs = 600_000;

@@ -1,11 +1,11 @@
 /** How fast the old holder lets go of many connections, and that pauses and loss make it let go of none. */
 import { setTimeout as pass } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { serverProgram } from "../../../services/lab/traffic/driver.ts";
-import { Lan } from "../../system/floating/lan.ts";
-import { withinMs } from "../../system/floating/site.ts";
-import { Traffic } from "../../system/floating/traffic.ts";
-import { until } from "../../system/lab-fixture.ts";
+import { serverProgram } from "../../../../services/lab/traffic/driver.ts";
+import { Lan } from "../../../system/floating/lan.ts";
+import { withinMs } from "../../../system/floating/site.ts";
+import { Traffic } from "../../../system/floating/traffic.ts";
+import { until } from "../../../system/lab-fixture.ts";
 
 const timeout = 300_000;
 

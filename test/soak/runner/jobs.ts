@@ -1,0 +1,28 @@
+/** The jobs of a soak, and which of them may run at the same time. */
+import { globSync } from "node:fs";
+import { repositoryRoot } from "../../check/files.ts";
+import type { Part } from "./parts.ts";
+
+export interface Job {
+  readonly part: Part;
+  readonly path: string;
+}
+
+export function jobsOf(part: Part, isFull: boolean): Job[] {
+  const patterns = [...part.paths, ...(isFull ? (part.fullPaths ?? []) : [])];
+  return [...new Set(globSync(patterns, { cwd: repositoryRoot }))].sort().map((path) => ({ part, path }));
+}
+
+const isAlone = ({ path }: Job): boolean => path.includes("/alone/");
+
+/** Two runs of one file would give their labs the same name. */
+function conflicts(one: Job, other: Job): boolean {
+  const sharesLock = one.part.lock !== undefined && one.part.lock === other.part.lock;
+  return sharesLock || one.path === other.path || isAlone(one) || isAlone(other);
+}
+
+/** The first waiting job that can run beside the running ones. Jobs that run alone come last. */
+export function nextJob(waiting: readonly Job[], running: readonly Job[]): Job | undefined {
+  const possible = waiting.filter((job) => !running.some((other) => conflicts(job, other)));
+  return possible.find((job) => !isAlone(job)) ?? possible[0];
+}

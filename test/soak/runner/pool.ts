@@ -1,0 +1,37 @@
+/** Runs jobs side by side. Most tests wait for most of their time, so a further job starts while the processors have room. */
+import { availableParallelism, cpus } from "node:os";
+import { setTimeout as delay } from "node:timers/promises";
+import { type Job, nextJob } from "./jobs.ts";
+
+const lookMs = 8_000;
+const idleShareMin = 0.15;
+
+/** If `run` rejects, no further job starts, and the result rejects when the others have ended. */
+export async function runPool(jobs: readonly Job[], jobsMax: number, run: (job: Job) => Promise<void>): Promise<void> {
+  const waiting = new Set(jobs);
+  const running = new Map<Job, Promise<unknown>>();
+  let hasRoom = false;
+  try {
+    while (waiting.size + running.size > 0) {
+      const mayStart = running.size < Math.min(jobsMax, hasRoom ? jobsMax : availableParallelism());
+      const job = mayStart ? nextJob([...waiting], [...running.keys()]) : undefined;
+      if (job === undefined) hasRoom = await staysIdle(Promise.race(running.values()));
+      else {
+        waiting.delete(job);
+        const ended = run(job).then(() => running.delete(job));
+        running.set(job, ended);
+        hasRoom = false;
+      }
+    }
+  } finally {
+    await Promise.allSettled(running.values());
+  }
+}
+
+/** Reports whether the processors had room for some seconds. Returns false at once when `change` comes first. */
+async function staysIdle(change: Promise<unknown>): Promise<boolean> {
+  const idleMs = (): number => cpus().reduce((total, { times }, _, all) => total + times.idle / all.length, 0);
+  const beforeMs = idleMs();
+  const hasLasted = await Promise.race([delay(lookMs, true, { ref: false }), change.then(() => false)]);
+  return hasLasted && idleMs() - beforeMs > idleShareMin * lookMs;
+}
