@@ -36,7 +36,7 @@ const cluster: readonly Step[] = [
   run("npm run lab -- up --edge lan --instances 2 --trackers 1", /lab baton is up/),
   prepareShell,
   run('eval "$(baton lab env)"', empty),
-  run("baton addresses", /10\.77\.0\.100 +vm-a/),
+  run("baton addresses", /10\.77\.0\.100 +lan +vm-a/),
 
   makeDirectory,
   run('start() { baton lab exec "$@" </dev/null >>$dir/log 2>&1 & }', empty),
