@@ -18,6 +18,7 @@ import { LeaderProxy } from "../../src/cluster/rpc/server/leader-proxy.ts";
 import { nodeService } from "../../src/cluster/rpc/server/node-stream.ts";
 import { serveGrpc } from "../../src/cluster/rpc/server/server.ts";
 import { statusService } from "../../src/cluster/rpc/server/status-server.ts";
+import { watchService } from "../../src/cluster/rpc/server/watch-server.ts";
 import { type CoordinatorConfig, coordinatorConfigSchema } from "../../src/coordinator/config.ts";
 import { Coordinator, type CoordinatorOptions } from "../../src/coordinator/coordinator.ts";
 import { driverSettings } from "../../src/coordinator/edges/config.ts";
@@ -30,6 +31,7 @@ import { controlStatus } from "../../src/coordinator/requests/control-status.ts"
 import { adoptLostEpochs } from "../../src/coordinator/shards/lost-epochs.ts";
 import { placeShards } from "../../src/coordinator/shards/placing.ts";
 import { settleLayouts } from "../../src/coordinator/shards/settling.ts";
+import { clusterChanges } from "../../src/coordinator/watch/cluster-changes.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import { type Layout, layoutOf } from "../../src/core/flow/layout.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
@@ -109,7 +111,8 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
   const ready = (): string[] => [...identityTroubles(), ...reasonsNotReady(store, coordinator)];
   const snapshot = (address: IpAddress) => coordinator.leader?.snapshots.take(address);
-  const sources = { ...parts, coordinator, epochs, calls, ready };
+  const sources = { ...parts, coordinator, epochs, calls, ready, membership, authority, control };
+  const status = () => controlStatus(sources, signal);
   await using _server = await serveGrpc({
     endpoints: config.listen,
     services: [
@@ -118,7 +121,8 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
       proxy.wrap(coordinatorFlowService({ trackers, assignment: () => calls.assignment(), snapshot, onBug }), [
         "listFlows",
       ]),
-      statusService(() => controlStatus({ ...sources, membership, authority, control }, signal), onBug),
+      proxy.wrap(watchService(clusterChanges({ ...sources, status }), clock, onBug)),
+      statusService(status, onBug),
       ...(authority === undefined ? [] : [authorityService(authority, onBug)]),
       ...(control === undefined ? [] : [controlService(control.hosts, onBug)]),
     ],
@@ -138,12 +142,10 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     control?.keeper?.run(signal),
     keepIdentity({ log, known: () => [endpoint], places, isCutOff: () => !bus.connected }, signal),
   ];
-  const placing = place({ ...sources, membership, peers, revoked: () => authority?.revokedNodes }, signal);
+  const placing = place({ ...sources, peers, revoked: () => authority?.revokedNodes }, signal);
   await coordinator.run(signal);
   await publishing.end();
-  await published;
-  await Promise.all(following);
-  await placing;
+  await Promise.all([published, ...following, placing]);
 }
 
 function leaseThread(config: CoordinatorConfig, log: Logger): LeaseThread {

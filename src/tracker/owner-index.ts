@@ -1,8 +1,10 @@
 /** The live flows of a shard by address, owner and key. Counts are kept up to date, so reading them is cheap. */
+import type { ChangedCounts } from "../cluster/rpc/client/tracker-queries.ts";
 import type { IpAddress } from "../core/flow/address.ts";
 import type { FlowState, LiveFlow, LiveFlowState } from "../core/flow/flow.ts";
 import { rowWords, stateAt } from "../core/flow/flow-words.ts";
 import { KeyDigest } from "../core/flow/key-digest.ts";
+import { CountChanges } from "./count-changes.ts";
 import { FlowSlab } from "./flow-slab.ts";
 import type { SlabView } from "./slab-view.ts";
 
@@ -47,6 +49,7 @@ interface OwnerFlows {
 }
 
 export class OwnerIndex {
+  readonly #changes = new CountChanges();
   readonly #addresses = new Map<IpAddress, Map<string, OwnerFlows>>();
   #size = 0;
   /** The last entry used, because consecutive flows mostly have the same owner and address. */
@@ -78,6 +81,7 @@ export class OwnerIndex {
     const before = flows.slab.put(words, at);
     if (before === undefined) {
       this.#size++;
+      this.#changes.note(address);
       flows.digest.addWords(address, words, at);
     }
     flows.halfOpen += halfOpen(stateAt(words, at)) - halfOpen(before);
@@ -91,6 +95,7 @@ export class OwnerIndex {
     flows.digest.addWords(address, words, at);
     flows.halfOpen += halfOpen(stateAt(words, at));
     this.#size++;
+    this.#changes.note(address);
   }
 
   index(): void {
@@ -105,6 +110,7 @@ export class OwnerIndex {
     flows.digest.removeWords(address, words, at);
     flows.halfOpen -= halfOpen(before);
     this.#size--;
+    this.#changes.note(address);
     if (flows.slab.size === 0) this.#drop(owner, address, flows);
     return true;
   }
@@ -176,6 +182,16 @@ export class OwnerIndex {
     );
   }
 
+  /** The counts that have changed since the reading that returned `after`. All counts if there was no such reading. */
+  countsAfter(after: string): ChangedCounts {
+    const { cursor, addresses: changed } = this.#changes.read(after);
+    const addresses = Array.from(changed ?? this.#addresses.keys(), (address) => ({
+      address,
+      owners: this.slabsAt(address).map(({ owner, slab }) => ({ owner, flows: slab.size })),
+    }));
+    return { cursor, whole: changed === undefined, addresses };
+  }
+
   /**
    * Like {@link counts}, but only for flows whose key is in a wanted slot of the layout. Reads every flow of the
    * address.
@@ -198,6 +214,7 @@ export class OwnerIndex {
     if (owners?.size === 0) this.#addresses.delete(address);
     if (this.#last.flows === flows) this.#last.flows = undefined;
     this.#size -= flows.slab.size;
+    this.#changes.note(address);
   }
 
   #ownerFlows(address: IpAddress, owner: string): OwnerFlows {

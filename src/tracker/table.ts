@@ -10,6 +10,7 @@
  * (SPEC K4). If messages of a sender are missing, the sender is `broken` and the shard incomplete until a snapshot of
  * all of the sender's flows arrives.
  */
+import type { ChangedCounts } from "../cluster/rpc/client/tracker-queries.ts";
 import type { IpAddress } from "../core/flow/address.ts";
 import type { FlowEvent, FlowEventBatch } from "../core/flow/events.ts";
 import type { Flow, FlowKey } from "../core/flow/flow.ts";
@@ -134,6 +135,16 @@ export class ShardTable {
 
   counts(address?: IpAddress): OwnerCount[] {
     return this.#flows.index.counts(address);
+  }
+
+  countsAfter(cursor: string): ChangedCounts {
+    return this.#flows.index.countsAfter(cursor);
+  }
+
+  /** The addresses that have flows here, and another layout than the default one. */
+  placedAddresses(): IpAddress[] {
+    const placed = Array.from(this.#places.all(), ({ address }) => address);
+    return placed.filter((address) => this.#flows.index.owners(address).length > 0);
   }
 
   /** Counts only flows whose key is in a wanted slot of the layout. Reads every flow of the address. */

@@ -10,6 +10,8 @@ import type { Browser, Page } from "playwright-core";
 import { FlowPublisher } from "../../src/cluster/bus/flow-publisher.ts";
 import type { Remap } from "../../src/core/api/remap.ts";
 import type { Flow } from "../../src/core/flow/flow.ts";
+import { abortable } from "../../src/runtime/abortable.ts";
+import { systemClock } from "../../src/runtime/clock.ts";
 import { sleep } from "../../src/runtime/retry.ts";
 import { repositoryRoot } from "../check/files.ts";
 import { launchBrowser } from "../support/browser.ts";
@@ -35,11 +37,18 @@ export interface ConsoleResult {
   readonly keyMs: readonly number[];
   /** From the leader's time of a new remap until the overview is painted with it. */
   readonly changeMs: readonly number[];
+  /** From an agent's event of a new connection until the overview is painted with the new number. */
+  readonly countMs: readonly number[];
+  /** From the call that cordons or uncordons an instance until the overview is painted with it. */
+  readonly cordonMs: readonly number[];
   /** Of the leader; 1: one whole processor. */
   readonly cpuShare: { readonly before: number; readonly withConsoles: number; readonly after: number };
 }
 
 const [openRemaps, consoles, loads, changes] = [100, 10, 7, 15];
+/** The instance whose row is observed. It drains, so the row is among the first. */
+const probed: string = agentName(0);
+const shownTimeoutMs = 30_000;
 const settleMs = 15_000;
 
 export async function benchConsole({
@@ -56,7 +65,8 @@ export async function benchConsole({
   );
   cluster.startCoordinators();
   await cluster.startNodes();
-  await publishFlows(cluster);
+  await using connections = new Connections(cluster);
+  await connections.start();
   const begun = await Promise.all(Array.from({ length: openRemaps }, (_, index) => begin(cluster, index)));
   for (const { id } of begun) await cluster.calls.waitForRemap(id, "draining");
   const share = async (what: string, ms: number): Promise<number> => {
@@ -70,20 +80,21 @@ export async function benchConsole({
   await using running = new AsyncDisposableStack();
   const url = await startConsole(cluster, running);
   say("the page");
-  const ofPage = await measurePage(cluster, url);
+  const ofPage = await measurePage(cluster, connections, url);
   for (let index = 1; index < consoles; index++) await startConsole(cluster, running);
   const withConsoles = await share(`with ${consoles} consoles`, seconds * 1_000);
   await running.disposeAsync();
   const cpuShare = { before, withConsoles, after: await share("without consoles again", seconds * 250) };
   return {
     bench: "console",
-    size: `${agents} instances, ${addresses} addresses, ${openRemaps} open remaps`,
+    size: `${agents} instances, ${addresses} addresses, ${openRemaps} open remaps, ${agents} changes of counts a second`,
     ...ofPage,
     cpuShare,
   };
 }
 
-export function consoleTable({ size, pageBytes, usableMs, keyMs, changeMs, cpuShare }: ConsoleResult): string {
+export function consoleTable(result: ConsoleResult): string {
+  const { size, pageBytes, usableMs, keyMs, changeMs, countMs, cordonMs, cpuShare } = result;
   const times = (values: readonly number[]): string =>
     `${percentile(values, 50).toFixed(0)} ms (${Math.min(...values).toFixed(0)} to ${Math.max(...values).toFixed(0)})`;
   const percent = (share: number): string => `${(100 * share).toFixed(1)} %`;
@@ -92,6 +103,8 @@ export function consoleTable({ size, pageBytes, usableMs, keyMs, changeMs, cpuSh
     ["until the overview is painted", times(usableMs)],
     ["from a key in the search to the next picture", times(keyMs)],
     ["from a new remap to its row", times(changeMs)],
+    ["from a new connection to its count", times(countMs)],
+    ["from a cordon to its badge", times(cordonMs)],
     [
       "leader without consoles, before and after",
       `${percent(cpuShare.before)}, ${percent(cpuShare.after)} of a processor`,
@@ -106,28 +119,48 @@ function begin({ calls, size }: ScaleCluster, index: number): Promise<Remap> {
   return calls.createRemap({ address: addressAt(index, "public"), target, policy: { lingerMs: 3_600_000 } });
 }
 
-/** One connection for each address, so that the counts of connections are as long as the list of addresses. */
-async function publishFlows({ bus, size, signal }: ScaleCluster): Promise<void> {
-  const [owner, ignore] = [agentName(size.agents - 1), () => undefined];
-  await using publisher = new FlowPublisher({
-    bus,
-    instance: owner,
-    shards,
-    boot: randomBytes(16),
-    onSnapshotNeeded: ignore,
-    onError: ignore,
-  });
-  for (let index = 0; index < size.addresses; index++) {
-    const key = {
-      address: addressAt(index, "public"),
-      protocol: "tcp",
-      peer: addressAt(0, "private"),
-      peerPort: 1_024,
-      port: 80,
-    } as const;
-    const flow: Flow = { key, owner, state: "open", openedAtMs: Date.now(), generation: 1n };
-    await publisher.snapshot(key.address, [flow], signal);
+/** Keeps one connection at each address, and opens and closes further ones. */
+class Connections implements AsyncDisposable {
+  readonly #cluster: ScaleCluster;
+  readonly #running = new AsyncDisposableStack();
+  readonly #busy: FlowPublisher;
+  readonly #probe: FlowPublisher;
+
+  constructor(cluster: ScaleCluster) {
+    const ignore = (): undefined => undefined;
+    const common = { bus: cluster.bus, shards, onSnapshotNeeded: ignore, onError: ignore };
+    const publisherOf = (instance: string) =>
+      this.#running.use(new FlowPublisher({ ...common, instance, boot: randomBytes(16) }));
+    this.#cluster = cluster;
+    this.#busy = publisherOf(agentName(cluster.size.agents - 1));
+    this.#probe = publisherOf(probed);
   }
+
+  async start(): Promise<void> {
+    const { addresses, agents } = this.#cluster.size;
+    for (let index = 0; index < addresses; index++) this.#busy.change(flowAt(index, 1_024, "open"));
+    await this.#probe.snapshot(addressAt(0, "public"), [], this.#cluster.signal);
+    const beganMs = performance.now();
+    let made = 0;
+    const change = (): void => {
+      for (; made < (agents * (performance.now() - beganMs)) / 1_000; made++)
+        this.#busy.change(flowAt(made % addresses, 1_025, Math.floor(made / addresses) % 2 === 0 ? "open" : "closed"));
+    };
+    this.#running.adopt(setInterval(change, 200), clearInterval);
+  }
+
+  openProbe(number: number): void {
+    this.#probe.change(flowAt(0, 2_000 + number, "open"));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#running.disposeAsync();
+  }
+}
+
+function flowAt(index: number, peerPort: number, state: Flow["state"]): Omit<Flow, "owner"> {
+  const [address, peer] = [addressAt(index, "public"), addressAt(0, "private")];
+  return { key: { address, protocol: "tcp", peer, peerPort, port: 80 }, state, openedAtMs: Date.now(), generation: 1n };
 }
 
 /** A console reads the cluster whether or not a page is open. Returns its URL. */
@@ -143,12 +176,36 @@ async function startConsole(cluster: ScaleCluster, running: AsyncDisposableStack
   throw new Error("baton console has ended before it printed its URL");
 }
 
-/** An expression for the page: resolves with the time of the first picture in which `selector` matches. */
-function painted(selector: string, time: string): string {
+/** An expression for the page: resolves with the time of the first picture in which `selector` matches, and its `text` passes `test`. */
+function painted(selector: string, time: string, test = "true"): string {
   return `new Promise((resolve) => {
-    const look = () => document.querySelector('${selector}') ? setTimeout(() => resolve(${time})) : requestAnimationFrame(look);
+    const passes = (text) => text !== undefined && ${test};
+    const look = () => passes(document.querySelector('${selector}')?.textContent) ? setTimeout(() => resolve(${time})) : requestAnimationFrame(look);
     requestAnimationFrame(look);
   })`;
+}
+
+/** Makes changes, and returns the time until each shows in a cell of the observed row. `testOf` is as in {@link painted}. */
+async function timeChanges(
+  page: Page,
+  column: number,
+  testOf: (number: number) => string,
+  change: (number: number) => unknown,
+  signal: AbortSignal,
+): Promise<number[]> {
+  const cell = `[aria-label="Instances"] tr:has(a[href="/instances/${probed}"]) > :nth-child(${column})`;
+  const times: number[] = [];
+  for (let number = 1; number <= changes; number++) {
+    await page.evaluate(`void (window.shown = ${painted(cell, "Date.now()", testOf(number))})`);
+    // A fixed pause would always meet the leader's rounds at the same moment.
+    await sleep(Math.random() * 700, signal);
+    const beganMs = Date.now();
+    await change(number);
+    times.push(
+      (await abortable(page.evaluate<number>("window.shown"), signal, systemClock.timeout(shownTimeoutMs))) - beganMs,
+    );
+  }
+  return times;
 }
 
 async function load(browser: Browser, url: string): Promise<readonly [Page, number]> {
@@ -160,6 +217,7 @@ async function load(browser: Browser, url: string): Promise<readonly [Page, numb
 
 async function measurePage(
   cluster: ScaleCluster,
+  connections: Connections,
   url: string,
 ): Promise<Omit<ConsoleResult, "bench" | "size" | "cpuShare">> {
   await using browser = await launchBrowser();
@@ -178,6 +236,11 @@ async function measurePage(
     const { phaseAtMs } = await begin(cluster, index);
     changeMs.push((await page.evaluate<number>("window.shown")) - (phaseAtMs.preparing ?? Number.NaN));
   }
+  const counts = (number: number): string => `text.endsWith("${number}")`;
+  const countMs = await timeChanges(page, 4, counts, (number) => connections.openProbe(number), cluster.signal);
+  const badge = (number: number): string => `/cordoned/i.test(text) === ${number % 2 === 1}`;
+  const cordon = (number: number) => cluster.calls.cordonInstance(probed, number % 2 === 1);
+  const cordonMs = await timeChanges(page, 2, badge, cordon, cluster.signal);
   await page.evaluate(`addEventListener("keydown", ({ timeStamp }) => {
     window.key = ${painted("main", "performance.now() - timeStamp")};
   })`);
@@ -187,5 +250,5 @@ async function measurePage(
   }
   const files = `performance.getEntries().filter(({ name }) => !name.includes("/api/"))`;
   const pageBytes = await page.evaluate<number>(`${files}.reduce((sum, file) => sum + (file.encodedBodySize ?? 0), 0)`);
-  return { pageBytes, usableMs, keyMs, changeMs };
+  return { pageBytes, usableMs, keyMs, changeMs, countMs, cordonMs };
 }

@@ -2,6 +2,7 @@
 
 import { AuthorityClient, type Credentials } from "../../../src/cluster/rpc/client/authority-client.ts";
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { type AddressConnections, connectionsOf } from "../../../src/core/api/cluster-change.ts";
 import type { RemapPolicy } from "../../../src/core/api/policy.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
 import type { BatonEvents } from "../../../src/sdk/events/subscription.ts";
@@ -19,6 +20,8 @@ export interface Connection {
   faultOf(error: unknown): Fault;
 }
 
+/** A leader that does not answer within this time counts as lost. */
+export const linkTimeoutMs = 3_000;
 /** A new leader lists its nodes only when they have had ten seconds to connect. */
 export const readTimeoutMs = 20_000;
 
@@ -35,8 +38,9 @@ export async function countOwners(
   signal: AbortSignal,
 ): Promise<{ readonly byAddress: ReadonlyMap<string, Owners>; readonly complete: boolean }> {
   const { counts, complete } = await client.countFlows(address, { signal, timeoutMs: readTimeoutMs });
-  const byAddress = new Map<string, Owners>();
-  for (const count of counts)
-    byAddress.set(count.address, { ...byAddress.get(count.address), [count.owner]: count.flows });
-  return { byAddress, complete };
+  return { byAddress: new Map(connectionsOf(counts).map((row) => [row.address, ownersOf(row)])), complete };
+}
+
+export function ownersOf({ owners }: AddressConnections): Owners {
+  return Object.fromEntries(owners.map(({ owner, flows }) => [owner, flows]));
 }

@@ -30,6 +30,10 @@ export class KnownRemaps {
     return [...this.#known.values()].map(({ remap }) => remap).filter((remap) => !isEnded(remap));
   }
 
+  phaseOf(id: string): RemapRow["phase"] | undefined {
+    return this.#known.get(id)?.remap.phase;
+  }
+
   curveOf(id: string): readonly Sample[] {
     return this.#known.get(id)?.curve ?? [];
   }

@@ -2,9 +2,8 @@
 import type { Clock } from "../../../src/runtime/clock.ts";
 
 export interface PollPlan {
-  readonly pauseMs: number;
-  /** The pause is at least this for each row of the last answer. */
-  readonly rowMs: number;
+  /** The pause is at least `rowMs` for each row of the last answer. */
+  pace(): { readonly pauseMs: number; readonly rowMs: number };
   /** Returns the number of rows. */
   read(signal: AbortSignal): Promise<number>;
   onFailure?(error: unknown): void;
@@ -44,7 +43,7 @@ export class Poll {
 
   /** Returns the shortest and the usual pause. */
   async #read(signal: AbortSignal): Promise<readonly [number, number]> {
-    const { pauseMs, rowMs } = this.#plan;
+    const { pauseMs, rowMs } = this.#plan.pace();
     try {
       const rowsMs = (await this.#plan.read(signal)) * rowMs;
       return [Math.max(hurriedPauseMs, rowsMs * hurriedShare), Math.max(pauseMs, rowsMs)];

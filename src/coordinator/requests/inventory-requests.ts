@@ -121,6 +121,12 @@ export class InventoryRequests {
     return { items: page.map((record) => this.#instanceView(record, claims)), nextPageToken };
   }
 
+  /** Undefined if there is no such instance. */
+  instance(name: string): InstanceView | undefined {
+    const record = this.#cluster.inventory.nodes.get(name);
+    return record?.kind === "agent" ? this.#instanceView(record, this.#cluster.claims) : undefined;
+  }
+
   gateways(): readonly GatewayView[] {
     return this.#nodesOf("gateway").map(({ name, version }) => {
       const node = this.#cluster.nodes.get(name);

@@ -4,7 +4,7 @@
  * All methods are synchronous.
  */
 
-import type { IpAddress } from "../../core/flow/address.ts";
+import { type IpAddress, prefixContains } from "../../core/flow/address.ts";
 import { changedLayouts, type LayoutMap } from "../../core/flow/layout.ts";
 import {
   applyEntry,
@@ -32,13 +32,20 @@ import { EdgeIndex } from "./edge-index.ts";
 import { FloatingIndex } from "./floating-index.ts";
 import { GatewayProjection } from "./gateway-projection.ts";
 import { HostClaims } from "./host-claims.ts";
-import { HostIndex } from "./host-index.ts";
+import { addressesOf, HostIndex } from "./host-index.ts";
 import { RemapIndex } from "./remap-index.ts";
 
 /** Number of recently assigned links that are not assigned again while others are free. */
 const recentLinksMax = 512;
 /** Addresses in one step of {@link ClusterState.load}. */
 const loadedAtOnce = 200;
+
+/** Learns whose records change. It hears of an address before and after, because its instances may differ. */
+export interface ChangeListener {
+  node(name: string): void;
+  address(address: IpAddress): void;
+  remap(id: string): void;
+}
 
 export class ClusterState implements Holdings {
   readonly config: ProjectionConfig;
@@ -54,6 +61,7 @@ export class ClusterState implements Holdings {
   onRecord: ((address: IpAddress, instances: readonly string[]) => void) | undefined;
   /** Called when a gateway was stored or removed. */
   onGateways: (() => void) | undefined;
+  readonly #listeners = new Set<ChangeListener>();
   readonly #leadership: Leadership;
   readonly #nodes = new Map<string, FencedNode>();
   readonly #agents = new Map<string, AgentFacts>();
@@ -105,6 +113,11 @@ export class ClusterState implements Holdings {
       if (++loaded % loadedAtOnce === 0) yield;
     }
     yield* this.#gatewayProjection.load();
+  }
+
+  listen(listener: ChangeListener): Disposable {
+    this.#listeners.add(listener);
+    return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
   }
 
   get inventory(): Inventory {
@@ -182,6 +195,18 @@ export class ClusterState implements Holdings {
   /** Addresses that the instance may hold, is to hold, or may own flows of. */
   addressesAt(instance: string): readonly IpAddress[] {
     return this.#addresses.addressesAt(instance).map(({ base }) => base.address);
+  }
+
+  /** The reverse of {@link addressesAt}. */
+  instancesAt(address: IpAddress): Iterable<string> {
+    return this.#addresses.instancesAt(address);
+  }
+
+  /** The agents whose hosts have one of this host's addresses in the fabric. */
+  agentsSharing(hello: NodeHello | undefined): readonly string[] {
+    return addressesOf(hello)
+      .filter((address) => this.config.fabric.some((prefix) => prefixContains(prefix, address)))
+      .flatMap((address) => this.#hosts.agentsAt(address));
   }
 
   openRemaps(): readonly RemapState[] {
@@ -281,6 +306,7 @@ export class ClusterState implements Holdings {
         return;
       case "node-set":
         this.#addNode(entry.record.name, entry.record.kind);
+        for (const listener of this.#listeners) listener.node(entry.record.name);
         if (entry.record.kind === "gateway") this.onGateways?.();
         return;
       case "node-removed":
@@ -291,7 +317,10 @@ export class ClusterState implements Holdings {
         if (this.#gateways.delete(entry.name)) this.onGateways?.();
         return;
       case "address-settings":
+        for (const listener of this.#listeners) listener.address(entry.address);
+        return;
       case "cordon":
+        for (const listener of this.#listeners) listener.node(entry.name);
         return;
       default:
         entry satisfies never;
@@ -305,6 +334,7 @@ export class ClusterState implements Holdings {
     for (const forgotten of this.#remaps.put(state)) this.#refresh(forgotten);
     if (known?.record.step === step) this.#refresh(address);
     else this.#refreshRecords(address);
+    for (const listener of this.#listeners) listener.remap(id);
   }
 
   /** For a state with the same record as the present one, and with the same orders for all nodes. */
@@ -312,6 +342,7 @@ export class ClusterState implements Holdings {
     this.#remaps.put(state);
     const addressRemaps = this.#addressRemapsOf(state.record.address);
     if (addressRemaps !== undefined) this.#addresses.replace(addressRemaps);
+    for (const listener of this.#listeners) listener.remap(state.record.id);
   }
 
   /** Returns the node, and adds it if it is new. */
@@ -383,10 +414,12 @@ export class ClusterState implements Holdings {
 
   /** Computes again what depends on the address's record, its remaps or its layout. */
   #refresh(address: IpAddress): void {
+    for (const listener of this.#listeners) listener.address(address);
     const addressRemaps = this.#addressRemapsOf(address);
     if (addressRemaps === undefined) this.#addresses.delete(address);
     else this.#addresses.set(addressRemaps, this.rememberedOf(address));
     this.#gatewayProjection.touch(address);
+    for (const listener of this.#listeners) listener.address(address);
   }
 
   #addressRemapsOf(address: IpAddress): AddressRemaps | undefined {

@@ -33,6 +33,10 @@ export class EdgeIndex {
     this.#troubles.delete(address);
   }
 
+  get troubles(): ReadonlyMap<IpAddress, string> {
+    return this.#troubles;
+  }
+
   troubleOf(address: IpAddress): string | undefined {
     return this.#troubles.get(address);
   }

@@ -7,6 +7,7 @@ export type { TlsOptions } from "../../cluster/rpc/client/client.ts";
 export { CallFailed } from "../../cluster/rpc/client/failover.ts";
 export type { CallOptions } from "../../cluster/rpc/client/leader-calls.ts";
 export type { Check, CheckResult } from "../../core/api/check.ts";
+export type { AddressConnections, ClusterAccess, ClusterChange, TableChange } from "../../core/api/cluster-change.ts";
 export type {
   DrainEstimate,
   DrainSample,
@@ -45,6 +46,7 @@ export type {
   FlowFilter,
   RemapRequest,
 } from "../../core/api/requests.ts";
+export type { ControlStatus } from "../../core/api/status.ts";
 export type {
   AddressView,
   FloatingAddressView,

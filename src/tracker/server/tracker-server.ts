@@ -9,6 +9,8 @@ import {
   type Assignment,
   type BarrierRequest,
   type BarrierResponse,
+  type CountChangesRequest,
+  type CountChangesResponse,
   type CountFlowsRequest,
   type CountFlowsResponse,
   type FlowPage,
@@ -17,7 +19,8 @@ import {
   type LookupFlowsRequest,
   TrackerServiceService,
 } from "../../cluster/gen/baton/v1/tracker.ts";
-import { decode, readAddress, readInteger, readList, readName } from "../../cluster/rpc/codec/fields.ts";
+import { connectionsToProto } from "../../cluster/rpc/codec/connections-codec.ts";
+import { decode, readAddress, readInteger, readList, readName, readText } from "../../cluster/rpc/codec/fields.ts";
 import { assignmentToProto, flowToProto, positionsToProto, readPositions } from "../../cluster/rpc/codec/flow-codec.ts";
 import { readOptionalLayout } from "../../cluster/rpc/codec/layout-codec.ts";
 import {
@@ -73,6 +76,7 @@ export function trackerService({ tracker, store, onBug, onLookup }: TrackerServi
       listFlows: streamHandler((request: ListFlowsRequest, context) => list(tracker, request, context), onBug),
       watchFlows: streamHandler((request, context) => watchFlows(tracker, request, context), onBug),
       countFlows: unaryHandler((request: CountFlowsRequest, context) => count(tracker, request, context), onBug),
+      countChanges: unaryHandler(async (request: CountChangesRequest) => countChanges(tracker, request), onBug),
       barrier: unaryHandler((request: BarrierRequest, context) => barrier(tracker, request, context), onBug),
       getAssignment: unaryHandler(async () => assignment(tracker), onBug),
       listReplicas: unaryHandler(async (request: ListReplicasRequest) => listReplicas(tracker, request), onBug),
@@ -152,10 +156,28 @@ async function count(
   return { ok: true, value: { counts, positions, complete } };
 }
 
+function countChanges(tracker: Tracker, request: CountChangesRequest): Result<CountChangesResponse> {
+  const asked = decode(() =>
+    readList("shards", request.shards, shardsMax, ({ shard, cursor }, field): [number, string] => [
+      readInteger(`${field}.shard`, shard, 0, shardsMax - 1),
+      readText(`${field}.cursor`, cursor),
+    ]),
+  );
+  if (!asked.ok) return invalid(asked.error);
+  const cursors = new Map(asked.value);
+  const replicas = Array.from(cursors.keys(), (shard) => replicaFor(tracker, shard));
+  const shards = replicas.map(({ shard, table }) => {
+    const counts = table.countsAfter(cursors.get(shard) ?? "");
+    return { shard, ...counts, addresses: counts.addresses.map(connectionsToProto) };
+  });
+  const complete = replicas.every(({ shard }) => tracker.isUpToDate(shard)) && !anyMoves(tracker, replicas);
+  return { ok: true, value: { shards, complete } };
+}
+
 /** True if flows of an address may be in two of the shards, also if only the instances know of the change yet. */
 function anyMoves(tracker: Tracker, replicas: readonly ShardReplica[]): boolean {
   if (tracker.assignment !== undefined && movingLayouts(tracker.assignment).length > 0) return true;
-  return replicas.some(({ table }) => table.counts().some(({ address }) => isAheadOf(tracker, table, address)));
+  return replicas.some(({ table }) => table.placedAddresses().some((address) => isAheadOf(tracker, table, address)));
 }
 
 async function barrier(

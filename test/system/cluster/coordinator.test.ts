@@ -8,6 +8,7 @@ import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
 import type { Remap, RemapPhase } from "../../../src/core/api/remap.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
+import { ClusterCopy } from "../../support/cluster-copy.ts";
 import { ip, publicA } from "../../support/fake-cluster.ts";
 import { FakeNode } from "../../support/fake-node.ts";
 import { freePort } from "../../support/free-port.ts";
@@ -303,6 +304,26 @@ describe("coordinators on NATS", () => {
     await bench.wait("the older leader to notice", () =>
       older.output.some((line) => line.includes("no longer leading")),
     );
+  });
+
+  it("keep a watch of the cluster current when the leader freezes, and when the next one is killed (E18)", async () => {
+    await open(2);
+    const [copy, changes] = [new ClusterCopy(), bench.calls.watchCluster()];
+    const { remaps, addresses } = copy.tables;
+    const { id } = await bench.create();
+    await copy.until(changes, () => remaps.get(id)?.flows.remaining === 7 && copy.changes.some((one) => one.status));
+    const first = copy.changes.find(({ status }) => status)?.status?.leader;
+    const frozen = bench.leader();
+    frozen.pause();
+    await copy.until(changes, ({ status }) => status && status.leader !== first);
+    frozen.resume();
+    expect(addresses.get(publicA)).toMatchObject({ instance: "vm-b", remap: id });
+    await bench.coordinators.find((other) => other !== frozen)?.end("SIGKILL");
+    bench.nodeNamed("vm-a").node.close(publicA);
+    await copy.until(changes, () => remaps.size === 0 && addresses.get(publicA)?.remap === undefined);
+    await changes.return();
+    expect([...addresses.values()]).toEqual(await bench.calls.listAddresses());
+    expect(copy.changes.map(({ counting }) => counting)).toContain("complete");
   });
 
   it("send no orders from an emptied store until an operator runs begin-anew (F7, F8)", async () => {

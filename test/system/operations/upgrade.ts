@@ -6,7 +6,8 @@
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { outsideEndpoints } from "../../../services/lab/config-files.ts";
 import { type RemapJson, runBaton } from "../../../services/lab/demo/baton.ts";
 import type { OpenLab } from "../../../services/lab/directory.ts";
 import { hostOf, openLab, removeLab } from "../../../services/lab/lab.ts";
@@ -15,6 +16,7 @@ import { Client, startServer } from "../../../services/lab/traffic/driver.ts";
 import type { KindSummary } from "../../../services/lab/traffic/protocol.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { type Checkout, unpackCheckout } from "../../support/checkout.ts";
+import { ConsoleMirror } from "../../support/console-mirror.ts";
 import { none } from "../../support/none.ts";
 
 const run = promisify(execFile);
@@ -110,6 +112,11 @@ export function upgradeAndBack(released: string): void {
         client.open({ group, kind: "push", to: address, count: connections, intervalMs: 50 }),
         client.open({ group, kind: "echo", to: address, count: connections }),
       ]);
+    await using mirror = new ConsoleMirror(outsideEndpoints(lab.plan, lab.directory));
+    const polls = vi.spyOn(mirror.client, "listRemaps");
+    const consoleShows = <T>(read: () => T) => expect.poll(read, { timeout: minuteMs });
+    const phaseOf = ({ id }: RemapJson) => mirror.shown.tables.remaps.get(id)?.phase;
+    const atTarget = () => mirror.shown.tables.connections.get(address)?.["vm-b"];
     await open("first");
     const draining = await remap("vm-b", "draining");
     await open("second");
@@ -118,11 +125,17 @@ export function upgradeAndBack(released: string): void {
       ["second", "vm-b"],
     ];
 
+    await consoleShows(() => [mirror.shown.notes.isLoaded, phaseOf(draining), atTarget()]).toEqual([true, "draining", 2 * connections]);
+
     await replaceAll(after, order, groups);
     expect(await baton("remaps", "show", draining.id)).toMatchObject({ phase: "draining", flows: { lost: 0, cut: 0 } });
     expect((await client.open({ group: "upgraded", kind: "echo", to: address, count: 1 }))[0]).toMatchObject({
       servers: { "vm-b": 1 },
     });
+
+    // The console ends its polls once the leader has the watch.
+    await consoleShows(() => polls.mock.lastCall?.[1]?.signal?.aborted).toBe(true);
+    await consoleShows(atTarget).toBe(2 * connections + 1);
 
     const options = [
       "--udp",
@@ -138,11 +151,14 @@ export function upgradeAndBack(released: string): void {
     ];
     const withNewOptions = await baton("remap", "203.0.113.11", "--to", "vm-a", ...options);
 
+    await consoleShows(() => phaseOf(withNewOptions)).toBe("completed");
+
     await replaceAll(before, order.toReversed(), groups);
     expect(await baton("remaps", "show", withNewOptions.id)).toMatchObject({ outcome: "completed" });
     await client.close("first");
     const ended = await baton("remaps", "watch", draining.id);
     expect(ended).toMatchObject({ phase: "completed", outcome: "completed", flows: { remaining: 0, lost: 0, cut: 0 } });
+    await consoleShows(() => phaseOf(draining)).toBe("completed");
 
     await remap("vm-a", "draining");
     await expectAlive("second", "vm-b", "after a remap by the released version");

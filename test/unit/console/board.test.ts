@@ -33,7 +33,7 @@ describe("a poll", () => {
   async function reads(read: () => Promise<number>, isHurried = false): Promise<number> {
     using clock = new SimulatedClock();
     const counted = vi.fn(read);
-    const poll = new Poll({ pauseMs: 1_000, rowMs: 10, read: counted }, clock);
+    const poll = new Poll({ pace: () => ({ pauseMs: 1_000, rowMs: 10 }), read: counted }, clock);
     const end = new AbortController();
     const running = poll.run(end.signal);
     await clock.advance(0);

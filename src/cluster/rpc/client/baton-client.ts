@@ -5,6 +5,7 @@
 
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
+import type { ClusterChange } from "../../../core/api/cluster-change.ts";
 import { gatewaysEdge } from "../../../core/api/edge.ts";
 import type {
   EvacuateRequest,
@@ -61,6 +62,7 @@ import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
 import { nodesMax, remapsPerPageMax } from "../limits.ts";
 import type { TlsOptions } from "./client.ts";
+import { watchCluster } from "./cluster-watch.ts";
 import { CallFailed, Failover } from "./failover.ts";
 import {
   type CallOptions,
@@ -439,6 +441,15 @@ export class BatonClient implements Disposable {
     const answer = await this.#calls.ask(TrackerServiceClient, "countFlows", request, options);
     const { counts, complete } = valid(decode(() => readCounts(answer, new Set())));
     return { counts, complete };
+  }
+
+  /**
+   * Yields each table of the cluster whole, and then its changes. An empty change says that the leader still answers. The
+   * tables come whole again from a new leader, and if the caller reads too slowly. Fails with `UNSUPPORTED` if the leader's
+   * version lacks the call.
+   */
+  watchCluster(options?: CallOptions): AsyncGenerator<ClusterChange, void, undefined> {
+    return watchCluster(this.#calls, options);
   }
 
   async listMembers(options?: CallOptions): Promise<MemberView[]> {

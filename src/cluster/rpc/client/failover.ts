@@ -74,6 +74,8 @@ const tellWaitingMs = 3_000;
 const unconfirmedMax = 4;
 /** Delay before an interrupted stream is opened again. */
 const resumeWaitMs = 250;
+/** Longest silence of a stream with heartbeats. */
+const silenceMaxMs = 5_000;
 
 interface CallTerms {
   readonly signal: AbortSignal;
@@ -86,6 +88,13 @@ interface CallTerms {
   readonly persistent?: boolean;
   /** A coordinator that does not offer the call counts as one that can't be reached. */
   readonly skipsUnsupported?: boolean;
+}
+
+export interface StreamKind {
+  /** The stream begins with the current state, so it can be opened again after a lost connection. */
+  readonly resumable: boolean;
+  /** The server never ends the stream and is never silent for long. If it is, the connection counts as lost. */
+  readonly hasHeartbeats?: boolean;
 }
 
 export class Failover implements Disposable {
@@ -130,16 +139,15 @@ export class Failover implements Disposable {
     );
   }
 
-  /** `resumable`: the stream begins with the current state, so it can be opened again after a lost connection. */
   async *stream<C extends Client, Name extends StreamMethodName<C>>(
     Constructor: ClientConstructor<C>,
     method: Name,
     request: StreamTypes<C[Name]>[0],
-    { signal, resumable }: { readonly signal: AbortSignal; readonly resumable: boolean },
+    { signal, resumable, hasHeartbeats = false }: StreamKind & { readonly signal: AbortSignal },
   ): AsyncGenerator<StreamTypes<C[Name]>[1], void, undefined> {
     for (;;) {
       const terms = { signal, repeatable: true, persistent: resumable };
-      const { messages, first } = await this.#routed(Constructor, terms, (endpoint) =>
+      const { messages, first, nextWithin } = await this.#routed(Constructor, terms, (endpoint) =>
         openStream(
           (bounded) => serverStream(this.#client(Constructor, endpoint), method, request, { signal: bounded }),
           signal,
@@ -147,10 +155,9 @@ export class Failover implements Disposable {
         ),
       );
       try {
-        if (first.done) return;
-        yield first.value;
-        yield* messages;
-        return;
+        const next = () => (hasHeartbeats ? nextWithin(silenceMaxMs) : messages.next());
+        for (let message = first; !message.done; message = await next()) yield message.value;
+        if (!hasHeartbeats) return;
       } catch (error) {
         signal.throwIfAborted();
         const received = fromServiceError(error);
@@ -233,20 +240,30 @@ export class Failover implements Disposable {
   }
 }
 
+interface OpenStream<T> {
+  readonly messages: AsyncGenerator<T, void, undefined>;
+  readonly first: IteratorResult<T, void>;
+  /** Cancels the stream and throws if the next message takes longer. */
+  readonly nextWithin: (ms: number) => Promise<IteratorResult<T, void>>;
+}
+
 /** Opens a stream and waits for its first message, for as long as for any call. */
 async function openStream<T>(
   open: (signal: AbortSignal) => AsyncGenerator<T, void, undefined>,
   signal: AbortSignal,
   timeoutMs: number,
-): Promise<{ messages: AsyncGenerator<T, void, undefined>; first: IteratorResult<T, void> }> {
+): Promise<OpenStream<T>> {
   const timeout = new AbortController();
-  const timer = setTimeout(() => timeout.abort(timeoutError(timeoutMs)), timeoutMs);
-  try {
-    const messages = open(AbortSignal.any([signal, timeout.signal]));
-    return { messages, first: await messages.next() };
-  } finally {
-    clearTimeout(timer);
-  }
+  const messages = open(AbortSignal.any([signal, timeout.signal]));
+  const nextWithin = async (ms: number): Promise<IteratorResult<T, void>> => {
+    const timer = setTimeout(() => timeout.abort(timeoutError(ms)), ms);
+    try {
+      return await messages.next();
+    } finally {
+      clearTimeout(timer);
+    }
+  };
+  return { messages, nextWithin, first: await nextWithin(timeoutMs) };
 }
 
 /** The outcome if another coordinator may answer the call. Undefined: this error is the answer. */

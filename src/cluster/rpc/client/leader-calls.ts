@@ -5,7 +5,7 @@ import { optionsToConfirm, type RemapPolicy } from "../../../core/api/policy.ts"
 import type { Result } from "../../../core/api/result.ts";
 import { systemClock } from "../../../runtime/clock.ts";
 import type { ClientConstructor, StreamMethodName, StreamTypes, UnaryMethodName, UnaryTypes } from "./client.ts";
-import { CallFailed, type Failover, withUnknownOutcome } from "./failover.ts";
+import { CallFailed, type Failover, type StreamKind, withUnknownOutcome } from "./failover.ts";
 
 export interface CallOptions {
   /** Aborts this call or watch. The method then throws the signal's reason. */
@@ -31,17 +31,17 @@ export class LeaderCalls implements Disposable {
     this.#failover[Symbol.dispose]();
   }
 
-  /** `resumable`: the stream begins with the current state, so it continues at another coordinator. */
   stream<C extends Client, Name extends StreamMethodName<C>>(
     Constructor: ClientConstructor<C>,
     method: Name,
     request: StreamTypes<C[Name]>[0],
-    { resumable, ...options }: CallOptions & { readonly resumable: boolean },
+    options: CallOptions & StreamKind,
   ): AsyncGenerator<StreamTypes<C[Name]>[1], void, undefined> {
-    return this.#failover.stream(Constructor, method, request, { signal: this.#bounded(options), resumable });
+    return this.#failover.stream(Constructor, method, request, { ...options, signal: this.bounded(options) });
   }
 
-  #bounded({ signal, timeoutMs }: CallOptions = {}): AbortSignal {
+  /** The signal that ends a call with these options. */
+  bounded({ signal, timeoutMs }: CallOptions = {}): AbortSignal {
     if (signal === undefined && timeoutMs === undefined) return this.#signal;
     const timeout = timeoutMs === undefined ? [] : [systemClock.timeout(timeoutMs)];
     return AbortSignal.any([this.#signal, ...(signal === undefined ? [] : [signal]), ...timeout]);
@@ -54,7 +54,7 @@ export class LeaderCalls implements Disposable {
     request: UnaryTypes<C[Name]>[0],
     options: CallOptions | undefined,
   ): Promise<UnaryTypes<C[Name]>[1]> {
-    return this.#failover.call(Constructor, method, request, { signal: this.#bounded(options), repeatable: true });
+    return this.#failover.call(Constructor, method, request, { signal: this.bounded(options), repeatable: true });
   }
 
   /** For changes that are repeated until a leader confirms or refuses them. If none does, the error says that the outcome is unknown. */
@@ -64,7 +64,7 @@ export class LeaderCalls implements Disposable {
     request: UnaryTypes<C[Name]>[0],
     options: CallOptions | undefined,
   ): Promise<UnaryTypes<C[Name]>[1]> {
-    const terms = { signal: this.#bounded(options), repeatable: true, persistent: true };
+    const terms = { signal: this.bounded(options), repeatable: true, persistent: true };
     return await this.#failover.call(Constructor, method, request, terms).catch(throwFailedChange);
   }
 
@@ -77,7 +77,7 @@ export class LeaderCalls implements Disposable {
     request: UnaryTypes<C[Name]>[0],
     options: CallOptions | undefined,
   ): Promise<UnaryTypes<C[Name]>[1]> {
-    return this.#failover.call(Constructor, method, request, { signal: this.#bounded(options), repeatable: false });
+    return this.#failover.call(Constructor, method, request, { signal: this.bounded(options), repeatable: false });
   }
 }
 

@@ -3,6 +3,7 @@ import type { IpAddress } from "../../../core/flow/address.ts";
 import { type Layout, shardsUnder } from "../../../core/flow/layout.ts";
 import type { ShardPosition } from "../../../core/node/state.ts";
 import type { CountFlowsRequest, CountFlowsResponse } from "../../gen/baton/v1/tracker.ts";
+import { readConnections } from "../codec/connections-codec.ts";
 import { fromServiceError } from "../codec/errors.ts";
 import { readAddress, readCount, readList, readName } from "../codec/fields.ts";
 import { positionsToProto, readPositions } from "../codec/flow-codec.ts";
@@ -10,7 +11,13 @@ import { addressShardToProto } from "../codec/layout-codec.ts";
 import { countsMax } from "../tracker-limits.ts";
 import { unary } from "./client.ts";
 import type { Bounds, Call, TrackerDirectory } from "./tracker-directory.ts";
-import { type BarrierOutcome, type CountQuery, type FlowCounts, layoutAttemptsMax } from "./tracker-queries.ts";
+import {
+  type BarrierOutcome,
+  type CountQuery,
+  type CountsByShard,
+  type FlowCounts,
+  layoutAttemptsMax,
+} from "./tracker-queries.ts";
 
 export class ShardClient {
   readonly #directory: TrackerDirectory;
@@ -36,6 +43,22 @@ export class ShardClient {
       counts: [...others, ...parts.flatMap(({ counts }) => counts)],
       positions: counted.positions,
       complete: counted.complete && parts.every(({ complete }) => complete),
+    };
+  }
+
+  async countChanges(cursors: ReadonlyMap<number, string>, bounds: Bounds): Promise<CountsByShard> {
+    const ask = async (group: readonly number[], ...[client, signal, deadlineMs]: Parameters<Call<unknown>>) => {
+      const shards = group.map((shard) => ({ shard, cursor: cursors.get(shard) ?? "" }));
+      return await unary(client, "countChanges", { shards }, { signal, deadlineMs });
+    };
+    const groups = await this.#directory.groups([...Array(await this.#directory.shards(bounds)).keys()], bounds);
+    const asked = groups.map((group) => this.#directory.askTogether(group, bounds, ask, ({ complete }) => complete));
+    const answers = (await Promise.all(asked)).flat();
+    return {
+      shards: answers
+        .flatMap(({ shards }) => shards)
+        .map((one) => ({ ...one, addresses: readList("addresses", one.addresses, countsMax, readConnections) })),
+      complete: answers.every(({ complete }) => complete),
     };
   }
 

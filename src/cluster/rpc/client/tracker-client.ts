@@ -17,6 +17,7 @@ import type {
   BarrierOutcome,
   CallOptions,
   CountQuery,
+  CountsByShard,
   FlowCounts,
   ListQuery,
   WatchEvent,
@@ -70,6 +71,11 @@ export class TrackerClient implements Disposable {
 
   async count(query: CountQuery, options: CallOptions = {}): Promise<FlowCounts> {
     return await this.#shards.count(query, boundsOf(options));
+  }
+
+  /** The counts that have changed in all shards. `cursors`: from the last answer, by shard. */
+  async countChanges(cursors: ReadonlyMap<number, string>, options: CallOptions = {}): Promise<CountsByShard> {
+    return await this.#shards.countChanges(cursors, boundsOf(options));
   }
 
   /** Waits until a holder of each shard has applied and stored the positions, at most for `deadlineMs`. */

@@ -1,4 +1,5 @@
 /** Requests to trackers and their answers, as clients see them. */
+import type { AddressConnections } from "../../../core/api/cluster-change.ts";
 import type { IpAddress } from "../../../core/flow/address.ts";
 import type { Flow } from "../../../core/flow/flow.ts";
 import type { ShardPosition } from "../../../core/node/state.ts";
@@ -60,6 +61,21 @@ export interface FlowCounts {
   readonly positions: readonly ShardPosition[];
   /** False: a shard is being rebuilt, so that counts may be too low, or flows are moving to other shards. */
   readonly complete: boolean;
+}
+
+/** See ShardCounts in tracker.proto. */
+export interface ChangedCounts {
+  readonly cursor: string;
+  readonly whole: boolean;
+  readonly addresses: readonly AddressConnections[];
+}
+
+export interface ShardCounts extends ChangedCounts {
+  readonly shard: number;
+}
+
+export interface CountsByShard extends Pick<FlowCounts, "complete"> {
+  readonly shards: readonly ShardCounts[];
 }
 
 export type BarrierOutcome =

@@ -75,6 +75,7 @@ export function coordinatorFlowService({ trackers, assignment, snapshot, onBug }
           answered(async (): Promise<Assignment> => assignmentToProto(await assignment(signal))),
         onBug,
       ),
+      countChanges: unaryHandler(async () => ({ ok: false, error: trackersOnly }) as const, onBug),
       listReplicas: unaryHandler(async () => ({ ok: false, error: trackersOnly }) as const, onBug),
       transferShard: streamHandler((): AsyncIterable<ShardRows> => {
         throw new Refusal(trackersOnly);

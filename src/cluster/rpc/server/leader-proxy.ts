@@ -17,7 +17,7 @@ import { causeOf, fromServiceError, isUnreachable, toServiceError, wasNeverSent 
 import type { Service } from "./server.ts";
 
 /** What grpc-js says of a peer without a network address. */
-const unixPeer = "unknown";
+export const unixPeer = "unknown";
 
 type Method = MethodDefinition<unknown, unknown>;
 type Unary = (call: ServerUnaryCall<unknown, unknown>, callback: sendUnaryData<unknown>) => void;

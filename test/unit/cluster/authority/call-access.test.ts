@@ -14,6 +14,7 @@ import { NodeServiceService } from "../../../../src/cluster/gen/baton/v1/node.ts
 import { RemapServiceService } from "../../../../src/cluster/gen/baton/v1/remap.ts";
 import { StatusServiceService } from "../../../../src/cluster/gen/baton/v1/status.ts";
 import { TrackerServiceService } from "../../../../src/cluster/gen/baton/v1/tracker.ts";
+import { WatchServiceService } from "../../../../src/cluster/gen/baton/v1/watch.ts";
 import { HealthClient, HealthService } from "../../../../src/cluster/gen/grpc/health/v1/health.ts";
 import { dial } from "../../../../src/cluster/rpc/client/client.ts";
 import { fromServiceError } from "../../../../src/cluster/rpc/codec/errors.ts";
@@ -31,6 +32,7 @@ const definitions: readonly ServiceDefinition[] = [
   NodeServiceService,
   RemapServiceService,
   TrackerServiceService,
+  WatchServiceService,
 ];
 
 /** A service that only shows that the call has reached it. */

@@ -262,6 +262,42 @@ export interface FlowCount {
   halfOpen: bigint;
 }
 
+export interface CountChangesRequest {
+  shards: ShardCursor[];
+}
+
+export interface ShardCursor {
+  shard: number;
+  /** From the last answer about the shard; empty: there was none. */
+  cursor: string;
+}
+
+export interface CountChangesResponse {
+  shards: ShardCounts[];
+  /** As in CountFlowsResponse without an address. */
+  complete: boolean;
+}
+
+export interface ShardCounts {
+  shard: number;
+  cursor: string;
+  /** This copy of the shard does not know the request's cursor, so `addresses` has all that have flows. */
+  whole: boolean;
+  /** An address without owners has lost its last flow. */
+  addresses: AddressConnections[];
+}
+
+export interface AddressConnections {
+  address: string;
+  owners: OwnerFlows[];
+}
+
+export interface OwnerFlows {
+  owner: string;
+  /** Open, half-open and closing flows together. */
+  flows: number;
+}
+
 export interface BarrierRequest {
   positions: ShardPosition[];
 }
@@ -2019,6 +2055,420 @@ export const FlowCount: MessageFns<FlowCount> = {
   },
 };
 
+function createBaseCountChangesRequest(): CountChangesRequest {
+  return { shards: [] };
+}
+
+export const CountChangesRequest: MessageFns<CountChangesRequest> = {
+  encode(message: CountChangesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.shards) {
+      ShardCursor.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CountChangesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCountChangesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.shards.push(ShardCursor.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CountChangesRequest>, I>>(base?: I): CountChangesRequest {
+    return CountChangesRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CountChangesRequest>, I>>(object: I): CountChangesRequest {
+    const message = createBaseCountChangesRequest();
+    message.shards = object.shards?.map((e) => ShardCursor.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseShardCursor(): ShardCursor {
+  return { shard: 0, cursor: "" };
+}
+
+export const ShardCursor: MessageFns<ShardCursor> = {
+  encode(message: ShardCursor, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.shard !== 0) {
+      writer.uint32(8).uint32(message.shard);
+    }
+    if (message.cursor !== "") {
+      writer.uint32(18).string(message.cursor);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ShardCursor {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShardCursor();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.shard = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.cursor = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ShardCursor>, I>>(base?: I): ShardCursor {
+    return ShardCursor.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ShardCursor>, I>>(object: I): ShardCursor {
+    const message = createBaseShardCursor();
+    message.shard = object.shard ?? 0;
+    message.cursor = object.cursor ?? "";
+    return message;
+  },
+};
+
+function createBaseCountChangesResponse(): CountChangesResponse {
+  return { shards: [], complete: false };
+}
+
+export const CountChangesResponse: MessageFns<CountChangesResponse> = {
+  encode(message: CountChangesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.shards) {
+      ShardCounts.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.complete !== false) {
+      writer.uint32(16).bool(message.complete);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CountChangesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCountChangesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.shards.push(ShardCounts.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.complete = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CountChangesResponse>, I>>(base?: I): CountChangesResponse {
+    return CountChangesResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CountChangesResponse>, I>>(object: I): CountChangesResponse {
+    const message = createBaseCountChangesResponse();
+    message.shards = object.shards?.map((e) => ShardCounts.fromPartial(e)) || [];
+    message.complete = object.complete ?? false;
+    return message;
+  },
+};
+
+function createBaseShardCounts(): ShardCounts {
+  return { shard: 0, cursor: "", whole: false, addresses: [] };
+}
+
+export const ShardCounts: MessageFns<ShardCounts> = {
+  encode(message: ShardCounts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.shard !== 0) {
+      writer.uint32(8).uint32(message.shard);
+    }
+    if (message.cursor !== "") {
+      writer.uint32(18).string(message.cursor);
+    }
+    if (message.whole !== false) {
+      writer.uint32(24).bool(message.whole);
+    }
+    for (const v of message.addresses) {
+      AddressConnections.encode(v!, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ShardCounts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShardCounts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.shard = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.cursor = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.whole = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.addresses.push(AddressConnections.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ShardCounts>, I>>(base?: I): ShardCounts {
+    return ShardCounts.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ShardCounts>, I>>(object: I): ShardCounts {
+    const message = createBaseShardCounts();
+    message.shard = object.shard ?? 0;
+    message.cursor = object.cursor ?? "";
+    message.whole = object.whole ?? false;
+    message.addresses = object.addresses?.map((e) => AddressConnections.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseAddressConnections(): AddressConnections {
+  return { address: "", owners: [] };
+}
+
+export const AddressConnections: MessageFns<AddressConnections> = {
+  encode(message: AddressConnections, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    for (const v of message.owners) {
+      OwnerFlows.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddressConnections {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddressConnections();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.owners.push(OwnerFlows.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<AddressConnections>, I>>(base?: I): AddressConnections {
+    return AddressConnections.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<AddressConnections>, I>>(object: I): AddressConnections {
+    const message = createBaseAddressConnections();
+    message.address = object.address ?? "";
+    message.owners = object.owners?.map((e) => OwnerFlows.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseOwnerFlows(): OwnerFlows {
+  return { owner: "", flows: 0 };
+}
+
+export const OwnerFlows: MessageFns<OwnerFlows> = {
+  encode(message: OwnerFlows, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.owner !== "") {
+      writer.uint32(10).string(message.owner);
+    }
+    if (message.flows !== 0) {
+      writer.uint32(16).uint32(message.flows);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OwnerFlows {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOwnerFlows();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.flows = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<OwnerFlows>, I>>(base?: I): OwnerFlows {
+    return OwnerFlows.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<OwnerFlows>, I>>(object: I): OwnerFlows {
+    const message = createBaseOwnerFlows();
+    message.owner = object.owner ?? "";
+    message.flows = object.flows ?? 0;
+    return message;
+  },
+};
+
 function createBaseBarrierRequest(): BarrierRequest {
   return { positions: [] };
 }
@@ -2956,6 +3406,20 @@ export const TrackerServiceService = {
     responseDeserialize: (value: Buffer): CountFlowsResponse => CountFlowsResponse.decode(value),
   },
   /**
+   * Served by trackers only. Returns the numbers of flows of the addresses at which they have changed since an earlier
+   * call. Refused if the tracker does not answer for one of the shards.
+   */
+  countChanges: {
+    path: "/baton.v1.TrackerService/CountChanges" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CountChangesRequest): Buffer => Buffer.from(CountChangesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CountChangesRequest => CountChangesRequest.decode(value),
+    responseSerialize: (value: CountChangesResponse): Buffer =>
+      Buffer.from(CountChangesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CountChangesResponse => CountChangesResponse.decode(value),
+  },
+  /**
    * Answers once every given position is applied and committed to disk. DEADLINE_EXCEEDED: the message names the
    * shards that are behind.
    */
@@ -3017,6 +3481,11 @@ export interface TrackerServiceServer extends UntypedServiceImplementation {
   watchFlows: handleServerStreamingCall<WatchFlowsRequest, FlowWatchPage>;
   /** Returns the numbers of flows by address and owner. */
   countFlows: handleUnaryCall<CountFlowsRequest, CountFlowsResponse>;
+  /**
+   * Served by trackers only. Returns the numbers of flows of the addresses at which they have changed since an earlier
+   * call. Refused if the tracker does not answer for one of the shards.
+   */
+  countChanges: handleUnaryCall<CountChangesRequest, CountChangesResponse>;
   /**
    * Answers once every given position is applied and committed to disk. DEADLINE_EXCEEDED: the message names the
    * shards that are behind.
@@ -3083,6 +3552,25 @@ export interface TrackerServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: CountFlowsResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Served by trackers only. Returns the numbers of flows of the addresses at which they have changed since an earlier
+   * call. Refused if the tracker does not answer for one of the shards.
+   */
+  countChanges(
+    request: CountChangesRequest,
+    callback: (error: ServiceError | null, response: CountChangesResponse) => void,
+  ): ClientUnaryCall;
+  countChanges(
+    request: CountChangesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CountChangesResponse) => void,
+  ): ClientUnaryCall;
+  countChanges(
+    request: CountChangesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CountChangesResponse) => void,
   ): ClientUnaryCall;
   /**
    * Answers once every given position is applied and committed to disk. DEADLINE_EXCEEDED: the message names the

@@ -13,6 +13,7 @@ import { fromServiceError } from "../../../../../src/cluster/rpc/codec/errors.ts
 import { coordinatorFlowService } from "../../../../../src/cluster/rpc/server/coordinator-flows.ts";
 import { type GrpcServer, serveGrpc } from "../../../../../src/cluster/rpc/server/server.ts";
 import { flowsPerPage } from "../../../../../src/cluster/rpc/tracker-limits.ts";
+import { ConnectionCounts } from "../../../../../src/coordinator/watch/connection-counts.ts";
 import type { FlowAnswer } from "../../../../../src/core/flow/answer.ts";
 import type { FlowEvent } from "../../../../../src/core/flow/events.ts";
 import type { FlowState } from "../../../../../src/core/flow/flow.ts";
@@ -169,6 +170,27 @@ describe("trackers", () => {
     await directory[Symbol.asyncDispose]();
     await bus[Symbol.asyncDispose]();
     expect(bugs).toEqual([]);
+  });
+
+  test("tell a watching leader only the counts that have changed, and all of them after a restart (E18)", async () => {
+    const counts = new ConnectionCounts(client);
+    const counted = async (...rows: ReturnType<typeof rowOf>[]) => {
+      const atLeast = [{ shard, sequence: await speaker.say(changes(...rows)) }];
+      await client.count({ atLeast }, { deadlineMs: deadlineMaxMs });
+      return (await counts.read(signal)).change.connections;
+    };
+    const having = (flows: number) => ({ rows: [{ address: publicAddress, owners: [{ owner: "vm-a", flows }] }] });
+    const none = { isWhole: false, rows: [], removed: [publicAddress] };
+    const alone = { ...assignment, holders: holdersFor(assignmentEndpoints()[0]) };
+    await startAgain(alone);
+    expect(await counted(rowOf(1, "open"))).toMatchObject({ isWhole: true, ...having(1) });
+    expect(await counted(rowOf(2, "open"))).toMatchObject({ isWhole: false, ...having(2) });
+    expect(await counted(rowOf(2, "closing"))).toMatchObject({ rows: [], removed: [] });
+    expect(await counted(rowOf(2, "closed"))).toMatchObject(having(1));
+    expect(await counted(rowOf(1, "closed"))).toEqual(none);
+    expect(await counted(rowOf(3, "open"))).toMatchObject(having(1));
+    await startAgain(alone);
+    expect(await counted(rowOf(3, "closed"))).toEqual(none);
   });
 
   test("are found through a coordinator if no configured tracker answers", async () => {
