@@ -98,6 +98,15 @@ describe("the npm package", () => {
     expect(followed).toMatch(/^\d+ \S+ 203\.0\.113\.10 completed\n$/);
   });
 
+  it("watches the cluster for a program that uses baton/client", { timeout: patientMs }, async () => {
+    const program = await installed.compile("count-connections.ts");
+    const env = { ...process.env, BATON_ENDPOINT: /BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] };
+    const watcher = spawn(systemNode, [program], { env, stdio: ["ignore", "pipe", "inherit"] });
+    await using _watcher = { [Symbol.asyncDispose]: () => killed(watcher) };
+    const { value: line } = await createInterface(watcher.stdout)[Symbol.asyncIterator]().next();
+    expect(line).toMatch(/^\{"isWhole":true,"rows":\[/);
+  });
+
   it("serves the console, which shows the cluster through a Unix socket and without NATS", async () => {
     const endpoint = /BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] ?? "";
     const served = spawn(installed.baton, ["console", "--no-open", "--listen", "127.0.0.1:0", "--endpoint", endpoint]);
