@@ -70,7 +70,8 @@ export class Mirror {
     const { client, clock } = this.#connection;
     const expectAnswer = (): Disposable =>
       clock.after(linkTimeoutMs, () => {
-        if (this.#polling === undefined && !this.#known.isLost) this.#lose(`no leading coordinator has answered for ${linkTimeoutMs / 1_000} s`);
+        if (this.#polling === undefined && !this.#known.isLost)
+          this.#lose(`no leading coordinator has answered for ${linkTimeoutMs / 1_000} s`);
       });
     let silence = expectAnswer();
     try {

@@ -125,7 +125,11 @@ export function upgradeAndBack(released: string): void {
       ["second", "vm-b"],
     ];
 
-    await consoleShows(() => [mirror.shown.notes.isLoaded, phaseOf(draining), atTarget()]).toEqual([true, "draining", 2 * connections]);
+    await consoleShows(() => [mirror.shown.notes.isLoaded, phaseOf(draining), atTarget()]).toEqual([
+      true,
+      "draining",
+      2 * connections,
+    ]);
 
     await replaceAll(after, order, groups);
     expect(await baton("remaps", "show", draining.id)).toMatchObject({ phase: "draining", flows: { lost: 0, cut: 0 } });

@@ -6,7 +6,12 @@ import { publicAddress as address } from "../../support/flows.ts";
 
 const { signal } = new AbortController();
 const rowsWith = (flows: number) => (flows === 0 ? [] : [{ address, owners: [{ owner: "vm-a", flows }] }]);
-const shardWith = (shard: number, flows: number): ShardCounts => ({ shard, cursor: "c", whole: true, addresses: rowsWith(flows) });
+const shardWith = (shard: number, flows: number): ShardCounts => ({
+  shard,
+  cursor: "c",
+  whole: true,
+  addresses: rowsWith(flows),
+});
 
 it("a watching leader adds up an address's buckets, says when it can't count, and asks older trackers for all", async () => {
   const countChanges = vi
