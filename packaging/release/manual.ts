@@ -36,7 +36,7 @@ function page(command: Command, version: string): string {
   const sections: Record<string, readonly string[]> = {
     NAME: [`${escaped(nameOf(command))} \\- ${escaped(summary)}`],
     SYNOPSIS: [escaped(help.commandUsage(command))],
-    DESCRIPTION: [command.description() || summary, ...notes].map(paragraph),
+    DESCRIPTION: [...new Set([command.description() || summary, ...notes])].map(paragraph),
     ARGUMENTS: help
       .visibleArguments(command)
       .map((each) => item(help.argumentTerm(each), help.argumentDescription(each))),
@@ -62,7 +62,7 @@ function addedHelp(command: Command): { examples: string[][]; notes: string[] } 
   });
   command.outputHelp();
   const paragraphs = text.replace(command.helpInformation(), "\n\n").trim().split(/\n\n+/);
-  const isExamples = (each: string): boolean => each.startsWith("Examples:\n");
+  const isExamples = (each: string): boolean => /^(?:Examples|Start .*):\n/.test(each);
   const lines = paragraphs.filter(isExamples).flatMap((each) => each.split("\n").slice(1));
   return {
     examples: lines.map((line) => line.trim().split(/ {2,}/)),

@@ -1,60 +1,39 @@
-/** What `baton --help` lists, in its order, except for the services and the lab. It loads no command. */
+/** The commands, except for the services and the lab. Each also needs a place in the help of root-command.ts. */
 
-export interface Listed {
-  /** What follows the name in the list. */
-  readonly takes?: string;
+interface Listed {
   /** In lower case and without a full stop. */
   readonly summary: string;
 }
 
 export const catalogue = {
   status: {
-    takes: "[options]",
     summary: "show whether the cluster is healthy, which single failure it would not survive, and which versions run",
   },
-  console: { takes: "[options]", summary: "show the cluster and its remaps in a browser, and move addresses there" },
+  console: { summary: "show the cluster and its remaps in a browser, and move addresses there" },
   addresses: { summary: "list, add, change and remove public addresses" },
   instances: { summary: "list instances and remove dead ones" },
   gateways: { summary: "list gateways and remove dead ones" },
-  remap: {
-    takes: "[options] <address...>",
-    summary: "move a public address to another instance while its open connections keep working",
-  },
-  evacuate: { takes: "[options] <instance>", summary: "move every address of an instance to other instances" },
+  remap: { summary: "move a public address to another instance while its open connections keep working" },
+  evacuate: { summary: "move every address of an instance to other instances" },
   remaps: { summary: "list, watch and change remaps" },
   evacuations: { summary: "list, watch and stop evacuations" },
   edges: { summary: "test and run the drivers that move addresses at a provider" },
-  rehearse: {
-    takes: "[options] <address>",
-    summary: "hold connections through a remap of a spare address, and say whether the network keeps them",
-  },
+  rehearse: { summary: "hold connections through a remap of a spare address, and say whether the network keeps them" },
   floating: { summary: "keep the connections of an address that keepalived or other software moves" },
-  "drain-at-shutdown": {
-    takes: "[options] [duration]",
-    summary: "let this host move its addresses away before each shutdown",
-  },
-  flows: {
-    takes: "[options] <address>",
-    summary: "list the open connections of a public or floating address and the instances that own them",
-  },
+  "drain-at-shutdown": { summary: "let this host move its addresses away before each shutdown" },
+  flows: { summary: "list the open connections of a public or floating address and the instances that own them" },
   cluster: { summary: "show cluster members and manage the shards of the flow table" },
-  init: {
-    takes: "[options] [public-prefixes]",
-    summary: "make this host the first of a secure cluster, with a coordinator, a tracker and NATS",
-  },
-  join: { takes: "[options] <coordinator> <token>", summary: "add this host to a secure cluster" },
+  init: { summary: "make this host the first of a secure cluster, with a coordinator, a tracker and NATS" },
+  join: { summary: "add this host to a secure cluster" },
   nodes: { summary: "hosts that have a certificate of the cluster" },
   users: { summary: "people that have a certificate of the cluster" },
   gossip: { summary: "the key that encrypts the gossip between members" },
-  backup: { takes: "[options] <file>", summary: "save the running cluster in one file" },
-  restore: { takes: "[options] <file>", summary: "make this empty host the control host of the cluster in a backup" },
-  reconnect: {
-    takes: "[options] <address>",
-    summary: "point this member at a control host that was restored with another address",
-  },
-  doctor: { takes: "[options]", summary: "check whether this host meets baton's requirements" },
-  config: { takes: "[options] <service>", summary: "write a configuration of a service for this host" },
-  completion: { takes: "<shell>", summary: "print a completion script for a shell" },
+  backup: { summary: "save the running cluster in one file" },
+  restore: { summary: "make this empty host the control host of the cluster in a backup" },
+  reconnect: { summary: "point this member at a control host that was restored with another address" },
+  doctor: { summary: "check whether this host meets baton's requirements" },
+  config: { summary: "write a configuration of a service for this host" },
+  completion: { summary: "print a completion script for a shell" },
 } as const satisfies Record<string, Listed>;
 
 export type CommandName = keyof typeof catalogue;

@@ -1,10 +1,11 @@
 /** Shared parts of all commands: their help, common options, argument parsers and exit code. */
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { durationForms, parseDuration } from "../../src/core/api/duration.ts";
-import { type IpAddress, parseIpAddress } from "../../src/core/flow/address.ts";
+import { familyOf, type IpAddress, parseIpAddress, parsePrefix } from "../../src/core/flow/address.ts";
 import { type Example, withExamples } from "./examples.ts";
 import type { ExitCode } from "./exit-code.ts";
 import type { Shell } from "./shell.ts";
+import { refuseUnknownSubcommand } from "./unknown-subcommand.ts";
 
 /** Passed to every function that registers commands. */
 export interface Host {
@@ -36,7 +37,7 @@ export function addCommand(
   text: CommandText,
   options: { readonly isDefault?: boolean } = {},
 ): Command {
-  return withText(parent.command(text.usage, options), text)
+  return addGroup(parent, text, options)
     .addOption(new Option("--json", "print JSON: one object or list per line"))
     .addOption(
       new Option(
@@ -47,6 +48,7 @@ export function addCommand(
 }
 
 export function addGroup(parent: Command, text: CommandText, options: { readonly isDefault?: boolean } = {}): Command {
+  if (options.isDefault) parent.hook("preSubcommand", refuseUnknownSubcommand);
   return withText(parent.command(text.usage, options), text);
 }
 
@@ -67,9 +69,19 @@ export function action<Args extends unknown[]>(
   return async (...args) => host.finish(await body(...args));
 }
 
+/** Turns 10.0.1.100/24, as `ip address` and keepalived write it, into 10.0.1.100. Other text is only trimmed. */
+export function withoutPrefixLength(text: string): string {
+  const trimmed = text.trim();
+  return parsePrefix(trimmed) === undefined ? trimmed : trimmed.replace(/\/\d+$/, "");
+}
+
 export function addressArgument(text: string): IpAddress {
-  const address = parseIpAddress(text);
+  const address = parseIpAddress(withoutPrefixLength(text));
   if (address === undefined) throw new InvalidArgumentError("Expected an IP address like 203.0.113.10.");
+  const network = parsePrefix(text.trim());
+  // Both addresses of a /31 or /127 belong to hosts.
+  if (network?.address === address && network.length < (familyOf(address) === 4 ? 31 : 127))
+    throw new InvalidArgumentError(`Expected one address, not a network. For its first address, write ${address}.`);
   return address;
 }
 

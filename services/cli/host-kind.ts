@@ -1,8 +1,5 @@
 /** What this host is, for a command that knows no coordinator. */
-import { existsSync, readFileSync } from "node:fs";
-import { parse } from "yaml";
-import { z } from "zod";
-import { configFile, hostFiles } from "./setup/host-files.ts";
+import { hostSettings } from "./host-settings.ts";
 
 export interface HostKind {
   readonly kind: "coordinator" | "member" | "floating" | "none";
@@ -10,21 +7,11 @@ export interface HostKind {
   readonly next: string;
 }
 
-const settingsSchema = z.object({
-  identity: z.string().optional(),
-  coordinators: z.array(z.string()).optional(),
-  listen: z.array(z.string()).optional(),
-  floating: z.array(z.unknown()).optional(),
-});
-
 const asPerson =
   "run  baton users add NAME --role view  on a control host (or --role operate), and the line that it prints here";
 
 export function hostKind(env: NodeJS.ProcessEnv): HostKind {
-  const files = hostFiles(env["BATON_DIRECTORY"]);
-  const [coordinator, agent, gateway, tracker] = ["coordinator", "agent", "gateway", "tracker"].map((service) =>
-    settingsOf(configFile(files, service)),
-  );
+  const { coordinator, agent, gateway, tracker } = hostSettings(env["BATON_DIRECTORY"]);
   const plain = (endpoints: readonly string[] = ["HOST:PORT"]): string =>
     `name the coordinators:  export BATON_ENDPOINT=${endpoints.join(",")}`;
   if (coordinator !== undefined) {
@@ -37,7 +24,10 @@ export function hostKind(env: NodeJS.ProcessEnv): HostKind {
   const isAlone = agent?.floating !== undefined && agent.coordinators === undefined;
   const member = (isAlone ? undefined : agent) ?? gateway ?? tracker;
   if (member !== undefined) {
-    const next = member.identity === undefined ? plain(member.coordinators) : `use a control host, or ${asPerson}`;
+    const next =
+      member.identity === undefined
+        ? plain(member.coordinators)
+        : `use a control host, or ${asPerson}. Root can run  baton status  without that`;
     return { kind: "member", next };
   }
   if (isAlone)
@@ -48,14 +38,4 @@ export function hostKind(env: NodeJS.ProcessEnv): HostKind {
       "this host is in no cluster. Create one with  baton init, get access to one with  baton users add  on its control host, " +
       'or set --endpoint or BATON_ENDPOINT; for the lab: eval "$(npm run -s lab -- env)"',
   };
-}
-
-/** Undefined if there is no such file. One that this user can't read counts as that of a secure cluster. */
-function settingsOf(file: string): z.infer<typeof settingsSchema> | undefined {
-  if (!existsSync(file)) return undefined;
-  try {
-    return settingsSchema.parse(parse(readFileSync(file, "utf8")));
-  } catch {
-    return { identity: "" };
-  }
 }

@@ -57,7 +57,7 @@ export function addPolicyOptions(command: Command): Command {
     .addOption(
       choice(
         "--return <path>",
-        "the source sends replies of old connections through the target (channel, the default) or to the gateways itself (direct)",
+        "the source sends replies of old connections through the target (channel, the default) or by its own routes (direct)",
         ["channel", "direct"],
       ),
     )

@@ -1,25 +1,69 @@
-/** The command `baton`, before any subcommand is registered. */
+/** The command `baton`, before any subcommand is registered. Its help has at most 36 lines of 80 columns. */
 import { Command } from "commander";
 import { version } from "../../src/runtime/version.ts";
-import { withExamples } from "./examples.ts";
+
+const description = "Moves an IP address to another machine while its connections keep working.";
+
+const starts = `Start in one of two ways:
+  baton floating add --from keepalived  on each host of a keepalived pair
+  baton init --agent --agents vm-b      on the first host of a new cluster`;
+
+/** Every command, by group. Related commands share a line. */
+export const helpGroups: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  "Floating addresses": {
+    floating: "keep connections when keepalived moves an address",
+  },
+  "Pairs and clusters": {
+    "status, console": "show what is wrong, here or in a browser",
+    doctor: "check this host",
+    flows: "list the connections of an address",
+    "drain-at-shutdown": "move this host's addresses before each shutdown",
+  },
+  "Addresses of a cluster": {
+    addresses: "list, add, change and remove addresses",
+    "remap, remaps": "move an address; watch and change the move",
+    "evacuate, evacuations": "move all addresses of an instance; watch that",
+    "rehearse, edges": "test a network; test a provider's driver",
+  },
+  "Members of a cluster": {
+    "init, join": "create a cluster; add this host to one",
+    "instances, gateways": "list them, and remove dead ones",
+    "nodes, users": "invite and revoke hosts and people",
+    "cluster, gossip": "manage the shards; replace the gossip key",
+    "backup, restore, reconnect": "save the cluster, and bring it back",
+  },
+  "Services and tools": {
+    "demo, lab": "try baton on this machine alone",
+    "agent, gateway": "run a service that forwards packets",
+    "coordinator, tracker": "run a service of a control host",
+    "config, completion": "write a configuration; a shell's completion script",
+  },
+};
+
+const ending = `For options and examples: baton remap --help. For the version: baton --version.
+Exit codes: 0 success, 1 failure, 2 wrong usage, 3 refused because of the
+cluster's state, 4 no leading coordinator reachable, 130 stopped by Ctrl-C.`;
+
+class RootCommand extends Command {
+  override helpInformation(): string {
+    const width = Math.max(
+      ...Object.values(helpGroups).flatMap((rows) => Object.keys(rows).map(({ length }) => length)),
+    );
+    const lines = Object.entries(helpGroups).flatMap(([title, rows]) => [
+      `${title}:`,
+      ...Object.entries(rows).map(([names, what]) => `  ${names.padEnd(width)}  ${what}`),
+    ]);
+    return `Usage: baton ${this.usage()}\n\n${lines.join("\n")}\n`;
+  }
+}
 
 export function rootCommand(): Command {
-  const program = new Command("baton")
-    .description("Moves a public IP address from one machine to another while every open connection keeps working.")
+  return new RootCommand("baton")
+    .description(description)
+    .usage("[options] [command]")
     .version(version)
     .exitOverride()
-    .showHelpAfterError("next: run the command with --help for its usage and examples");
-  withExamples(program, [
-    { command: "baton addresses", what: "list public addresses and their instances" },
-    {
-      command: "baton remap 203.0.113.10 --to vm-b --wait completed",
-      what: "move an address, and wait until the old instance is free",
-    },
-    { command: "baton remaps", what: "list remaps" },
-  ]);
-  program.addHelpText(
-    "after",
-    "\nExit codes: 0 success, 1 failure, 2 wrong usage, 3 refused because of the cluster's state, 4 no leading coordinator reachable, 130 stopped by Ctrl-C.",
-  );
-  return program;
+    .showHelpAfterError("next: run the command with --help for its usage and examples")
+    .addHelpText("before", `${description}\n\n${starts}\n`)
+    .addHelpText("after", `\n${ending}`);
 }

@@ -8,8 +8,6 @@ import type { Shell } from "./shell.ts";
 /** Returns a tree of commands that has at least the one of this name. */
 export type ProgramOf = (host: Host, name: string | undefined) => Promise<Command>;
 
-const helpCodes = new Set(["commander.helpDisplayed", "commander.version"]);
-
 export async function runProgram(
   programOf: ProgramOf,
   shell: Shell,
@@ -25,7 +23,7 @@ export async function runProgram(
     await program.parseAsync(args, { from: "user" });
     return code;
   } catch (error) {
-    if (error instanceof CommanderError) return helpCodes.has(error.code) ? exitCodes.done : exitCodes.wrongUsage;
+    if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.done : exitCodes.wrongUsage;
     if (shell.signal.aborted) return exitCodes.interrupted;
     const failure = explainFailure(error);
     for (const line of failure.lines) shell.terminal.note(line);

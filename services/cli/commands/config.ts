@@ -4,7 +4,7 @@ import { Argument, type Command, InvalidArgumentError } from "commander";
 import { type Prefix, parseIpAddress, parsePrefix } from "../../../src/core/flow/address.ts";
 import { bareHost } from "../../../src/runtime/endpoint.ts";
 import { catalogue } from "../catalogue.ts";
-import { action, addGroup, type Host } from "../command.ts";
+import { action, addGroup, type Host, withoutPrefixLength } from "../command.ts";
 import { type DraftedService, draftConfig, draftedServices } from "../config/draft.ts";
 import { readHostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -64,7 +64,7 @@ async function writeNew(file: string, text: string): Promise<void> {
 }
 
 function words(text: string): readonly string[] {
-  const found = text.split(",").map((word) => bareHost(word.trim()));
+  const found = text.split(",").map((word) => bareHost(withoutPrefixLength(word)));
   if (found.some((word) => !/^[A-Za-z0-9.-]+$/.test(word) && parseIpAddress(word) === undefined))
     throw new InvalidArgumentError("Expected host names or IP addresses, separated by commas.");
   return found;

@@ -1,6 +1,7 @@
 /** `baton doctor`: checks this host, and the coordinators and NATS servers that it must reach. */
 
 import { type Command, Option } from "commander";
+import { ownIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { withoutLogin } from "../../../src/runtime/endpoint.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host } from "../command.ts";
@@ -78,6 +79,10 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
   const named = endpointTexts(shell, options);
   const endpoints =
     named.length > 0 ? named : defaultEndpoints(own.length > 0 ? own : networkChecks.coordinatorsOf(network.services));
+  const isMember = own.length === 0 && (await adoptMemberIdentity(options.config, endpoints));
+  // A member's exit code is about that host, and not about the rest of its cluster.
+  const ofCluster = (result: CheckResult): CheckResult =>
+    isMember && result.state === "failed" ? { ...result, state: "limited" } : result;
   const [host, coordinators, nodes, nats] = await Promise.all([
     Promise.all([
       hostChecks.checkNode(),
@@ -91,12 +96,19 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
     ]),
     Promise.all([
       ...endpoints.map((endpoint) => clusterChecks.checkCoordinator(endpoint, signal)),
-      ...(endpoints.length > 0 ? [memberChecks.checkCertificates(endpoints, signal)] : []),
+      ...(endpoints.length > 0 ? [memberChecks.checkCertificates(endpoints, signal).then(ofCluster)] : []),
     ]),
     clusterChecks.checkNodes(endpoints, signal),
     Promise.all(servers.map(checkServer)),
   ]);
-  return [...host, ...network.results, ...coordinators, ...nodes, ...nats.flat()];
+  return [...host, ...network.results, ...coordinators, ...nodes.map(ofCluster), ...nats.flat()];
+}
+
+/** False on a coordinator's host, and in a cluster without certificates. */
+async function adoptMemberIdentity(directory: string, endpoints: readonly string[]): Promise<boolean> {
+  const settings = (await import("../host-settings.ts")).hostSettings(directory);
+  (await import("../members/host-identity.ts")).actAsMember(settings, endpoints);
+  return settings.coordinator === undefined && ownIdentity() !== undefined;
 }
 
 function listed(text: string): readonly string[] {

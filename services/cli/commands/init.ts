@@ -4,7 +4,7 @@ import type { NodeRole } from "../../../src/cluster/authority/role.ts";
 import { nameFault } from "../../../src/core/api/name.ts";
 import { formatPrefix, type Prefix } from "../../../src/core/flow/address.ts";
 import { catalogue } from "../catalogue.ts";
-import { action, type Host } from "../command.ts";
+import { action, type Host, withoutPrefixLength } from "../command.ts";
 import { withExamples } from "../examples.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -41,7 +41,7 @@ export function registerInit(program: Command, host: Host): void {
     .option("--gateways <names>", "print a `baton join` line for each of these gateways")
     .option("--agent", "this host is an instance too")
     .option("--gateway", "this host is a gateway too")
-    .option("--address <address>", "this host's address in the fabric (default: detected)")
+    .option("--address <address>", "this host's address in the fabric (default: detected)", withoutPrefixLength)
     .option("--fabric <prefixes>", "networks of all hosts and pods (default: detected); alone, it changes them later")
     .option("--directory <path>", directoryText)
     .option("--json", "print JSON");

@@ -6,7 +6,7 @@ import { parseControlToken } from "../../../src/cluster/authority/control-token.
 import { ports } from "../../../src/core/api/ports.ts";
 import { bareHost, formatEndpoint, parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import { catalogue } from "../catalogue.ts";
-import { action, type Host } from "../command.ts";
+import { action, type Host, withoutPrefixLength } from "../command.ts";
 import { withExamples } from "../examples.ts";
 import { exitCodes } from "../exit-code.ts";
 import { awaitStore } from "../members/control-hosts.ts";
@@ -24,7 +24,7 @@ export function registerJoin(program: Command, host: Host): void {
   const command = program
     .command("join")
     .description(catalogue.join.summary)
-    .argument("<coordinator>", "address of a coordinator")
+    .argument("<coordinator>", "address of a coordinator", withoutPrefixLength)
     .argument("<token>", "token from `baton init` or `baton nodes add`; - reads it from standard input")
     .option("--nats", "for a coordinator: keep the list of members current for the NATS server of this host")
     .option("--fabric <prefixes>", "use this host's addresses in these networks (default: detected)")

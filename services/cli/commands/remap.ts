@@ -45,7 +45,7 @@ const examples: readonly Example[] = [
   },
   {
     command: "baton remap 203.0.113.10 --to vm-b --return direct",
-    what: "the source sends replies to the gateways itself",
+    what: "the source sends replies by its own routes",
   },
   { command: "baton remap 203.0.113.10 --to vm-b --check http:8080/healthz", what: "move it only to a healthy server" },
   { command: "baton remap 203.0.113.10 --to vm-b --share 10%", what: "begin with a tenth of the new connections" },

@@ -19,6 +19,7 @@ import {
 import { printListing } from "../empty-listing.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { percentArgument, portOption } from "../policy-options.ts";
+import { findRemap, type Purpose, remapLabel } from "../remap-name.ts";
 import { remapDetails, remapTable } from "../render/remap.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
 import { watchRemap } from "../watch.ts";
@@ -50,15 +51,15 @@ interface Order {
 
 const limitMax = 1_000_000;
 
-/** An id of the form that coordinators generate. */
-const exampleId = "rmwtn347e-2c28e18215";
+const remapNames = "the remap's address, its id, or the beginning of its id";
+const example = "203.0.113.10";
 
 const orders: readonly Order[] = [
   {
     name: "abort",
     summary: "abort a remap",
     details:
-      "Before the gateways switch to the target, this undoes the remap. Afterwards it starts a new remap back to the " +
+      "Before the address switches to the target, this undoes the remap. Afterwards it starts a new remap back to the " +
       "source and prints that one.",
     what: "undo the remap",
     question: ({ cut }) => (cut ? "Abort this remap, and reset the target's connections?" : "Abort this remap?"),
@@ -99,8 +100,8 @@ export function registerRemaps(program: Command, host: Host): void {
     summary: catalogue.remaps.summary,
     examples: [
       { command: "baton remaps", what: "list all remaps, newest first" },
-      { command: `baton remaps watch ${exampleId}`, what: "show the progress until the remap ends" },
-      { command: `baton remaps deadline ${exampleId} 1h`, what: "end the drain in one hour" },
+      { command: `baton remaps watch ${example}`, what: "show the progress until the remap ends" },
+      { command: `baton remaps deadline ${example} 1h`, what: "end the drain in one hour" },
     ],
   });
   addList(group, host);
@@ -153,12 +154,15 @@ function addShow(group: Command, host: Host): void {
   addCommand(group, {
     usage: "show",
     summary: "show the phase and the measurements of a remap, and what it waits for",
-    examples: [{ command: `baton remaps show ${exampleId}`, what: "show all details" }],
+    examples: [
+      { command: `baton remaps show ${example}`, what: "show its open remap, or else its newest" },
+      { command: "baton remaps show rmwtn3", what: "show the remap whose id begins like this" },
+    ],
   })
-    .argument("<id>", "id of the remap")
+    .argument("<id>", remapNames)
     .action(
-      action(host, (id: string, options: CommonOptions) =>
-        withCoordinators(host.shell, options, async (coordinators) =>
+      action(host, (name: string, options: CommonOptions) =>
+        withRemap(host.shell, options, name, "read", async (coordinators, id) =>
           showRemap(host.shell, await coordinators.getRemap(id), options),
         ),
       ),
@@ -174,14 +178,14 @@ function addWatch(group: Command, host: Host): void {
       "0 completed and the source is free of this address, 1 failed or aborted or the address is back at the source, " +
       "130 stopped by Ctrl-C",
     examples: [
-      { command: `baton remaps watch ${exampleId}`, what: "show the progress" },
-      { command: `baton remaps watch ${exampleId} --json`, what: "print one JSON object for each change" },
+      { command: `baton remaps watch ${example}`, what: "show the progress" },
+      { command: `baton remaps watch ${example} --json`, what: "print one JSON object for each change" },
     ],
   })
-    .argument("<id>", "id of the remap")
+    .argument("<id>", remapNames)
     .action(
-      action(host, (id: string, options: CommonOptions) =>
-        withCoordinators(host.shell, options, (coordinators) =>
+      action(host, (name: string, options: CommonOptions) =>
+        withRemap(host.shell, options, name, "read", (coordinators, id) =>
           watchRemap(host.shell, coordinators, { id, goal: "completed", json: options.json === true }),
         ),
       ),
@@ -195,15 +199,15 @@ function addOrder(group: Command, host: Host, order: Order): void {
     summary: order.summary,
     details: `${order.details} On a terminal, baton first asks. Without a terminal, it acts at once, also without --yes.`,
     exitCodes: "1 failed or not confirmed",
-    examples: [{ command: `baton remaps ${order.name} ${exampleId}`, what: order.what }],
+    examples: [{ command: `baton remaps ${order.name} ${example}`, what: order.what }],
   });
   for (const option of order.options?.() ?? []) command.addOption(option);
   command
-    .argument("<id>", "id of the remap")
+    .argument("<id>", remapNames)
     .option("--yes", "do not ask for confirmation")
     .action(
-      action(host, (id: string, options: OrderOptions) =>
-        withCoordinators(host.shell, options, async (coordinators) => {
+      action(host, (name: string, options: OrderOptions) =>
+        withRemap(host.shell, options, name, "change", async (coordinators, id) => {
           const asks = terminal.interactive && !options.yes && !options.json;
           if (asks && !(await terminal.confirm(order.question(options), signal))) {
             terminal.note("The remap was not changed.");
@@ -220,15 +224,15 @@ function addDeadline(group: Command, host: Host): void {
     usage: "deadline",
     summary: "set or remove the deadline of a draining remap",
     examples: [
-      { command: `baton remaps deadline ${exampleId} 1h`, what: "set the deadline to one hour from now" },
-      { command: `baton remaps deadline ${exampleId} none`, what: "remove the deadline" },
+      { command: `baton remaps deadline ${example} 1h`, what: "set the deadline to one hour from now" },
+      { command: `baton remaps deadline ${example} none`, what: "remove the deadline" },
     ],
   })
-    .argument("<id>", "id of the remap")
+    .argument("<id>", remapNames)
     .argument("<duration>", "time from now until the deadline, or none", deadlineArgument)
     .action(
-      action(host, (id: string, deadline: number | "none", options: CommonOptions) =>
-        withCoordinators(host.shell, options, async (coordinators) => {
+      action(host, (name: string, deadline: number | "none", options: CommonOptions) =>
+        withRemap(host.shell, options, name, "change", async (coordinators, id) => {
           const remap = await coordinators.setDeadline(id, deadline === "none" ? undefined : deadline);
           return showRemap(host.shell, remap, options);
         }),
@@ -242,20 +246,35 @@ function addShare(group: Command, host: Host): void {
     summary: "change the target's share of new connections in a draining remap",
     details: "No open connection changes its instance. A ramp that is under way ends. The drain ends only at 100%.",
     examples: [
-      { command: `baton remaps share ${exampleId} 50%`, what: "give the target half of the new connections" },
-      { command: `baton remaps share ${exampleId} 100% --ramp 10m`, what: "give it all of them within ten minutes" },
+      { command: `baton remaps share ${example} 50%`, what: "give the target half of the new connections" },
+      { command: `baton remaps share ${example} 100% --ramp 10m`, what: "give it all of them within ten minutes" },
     ],
   })
-    .argument("<id>", "id of the remap")
+    .argument("<id>", remapNames)
     .argument("<percent>", "from 0% to 100%", percentArgument)
     .option("--ramp <duration>", "reach the share step by step over this time", durationArgument)
     .action(
-      action(host, (id: string, percent: number, options: CommonOptions & { readonly ramp?: number }) =>
-        withCoordinators(host.shell, options, async (coordinators) =>
+      action(host, (name: string, percent: number, options: CommonOptions & { readonly ramp?: number }) =>
+        withRemap(host.shell, options, name, "change", async (coordinators, id) =>
           showRemap(host.shell, await coordinators.setShare(id, percent, { rampMs: options.ramp ?? 0 }), options),
         ),
       ),
     );
+}
+
+function withRemap(
+  shell: Shell,
+  options: CommonOptions,
+  name: string,
+  purpose: Purpose,
+  body: (coordinators: BatonClient, id: string) => Promise<ExitCode>,
+): Promise<ExitCode> {
+  return withCoordinators(shell, options, async (coordinators) => {
+    const found = await findRemap(coordinators, name, purpose);
+    // A question may follow, and the user must know which remap it is about.
+    if (found !== undefined && purpose === "change" && !options.json) shell.terminal.note(`Remap ${remapLabel(found)}`);
+    return await body(coordinators, found?.id ?? name);
+  });
 }
 
 function prefixArgument(text: string): string {

@@ -4,6 +4,8 @@
  */
 import type { CompletionNode, CompletionOption } from "./tree.ts";
 
+const lookUpSecondsMax = 3;
+
 export const shellNames = ["bash", "zsh", "fish"] as const;
 export type ShellName = (typeof shellNames)[number];
 
@@ -17,8 +19,13 @@ function bashScript(tree: readonly CompletionNode[]): string {
   return lines([
     "# bash completion for baton",
     "_baton() {",
-    `  local word typed="" current="\${COMP_WORDS[COMP_CWORD]}" previous="\${COMP_WORDS[COMP_CWORD-1]}" offered="" values=""`,
-    `  for word in "\${COMP_WORDS[@]:1:COMP_CWORD-1}"; do`,
+    // COMP_WORDS has an IPv6 address or an endpoint in pieces.
+    `  local line="\${COMP_LINE:0:COMP_POINT}" words`,
+    `  read -ra words <<< "\${line//=/ }"`,
+    '  [[ $line == *[[:space:]=] ]] && words+=("")',
+    `  local word typed="" current="\${words[-1]}" previous="\${words[-2]}" offered="" values="" kind=""`,
+    `  local earlier=("\${words[@]:1:\${#words[@]}-2}")`,
+    `  for word in "\${earlier[@]}"; do`,
     ...walk(tree),
     "  done",
     ...offers(tree),
@@ -27,6 +34,8 @@ function bashScript(tree: readonly CompletionNode[]): string {
     "  else",
     `    COMPREPLY=($(compgen -W "\${values:-$offered}" -- "$current"))`,
     "  fi",
+    // bash replaces only what follows the last colon.
+    `  if [[ $current == *:* && $COMP_WORDBREAKS == *:* ]]; then COMPREPLY=("\${COMPREPLY[@]#"\${current%:*}:"}"); fi`,
     "}",
     "complete -F _baton baton",
   ]);
@@ -36,8 +45,9 @@ function zshScript(tree: readonly CompletionNode[]): string {
   return lines([
     "#compdef baton",
     "_baton() {",
-    `  local word typed="" previous="\${words[CURRENT-1]}" offered="" values=""`,
-    `  for word in "\${words[@]:1:CURRENT-2}"; do`,
+    `  local word typed="" current="\${words[CURRENT]}" previous="\${words[CURRENT-1]}" offered="" values="" kind=""`,
+    `  local -a earlier=("\${(@)words[2,CURRENT-1]}")`,
+    `  for word in "\${earlier[@]}"; do`,
     ...walk(tree),
     "  done",
     ...offers(tree),
@@ -69,16 +79,26 @@ function offers(tree: readonly CompletionNode[]): string[] {
   const values = tree.flatMap((node) =>
     node.options
       .filter((option) => option.takesValue)
-      .map((option) => `    "${node.path} ${option.flag}") values="${valuesOf(option)}" ;;`),
+      .map(
+        (option) => `    "${node.path} ${option.flag}") values="${valuesOf(option)}" kind="${option.lookUp ?? ""}" ;;`,
+      ),
   );
   return [
+    '  case "$typed" in',
+    ...tree.map((node) => `    "${node.path}") offered="${wordsOf(node).join(" ")}" kind="${node.lookUp ?? ""}" ;;`),
+    "  esac",
     '  case "$typed $previous" in',
     ...values,
     "  esac",
-    '  case "$typed" in',
-    ...tree.map((node) => `    "${node.path}") offered="${wordsOf(node).join(" ")}" ;;`),
-    "  esac",
+    "  if [[ -n $kind && $current != -* ]]; then",
+    `    values="$values$(${lookUpCommand(`"\${words[@]:0:1}"`, `"$kind" "\${earlier[@]}" "$current"`)})"`,
+    "  fi",
   ];
+}
+
+/** baton limits its own wait for coordinators. `timeout` also ends a process that waits for a name server or a disk. */
+function lookUpCommand(program: string, words: string): string {
+  return `timeout ${lookUpSecondsMax} ${program} __complete ${words} </dev/null 2>/dev/null`;
 }
 
 function wordsOf(node: CompletionNode): string[] {
@@ -108,6 +128,12 @@ function fishScript(tree: readonly CompletionNode[]): string {
     "function __baton_at",
     '  test "$(__baton_path)" = "$argv[1]"',
     "end",
+    "function __baton_values",
+    "  set -l words (commandline -opc)",
+    "  set -l current (commandline -ct | string replace -r -- '^--[^=]*=' '')",
+    `  string match -q -- '-*' "$current"; and return`,
+    `  ${lookUpCommand("$words[1]", '$argv[1] $words[2..-1] "$current"')}`,
+    "end",
     "complete -c baton -f",
     ...tree.flatMap(fishNode),
   ]);
@@ -118,6 +144,7 @@ function fishNode(node: CompletionNode): string[] {
   return [
     ...node.subcommands.map(({ name, summary }) => `${at} -a ${name} -d ${fishQuote(summary)}`),
     ...(node.choices.length > 0 ? [`${at} -a ${fishQuote(node.choices.join(" "))}`] : []),
+    ...(node.lookUp === undefined ? [] : [`${at} -a '(__baton_values ${node.lookUp})'`]),
     ...node.options.map(
       (option) => `${at} -l ${option.flag.replace(/^-+/, "")}${fishValue(option)} -d ${fishQuote(option.summary)}`,
     ),
@@ -127,6 +154,7 @@ function fishNode(node: CompletionNode): string[] {
 function fishValue(option: CompletionOption): string {
   if (!option.takesValue) return "";
   if (option.file) return " -r -F";
+  if (option.lookUp !== undefined) return ` -x -a '(__baton_values ${option.lookUp})'`;
   return option.choices.length > 0 ? ` -x -a ${fishQuote(option.choices.join(" "))}` : " -x";
 }
 

@@ -1,5 +1,30 @@
 /** The command tree, in the form that completion scripts need. */
 import type { Command } from "commander";
+import type { ValueKind } from "./values.ts";
+
+/** The first arguments of commands, and the options, whose values baton looks up while the user types. */
+export const lookUps: readonly (readonly [ValueKind, places: readonly string[]])[] = [
+  [
+    "address",
+    ["addresses set", "addresses take", "addresses rm", "rehearse", "cluster buckets", "remaps list --address"],
+  ],
+  ["address...", ["remap"]],
+  ["floating", ["floating rm"]],
+  ["floating...", ["floating wait"]],
+  ["any-address", ["flows"]],
+  ["instance", ["evacuate", "instances rm", "instances cordon", "instances uncordon"]],
+  ["instance", ["remap --to", "addresses list --instance", "addresses add --instance", "flows --owner"]],
+  ["instance...", ["evacuate --to", "addresses set --standby"]],
+  ["gateway", ["gateways rm"]],
+  ["edge", ["addresses add --edge"]],
+  ["driver", ["edges test"]],
+  ["remap", ["show", "watch", "abort", "cut", "release", "deadline", "share"].map((name) => `remaps ${name}`)],
+  ["evacuation", ["evacuations show", "evacuations watch", "evacuations stop"]],
+];
+
+function lookUpAt(...words: readonly string[]): ValueKind | undefined {
+  return lookUps.find(([, places]) => places.includes(words.join(" ")))?.[0];
+}
 
 export interface CompletionNode {
   /** Words after "baton", separated by single spaces; empty for the program itself. */
@@ -8,6 +33,7 @@ export interface CompletionNode {
   readonly options: readonly CompletionOption[];
   /** Allowed values of the first argument, if they are a fixed list. */
   readonly choices: readonly string[];
+  readonly lookUp: ValueKind | undefined;
 }
 
 export interface Word {
@@ -21,6 +47,7 @@ export interface CompletionOption {
   readonly summary: string;
   readonly takesValue: boolean;
   readonly choices: readonly string[];
+  readonly lookUp: ValueKind | undefined;
   /** The value is a file name. */
   readonly file: boolean;
 }
@@ -41,9 +68,11 @@ function describe(command: Command, path: readonly string[]): CompletionNode[] {
       summary: option.description,
       takesValue: option.required || option.optional,
       choices: option.argChoices ?? [],
+      lookUp: lookUpAt(...path, option.long ?? ""),
       file: option.flags.includes("<file>"),
     })),
     choices: command.registeredArguments[0]?.argChoices ?? [],
+    lookUp: lookUpAt(...path),
   };
   return [node, ...subcommands.flatMap((child) => describe(child, [...path, child.name()]))];
 }

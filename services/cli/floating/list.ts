@@ -1,6 +1,8 @@
 /** `baton floating list` */
 
 import type { Json } from "../../../src/core/api/json.ts";
+import { moverAdvice } from "../../../src/core/status/findings.ts";
+import { listed } from "../../../src/core/status/words.ts";
 import { Census, countOf } from "../../../src/floating/census.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
@@ -79,9 +81,19 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
   ];
   const troubles = {
     "floating-peer": troublesOf(surveyed),
+    "floating-unheld": unheld(
+      views.filter(({ holdsHere, holders, removed }) => !holdsHere && holders.length === 0 && !removed),
+      isDrained,
+    ),
     "floating-database": databases,
     "floating-let-go": losses,
     "floating-doubt": config === undefined ? [] : recentDoubts(config, addresses),
   };
   return { views, lines, troubles };
+}
+
+function unheld(views: readonly { readonly address: string }[], isDrained: boolean): Trouble[] {
+  if (views.length === 0) return [];
+  const found = `no host is known to hold ${listed(views.map(({ address }) => address))}`;
+  return [{ found, next: isDrained ? "if no peer can take over:  baton floating resume" : moverAdvice }];
 }

@@ -39,6 +39,7 @@ export function registerRemove(group: Command, host: Host): void {
     summary: "take a control host out of the cluster, also a dead one",
     examples: [{ command: "baton nodes remove c1", what: "the other control hosts take over its work" }],
   })
+    .aliases(["rm", "delete"])
     .argument("<name>", "name of the control host")
     .action(action(host, (name: string, options: CommonOptions) => remove(host.shell, name, options)));
 }

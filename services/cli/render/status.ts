@@ -33,7 +33,8 @@ function totalsOf({ nodes }: Facts): { readonly addresses: number; readonly open
 /** `columns`: of the terminal; 0 if there is none. */
 export function statusLines(judgement: Judgement, facts: Facts, columns: number): Line[] {
   const width = Math.min(columns || widthMax, widthMax);
-  const { parts, findings, singleFailures } = judgement;
+  const { findings, singleFailures } = judgement;
+  const parts = judgement.parts.filter(({ part, total }) => part !== "gateways" || total > 0);
   const head = [headline(judgement, facts), ...(parts.length === 0 ? [] : [[], ...partTable(parts)])];
   const problems = findings.filter(({ severity }) => severity !== "note").map((one) => findingLines(one, width));
   const notes = findings.filter(({ severity }) => severity === "note").map((one) => findingLines(one, width));
@@ -83,7 +84,8 @@ function partTable(parts: readonly Part[]): Line[] {
   return table(["SERVICE", "RUNNING", "VERSION"], rows);
 }
 
-export function findingLines({ severity, text, next }: Omit<Finding, "id">, width: number): Line[] {
+export function findingLines({ severity, text, next }: Omit<Finding, "id">, columns: number): Line[] {
+  const width = columns || widthMax;
   const [first = "", ...rest] = wrapped(`${severity}: ${text}`, width);
   return [
     [paint(severity, severityPaint[severity]), first.slice(severity.length)],
@@ -91,9 +93,10 @@ export function findingLines({ severity, text, next }: Omit<Finding, "id">, widt
   ];
 }
 
-function riskTitle({ singleFailures, isComplete, leader }: Judgement): Line | undefined {
+function riskTitle({ singleFailures, isComplete, leader, parts }: Judgement): Line | undefined {
   if (singleFailures.length > 0) return [paint("Single failures that it would not survive:", "bold")];
-  if (isComplete) return [paint("It survives the failure of any one control host or gateway.", "green")];
+  const orGateway = parts.some(({ part, total }) => part === "gateways" && total > 0) ? " or gateway" : "";
+  if (isComplete) return [paint(`It survives the failure of any one control host${orGateway}.`, "green")];
   return leader === undefined ? undefined : ["It is not known which single failure it would survive."];
 }
 

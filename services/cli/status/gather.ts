@@ -1,4 +1,4 @@
-/** Gathers the facts about a cluster, with calls that the role `view` may make. */
+/** Gathers the facts about a cluster, with calls that every member may make. */
 
 import { natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
 import { AuthorityClient } from "../../../src/cluster/rpc/client/authority-client.ts";
@@ -58,8 +58,8 @@ async function unlessSilent<T>(call: Promise<T>, signal: AbortSignal): Promise<T
 
 async function nodesOf(leader: BatonClient): Promise<NodeFacts> {
   const lists = [leader.listInstances(), leader.listGateways(), leader.listRemaps({ openOnly: true })] as const;
-  const [instances, gateways, openRemaps] = await Promise.all(lists);
-  return { instances, gateways, openRemaps };
+  const [instances, gateways, openRemaps, floating] = await Promise.all([...lists, leader.listFloatingAddresses()]);
+  return { instances, gateways, openRemaps, floating };
 }
 
 async function accessOf(endpoints: readonly string[], signal: AbortSignal): Promise<AccessFacts | undefined> {

@@ -1,15 +1,12 @@
 /** `baton status`: finds the cluster, or else this host's floating addresses, and prints the judgement. */
-import { join } from "node:path";
-import { Identity } from "../../../src/cluster/authority/identity.ts";
-import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
-import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
 import type { Finding } from "../../../src/core/status/findings.ts";
 import { type Health, judge } from "../../../src/core/status/judge.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { explainFailure } from "../failure.ts";
 import { hostKind } from "../host-kind.ts";
+import { hostSettings } from "../host-settings.ts";
+import { actAsMember } from "../members/host-identity.ts";
 import { statusJson, statusLines } from "../render/status.ts";
-import { hostFiles } from "../setup/host-files.ts";
 import {
   adoptOwnIdentity,
   type CommonOptions,
@@ -35,9 +32,10 @@ export async function showStatus(shell: Shell, options: StatusOptions): Promise<
   const { terminal, env, signal } = shell;
   try {
     const own = await adoptOwnIdentity(env);
-    const isNamed = endpointTexts(shell, options).length > 0;
-    const fallback = isNamed || own.length > 0 ? [] : [...defaultEndpoints([]), ...actAsCoordinator(shell)];
-    if (!isNamed && own.length + fallback.length === 0 && hostKind(env).kind === "floating")
+    const named = endpointTexts(shell, options);
+    const ofHost = own.length > 0 ? [] : actAsMember(hostSettings(env["BATON_DIRECTORY"]), named);
+    const fallback = named.length + own.length > 0 ? [] : [...new Set([...defaultEndpoints([]), ...ofHost])];
+    if (named.length + own.length + fallback.length === 0 && hostKind(env).kind === "floating")
       return await (await import("./floating.ts")).showFloating(shell, options);
     const endpoints = fallback.length > 0 ? fallback : await usableEndpoints(shell, options);
     await using _learning = own.length > 0 ? await learnEndpoints(endpoints) : undefined;
@@ -50,24 +48,21 @@ export async function showStatus(shell: Shell, options: StatusOptions): Promise<
     if (judgement.health === "healthy" && options.redundant && !isRedundant) return exitCodes.failed;
     return exitCodeOf[judgement.health];
   } catch (error) {
-    // A monitor reads standard output also when nothing is known.
-    if (options.json && !signal.aborted) terminal.json({ health: "unknown", findings: [{ ...unanswered(error) }] });
+    if (!signal.aborted) await showUnknown(shell, options, error);
     throw error;
   }
+}
+
+/** A monitor reads standard output also when nothing is known. */
+async function showUnknown(shell: Shell, options: StatusOptions, error: unknown): Promise<void> {
+  const isMember = ["coordinator", "member"].includes(hostKind(shell.env).kind);
+  const host = isMember ? await (await import("./host.ts")).reportHost(shell) : undefined;
+  const findings = [unanswered(error), ...(host?.findings ?? [])].map((finding) => ({ ...finding }));
+  if (options.json) shell.terminal.json({ health: "unknown", findings, ...(host && { host: host.json }) });
+  else if (host !== undefined) shell.terminal.lines(host.lines);
 }
 
 function unanswered(error: unknown): Finding {
   const [text = "", next] = explainFailure(error).lines.map((line) => line.replace(/^\w+: /, ""));
   return { id: "no-answer", severity: "failure", text, ...(next !== undefined && { next }) };
-}
-
-/** If this host's coordinator is down, root asks the others with its certificate. Returns them; none on other hosts. */
-function actAsCoordinator({ env }: Shell): readonly string[] {
-  try {
-    const identity = Identity.read(join(hostFiles(env["BATON_DIRECTORY"]).state, "identity", "coordinator.json"));
-    useIdentity(identity);
-    return knownEndpoints(identity).all("coordinators");
-  } catch {
-    return [];
-  }
 }

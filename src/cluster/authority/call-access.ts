@@ -16,6 +16,8 @@ const administrators: readonly CallerRole[] = ["administer"];
 const flowReaders: readonly CallerRole[] = ["coordinator", "tracker", "agent", ...userRoles];
 const holders: readonly CallerRole[] = ["coordinator", "tracker", "agent", "administer"];
 const members: readonly CallerRole[] = [...nodeRoles, ...userRoles];
+/** `baton status` uses the certificate of its host. Its calls change nothing. */
+const statusReaders: readonly CallerRole[] = members;
 
 export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.NodeService/Connect": ["agent", "gateway"],
@@ -23,7 +25,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.RemapService/CreateRemaps": operators,
   "baton.v1.RemapService/PreviewRemap": people,
   "baton.v1.RemapService/GetRemap": people,
-  "baton.v1.RemapService/ListRemaps": people,
+  "baton.v1.RemapService/ListRemaps": statusReaders,
   "baton.v1.RemapService/WatchRemap": people,
   "baton.v1.RemapService/AbortRemap": operators,
   "baton.v1.RemapService/CutRemap": operators,
@@ -43,18 +45,18 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.InventoryService/AddAddress": operators,
   "baton.v1.InventoryService/RemoveAddress": operators,
   "baton.v1.InventoryService/UpdateAddress": operators,
-  "baton.v1.InventoryService/ListFloatingAddresses": [...people, "agent"],
-  "baton.v1.InventoryService/ListInstances": people,
+  "baton.v1.InventoryService/ListFloatingAddresses": statusReaders,
+  "baton.v1.InventoryService/ListInstances": statusReaders,
   "baton.v1.InventoryService/RemoveInstance": operators,
   "baton.v1.InventoryService/CordonInstance": operators,
-  "baton.v1.InventoryService/ListGateways": people,
+  "baton.v1.InventoryService/ListGateways": statusReaders,
   "baton.v1.InventoryService/RemoveGateway": operators,
   "baton.v1.InventoryService/BeginAnew": proxiedAdministrators,
   "baton.v1.ClusterService/ListMembers": people,
   "baton.v1.ClusterService/ListShards": people,
   "baton.v1.ClusterService/MoveShard": operators,
   "baton.v1.ClusterService/SetBuckets": operators,
-  "baton.v1.StatusService/GetStatus": people,
+  "baton.v1.StatusService/GetStatus": statusReaders,
   "baton.v1.WatchService/WatchCluster": people,
   "baton.v1.TrackerService/LookupFlows": flowReaders,
   "baton.v1.TrackerService/ListFlows": flowReaders,
@@ -71,7 +73,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.AuthorityService/WatchEndpoints": members,
   "baton.v1.AuthorityService/CreateToken": administrators,
   "baton.v1.AuthorityService/AddUser": administrators,
-  "baton.v1.AuthorityService/ListCredentials": people,
+  "baton.v1.AuthorityService/ListCredentials": statusReaders,
   "baton.v1.AuthorityService/Revoke": administrators,
   "baton.v1.AuthorityService/RotateGossipKey": administrators,
   "baton.v1.AuthorityService/RequireCertificates": administrators,

@@ -68,7 +68,7 @@ export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result
       emptied: isChosenHere && instance.addresses.length === 0 && facts.left.has(instance.name),
     }));
   const leftOut = targets.map(({ name }) => name).filter((name) => draining.has(name));
-  const moves = spread(source, unitsOf(held, facts.addresses), candidates, leftOut);
+  const moves = spread(source, unitsOf(held, facts.addresses), candidates, leftOut, facts);
   if (!moves.ok) return moves;
   const emptied = candidates.filter((one) => one.emptied).map(({ name }) => name);
   return accept({ source, policy, moves: moves.value, underWay, emptied });
@@ -164,20 +164,26 @@ function spread(
   units: readonly Unit[],
   candidates: readonly Candidate[],
   leftOut: readonly string[],
+  facts: PlanFacts,
 ): Result<readonly Move[]> {
   const held = units.flatMap(({ addresses }) => addresses);
   const returning = new Set(held.filter((address) => candidates.some(({ placed }) => placed.has(address))));
   for (const family of addressFamilies) {
     const room = candidates.reduce((sum, { free }) => sum + Math.max(0, free[family]), countOf([...returning], family));
     if (room >= countOf(held, family)) continue;
-    const lack =
-      candidates.length + leftOut.length === 0 ? "no target is connected" : `the targets have room for ${room}`;
+    const none = leftOut.length === 0 ? "no target is connected" : "every target drains";
+    const lack = candidates.length === 0 ? none : `the targets have room for ${room}`;
     const message = `${source} has ${countOf(held, family)} IPv${family} addresses, but ${lack}`;
     const more = leftOut.length > namedMax ? ` and ${leftOut.length - namedMax} more` : "";
     const names = `${leftOut.slice(0, namedMax).join(" ")}${more}`;
     const hint = leftOut.length === 0 ? "" : `; left out because addresses are moving away from them: ${names}`;
-    const next = `give agents more private addresses, or name more targets with --to${hint}`;
-    return impossible("NO_FREE_PRIVATE", message, next);
+    const getTarget =
+      leftOut.length === 0
+        ? "start the agent of another instance, or uncordon one"
+        : "wait until a drain ends, or name a target with --to";
+    const ofFamily = held.filter((address) => familyOf(address) === family);
+    const next = candidates.length === 0 ? getTarget : roomAdvice(ofFamily, facts);
+    return impossible("NO_FREE_PRIVATE", message, `${next}${hint}`);
   }
   // Large units choose first. Addresses that can return choose last, so that they take no private address that another needs.
   const rank = ({ addresses }: Unit): number => (addresses.every((one) => returning.has(one)) ? 0 : addresses.length);
@@ -187,12 +193,21 @@ function spread(
     for (const address of addresses) {
       const target = together ?? (group === undefined ? takeTarget(candidates, [address]) : undefined);
       const what = group === undefined ? address : `all ${addresses.length} addresses of the group ${group}`;
-      const next = "give agents more private addresses, or name more targets with --to";
-      if (target === undefined) return impossible("NO_FREE_PRIVATE", `no target has room for ${what}`, next);
+      if (target === undefined)
+        return impossible("NO_FREE_PRIVATE", `no target has room for ${what}`, roomAdvice(addresses, facts));
       moves.push({ address, target });
     }
   }
   return accept(moves);
+}
+
+/** Addresses that instances have themselves share one private address of their family. */
+function roomAdvice(addresses: readonly IpAddress[], facts: PlanFacts): string {
+  const families = [...new Set(addresses.map((address) => `an IPv${familyOf(address)}`))].join(" and ");
+  const remedy = addresses.every((address) => facts.isOnHost?.(address))
+    ? `give a target ${families} address of its own in privateAddresses`
+    : "give agents more private addresses";
+  return `${remedy}, or name more targets with --to`;
 }
 
 /** Addresses that go to one target. Without a group they may part if no target has room for all. */

@@ -80,7 +80,9 @@ export function troubleOf(guarded: Guarded, facts: FailoverFacts): string | unde
   if (guarded.isImplicit) return undefined;
   const obstacles = standbys.map((standby) => obstacleAt(standby, guarded, facts));
   if (obstacles.every((obstacle) => obstacle !== undefined)) {
-    const why = obstacles.join("; ") || "name one besides its holder, with a free private address of its family";
+    const why =
+      obstacles.join("; ") ||
+      `name one besides its holder, with a ${guarded.hasGateways ? "free " : ""}private address of its family`;
     return `${address} has no healthy standby: ${why}`;
   }
   const heard = witnessesOf(guarded, facts.world).filter((name) => isHeard(name, facts));

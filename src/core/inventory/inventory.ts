@@ -181,7 +181,7 @@ function edgeFault(
   if (publicPrefixes.some((prefix) => prefixContains(prefix, address))) return undefined;
   return publicPrefixes.length === 0
     ? `this cluster has no public prefixes for gateways: name what brings the packets of ${address}, as in --edge lan`
-    : `address ${address} is in none of the public prefixes: use another address, or add its prefix to publicPrefixes of the coordinators and gateways`;
+    : `address ${address} is in none of the public prefixes: use another address, or add its prefix to publicPrefixes of the coordinators and gateways. If it does not pass the gateways, name its edge, as in --edge lan`;
 }
 
 /**

@@ -122,7 +122,7 @@ function failureOf(state: RemapState, context: Context, boundMs: number): BatonE
   if (fault !== undefined) return fault;
   const { waits } = state.live;
   if (waits.length === 0 || waitedMs(state, context) < boundMs) return undefined;
-  return timeoutError(waits, boundMs);
+  return timeoutError(waits, boundMs, [state.record.source, state.record.target]);
 }
 
 /**
@@ -139,15 +139,16 @@ function overtakenError({ record }: RemapState, { view }: Context): BatonError |
 }
 
 /** Reports nodes first, because proofs can't come back before the nodes are ready. */
-function timeoutError(waits: readonly Wait[], boundMs: number): BatonError {
+function timeoutError(waits: readonly Wait[], boundMs: number, ends: readonly string[]): BatonError {
   const of = (kind: Wait["kind"]) => waits.filter((wait) => wait.kind === kind);
   const list = (chosen: readonly Wait[]) => chosen.map(({ node, what }) => `${node} ${what}`).join("; ");
   const waited = `timed out after ${boundMs / 1000} s waiting for`;
   const [nodes, sizes, proofs, trackers] = [of("node"), of("size"), of("proof"), of("tracker")];
+  const orGateway = nodes.every(({ node }) => ends.includes(node)) ? "" : "baton gateways rm or ";
   if (nodes.length > 0)
     return {
       code: "NODE_TIMEOUT",
-      message: `${waited} ${list(nodes)}. Check the logs there. Remove a node with baton gateways rm or baton instances rm only if its host is off`,
+      message: `${waited} ${list(nodes)}. Check the logs there. Remove a node with ${orGateway}baton instances rm only if its host is off`,
     };
   if (of("check").length > 0)
     return {

@@ -73,7 +73,7 @@ const rows = {
   "back-in-target": {
     section: { direction: "back", after: 2 },
     host: "target",
-    text: ({ target }) => `answers are lost in ${target}: they arrive, and don't leave for the gateways`,
+    text: ({ target }) => `answers are lost in ${target}: they arrive, and don't leave for the clients`,
   },
   "back-to-clients": {
     host: "exit",

@@ -1,12 +1,13 @@
 /** Everything that the judgement of a cluster knows. */
 import type { Remap } from "../api/remap.ts";
 import type { ControlStatus } from "../api/status.ts";
-import type { GatewayView, InstanceView } from "../api/views.ts";
+import type { FloatingAddressView, GatewayView, InstanceView } from "../api/views.ts";
 
 export interface NodeFacts {
   readonly instances: readonly InstanceView[];
   readonly gateways: readonly GatewayView[];
   readonly openRemaps: readonly Pick<Remap, "id" | "phase" | "waitingFor" | "stall">[];
+  readonly floating?: readonly FloatingAddressView[];
 }
 
 export interface CertificateFact {

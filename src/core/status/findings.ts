@@ -31,6 +31,8 @@ const nodeRoles = ["agent", "gateway", "tracker", "coordinator"];
 
 export const storeLostAdvice = 'follow "The store was lost" in docs/runbook.md';
 
+export const moverAdvice = "check on each host that keepalived, or what else moves the address, and baton's agent run";
+
 /** The beginning of the reason for which nodes are held back during a roll call. */
 export const restoredCause = "the store was restored";
 
@@ -51,6 +53,7 @@ const checks: readonly Check[] = [
   ["nats-too-old", "warning", (facts, layout) => (hasCopies(facts) ? natsTooOld(facts, layout) : undefined)],
   ["gateways-down", "warning", gatewaysDown],
   ["agents-down", "warning", agentsDown],
+  ["floating-unheld", "warning", floatingUnheld],
   ["node-troubles", "warning", nodeTroubles],
   ["remaps-waiting", "warning", remapsWaiting],
   ["certificates-expire", "warning", certificatesExpire],
@@ -275,6 +278,14 @@ function agentsDown({ nodes }: Facts): Observation | undefined {
   };
 }
 
+function floatingUnheld({ nodes }: Facts): Observation | undefined {
+  const unheld = (nodes?.floating ?? []).filter(
+    ({ hosts }) => !hosts.some(({ connected, holds }) => connected && holds),
+  );
+  if (unheld.length === 0) return undefined;
+  return { text: `No connected instance holds ${listed(unheld.map(({ address }) => address))}.`, next: moverAdvice };
+}
+
 function nodeTroubles({ nodes }: Facts): Observation | undefined {
   const all = [...(nodes?.gateways ?? []), ...(nodes?.instances ?? [])];
   const [first, ...others] = all.filter(({ connected, troubles = [] }) => connected && troubles.length > 0);
@@ -289,7 +300,7 @@ function nodeTroubles({ nodes }: Facts): Observation | undefined {
         )} troubles too.`;
   return {
     text: `${first.name}: ${first.troubles?.[0]}.${more}`,
-    next: "baton instances  and  baton gateways  list all troubles",
+    next: `baton instances  ${nodes?.gateways.length ? "and  baton gateways  list" : "lists"} all troubles`,
   };
 }
 

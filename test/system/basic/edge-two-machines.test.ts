@@ -16,8 +16,16 @@ it("two machines on a LAN go from nothing to a remap under live connections (X1,
   const first = await cluster.done<Initialized>("vm-a", init);
   cluster.start("vm-a", first);
   await cluster.join("vm-b", first.joins[0]?.command ?? "");
-  await cluster.eventually("vm-a", ["addresses", "add", address, "--instance", "vm-a", "--edge", "lan"]);
+  await cluster.eventually("vm-a", ["addresses", "add", `${address}/24`, "--instance", "vm-a", "--edge", "lan"]);
   await cluster.connect("old", address);
+  const asRootOf = (host: string) => ({ env: { BATON_DIRECTORY: cluster.at(host) } });
+  for (const host of ["vm-a", "vm-b"]) {
+    const doubts = async () =>
+      (await cluster.eventually<{ state: string }[]>(host, ["doctor"], asRootOf(host))).filter(
+        ({ state }) => state === "unknown" || state === "failed",
+      );
+    await expect.poll(doubts, { timeout: waitMs }).toEqual([]);
+  }
 
   const remap = ["remap", address, "--to", "vm-b"];
   await cluster.eventually("vm-a", [...remap, "--yes", "--linger", "200ms", "--wait", "draining"]);
@@ -27,8 +35,18 @@ it("two machines on a LAN go from nothing to a remap under live connections (X1,
   await expectHidden("baton-t-two-vm-a", "baton-t-two-vm-b", address);
   expect(await addressesAt("vm-b")).toContain(`${address}/32`);
 
+  const { id } = await cluster.done<{ id: string }>("vm-a", ["remaps", "deadline", address, "1h"]);
+  expect(await cluster.done("vm-a", ["remaps", "show", id.slice(0, 5)])).toMatchObject({ id, phase: "draining" });
+
   await cluster.client.close("old");
   await expect.poll(() => cluster.eventually("vm-a", ["remaps", "--open"]), { timeout: waitMs }).toEqual([]);
   await cluster.expectAlive("new", "vm-b");
   expect(await cluster.eventually("vm-a", ["status"])).toMatchObject({ health: "healthy" });
+  expect(await cluster.eventually("vm-b", ["status"], asRootOf("vm-b"))).toMatchObject({ health: "healthy" });
+
+  await cluster.kill("vm-a", "coordinator");
+  expect(await cluster.run("vm-b", ["status"], asRootOf("vm-b"))).toMatchObject({
+    code: 4,
+    stdout: expect.stringMatching(/is unknown.*the agent vm-b\.\n\n.*10\.77\.0\.100 +this host holds it/s),
+  });
 });

@@ -10,6 +10,7 @@ const patiently = { timeout: waitMs, interval: 500 };
 describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status", () => {
   let cluster: TypedCluster;
   const status = () => cluster.run("c1", ["status"]);
+  const atGateway = () => cluster.run("gw1", ["status"], { env: { BATON_DIRECTORY: cluster.at("gw1") } });
   const printed = (code: number, text: RegExp) => ({ code, stdout: expect.stringMatching(text) });
 
   beforeAll(async () => {
@@ -48,6 +49,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
       ],
     });
     expect(await cluster.run("c1", ["status", "--redundant"])).toMatchObject({ code: 1 });
+    expect(await atGateway()).toMatchObject(printed(0, /is healthy.*baton nodes add/s));
   });
 
   it("says that NATS is down", async () => {
@@ -63,6 +65,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
       cluster.stop("vm-a", "agent"),
       cluster.stop("gw1", "gateway"),
     ]);
+    expect(await atGateway()).toMatchObject(printed(4, /gateway does not run.*203\.0\.113\.10 +mapped to 10\./s));
     rmSync(cluster.at("c1", "state/nats"), { recursive: true });
     await Promise.all([cluster.restart("c1", "nats"), cluster.restart("c1", "coordinator")]);
     await expect
@@ -77,6 +80,8 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
     const typing = { env: { BATON_DIRECTORY: cluster.at("client1") } };
     await cluster.done("client1", ["floating", "add", "198.51.100.100", "--peer", "198.51.100.77"], typing);
     const result = await cluster.run("client1", ["status"], typing);
-    expect(result).toMatchObject(printed(1, /is degraded. It has 1 floating address.*next: /s));
+    expect(result).toMatchObject(
+      printed(1, /is degraded. It has 1 floating address.*no host is known to hold.*next: /s),
+    );
   });
 });

@@ -2,9 +2,10 @@ import { spawnSync } from "node:child_process";
 import type { Command } from "commander";
 import { describe, expect, it } from "vitest";
 import { completionScripts, shellNames } from "../../../services/cli/completion/scripts.ts";
-import { describeTree } from "../../../services/cli/completion/tree.ts";
+import { describeTree, lookUps } from "../../../services/cli/completion/tree.ts";
 import { judgeGreeting } from "../../../services/cli/doctor/cluster.ts";
 import { buildProgram } from "../../../services/cli/program.ts";
+import { helpGroups } from "../../../services/cli/root-command.ts";
 import { createShell } from "../../../services/cli/shell.ts";
 import { processTerminal } from "../../../services/cli/terminal.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
@@ -143,14 +144,74 @@ describe("the command tree", () => {
   });
 });
 
+describe("baton --help", () => {
+  it("begins with the two ways to start, and fits a screen and a half", () => {
+    const lines = helpOf(program).trimEnd().split("\n");
+    expect(lines.slice(0, 5).join()).toMatch(/baton floating add.*baton init/);
+    expect(lines.length).toBeLessThanOrEqual(36);
+    expect(lines.filter((line) => line.length > 80)).toEqual([]);
+  });
+
+  it("has each command in one group", () => {
+    const listed = Object.values(helpGroups).flatMap((rows) => Object.keys(rows).flatMap((row) => row.split(", ")));
+    expect(listed.toSorted()).toEqual(program.commands.map((command) => command.name()).toSorted());
+  });
+});
+
+describe("the parser", () => {
+  /** The command that would run with its arguments and options, or else the error. */
+  async function parsed(line: string): Promise<string> {
+    const root = await buildProgram({ shell, finish: () => {}, handOver: () => {} });
+    let text = "";
+    const write = (part: string): void => {
+      text += part;
+    };
+    for (const command of [root, ...root.commands]) command.configureOutput({ writeErr: write });
+    for (const [name, leaf] of leavesOf(root, []))
+      leaf
+        .configureOutput({ writeErr: write })
+        .action(() => write(`runs ${name} ${JSON.stringify([leaf.processedArgs, leaf.opts()])}`));
+    await root.parseAsync(line.split(" "), { from: "user" }).catch(() => undefined);
+    return text;
+  }
+
+  it.each([
+    ["floating ad 10.0.1.100 --peer lb2", /^error: unknown command 'ad'\n\(Did you mean add\?\)/],
+    ["floating status", /Did you mean baton status.*are list, add, drain/s],
+    ["cluster shard", /Did you mean shards/],
+    ["edges tset", /Did you mean test/],
+    ["stauts", /Did you mean status/],
+    ["nodes rm x", /^runs nodes remove/],
+    ["addresses --instance vm-a", /^runs addresses list/],
+    ["floating add 10.0.1.100 --peer lb2", /^runs floating add.*lb2/],
+    ["addresses rm 10.0.1.100/33", /Expected an IP address/],
+    ["addresses add 10.0.1.0/24 --instance vm-a", /not a network/],
+    ["addresses rm 10.0.1.0/31", /^runs/],
+    ["remap 2001:DB8::10/64 --to vm-b", /^runs remap.*"2001:db8::10"/],
+  ])("answers baton %s with %s", async (line, answer) => {
+    expect(await parsed(line)).toMatch(answer);
+  });
+
+  it.each([
+    ...["addresses add @ --instance a --private @", "addresses set @", "addresses take @", "addresses rm @"],
+    ...["remap @ --to a", "remaps --address @", "flows @ --peer @", "rehearse @", "edges test aws @ --to @"],
+    ...["floating add @ --peer @ --local @", "floating wait @", "floating rm @", "cluster buckets @ 2"],
+    ...["init --address @", "join @ token", "restore file --address @", "reconnect @", "config agent --control @"],
+  ])("takes an address with its prefix length in baton %s", async (line) => {
+    const plain = await parsed(line.replaceAll("@", "10.0.1.100"));
+    expect(plain).toMatch(/^runs/);
+    expect(await parsed(line.replaceAll("@", "10.0.1.100/24"))).toBe(plain);
+  });
+});
+
 describe("completion", () => {
   const tree = describeTree(program);
 
   it("works in bash, and offers what fits the words typed so far", () => {
     const script = completionScripts.bash(tree);
     const complete = (...words: string[]) => {
-      const list = ["baton", ...words].map((word) => `'${word}'`).join(" ");
-      const ask = `${script}\nCOMP_WORDS=(${list}); COMP_CWORD=${words.length}; _baton; printf '%s\\n' "\${COMPREPLY[@]}"`;
+      const line = ["false", ...words].join(" ");
+      const ask = `${script}\nCOMP_LINE='${line}'; COMP_POINT=${line.length}; _baton; printf '%s\\n' "\${COMPREPLY[@]}"`;
       const { stdout, stderr } = spawnSync("bash", ["-c", ask], { encoding: "utf8" });
       expect(stderr).toBe("");
       return stdout.split("\n").filter((line) => line !== "");
@@ -162,6 +223,11 @@ describe("completion", () => {
     expect(complete("remap", "203.0.113.10", "--to", "")).toEqual([]);
     expect(complete("completion", "")).toEqual(expect.arrayContaining([...shellNames]));
     expect(complete("cluster", "move", "7", "--t")).toEqual(["--to"]);
+  });
+
+  it("looks values up only for commands and options that exist", () => {
+    const all = tree.flatMap(({ path, options }) => [path, ...options.map(({ flag }) => `${path} ${flag}`)]);
+    expect(lookUps.flatMap(([, places]) => places).filter((place) => !all.includes(place))).toEqual([]);
   });
 
   it("contains every command and option for zsh and fish", () => {

@@ -42,10 +42,25 @@ describe("a command that knows no coordinator", () => {
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
+  it("asks those of its host for status, and says what the host knows if they don't answer", async () => {
+    const [env, endpoint] = [{ BATON_DIRECTORY: directory }, `unix:${directory}/c.sock`];
+    writeFileSync(
+      join(directory, "agent.yaml"),
+      `name: vm-a\ncoordinators: ["${endpoint}"]\nstateDirectory: ${directory}`,
+    );
+    writeFileSync(join(directory, "state"), "damaged");
+    expect(await baton(["status"], env)).toMatchObject({
+      code: 4,
+      out: expect.stringMatching(/the agent vm-a.*state can't be read/s),
+    });
+    await using _cluster = await serveCluster(endpoint);
+    expect((await baton(["status"], env)).out).toMatch(/agents +1 of 1/);
+  });
+
   it.each([
     ["status", "none", "", /in no cluster.*baton init/],
     ["addresses", "agent", "identity: a.json\ncoordinators: [c1:7400]", /^(?!.*lab).*baton users add/s],
-    ["status", "gateway", "coordinators: [c1:7400, c2:7400]", /BATON_ENDPOINT=c1:7400,c2:7400/],
+    ["remaps", "gateway", "coordinators: [c1:7400, c2:7400]", /BATON_ENDPOINT=c1:7400,c2:7400/],
     ["addresses", "agent", "floating: []", /no cluster: {2}baton floating/],
     ["addresses", "coordinator", "identity: c.json", /as root/],
   ])("%s on a host with the service %s says how to get one", async (command, service, settings, advice) => {

@@ -108,6 +108,19 @@ describe("the table of gRPC calls", () => {
     expect(Object.keys(callAccess).toSorted()).toEqual([...offered, ...reflection].toSorted());
   });
 
+  it("lets agents, gateways and trackers change only what concerns themselves", () => {
+    const reads = /^grpc\.|TrackerService|\/(?:Get|List|Watch)/;
+    const changes = Object.entries(callAccess).filter(
+      ([name, roles]) => !reads.test(name) && roles.some((role) => ["agent", "gateway", "tracker"].includes(role)),
+    );
+    expect(changes.map(([name]) => name.split("/")[1])).toEqual([
+      "Connect",
+      "EvacuateSelf",
+      "Renew",
+      "ReportAuthority",
+    ]);
+  });
+
   it("refuses an agent that evacuates another instance", async () => {
     expect(await call("agent", evacuateSelf.path, "another")).toBe("ACCESS_DENIED");
   });

@@ -142,3 +142,17 @@ test("a held-back instance is not evacuated, even if the store has no address fo
   const held = { ...instance("a", "10.0.0.1"), heldBack: "its state is unknown" };
   expect(plan([], { instances: [held], addresses: [] })).toMatchObject(refusal("a is held back"));
 });
+
+test.each([
+  [
+    "the only target drains",
+    [],
+    { instances: instances.filter(({ name }) => name !== "six"), ...evacuating("four", "off") },
+    /^wait until a drain ends/,
+  ],
+  ["no target is connected", ["off"], {}, /^start the agent/],
+  ["a LAN's target lacks the family", ["six"], { isOnHost: () => true }, /^give a target an IPv4 address of its own/],
+  ["a target behind gateways is full", ["four"], takenAtFour(other), /^give agents more private addresses/],
+])("the advice fits if %s", (_what, to, facts, next) => {
+  expect(plan(to, facts)).toMatchObject({ error: { details: { next: expect.stringMatching(next) } } });
+});

@@ -224,3 +224,17 @@ it.each([80, 200])("a thousand instances with all kinds of trouble fit on a scre
   expect(lines.filter((line) => line.length > columns)).toEqual([]);
   expect(lines.join("\n")).toMatch(/666 of 1000.*On c3.*gw1 has the only gateway.*\d more: baton status --json$/s);
 });
+
+it.each([
+  [true, true, ["healthy"]],
+  [true, false, ["degraded", "floating-unheld"]],
+  [false, true, ["degraded", "floating-unheld"]],
+])("a floating address whose host has connected=%s and holds=%s is %j", (connected, holds, expected) => {
+  const hosts = [{ instance: "vm-a", connected, holds, connectionsLeft: 0, ownAddresses: [] }];
+  expect(verdict(cluster({ nodes: { floating: [{ address: ip("10.0.1.100"), hosts }] } }))).toEqual(expected);
+});
+
+it("does not mention gateways in a cluster that has none", () => {
+  const nodes = { gateways: [], instances: [instance("vm-a", { troubles: ["its link is down"] })] };
+  expect(screen(cluster({ nodes })).join()).not.toContain("gateway");
+});

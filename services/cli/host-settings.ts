@@ -1,0 +1,39 @@
+/** The few settings of this host's services that commands need to find their cluster. */
+import { existsSync, readFileSync } from "node:fs";
+import { parse } from "yaml";
+import { z } from "zod";
+import { configFile, hostFiles } from "./setup/host-files.ts";
+
+const settingsSchema = z.object({
+  name: z.coerce.string().optional(),
+  identity: z.string().optional(),
+  stateDirectory: z.string().optional(),
+  coordinators: z.array(z.string()).optional(),
+  listen: z.array(z.string()).optional(),
+  floating: z.array(z.object({ address: z.string() }).catch({ address: "" })).optional(),
+  edges: z
+    .array(z.object({ name: z.string() }))
+    .catch([])
+    .optional(),
+});
+
+export type ServiceSettings = z.infer<typeof settingsSchema>;
+
+export const serviceRoles = ["coordinator", "agent", "gateway", "tracker"] as const;
+
+/** Has the services that have a configuration file. */
+export type HostSettings = Readonly<Partial<Record<(typeof serviceRoles)[number], ServiceSettings>>>;
+
+export function hostSettings(directory: string | undefined): HostSettings {
+  const files = serviceRoles.map((role) => [role, configFile(hostFiles(directory), role)] as const);
+  return Object.fromEntries(files.flatMap(([role, file]) => (existsSync(file) ? [[role, settingsOf(file)]] : [])));
+}
+
+/** A file that this user can't read counts as that of a secure cluster. */
+function settingsOf(file: string): ServiceSettings {
+  try {
+    return settingsSchema.parse(parse(readFileSync(file, "utf8")));
+  } catch {
+    return { identity: "" };
+  }
+}

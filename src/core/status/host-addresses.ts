@@ -1,0 +1,35 @@
+/** What an instance knows about its public addresses without a coordinator. Pure. */
+import type { IpAddress } from "../flow/address.ts";
+import type { AgentAddress } from "../node/state.ts";
+
+export type HostAddressState = "held" | "not-held" | "standby" | "draining" | "in-remap" | "relayed" | "mapped";
+
+export interface HostAddress {
+  readonly address: IpAddress;
+  readonly state: HostAddressState;
+}
+
+export interface InstanceFacts {
+  /** From the last state that a leader has sent. */
+  readonly ordered: readonly Pick<AgentAddress, "address" | "egress" | "follows" | "onHost">[];
+  /** LAN addresses that this host may take over by itself. */
+  readonly standbyFor: readonly IpAddress[];
+  readonly taken: readonly IpAddress[];
+  readonly onDevices: readonly IpAddress[];
+}
+
+/** On a LAN, hosts take addresses from each other without a leader. So the devices count there, and not the orders. */
+export function hostAddresses({ ordered, standbyFor, taken, onDevices }: InstanceFacts): HostAddress[] {
+  const onLan = (address: IpAddress): HostAddressState => (onDevices.includes(address) ? "held" : "not-held");
+  const states = new Map<IpAddress, HostAddressState>(standbyFor.map((address) => [address, "standby"]));
+  for (const entry of ordered)
+    states.set(entry.address, entry.onHost?.announce === "lan" ? onLan(entry.address) : orderedState(entry));
+  for (const address of taken) states.set(address, onLan(address));
+  return [...states].map(([address, state]) => ({ address, state }));
+}
+
+function orderedState({ egress: { kind }, follows }: InstanceFacts["ordered"][number]): HostAddressState {
+  if (kind === "channel" || kind === "direct") return "draining";
+  if (kind === "relay") return "relayed";
+  return kind === "armed" || follows.length > 0 ? "in-remap" : "mapped";
+}
