@@ -2,6 +2,7 @@
 import type { Command, Option } from "commander";
 import { describe, expect, it } from "vitest";
 import { buildProgram } from "../../../services/cli/program.ts";
+import { helpGroups } from "../../../services/cli/root-command.ts";
 import { createShell } from "../../../services/cli/shell.ts";
 import { processTerminal } from "../../../services/cli/terminal.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
@@ -29,7 +30,26 @@ function valuesOf({ argChoices = [], defaultValue }: Option): string[] {
   return [...argChoices, ...(typeof defaultValue === "string" ? [defaultValue] : [])];
 }
 
+/** The headings of the tables that several commands share. */
+const sharedTables: Readonly<Record<string, readonly string[]>> = {
+  "Floating addresses": ["floating"],
+  "Policy options": ["remap", "evacuate"],
+  "Members of a cluster": ["init", "join", "backup", "restore", "reconnect"],
+  "Services and tools": ["agent", "gateway", "coordinator", "tracker"],
+};
+
+function tablesOf(usage: string): string[] {
+  const shared = Object.entries(sharedTables).filter(([, names]) => names.includes(usage.split(" ")[1] ?? ""));
+  return [`\`${usage}\``, ...shared.map(([heading]) => heading)];
+}
+
 describe("docs/commands.md", () => {
+  it.each(Object.entries(helpGroups))("has the help's group %s", (title, rows) => {
+    const section = page.text.split(/^## /m).find((text) => text.startsWith(`${title}\n`)) ?? "";
+    const names = [...section.matchAll(/^### `baton ([\w-]+)/gm)].map(([, name]) => name);
+    expect([...new Set(names)].join(", ")).toBe(Object.keys(rows).join(", "));
+  });
+
   it("has a heading for every command, and no other", () => {
     expect(headings.toSorted()).toEqual(commands.map(([usage]) => usage).toSorted());
   });
@@ -48,7 +68,7 @@ describe("docs/commands.md", () => {
 
   it.each(commands)("has a row for every option of %s, with choices and default", (usage, command) => {
     const own = command.options.filter(({ flags }) => !commonFlags.includes(flags));
-    const rows = new Map(rowsBelow(page, `\`${usage}\``).map(([flags, meaning = ""]) => [codeIn(flags), meaning]));
+    const rows = new Map(tablesOf(usage).flatMap((heading) => rowsBelow(page, heading)).map(([flags, meaning = ""]) => [codeIn(flags), meaning]));
     expect([...rows.keys()].toSorted()).toEqual(own.map(({ flags }) => flags).toSorted());
     for (const option of own)
       for (const value of valuesOf(option)) expect(rows.get(option.flags), option.flags).toContain(`\`${value}\``);
