@@ -11,6 +11,7 @@ it("closes idle connections, spreads the cut, and reports what the clients saw",
     lan.run(host, "env", `BATON_DIRECTORY=${lan.directory(host)}`, "bin/baton", ...args);
   const json = async (host: string, ...args: string[]) => JSON.parse((await baton(host, ...args, "--json")).stdout);
   const history = (host: string) => expect.poll(() => json(host, "floating", "history"), patiently);
+  const status = (host: string) => expect.poll(() => json(host, "status"), patiently);
   lan.move("lb1");
   await Promise.all([lan.install(), lan.serve("lb1")]);
   const client = lan.client("far");
@@ -25,6 +26,7 @@ it("closes idle connections, spreads the cut, and reports what the clients saw",
   const flow = expect.objectContaining({ protocol: "tcp", peer: lan.at(2, 2), state: "open" });
   expect(await json("lb1", "flows", lan.address)).toEqual(Array(28).fill(flow));
   expect(await json("lb1", "status")).toMatchObject({ health: "healthy", floating: [{ connectionsHere: 28 }] });
+  await status("lb2").toMatchObject({ health: "healthy" });
   expect(await baton("lb2", "flows", lan.address)).toMatchObject({
     code: 1,
     stderr: expect.stringContaining("10.0.1.11 may have further"),
@@ -47,4 +49,10 @@ it("closes idle connections, spreads the cut, and reports what the clients saw",
   expect((await lan.floating("lb1", "wait")).stdout).toMatch(/to 10.0.1.12 .*: 3 connections kept, 25 cut, 0 let go/);
   expect((await lan.floating("lb1", "history")).stdout).toMatch(/this host +10\.0\.1\.12 +3 +25 +0 +ended after/);
   await history("lb2").toMatchObject([{ state: "arrived", peer: lan.own("lb1"), letGo: 0 }]);
+
+  lan.sh("lb2", `ip address del ${lan.address}/32 dev eth0`);
+  await status("lb2").toMatchObject({
+    health: "degraded",
+    findings: expect.arrayContaining([expect.objectContaining({ id: "floating-unheld" })]),
+  });
 });

@@ -68,7 +68,11 @@ describe("docs/commands.md", () => {
 
   it.each(commands)("has a row for every option of %s, with choices and default", (usage, command) => {
     const own = command.options.filter(({ flags }) => !commonFlags.includes(flags));
-    const rows = new Map(tablesOf(usage).flatMap((heading) => rowsBelow(page, heading)).map(([flags, meaning = ""]) => [codeIn(flags), meaning]));
+    const rows = new Map(
+      tablesOf(usage)
+        .flatMap((heading) => rowsBelow(page, heading))
+        .map(([flags, meaning = ""]) => [codeIn(flags), meaning]),
+    );
     expect([...rows.keys()].toSorted()).toEqual(own.map(({ flags }) => flags).toSorted());
     for (const option of own)
       for (const value of valuesOf(option)) expect(rows.get(option.flags), option.flags).toContain(`\`${value}\``);

@@ -311,7 +311,7 @@ describe("baton remaps", () => {
     const ended = await watching.ended;
     expect(ended.code).toBe(130);
     expect(ended.err).toBe("Stopped watching. The remap continues; to watch it again: baton remaps watch r1\n");
-    expect(setup.cluster.asked.map(({ method }) => method)).toEqual(["watchRemap"]);
+    expect(setup.cluster.asked.map(({ method }) => method)).toEqual(["listRemaps", "listRemaps", "watchRemap"]);
   });
 
   it("continues to watch when its coordinator stops", async () => {

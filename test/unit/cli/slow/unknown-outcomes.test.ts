@@ -8,11 +8,12 @@ import type { ErrorCode } from "../../../../src/core/api/error.ts";
 import type { Remap } from "../../../../src/core/api/remap.ts";
 import type { Result } from "../../../../src/core/api/result.ts";
 import { fakeRemapService, socketDirectory } from "../../cluster/rpc/fake-remaps.ts";
-import { freshRemap } from "../../cluster/rpc/remap-samples.ts";
+import { freshRemap as sample } from "../../cluster/rpc/remap-samples.ts";
 import { baton, type Ran } from "../baton.ts";
 
 type Answer = ErrorCode | Remap | readonly Remap[];
 
+const freshRemap: Remap = { ...sample, id: "rmwtn347e-2c28e18215" };
 const { id, address, source, target, generation, policy } = freshRemap;
 const lost: readonly Answer[] = ["STORE_UNAVAILABLE", "WRONG_PHASE"];
 const completed: Remap = { ...freshRemap, phase: "completed", outcome: "completed" };
