@@ -203,7 +203,7 @@ function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Readin
   );
   const ageMs = now.atMs - jam.first.atMs;
   const lossy =
-    candidates.find(({ place }) => (leaks[place]?.sinceMs ?? last.atMs) < last.atMs) ??
+    candidates.find(({ place }) => explainsJam(leaks[place], jam, last)) ??
     candidates.find((section) => losesSome(section, jam, last, now));
   if (lossy !== undefined) return lossy.place;
   if (ageMs < confirmMs.leak && candidates.some((section) => mayLose(section, jam, now))) return undefined;
@@ -214,9 +214,14 @@ function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Readin
   // The holder may report a packet later than the source reports its answer.
   const isHeard = unheard < stalled * (1 - passingShare);
   if (isHeard && !arrive && grownPackets("back", jam.first, last) === 0) return undefined;
-  // Some sockets have heard their clients since they stalled, and the clients' next retransmissions are due.
-  if (isHeard && !arrive && unheard > 0 && ageMs < retransmitsWithinMs) return undefined;
+  // Sockets and counters disagree: the clients' next retransmissions are due, or the next sample is.
+  if (isHeard !== arrive && unheard > 0 && ageMs < retransmitsWithinMs) return undefined;
   return isHeard && arrive ? "back-to-clients" : "from-clients";
+}
+
+/** A single reading before the jam may have the last packets that passed, if one host always reports later than the other. */
+function explainsJam(leak: Leak | undefined, { first }: Jam, last: Reading): boolean {
+  return leak !== undefined && leak.sinceMs < last.atMs && (leak.readings > 1 || leak.lastMs >= first.atMs);
 }
 
 /** It takes another reading to tell a loss from a late report. */

@@ -73,6 +73,17 @@ describe("the judgement of a drain (R20)", () => {
     expect(changes(verdicts(all))).toEqual([undefined, "back-to-clients"]);
   });
 
+  it("does not blame the way between the hosts for the last packets, which the source has reported late", () => {
+    const lagging: Second[] = [{ on: passing, back: [0, 0, 50, 50] }, healthy, { on: passing, back: [50, 50, 0, 0] }];
+    const all = [...lagging, ...times(5, { on: passing, stalled: 20 })];
+    expect(changes(verdicts(all))).toEqual([undefined, "back-in-source"]);
+  });
+
+  it("waits for a newer sample if packets arrive that no socket has heard", () => {
+    const all = [20, 20, 20, 20, 10].map((unheard) => ({ on: passing, back: passing, stalled: 20, unheard }));
+    expect(changes(verdicts(all))).toEqual([undefined, "back-to-clients"]);
+  });
+
   const unheard = (stalled: number): Second => ({ back: passing, stalled, unheard: stalled });
 
   it.each<[string, readonly Second[]]>([
