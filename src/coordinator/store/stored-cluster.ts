@@ -3,7 +3,7 @@
  *
  * Every coordinator keeps it, so a takeover reads nothing again. Each value is decoded once, when it arrives, except
  * records of remaps, of which a leader needs only the newest. A value that can't be read does not stop a follower; a
- * leader refuses to take over because of it.
+ * leader refuses to take over because of it, for as long as the value has an effect.
  */
 import type { KvChange } from "../../cluster/bus/kv.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
@@ -26,6 +26,7 @@ import {
   decodeInventoryEntry,
   decodeLease,
   decodeRemap,
+  type Envelope,
   type History,
   inventoryKey,
   isOwnKey,
@@ -41,6 +42,7 @@ import {
 import { type RecoveredPositions, StoredPositions } from "./stored-positions.ts";
 import { StoredRestores } from "./stored-restores.ts";
 import { endedEvacuationsMax, endedRemapsMax, type StoredStep, StoredSteps } from "./stored-steps.ts";
+import { subjectOfUnknown } from "./unknown-settings.ts";
 
 /** Number of newest leases that are kept. If a node's state is from an older term, the store can't explain it. */
 const leasesKept = 1_000;
@@ -185,19 +187,15 @@ export class StoredCluster {
 
   #putRecord(key: string, data: Uint8Array): string {
     const [kind, name = "", step = ""] = key.split(".");
-    const { writer, value, audit, group, write } = readEnvelope(key, data);
+    const envelope = readEnvelope(key, data);
+    const { writer, value, audit, group, write } = envelope;
     const term = termOfWriter(writer);
     const isLate = term > 0n && term < this.#writerTerm;
     if (term > this.#writerTerm) this.#writerTerm = term;
     if (audit !== undefined) this.#putAudit(key, audit);
     if (kind === "accepted") this.#putAccepted(BigInt(name));
     if (kind === "history") this.#positions.putHistory(key, BigInt(name), Number(step), decodeHistory(key, value));
-    if (kind === "inventory") {
-      const entry = decodeInventoryEntry(key, value);
-      this.#putEntry(Number(name), entry);
-      if (entry.kind === "address-set") this.#positions.putWrite(entry.record.address, writer, write);
-      if (entry.kind === "address-removed") this.#positions.putWrite(entry.address, writer, write);
-    }
+    if (kind === "inventory") this.#putEntry(key, Number(name), envelope);
     // A copy: the value is a part of everything that was received with it.
     const stepped = () => ({ key, id: name, step: Number(step), data: Uint8Array.from(data) });
     if (kind === "evacuation" && Number(step) >= 1) {
@@ -223,17 +221,18 @@ export class StoredCluster {
     while (this.#remaps.prune(prunedAtOnce)) yield;
     const remaps: RemapRecord[] = [];
     const first = { groups: new Map<string, readonly string[]>(), late: new Set<string>() };
-    for (const { key, id, group, late, data } of [...this.#remaps.values]) {
+    for (const stored of [...this.#remaps.values]) {
+      const { key, id, group, late, data, ended } = stored;
       if (group !== undefined) first.groups.set(id, group);
       if (late) first.late.add(id);
-      remaps.push(decodeRemap(key, data));
+      remaps.push(decodeRemap(key, data, ended && !this.#describesRelay(stored)));
       yield;
     }
     remaps.sort((a, b) => (a.phaseAtMs.preparing ?? 0) - (b.phaseAtMs.preparing ?? 0));
     yield;
     const evacuations: EvacuationRecord[] = [];
-    for (const { key, data } of [...this.#evacuations.values]) {
-      evacuations.push(decodeEvacuation(key, data));
+    for (const { key, data, ended } of [...this.#evacuations.values]) {
+      evacuations.push(decodeEvacuation(key, data, ended));
       yield;
     }
     evacuations.sort((a, b) => a.startedAtMs - b.startedAtMs);
@@ -248,10 +247,13 @@ export class StoredCluster {
    * An ended remap is needed while it describes the relay of its address. It is also needed while the store keeps an earlier
    * record of it, because the remap would seem to be at that step.
    */
-  #isNeeded({ id, subject, steeredGeneration }: StoredStep): boolean {
+  #isNeeded(stored: StoredStep): boolean {
+    return this.#describesRelay(stored) || this.#isKeptForAudit(stored.id);
+  }
+
+  #describesRelay({ subject, steeredGeneration }: StoredStep): boolean {
     const mapped = this.#inventory.addresses.get(subject as IpAddress);
-    if (mapped !== undefined && String(mapped.generation) === steeredGeneration) return true;
-    return this.#isKeptForAudit(id);
+    return mapped !== undefined && String(mapped.generation) === steeredGeneration;
   }
 
   #putLease(term: bigint, value: Uint8Array): void {
@@ -270,20 +272,33 @@ export class StoredCluster {
     if (known > 0n) this.#obsolete.add(acceptedKey(known > term ? term : known));
   }
 
-  /** Of several entries about the same subject the one with the highest number is valid, in whatever order they come. */
-  #putEntry(n: number, entry: InventoryEntry): void {
-    const subject = subjectOf(entry);
-    const known = this.#entries.get(subject);
-    this.#lastEntry = Math.max(this.#lastEntry, n);
-    if (known === undefined || known <= n) {
-      this.#entries.set(subject, n);
-      applyEntry(this.#inventory, entry);
-      if (entry.kind === "node-removed") this.#removedNodes.add(entry.name);
+  #putEntry(key: string, n: number, { value, writer, write }: Envelope): void {
+    let entry: InventoryEntry;
+    try {
+      entry = decodeInventoryEntry(key, value);
+    } catch (error) {
+      const subject = subjectOfUnknown(value);
+      if (subject === undefined || this.#noteEntry(n, subject)) throw error;
+      return;
     }
-    if (known !== undefined && known !== n) this.#replaced.push(Math.min(known, n));
+    if (entry.kind === "address-set") this.#positions.putWrite(entry.record.address, writer, write);
+    if (entry.kind === "address-removed") this.#positions.putWrite(entry.address, writer, write);
+    if (!this.#noteEntry(n, subjectOf(entry))) return;
+    applyEntry(this.#inventory, entry);
+    if (entry.kind === "node-removed") this.#removedNodes.add(entry.name);
+  }
+
+  /** Reports whether the entry is valid: that with the highest number among those of its subject, in whatever order they come. */
+  #noteEntry(n: number, subject: string): boolean {
+    const known = this.#entries.get(subject) ?? n;
+    this.#lastEntry = Math.max(this.#lastEntry, n);
+    this.#entries.set(subject, Math.max(known, n));
+    if (known < n) this.#faults.delete(inventoryKey(known));
+    if (known !== n) this.#replaced.push(Math.min(known, n));
     const kept = this.#replaced.findIndex((replaced) => replaced + entriesKept >= this.#lastEntry);
     const old = this.#replaced.splice(0, kept < 0 ? this.#replaced.length : kept);
     for (const replaced of old) this.#discard(inventoryKey(replaced));
+    return known <= n;
   }
 
   #putAudit(key: string, audit: StoredAudit): void {

@@ -25,6 +25,7 @@ import type { StoredAudit } from "../dependencies.ts";
 import { compatibleRemap } from "./compatible-remap.ts";
 import { withEarlierPolicy } from "./later-settings.ts";
 import type { StoredStep } from "./stored-steps.ts";
+import { withoutUnknown } from "./unknown-settings.ts";
 
 const address = z.string().transform((text, context): IpAddress => {
   const parsed = parseIpAddress(text);
@@ -361,9 +362,10 @@ export function decodeLease(key: string, data: Uint8Array): Lease {
   return readable(key, () => lease.parse(readEnvelope(key, data).value));
 }
 
-export function decodeRemap(key: string, data: Uint8Array): RemapRecord {
+/** `isHistory`: the record decides nothing any more, so settings of later versions are left out. */
+export function decodeRemap(key: string, data: Uint8Array, isHistory = false): RemapRecord {
   const { value, warnings, returned, sourceRetiring } = readEnvelope(key, data);
-  const record = withRetirementInDrain(readable(key, () => remapRecord.parse(value)));
+  const record = withRetirementInDrain(readable(key, () => parse(remapRecord, value, isHistory)));
   return {
     ...record,
     ...(warnings && { warnings }),
@@ -372,8 +374,8 @@ export function decodeRemap(key: string, data: Uint8Array): RemapRecord {
   };
 }
 
-export function decodeEvacuation(key: string, data: Uint8Array): EvacuationRecord {
-  return readable(key, () => evacuationRecord.parse(readEnvelope(key, data).value));
+export function decodeEvacuation(key: string, data: Uint8Array, isHistory = false): EvacuationRecord {
+  return readable(key, () => parse(evacuationRecord, readEnvelope(key, data).value, isHistory));
 }
 
 export function decodeInventoryEntry(key: string, value: unknown): InventoryEntry {
@@ -404,6 +406,10 @@ export function outlineOfRemap(value: unknown): Pick<StoredStep, "subject" | "en
 export function outlineOfEvacuation(value: unknown): Pick<StoredStep, "subject" | "ended"> {
   const record = value as Partial<EvacuationRecord> | null;
   return { subject: String(record?.id), ended: record?.phase !== undefined && !isOpen({ phase: record.phase }) };
+}
+
+function parse<T>(schema: z.ZodType<T>, value: unknown, isHistory: boolean): T {
+  return schema.safeParse(value).data ?? schema.parse(isHistory ? withoutUnknown(schema, value) : value);
 }
 
 function readable<T>(key: string, read: () => T): T {

@@ -3,6 +3,7 @@ import {
   acceptedKey,
   encodeEntry,
   encodeRemap,
+  evacuationKey,
   inventoryKey,
   leaseKey,
   remapKey,
@@ -10,7 +11,7 @@ import {
 } from "../../../src/coordinator/store/stored.ts";
 import { type Recovered, StoredCluster } from "../../../src/coordinator/store/stored-cluster.ts";
 import { endedRemapsMax } from "../../../src/coordinator/store/stored-steps.ts";
-import type { ReturnPath } from "../../../src/core/api/policy.ts";
+import { defaultPolicy, type ReturnPath } from "../../../src/core/api/policy.ts";
 import type { RemapRecord } from "../../../src/core/remap/record.ts";
 import { FakeCluster, ip, publicA, publicB } from "../../support/fake-cluster.ts";
 
@@ -199,5 +200,47 @@ describe("the coordinators' store", () => {
     // New keys are numbered from these.
     expect(recover(left).lastEntry).toBe(1_100);
     expect(left.has(leaseKey(900_000n))).toBe(true);
+  });
+});
+
+describe("a setting of a later version (F15)", () => {
+  const settings = (at: typeof publicA, values: object) =>
+    encodeEntry({ kind: "address-settings", address: at, settings: values }, "w");
+  const later = { colour: "red", channel: "pigeon", checks: ["smell:80", "taste:80"] };
+
+  it("stops a leader until an entry about the same address replaces it, whatever the order of reading", () => {
+    const entries = [settings(publicA, { colour: "red" }), settings(publicB, {}), settings(publicA, { group: "web" })];
+    const keyed = entries.map((data, index) => [inventoryKey(index + 1), data] as const);
+    for (const order of [keyed, keyed.toReversed()]) {
+      expect([...recover(new Map(order)).inventory.settings]).toEqual([[publicA, { group: "web" }]]);
+      expect(() => recover(new Map(order.filter(([key]) => key !== "inventory.3")))).toThrow(/inventory\.1.*colour/);
+    }
+    expect(() => recover(new Map([[inventoryKey(4), settings(publicA, later)], ...keyed]))).toThrow(/inventory\.4/);
+  });
+
+  it("stops a leader until its remap has ended, and while its relay exists", async () => {
+    const records = await everyRecord("channel");
+    const [open, ended] = [records[0] ?? expect.fail(), records.at(-1) ?? expect.fail()];
+    const recoverWith = (record: RemapRecord, more: object = {}) => {
+      const data = encodeEntry({ ...record, shade: 1, policy: { ...record.policy, ...later, ...more } }, "w");
+      return recover(
+        new Map([
+          [remapKey(record.id, record.step), data],
+          [inventoryKey(1), address(publicA, record.generation)],
+        ]),
+      );
+    };
+    expect(() => recoverWith(open)).toThrow(/colour/);
+    expect(() => recoverWith(ended, { steer: "source" })).toThrow(/colour/);
+    expect(recoverWith(ended).remaps).toEqual([ended]);
+  });
+
+  it("stops a leader until its evacuation has ended", () => {
+    const record = { id: "e", step: 1, storedAtMs: 0, startedAtMs: 0, idempotencyKey: "", source: "vm-a" };
+    const more = { requestedBy: "", parallel: 1, moves: [], policy: { ...defaultPolicy, ...later } };
+    const recoverIn = (phase: string) =>
+      recover(new Map([[evacuationKey("e", 1), encodeEntry({ ...record, ...more, phase }, "w")]]));
+    expect(() => recoverIn("moving")).toThrow(/colour/);
+    expect(recoverIn("completed").evacuations.map(({ policy }) => policy)).toEqual([defaultPolicy]);
   });
 });
