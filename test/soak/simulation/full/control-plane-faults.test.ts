@@ -46,8 +46,8 @@ const knownFaults: readonly KnownFault[] = [
   {
     fault: "orders from a store that has lost writes in a power cut",
     file: "src/coordinator/election/term-history.ts",
-    from: "return mark.writes <= (this.#marks.get(markKey(mark))?.writes ?? (hasLease ? 0 : -1));",
-    to: "return hasLease || this.#marks.has(markKey(mark));",
+    from: "return position.writes <= (this.#positions.get(leaseKeyOf(position))?.writes ?? (hasLease ? 0 : -1));",
+    to: "return hasLease || this.#positions.has(leaseKeyOf(position));",
     shows: /^(F7|D1)/,
   },
   {
