@@ -37,6 +37,9 @@ describe(`Debian ${release.version}`, () => {
     system = await systemUnderTest();
   });
 
+  describe("at both ends of a tunnel", atBothEnds);
+  // Other tests show restarts, firewalls, reboots and the units on this machine's kernel.
+  if (!isFull) return;
   describe("as instance", () => {
     useLab("vm-b");
     beforeAll(() => lab.startInstance("vm-b"));
@@ -44,9 +47,7 @@ describe(`Debian ${release.version}`, () => {
     describe("at the source", asSource);
   });
   describe("as gateway", asGateway);
-  describe("at both ends of a tunnel", atBothEnds);
-  // The parts docs and packages show the same with systemd, on this machine's kernel.
-  if (isFull) describe("alone", () => alone(release.kernel));
+  describe("alone", () => alone(release.kernel));
 });
 
 /** The lab of the suite that is running. */

@@ -4,6 +4,7 @@ import type { Visit } from "../../../services/lab/traffic/protocol.ts";
 import { hasEnded } from "../../../src/core/api/goal.ts";
 import { until } from "../../system/lab-fixture.ts";
 import { OperatedLab } from "../../system/operated-lab.ts";
+import { inFull } from "../extent.ts";
 
 const connections = 10_000;
 /** With so many, chance alone moves a share of 50 % by more than 3 points once in a million runs. */
@@ -75,7 +76,7 @@ it("a ramp from 0 to 100 % and back breaks no connection, and keeps the ordered 
 });
 
 it.each([
-  { edge: "lan", family: "ipv4" },
+  ...inFull({ edge: "lan", family: "ipv4" }),
   { edge: "lan", family: "ipv6" },
   { edge: "bgp", family: "ipv4" },
   { edge: "cloud", family: "ipv4" },

@@ -9,6 +9,7 @@ import { LiveTraffic, runLiveSuite } from "../../system/edges/live-suite.ts";
 import { holderAt, provider, usualKnobs } from "../../system/edges/provider.ts";
 import { rehearsed } from "../../system/edges/rehearsed.ts";
 import { LabFixture, until } from "../../system/lab-fixture.ts";
+import { inFull } from "../extent.ts";
 
 const [elastic, floating, secondary] = ["203.0.113.10", "203.0.113.11", "10.77.0.100"];
 const waiting = { timeout: 120_000, interval: 1_000 };
@@ -90,12 +91,10 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
   });
 
   it.each([
-    ["gap", "drop"],
+    ...inFull(["gap", "drop"], ["split", "drop"], ["clean", "alias"]),
     ["in-first", "drop"],
     ["out-first", "drop"],
-    ["split", "drop"],
     ["flap", "drop"],
-    ["clean", "alias"],
     ["split", "alias"],
     ["clean", "snat"],
   ] as const)(

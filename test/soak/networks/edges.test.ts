@@ -5,10 +5,8 @@ import { kernelState } from "../../system/kernel-state.ts";
 import { LabFixture } from "../../system/lab-fixture.ts";
 import { inFull } from "../extent.ts";
 
-const families = ["ipv4", "ipv6"] as const;
-
 describe("edge lan", { timeout: 900_000 }, () => {
-  it.each(families)(
+  it.each(["ipv4", ...inFull("ipv6")] as const)(
     "keeps the connections of a neighbour, of a routed client and of an instance, in %s (X1, X2)",
     async (family) => {
       await using fixture = await LabFixture.start("edge-lan", { edge: "lan", hosts: "real", instances: 3, family });

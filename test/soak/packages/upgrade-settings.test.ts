@@ -1,5 +1,6 @@
 /** A secure cluster of the last release, with every kind of setting, under live connections. Each test continues the one before. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { repositoryRoot } from "../../check/files.ts";
 import { type Checkout, unpackCheckout } from "../../support/checkout.ts";
 import { endDrain, expectHistory, type Stream, storedAt } from "../../system/secure/grown-cluster.ts";
 import { backUp, restore, untilConnected, untilListed } from "../../system/secure/restoring.ts";
@@ -28,7 +29,8 @@ let ramp: Listed;
 let backup: string;
 let history: Record<string, Stream>;
 
-const baton = <T>(...args: string[]): Promise<T> => cluster.eventually<T>("c1", args);
+/** This version's command line, whichever version the coordinator has. */
+const baton = <T>(...args: string[]): Promise<T> => cluster.eventually<T>("c1", args, { checkout: repositoryRoot });
 
 async function expectConnections(): Promise<void> {
   for (const address of [first, second, ramped]) await cluster.expectAlive(address, "vm-a");
@@ -57,6 +59,7 @@ beforeAll(async () => {
   released = await unpackCheckout("6a57899");
   cluster = await TypedCluster.create({ name: "baton-t-settings", edge: "lan", checkout: released.root });
   const { joins } = await cluster.init("c1", ["--agents", instances.join()]);
+  await baton("nodes");
   await Promise.all(joins.map(({ name, command }) => cluster.join(name, command)));
   for (const address of [first, second, ramped]) {
     await baton("addresses", "add", address, "--instance", "vm-a", "--edge", "lan");

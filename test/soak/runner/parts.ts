@@ -37,7 +37,7 @@ export const parts: readonly Part[] = [
     about: "floating and LAN addresses on Debian 13; only by name, or with --full",
     project: "soak",
     paths: ["test/soak/debian/debian-{floating,floating-tunnels,shutdown,lan}.test.ts"],
-    fullPaths: ["test/soak/debian/debian{,-bonds,-table}.test.ts"],
+    fullPaths: ["test/soak/debian/{debian,debian-bonds,full/debian-table}.test.ts"],
     environment: { DEBIAN_VERSION: "13" },
     lock: "qemu",
     isOptional: true,

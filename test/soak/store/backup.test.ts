@@ -27,6 +27,7 @@ import {
   untilTrusting,
 } from "../../system/secure/restoring.ts";
 import { TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
+import { isFull } from "../extent.ts";
 
 const name = "baton-t-restore";
 const dayMs = 86_400_000;
@@ -291,14 +292,16 @@ describe("a restore", { timeout: 900_000 }, () => {
     expect(await history(0)).toBe(last);
   });
 
-  it("takes a cluster that version 0.2.0 has made and still runs", async () => {
-    using released = await unpackCheckout("dc4d7ca");
-    await using cluster = await TypedCluster.create({ name, instances: 3, checkout: released.root });
-    await startSecure(cluster);
-    cluster.defaults = {};
-    const file = await backUp(cluster, "c1");
-    await cluster.replace("c1");
-    await restore(cluster, "c1", file);
-    await expectWorking(cluster, "c1");
-  });
+  // test/soak/packages/upgrade-settings.test.ts restores the last release.
+  if (isFull)
+    it("takes a cluster that version 0.2.0 has made and still runs", async () => {
+      using released = await unpackCheckout("dc4d7ca");
+      await using cluster = await TypedCluster.create({ name, instances: 3, checkout: released.root });
+      await startSecure(cluster);
+      cluster.defaults = {};
+      const file = await backUp(cluster, "c1");
+      await cluster.replace("c1");
+      await restore(cluster, "c1", file);
+      await expectWorking(cluster, "c1");
+    });
 });

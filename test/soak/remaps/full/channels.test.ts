@@ -6,11 +6,11 @@
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { fabricPrefixes } from "../../../services/lab/addresses.ts";
-import { readCardWatch, startCardWatch } from "../../../services/lab/demo/watch.ts";
-import type { Client } from "../../../services/lab/traffic/driver.ts";
-import { none } from "../../support/none.ts";
-import { LabFixture, until } from "../../system/lab-fixture.ts";
+import { fabricPrefixes } from "../../../../services/lab/addresses.ts";
+import { readCardWatch, startCardWatch } from "../../../../services/lab/demo/watch.ts";
+import type { Client } from "../../../../services/lab/traffic/driver.ts";
+import { none } from "../../../support/none.ts";
+import { LabFixture, until } from "../../../system/lab-fixture.ts";
 
 const connections = 20;
 const progressMs = 30_000;

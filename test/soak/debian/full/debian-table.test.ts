@@ -1,11 +1,11 @@
 /** A small connection table on the kernel of Debian, in QEMU. The size of the table can't be set in a namespace. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { publicAddress } from "../../system/lab-fixture.ts";
-import { agentMetric, readTable } from "../../system/tracking/table.ts";
-import { explainFailures } from "./journal.ts";
-import { eventually, LabMachine } from "./lab-machine.ts";
-import { stepMs } from "./machine.ts";
-import { systemUnderTest } from "./system.ts";
+import { publicAddress } from "../../../system/lab-fixture.ts";
+import { agentMetric, readTable } from "../../../system/tracking/table.ts";
+import { explainFailures } from "../journal.ts";
+import { eventually, LabMachine } from "../lab-machine.ts";
+import { stepMs } from "../machine.ts";
+import { systemUnderTest } from "../system.ts";
 
 vi.setConfig({ testTimeout: 2 * stepMs, hookTimeout: 3 * stepMs });
 const entriesMax = 1_024;
