@@ -20,7 +20,7 @@ type TunnelPath = PeerPath & { readonly tunnel: Tunnel };
 const mainTable = 254;
 export const secretCharactersMin = 32;
 /** Each source port takes an entry in a host's connection tracking. */
-const sourcePorts = { from: 61_000, to: 61_064 } as const;
+export const sourcePorts = { from: 61_000, to: 61_064 } as const;
 
 /**
  * Changes nothing if the tunnel is complete.

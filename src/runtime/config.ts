@@ -89,7 +89,7 @@ function parseTolerantly<T>(schema: z.ZodType<T>, settings: unknown) {
   return changed ? schema.safeParse(settings, { reportInput: true }) : result;
 }
 
-const truthWords: ReadonlyMap<string, boolean> = new Map([
+export const truthWords: ReadonlyMap<string, boolean> = new Map([
   ...["true", "yes", "on"].map((word) => [word, true] as const),
   ...["false", "no", "off"].map((word) => [word, false] as const),
 ]);

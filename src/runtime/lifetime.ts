@@ -4,7 +4,12 @@ import { isAbort } from "./retry.ts";
 import { ServiceError } from "./service-error.ts";
 
 /** Time from the first SIGTERM or SIGINT until the process is forced to exit. */
-const graceMs = 10_000;
+let graceMs = 10_000;
+
+/** For a service whose work begins with the signal to stop. */
+export function extendGrace(moreMs: number): void {
+  graceMs += moreMs;
+}
 
 /**
  * Runs a service until it ends or the process is told to stop.

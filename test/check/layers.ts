@@ -34,6 +34,8 @@ export const folderOrder = [
   "src/host/proof",
   "src/host/rehearsal",
   "src/floating",
+  "src/balanced",
+  "src/kubernetes",
   "src/cluster/gossip",
   "src/cluster/authority",
   "src/cluster/gossip/io",

@@ -14,6 +14,7 @@ import { readHostNetwork } from "../../../src/floating/peers.ts";
 import { searchDatabases } from "../../../src/host/databases/search.ts";
 import type { ChannelSettings, FloatingAddress, PeerPath } from "../../../src/host/dataplane/floating/layout.ts";
 import { tunnelTraffic } from "../../../src/host/dataplane/floating/tunnel.ts";
+import { isProxied } from "../../../src/kubernetes/kube-proxy.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { hostFiles, prepareFiles } from "../setup/host-files.ts";
@@ -37,6 +38,13 @@ export async function add(shell: Shell, address: IpAddress | undefined, options:
   using census = new Census();
   const [host, known] = [readHostNetwork(census.routes), config ? [...config.floating, ...config.served] : []];
   const wanted = await findWanted(address, options, { terminal, host, known });
+  const proxied = wanted.find((each) => isProxied(census.netfilter, host.devices, each.address));
+  if (proxied !== undefined)
+    throw new CommandFailed(
+      exitCodes.refused,
+      `kube-proxy serves ${proxied.address}, so its Service would break if the address floated`,
+      "install baton's Helm chart instead: see docs/kubernetes.md",
+    );
   const databases = searchDatabases(census);
   const choices = wanted.map((each) => choosePorts(entryFor(each, known, host, options), options, databases));
   const [entries, notes] = [choices.map(({ entry }) => entry), [...new Set(choices.flatMap((each) => each.notes))]];

@@ -4,9 +4,11 @@ import { KernelError } from "./kernel-error.ts";
 
 const bits = { CAP_NET_ADMIN: 12n, CAP_NET_RAW: 13n } as const;
 
+export type Capability = keyof typeof bits;
+
 /** @throws KernelError EPERM that names the missing capabilities */
-export function requireNetworkCapabilities(): void {
-  const missing = missingCapabilities(readFileSync("/proc/self/status", "utf8"));
+export function requireNetworkCapabilities(unneeded?: Capability): void {
+  const missing = missingCapabilities(readFileSync("/proc/self/status", "utf8")).filter((name) => name !== unneeded);
   if (missing.length > 0)
     throw new KernelError("configure this host's network", "EPERM", `missing ${missing.join(", ")}`);
 }

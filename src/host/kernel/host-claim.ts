@@ -3,7 +3,7 @@
  * process manages the host.
  */
 import { ServiceError } from "../../runtime/service-error.ts";
-import { requireNetworkCapabilities } from "./capabilities.ts";
+import { type Capability, requireNetworkCapabilities } from "./capabilities.ts";
 import { lockHost } from "./host-lock.ts";
 import { KernelError } from "./kernel-error.ts";
 
@@ -11,8 +11,8 @@ import { KernelError } from "./kernel-error.ts";
  * @param service name for messages: "agent vm-a"
  * @throws ServiceError, KernelError
  */
-export async function claimHost(service: string): Promise<AsyncDisposable> {
-  requireNetworkCapabilities();
+export async function claimHost(service: string, unneeded?: Capability): Promise<AsyncDisposable> {
+  requireNetworkCapabilities(unneeded);
   const claim = await lockHost(service);
   if (claim.ok) return claim.lock;
   throw new ServiceError(`${claim.holder} already manages this host's kernel: stop it first`, 3);

@@ -8,7 +8,7 @@ import { hops, type ReportFlag, reportFlags, reportPort, roleNumbers, sourcePort
 import { chainOf, copyTo, type FeatureRules, isFin, type RuledPeer, type Scope, withinConnection } from "./scope.ts";
 import type { KernelSet } from "./sets.ts";
 
-const tunnelAnswerMs = 250;
+export const tunnelAnswerMs = 250;
 const messageWindows = `${windows.notice}-${windows.answer}`;
 /** A reader that finds a peer prepared, or finds its role, must also find the wish from the same report. */
 const notedFlags = [

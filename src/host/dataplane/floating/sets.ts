@@ -11,7 +11,7 @@ export const flowsMax = 262_144;
 const dayMs = 86_400_000;
 
 /** The definition of each kind of key, and its fields in a packet from a client. */
-function keysOf({ addressType: address, saddr, daddr }: FamilyWords) {
+export function keysOf({ addressType: address, saddr, daddr }: FamilyWords) {
   const end = `type ${address} . inet_proto . inet_service; size ${flowsMax}`;
   return {
     address: { type: `type ${address}; size 1024`, fields: daddr },
@@ -177,6 +177,8 @@ export type IpvsSet = keyof typeof ipvsSets;
 export type HostSet = keyof typeof hostSets;
 export type PeerSet = keyof typeof peerSets;
 
+export const timeoutOf = (kind: HostSet | PeerSet): number => ({ ...hostSets, ...peerSets })[kind][1];
+
 export const peerSet = (kind: PeerSet, peer: IpAddress): string => `${kind}_${addressKey(peer)}`;
 
 /** The matches and statements of one set. */
@@ -196,7 +198,7 @@ export interface KernelSet {
   lasting(timeoutMs: number): KernelSet;
 }
 
-function kernelSet(name: string, type: string, fields: string, timeoutMs: number): KernelSet {
+export function kernelSet(name: string, type: string, fields: string, timeoutMs: number): KernelSet {
   const element = `@${name} { ${fields} timeout ${timeoutMs}ms }`;
   return {
     name,

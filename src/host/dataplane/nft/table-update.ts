@@ -43,12 +43,17 @@ export function renderUpdate(table: string, content: TableContent, present: Tabl
     ...staleChains.map((name) => `delete chain ${table} ${name}`),
     ...without(present.sets, wanted.sets).map((name) => `delete set ${table} ${name}`),
     ...without(present.counters, wanted.counters).map((name) => `delete counter ${table} ${name}`),
-    ...without(wanted.sets, known.sets).map((name) => `add set ${table} ${name} { ${content.sets.get(name)}; }`),
+    ...without(wanted.sets, known.sets).map((name) => {
+      const definition = content.sets.get(name) ?? "";
+      return `add ${kindOfSet(definition)} ${table} ${name} { ${definition}; }`;
+    }),
     ...without(wanted.counters, known.counters).map((name) => `add counter ${table} ${name}`),
     ...chains.flatMap((chain) => chain.rules.map((rule) => `add rule ${table} ${chain.name} ${rule}`)),
   ];
   return `${lines.join("\n")}\n`;
 }
+
+export const kindOfSet = (definition: string): "map" | "set" => (definition.includes(" : ") ? "map" : "set");
 
 /** These commands also succeed if there is no such table. */
 export function removeTable(table: string): string {

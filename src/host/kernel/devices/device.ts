@@ -1,7 +1,15 @@
 /** Network devices and their addresses: lists them, sets state and MTU, and deletes devices (rtnetlink). */
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { KernelError } from "../kernel-error.ts";
-import { type Attributes, concatBytes, decodeAttributes, textAttribute, viewOf } from "../netlink/attributes.ts";
+import {
+  type Attributes,
+  concatBytes,
+  decodeAttributes,
+  nestedAttribute,
+  textAttribute,
+  u32Attribute,
+  viewOf,
+} from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { addressFromRaw, formatLinkAddress } from "../routing/rtnetlink.ts";
 
@@ -81,6 +89,13 @@ export function hasCarrier(socket: NetlinkSocket, index: number): boolean {
 export function setDeviceUp(socket: NetlinkSocket, name: string, up: boolean): void {
   const { index } = requireDevice(socket, name);
   socket.request(deviceMessage.set, 0, deviceHeader(index, up), `set device ${name} ${up ? "up" : "down"}`);
+}
+
+/** Sets the device's `rp_filter` to 2. That works also in a container, where /proc/sys is read-only. */
+export function loosenReversePathFilter(socket: NetlinkSocket, { index, name }: Device): void {
+  // IFLA_AF_SPEC, AF_INET, IFLA_INET_CONF, IPV4_DEVCONF_RP_FILTER
+  const setting = nestedAttribute(26, nestedAttribute(2, nestedAttribute(1, u32Attribute(8, 2))));
+  socket.request(deviceMessage.set, 0, concatBytes([deviceHeader(index), setting]), `set rp_filter of ${name}`);
 }
 
 /** Returns false if there is no such device. */

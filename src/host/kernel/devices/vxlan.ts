@@ -1,7 +1,7 @@
 /**
- * Point-to-point VXLAN tunnels (RFC 7348).
+ * VXLAN tunnels (RFC 7348).
  *
- * The device does not learn addresses from packets. Its only remote is configured, so forged packets can't redirect the
+ * The device does not learn addresses from packets. Its remotes are configured, so forged packets can't redirect the
  * tunnel.
  */
 import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
@@ -13,7 +13,8 @@ export interface Vxlan extends Tunnel {
   /** 24 bits. */
   readonly vni: number;
   readonly local: IpAddress;
-  readonly remote: IpAddress;
+  /** Without it, the device's forwarding database names a remote for each link-layer address. */
+  readonly remote?: IpAddress;
   /** UDP destination port. */
   readonly port: number;
   /** UDP source ports, without `to`; the ephemeral ones by default. */
@@ -41,7 +42,7 @@ export function vxlanType(wanted: Vxlan): TunnelType {
   const { vni, local, remote, port, sourcePorts, checksum = true } = wanted;
   if (vni < 0 || vni > maxVni) throw new RangeError(`a VNI must be 0 to ${maxVni}, not ${vni}`);
   const ends =
-    familyOf(remote) === 4
+    familyOf(local) === 4
       ? { local: field.local4, remote: field.remote4 }
       : { local: field.local6, remote: field.remote6 };
   return {
@@ -49,7 +50,7 @@ export function vxlanType(wanted: Vxlan): TunnelType {
     data: [
       u32Attribute(field.vni, vni),
       attribute(ends.local, rawAddress(local)),
-      attribute(ends.remote, rawAddress(remote)),
+      ...(remote === undefined ? [] : [attribute(ends.remote, rawAddress(remote))]),
       be16Attribute(field.port, port),
       ...(sourcePorts === undefined ? [] : [attribute(field.sourcePorts, portRange(sourcePorts))]),
       u8Attribute(field.learning, 0),

@@ -8,12 +8,16 @@ import { aboutTable, nftHeaderBytes, nftMessage } from "./nft-message.ts";
 
 export const listField = { set: 2, elements: 3 } as const;
 /** A list has elements, an element has a key and perhaps a timeout, and a key has a value. */
-export const elementField = { element: 1, key: 1, timeout: 4, expiration: 5, value: 1 } as const;
+export const elementField = { element: 1, key: 1, timeout: 4, expiration: 5, expression: 7, value: 1 } as const;
+
+const counterField = { data: 2, packets: 2 } as const;
 
 export interface SetElement {
   readonly key: Uint8Array;
   /** Since it was added or renewed, if it has a timeout of its own. */
   readonly ageMs: number;
+  /** Of its counter, if it has one. */
+  readonly packets: number;
 }
 
 /**
@@ -46,15 +50,22 @@ function elementsOf(payload: Uint8Array): SetElement[] {
     within(listStart, listEnd, elementField.element, (start, end) => {
       let key: Uint8Array | undefined;
       let ageMs = 0;
+      let packets = 0;
       walkAttributes(payload, start, end, (type, from, to) => {
         if (type === elementField.key)
           within(from, to, elementField.value, (keyStart, keyEnd) => {
             key = payload.subarray(keyStart, keyEnd);
           });
+        else if (type === elementField.expression)
+          within(from, to, counterField.data, (dataStart, dataEnd) =>
+            within(dataStart, dataEnd, counterField.packets, (at, until) => {
+              if (until - at === 8) packets = Number(view.getBigUint64(at));
+            }),
+          );
         else if (type === elementField.timeout && to - from === 8) ageMs += Number(view.getBigUint64(from));
         else if (type === elementField.expiration && to - from === 8) ageMs -= Number(view.getBigUint64(from));
       });
-      if (key !== undefined) elements.push({ key, ageMs });
+      if (key !== undefined) elements.push({ key, ageMs, packets });
     }),
   );
   return elements;

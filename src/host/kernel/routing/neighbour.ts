@@ -48,6 +48,8 @@ const state = {
 const permanent = 0x80;
 /** NTF_USE: treat the entry as if a packet needed it. */
 const useFlag = 1;
+/** NTF_SELF and AF_BRIDGE: the entry is in the device's own forwarding database. */
+const [selfFlag, bridgeFamily] = [2, 7];
 const neighbourHeaderBytes = 12;
 
 export function findNeighbour(socket: NetlinkSocket, key: NeighbourKey): FoundNeighbour | undefined {
@@ -104,6 +106,30 @@ export function replaceNeighbour(socket: NetlinkSocket, neighbour: Neighbour): v
     u8Attribute(field.protocol, batonProtocol),
   ]);
   socket.request(message.create, messageFlags.create | messageFlags.replace, payload, `set neighbour ${address}`);
+}
+
+/** Also deletes a permanent entry. */
+export function deleteNeighbour(socket: NetlinkSocket, key: NeighbourKey): void {
+  const payload = concatBytes([header(socket, key, state.none), attribute(field.address, rawAddress(key.address))]);
+  socket.tryRequest(message.remove, 0, payload, `delete neighbour ${key.address}`);
+}
+
+/** Makes a VXLAN device send the frames for a link-layer address to the host with this address. */
+export function addRemote(socket: NetlinkSocket, remote: Neighbour): void {
+  socket.request(message.create, messageFlags.create, aboutRemote(socket, remote), `add remote ${remote.address}`);
+}
+
+/** The unspecified address stands for all remotes of the link-layer address. */
+export function deleteRemote(socket: NetlinkSocket, remote: Neighbour): void {
+  socket.tryRequest(message.remove, 0, aboutRemote(socket, remote), `delete remote ${remote.address}`);
+}
+
+function aboutRemote(socket: NetlinkSocket, remote: Neighbour): Uint8Array {
+  return concatBytes([
+    header(socket, remote, permanent, selfFlag).fill(bridgeFamily, 0, 1),
+    attribute(field.address, rawAddress(remote.address)),
+    attribute(field.linkAddress, parseLinkAddress(remote.linkAddress)),
+  ]);
 }
 
 /** Whether the neighbour has this link-layer address. False if the device is missing. */

@@ -16,9 +16,9 @@ export class PortTaken extends Error {
 }
 
 /** Runs a change of a device for which the kernel binds this UDP port. @throws PortTaken */
-export function bindingUdpPort(port: number, change: () => void): void {
+export function bindingUdpPort<T>(port: number, change: () => T): T {
   try {
-    change();
+    return change();
   } catch (error) {
     throw isInUse(error) ? new PortTaken("UDP", port) : error;
   }

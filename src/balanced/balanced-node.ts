@@ -1,0 +1,170 @@
+/** Keeps a node's kernel in step with the balanced addresses and the peers' claims, and decides the node's own claims. */
+import { addressFamilies, familyOf, type IpAddress } from "../core/flow/address.ts";
+import { type BalancedPort, hopOf, idOf, tunnelDevice } from "../host/dataplane/balanced/layout.ts";
+import { reportPort } from "../host/dataplane/floating/reports.ts";
+import { planTunnel } from "../host/dataplane/floating/tunnel.ts";
+import { deleteDevice, listDevices } from "../host/kernel/devices/device.ts";
+import { addressFamily, KernelSocket, socketType } from "../host/kernel/libc.ts";
+import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
+import { socketAddress } from "../host/kernel/sockets/raw-socket.ts";
+import { type Claimants, type ClaimingNode, chooseClaimants } from "./claimants.ts";
+import { Heartbeats } from "./heartbeats.ts";
+import { addressesInUse, isOnLink, type NodeSettings, outsideDevices } from "./outside.ts";
+import { BalancedTables } from "./tables.ts";
+import { type KeptTunnel, keepTunnel } from "./tunnel.ts";
+
+export interface BalancedSettings extends NodeSettings {
+  /** This node's end of the tunnel. */
+  readonly local: IpAddress;
+  readonly tunnelPort: number;
+}
+
+/** Takes the place of the usual lingering while an address has too many claimants. */
+const crowdedLingerMs = 30_000;
+/** The kernel's clock is coarser than this process's. */
+const clockSlackMs = 50;
+const udpHeadersBytes = 28;
+
+export class BalancedNode implements Disposable {
+  readonly #resources = new DisposableStack();
+  readonly #routes = this.#resources.use(openRouteSocket());
+  readonly #socket = this.#resources.use(new KernelSocket("UDP socket", addressFamily.inet, socketType.datagram, 0));
+  readonly tables: BalancedTables = this.#resources.use(new BalancedTables());
+  readonly heartbeats: Heartbeats = new Heartbeats();
+  readonly claimed = new Set<IpAddress>();
+  readonly #settings: BalancedSettings;
+  addresses: ReadonlySet<IpAddress> = new Set();
+  claimants: Claimants = { asked: new Map(), crowded: new Map() };
+  #ports: readonly BalancedPort[] = [];
+  #peers: readonly ClaimingNode[] = [];
+  /** The addresses whose connections from before the rules were looked for. */
+  #surveyed: ReadonlySet<IpAddress> = new Set();
+  #tunnel: (KeptTunnel & { readonly wanted: string }) | undefined;
+  #heartbeat = new Uint8Array();
+  #beatMs = 0;
+  #isKeeping = false;
+  #isStale = false;
+
+  constructor(settings: BalancedSettings) {
+    this.#settings = settings;
+  }
+
+  set(ports: readonly BalancedPort[], peers: readonly ClaimingNode[]): void {
+    [this.#ports, this.#peers, this.#isStale] = [ports, peers, true];
+    this.addresses = new Set(ports.map(({ address }) => address));
+    for (const address of this.claimed) if (!this.addresses.has(address)) this.claimed.delete(address);
+    const dead = this.tables.peerIds("dead");
+    this.heartbeats.setPeers(new Set(peers.map(({ address }) => address)), (peer) => dead.has(idOf(peer)));
+  }
+
+  /** Claims the addresses of new connections, and writes what has changed. Returns whether it wrote. @throws Error */
+  update(): boolean {
+    this.#claim(this.tables.addresses("unclaimed"));
+    if (!this.#isStale) return false;
+    this.#write();
+    this.#isStale = false;
+    return true;
+  }
+
+  /** Tests some peers and this node's rules. Returns the peers that have just died. */
+  beat(): readonly IpAddress[] {
+    const answered = this.tables.peerIds("beating", performance.now() - this.#beatMs + clockSlackMs);
+    const { died, back, next } = this.heartbeats.round((peer) => answered.has(idOf(peer)));
+    // The kernel would otherwise skip the peer for the first packet of the next move.
+    if (back.length > 0) this.tables.flush("unanswered", "missed");
+    const isKeeping = this.tables.elements("keeping").length > 0;
+    if (died.length + back.length > 0 || isKeeping !== this.#isKeeping || this.tables.isDamaged()) this.#isStale = true;
+    [this.#beatMs, this.#isKeeping] = [performance.now(), isKeeping];
+    for (const number of next.flatMap((peer) => this.#tunnel?.numbers.get(peer) ?? [])) {
+      const to = socketAddress(hopOf(4, number, "probe"));
+      to.set([0, reportPort], 2);
+      this.#socket.send(this.#heartbeat, to);
+    }
+    // This node's own end may be the cause.
+    if (died.length > 0) this.#tunnel = undefined;
+    return died;
+  }
+
+  /** Claims the addresses that had connections before the rules knew them. Call it after {@link update}. */
+  async survey(signal: AbortSignal): Promise<void> {
+    const unknown = this.#ports.filter(({ address }) => !this.#surveyed.has(address) && !this.claimed.has(address));
+    this.#claim(await addressesInUse(this.#settings, unknown, signal));
+    this.#surveyed = this.addresses;
+  }
+
+  /**
+   * Ends the claims without connections. A claim that no peer shares costs nothing and stays, so an address with rare
+   * clients does not come and go. Also has the next update look at the devices again.
+   */
+  async review(signal: AbortSignal): Promise<void> {
+    const { asked, crowded } = this.claimants;
+    const quiet = (): Set<IpAddress> => {
+      const [used, justUsed] = [this.tables.addresses("used"), this.tables.addresses("used", crowdedLingerMs)];
+      this.#claim(justUsed);
+      return new Set(
+        [...this.claimed].filter((each) =>
+          crowded.has(each) ? !justUsed.has(each) : asked.has(each) && !used.has(each),
+        ),
+      );
+    };
+    const candidates = quiet();
+    const inUse = await addressesInUse(
+      this.#settings,
+      this.#ports.filter(({ address }) => candidates.has(address)),
+      signal,
+    );
+    // A connection may have begun during the listing.
+    for (const address of candidates.intersection(quiet())) if (!inUse.has(address)) this.claimed.delete(address);
+    [this.#tunnel, this.#isStale] = [undefined, true];
+  }
+
+  /** Removes everything that baton has added to the kernel. */
+  remove(): void {
+    this.tables.keepOnly([]);
+    deleteDevice(this.#routes, tunnelDevice);
+    this.set([], []);
+    [this.#tunnel, this.#surveyed, this.claimants] = [undefined, new Set(), { asked: new Map(), crowded: new Map() }];
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+
+  #claim(addresses: Iterable<IpAddress>): void {
+    for (const address of addresses) {
+      if (this.claimed.has(address) || !this.addresses.has(address)) continue;
+      this.claimed.add(address);
+      this.#isStale = true;
+    }
+  }
+
+  #write(): void {
+    const [{ local, tunnelPort }, ports, { claimed }, { dead }] = [this.#settings, this.#ports, this, this.heartbeats];
+    const all = listDevices(this.#routes);
+    const outside = outsideDevices(this.#routes, all, this.#settings, ports);
+    const uplink = all.find((device) => device.name !== "lo" && isOnLink(device, [local])) ?? outside[0];
+    if (uplink === undefined) throw new Error(`no device has the node's address ${local} or a default route`);
+    const { mtu } = planTunnel("vxlan", { local, address: local, index: 0 }, uplink.mtu);
+    // Heartbeats are IPv4 packets, whatever carries the tunnel.
+    const families = addressFamilies.filter(
+      (family) => family === 4 || [local, ...this.addresses].some((each) => familyOf(each) === family),
+    );
+    const tunnel = { local, port: tunnelPort, mtu, families, peers: this.#peers.map(({ address }) => address).sort() };
+    const wanted = JSON.stringify(tunnel);
+    if (this.#tunnel?.wanted !== wanted) this.#tunnel = { ...keepTunnel(this.#routes, tunnel), wanted };
+    // A network that loses the largest packets would stall connections.
+    this.#heartbeat = new Uint8Array(mtu - udpHeadersBytes);
+    const { deviceIndex, numbers } = this.#tunnel;
+    const peers = this.#peers.flatMap(({ address, addresses }) => {
+      const number = numbers.get(address);
+      return number === undefined
+        ? []
+        : { address, number, routed: addresses.filter((each) => !isOnLink(uplink, [each])) };
+    });
+    this.claimants = chooseClaimants(this.addresses, this.#peers, claimed, dead);
+    const roomBytes = outside.some((device) => device.mtu > mtu) ? mtu : undefined;
+    const rules = { local, tunnelPort, deviceIndex, roomBytes, isKeeping: this.#isKeeping };
+    const devices = outside.map(({ name }) => name);
+    this.tables.write(families, { ...rules, ports, devices, peers, claimants: this.claimants.asked, dead, claimed });
+  }
+}

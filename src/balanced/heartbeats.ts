@@ -1,0 +1,41 @@
+/**
+ * Judges from heartbeats which peers are dead. The kernel finds that out by itself, but only after it has lost clients'
+ * packets. A peer's kernel returns a heartbeat without its agent. Pure.
+ */
+import type { IpAddress } from "../core/flow/address.ts";
+
+const missesMax = 3;
+/** For each round, of the peers that answer and of those that don't. More peers take turns. */
+const beatsMax = 10;
+
+export class Heartbeats {
+  /** Lost heartbeats in a row. The peer whose turn is next comes first. */
+  readonly #misses = new Map<IpAddress, number>();
+  #sent: readonly IpAddress[] = [];
+
+  get dead(): Set<IpAddress> {
+    return new Set([...this.#misses].flatMap(([peer, misses]) => (misses >= missesMax ? peer : [])));
+  }
+
+  setPeers(peers: ReadonlySet<IpAddress>, wasDead: (peer: IpAddress) => boolean): void {
+    for (const peer of this.#misses.keys()) if (!peers.has(peer)) this.#misses.delete(peer);
+    for (const peer of peers) if (!this.#misses.has(peer)) this.#misses.set(peer, wasDead(peer) ? missesMax : 0);
+  }
+
+  /** Judges the last round. `back`: peers that answer after a miss. `next`: those to send to now. */
+  round(hasAnswered: (peer: IpAddress) => boolean): Record<"died" | "back" | "next", readonly IpAddress[]> {
+    const [died, back, steady, silent]: [IpAddress[], IpAddress[], IpAddress[], IpAddress[]] = [[], [], [], []];
+    for (const peer of this.#sent) {
+      const before = this.#misses.get(peer);
+      if (before === undefined) continue;
+      const misses = hasAnswered(peer) ? 0 : before + 1;
+      if (misses === missesMax) died.push(peer);
+      if (misses < before) back.push(peer);
+      this.#misses.delete(peer);
+      this.#misses.set(peer, misses);
+    }
+    for (const [peer, misses] of this.#misses) (misses === 0 ? steady : silent).push(peer);
+    this.#sent = [...steady.slice(0, beatsMax), ...silent.slice(0, beatsMax)];
+    return { died, back, next: this.#sent };
+  }
+}

@@ -1,0 +1,107 @@
+/** Writes the tables for balanced addresses, and reads what their rules have noted. */
+import { type AddressFamily, addressFamilies, type IpAddress } from "../core/flow/address.ts";
+import { balancedTable, type RuleLayout, type SetLayout } from "../host/dataplane/balanced/layout.ts";
+import { balancedContent, handedCounter } from "../host/dataplane/balanced/ruleset.ts";
+import { type NotedSet, renderElements, type WrittenSets, writtenSets } from "../host/dataplane/balanced/sets.ts";
+import { familyWords } from "../host/dataplane/nft/rule-family.ts";
+import {
+  noObjects,
+  objectsOf,
+  removeTable,
+  renderUpdate,
+  type TableObjects,
+} from "../host/dataplane/nft/table-update.ts";
+import { KernelError } from "../host/kernel/kernel-error.ts";
+import { viewOf } from "../host/kernel/netlink/attributes.ts";
+import { NetlinkSocket, netlinkFamily } from "../host/kernel/netlink/netlink.ts";
+import { listObjects, readCounters } from "../host/kernel/nftables/nft-objects.ts";
+import { Nftables } from "../host/kernel/nftables/nftables.ts";
+import { type SetElement, streamSetElements } from "../host/kernel/nftables/set-elements.ts";
+import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
+import { addressFromRaw } from "../host/kernel/routing/rtnetlink.ts";
+
+export class BalancedTables implements Disposable {
+  readonly #resources = new DisposableStack();
+  readonly #netfilter = this.#resources.use(new NetlinkSocket(netlinkFamily.netfilter));
+  readonly #nftables = this.#resources.use(new Nftables());
+  readonly #watch = this.#resources.use(new TableWatch(this.#nftables, addressFamilies.map(balancedTable)));
+  readonly #written = new Map<AddressFamily, { objects: TableObjects; sets: WrittenSets }>();
+  /** The families that have a table. At first these are the tables of an earlier agent. */
+  families: readonly AddressFamily[] = addressFamilies.filter(
+    (family) => listObjects(this.#netfilter, balancedTable(family)).chains.length > 0,
+  );
+
+  /** Changes each table in one transaction, and keeps what its rules have noted. @throws Error with nft's message */
+  write(families: readonly AddressFamily[], layout: RuleLayout & SetLayout): void {
+    this.isDamaged();
+    this.keepOnly(families);
+    for (const family of families) {
+      const [table, words, before] = [balancedTable(family), familyWords[family], this.#written.get(family)];
+      const sets = writtenSets(words, layout);
+      const content = balancedContent(words, layout, sets);
+      const render = (objects: TableObjects): string =>
+        renderUpdate(table, content, objects) + renderElements(table, sets, before?.sets);
+      this.#written.delete(family);
+      let outcome = this.#watch.run(render(before?.objects ?? listObjects(this.#netfilter, table)));
+      // Another version may have defined a set differently.
+      if (!outcome.ok && before === undefined) outcome = this.#watch.run(removeTable(table) + render(noObjects));
+      if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
+      this.#written.set(family, { objects: objectsOf(content), sets });
+    }
+    this.#watch.accept();
+  }
+
+  keepOnly(families: readonly AddressFamily[]): void {
+    for (const family of this.families.filter((each) => !families.includes(each))) {
+      this.#watch.during(() => this.#nftables.apply(removeTable(balancedTable(family))));
+      this.#written.delete(family);
+    }
+    this.families = families;
+  }
+
+  /** Whether another program has changed the rules. The next write restores them. */
+  isDamaged(): boolean {
+    const isDamaged = this.#watch.hasChanged();
+    if (isDamaged) this.#written.clear();
+    return isDamaged;
+  }
+
+  flush(...sets: readonly NotedSet[]): void {
+    for (const family of this.families)
+      this.#watch.run(sets.map((set) => `flush set ${balancedTable(family)} ${set}\n`).join(""));
+  }
+
+  /** A missing set has none. */
+  elements(set: string, families: readonly AddressFamily[] = this.families): SetElement[] {
+    return families.flatMap((family) => {
+      try {
+        return Array.from(streamSetElements(this.#netfilter, balancedTable(family), set), (each) => ({
+          ...each,
+          key: each.key.slice(),
+        }));
+      } catch (error) {
+        if (error instanceof KernelError && error.errno === "ENOENT") return [];
+        throw error;
+      }
+    });
+  }
+
+  addresses(set: "used" | "unclaimed", withinMs: number = Number.POSITIVE_INFINITY): Set<IpAddress> {
+    return new Set(this.elements(set).flatMap(({ key, ageMs }) => (ageMs <= withinMs && addressFromRaw(key)) || []));
+  }
+
+  peerIds(set: "beating" | "dead", withinMs: number = Number.POSITIVE_INFINITY): Set<number> {
+    return new Set(
+      this.elements(set, [4]).flatMap(({ key, ageMs }) => (ageMs <= withinMs ? viewOf(key).getUint32(0, true) : [])),
+    );
+  }
+
+  handedPackets(): number {
+    const counters = this.families.map((family) => readCounters(this.#netfilter, balancedTable(family)));
+    return counters.reduce((sum, each) => sum + Number(each.get(handedCounter)?.packets ?? 0), 0);
+  }
+
+  [Symbol.dispose](): void {
+    this.#resources.dispose();
+  }
+}

@@ -1,0 +1,168 @@
+/** The sets of the tables for balanced addresses: those that the rules write, and those that the agent writes. */
+import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
+import type { Protocol } from "../../../core/flow/flow.ts";
+import { tunnelAnswerMs } from "../floating/liveness-rules.ts";
+import { flowsMax, type KernelSet, kernelSet, keysOf, timeoutOf } from "../floating/sets.ts";
+import type { FamilyWords } from "../nft/rule-family.ts";
+import { kindOfSet } from "../nft/table-update.ts";
+import { classOf, hopOf, linkAddressOf, messages, type Peer, portKey, portsOf, type SetLayout } from "./layout.ts";
+
+/** While the rules handle a packet, its traffic class has the id of a peer. So all peers share the rules and sets. */
+export const peer = "meta priority";
+
+/** A claim outlasts the last new connection by this time, so that it stands before the next move. */
+export const lingerMs = 600_000;
+const hourMs = 3_600_000;
+
+/** Key and timeout of each set. Those with a timeout of floating addresses have their meaning, too. */
+const noted = {
+  /** A connection from outside has begun here; this node does not claim its address yet. */
+  used: ["address", lingerMs],
+  unclaimed: ["address", 2_000],
+  /** The peer has returned a heartbeat of the agent. */
+  beating: ["peer", 60_000],
+
+  probed: ["claim", timeoutOf("probed")],
+  unanswered: ["claim", timeoutOf("unanswered")],
+  prompt: ["claim", tunnelAnswerMs],
+  /** A second probe has left without an answer, and has started the timer `awaited`. One lost probe proves nothing. */
+  missed: ["claim", timeoutOf("missed")],
+  awaited: ["claim", timeoutOf("awaited")],
+
+  undelivered: ["address", timeoutOf("undelivered")],
+  delivering: ["address", timeoutOf("delivering")],
+
+  /** A peer has lately handed on a packet of one of this node's flows. */
+  keeping: ["protocol", 60_000],
+  /** Such packets in a row that this node has not delivered. */
+  check_1: ["client", timeoutOf("check_1")],
+  check_2: ["client", timeoutOf("check_2")],
+  check_3: ["client", timeoutOf("check_3")],
+  check_pause: ["client", timeoutOf("check_pause")],
+} as const;
+
+export type NotedSet = keyof typeof noted;
+export type NotedSets = Readonly<Record<NotedSet, KernelSet>>;
+
+export function notedSets(words: FamilyWords): NotedSets {
+  const key = (type: string, fields: string) => ({ type: `type ${type}; size ${flowsMax}`, fields });
+  const keys = {
+    ...keysOf(words),
+    address: key(words.addressType, words.daddr),
+    peer: key("classid", peer),
+    claim: key(`${words.addressType} . classid`, `${words.daddr} . ${peer}`),
+  };
+  return Object.fromEntries(
+    Object.entries(noted).map(([name, [kind, ms]]) => [name, kernelSet(name, keys[kind].type, keys[kind].fields, ms)]),
+  ) as NotedSets;
+}
+
+/** Timeouts of the sets whose key is a flow and a peer. */
+const ofFlows = {
+  /** The peer has got a packet of the flow; it was alive afterwards, and has not returned it; it has returned one. */
+  handed: timeoutOf("kept"),
+  kept: timeoutOf("kept"),
+  refused: 2_000,
+  /** The flow is this node's, and the peer hands its packets on. */
+  taken: hourMs,
+} as const;
+
+export type FlowSets = Readonly<Record<keyof typeof ofFlows, KernelSet>>;
+
+/** Each protocol has its own, because nft allows a key only five fields. */
+export function flowSets({ addressType: ip, saddr, daddr }: FamilyWords, protocol: Protocol): FlowSets {
+  const type = `type ${ip} . ${ip} . inet_service . inet_service . classid; size ${flowsMax}`;
+  const fields = `${daddr} . ${saddr} . ${protocol} sport . ${protocol} dport . ${peer}`;
+  return Object.fromEntries(Object.entries(ofFlows).map(([name, ms]) => [name, kernelSet(`${name}_${protocol}`, type, fields, ms)])) as FlowSets;
+}
+
+/** What can become of a flow after a move. Each has a set that counts the flows of each port. */
+export const fates = ["kept", "peer-dead", "peer-filter"] as const;
+export type Fate = (typeof fates)[number];
+export const tallyOf = (fate: Fate): string => `count_${fate.replace("-", "_")}`;
+
+export interface WrittenSet {
+  readonly definition: string;
+  /** "key", or "key : value". */
+  readonly elements: ReadonlySet<string>;
+}
+export type WrittenSets = ReadonlyMap<string, WrittenSet>;
+
+export function writtenSets({ family, addressType: ip }: FamilyWords, layout: SetLayout): WrittenSets {
+  const isOwn = (address: IpAddress): boolean => familyOf(address) === family;
+  const ports = layout.ports.filter(({ address }) => isOwn(address));
+  const classes = new Map(layout.peers.map(({ address }) => [address, classOf(address)]));
+  const ofPeers = (element: (each: Peer, id: string | undefined) => string | string[]): string[] =>
+    layout.peers.flatMap((each) => element(each, classes.get(each.address)));
+  const successors = [...layout.claimants].flatMap(([address, nodes]) =>
+    (isOwn(address) ? nodes.flatMap((node) => classes.get(node) ?? []) : []).map(
+      (id, at, ids) => `${ids[at - 1] ?? '"none"'} . ${address} : ${id}`,
+    ),
+  );
+  const set = (name: string, type: string, elements: readonly string[]): [string, WrittenSet] => [
+    name,
+    { definition: `type ${type}`, elements: new Set(elements) },
+  ];
+  return new Map([
+    set(
+      "addresses",
+      ip,
+      ports.map(({ address }) => address),
+    ),
+    set("ports", `${ip} . inet_proto . inet_service`, ports.map(portKey)),
+    set(
+      "uplinks",
+      "ifname",
+      layout.devices.map((name) => `"${name}"`),
+    ),
+    set("claimed", ip, [...layout.claimed].filter(isOwn)),
+    set("claimants", `classid . ${ip} : classid`, successors),
+    set("dead", "classid", [...layout.dead].map(classOf)),
+    set("nodes", ip, [...classes.keys()].filter(isOwn)),
+    set(
+      "senders",
+      "ether_addr : classid",
+      ofPeers(({ address }, id) => `${linkAddressOf(address)} : ${id}`),
+    ),
+    set(
+      "testers",
+      "inet_service . inet_service : classid",
+      ofPeers(({ address }, id) => `${portsOf(address).join(" . ")} : ${id}`),
+    ),
+    set(
+      "routed",
+      `classid : ${ip}`,
+      ofPeers(({ routed }, id) =>
+        routed
+          .filter(isOwn)
+          .slice(0, 1)
+          .map((to) => `${id} : ${to}`),
+      ),
+    ),
+    ...messages.map((message) =>
+      set(
+        `${message}_hops`,
+        `classid : ${ip}`,
+        ofPeers(({ number }, id) => `${id} : ${hopOf(family, number, message)}`),
+      ),
+    ),
+  ]);
+}
+
+/** Without `present`, it replaces all elements. */
+export function renderElements(table: string, wanted: WrittenSets, present?: WrittenSets): string {
+  const lines = [...wanted].flatMap(([name, { definition, elements }]) => {
+    const before = present?.get(name)?.elements;
+    const change = (verb: string, some: readonly string[]): string[] =>
+      some.length === 0 ? [] : [`${verb} element ${table} ${name} { ${some.join(", ")} }\n`];
+    const stale = [...(before ?? [])].filter((each) => !elements.has(each)).map((each) => each.replace(/ : .*/, ""));
+    return [
+      ...(before === undefined ? [`flush ${kindOfSet(definition)} ${table} ${name}\n`] : change("delete", stale)),
+      ...change(
+        "add",
+        [...elements].filter((each) => !before?.has(each)),
+      ),
+    ];
+  });
+  return lines.join("");
+}

@@ -1,0 +1,108 @@
+/** The events that baton writes on Services. */
+import type { Tally } from "../balanced/tallies.ts";
+import { counted } from "../core/api/units.ts";
+import { portKey, tunnelDevice } from "../host/dataplane/balanced/layout.ts";
+import type { Fate } from "../host/dataplane/balanced/sets.ts";
+import type { Logger } from "../runtime/log.ts";
+import { BoundedQueue } from "../runtime/queue.ts";
+import { retry, sleep } from "../runtime/retry.ts";
+import type { Api } from "./api.ts";
+import { retryMs } from "./mirror.ts";
+import type { Service } from "./services.ts";
+
+export interface ServiceEvent {
+  readonly service: Service;
+  readonly reason:
+    | "ConnectionsKept"
+    | "ConnectionsLetGo"
+    | "NodeUnreachable"
+    | "TooManyAnnouncers"
+    | "UnsupportedProxy"
+    | "UnsupportedService"
+    | "OnlyNode";
+  readonly message: string;
+}
+
+const waitingMax = 4_096;
+const pauseMs = 100;
+const attempts = 6;
+
+const fateTexts: Readonly<Record<Fate, (connections: string) => string>> = {
+  kept: (connections) => `kept ${connections} that now arrive at another node`,
+  "peer-dead": (connections) => `let go of ${connections}, because the node that had them stopped answering`,
+  "peer-filter": (connections) =>
+    `let go of ${connections}, because it dropped their packets. Let its firewall accept them from the device ${tunnelDevice}`,
+};
+
+/** One event for each Service, address and fate. */
+export function eventsOfTallies(node: string, services: readonly Service[], tallies: readonly Tally[]): ServiceEvent[] {
+  if (tallies.length === 0) return [];
+  const byPort = Map.groupBy(tallies, portKey);
+  return services.flatMap((service) => {
+    const own = service.ports.flatMap((port) => byPort.get(portKey(port)) ?? []);
+    return [...Map.groupBy(own, ({ fate, address }) => `${fate} ${address}`).values()].map((group): ServiceEvent => {
+      const { fate, address, count } = group.reduce((sum, each) => ({ ...sum, count: sum.count + each.count }));
+      const message = `Node ${node} ${fateTexts[fate](`${counted(count, "connection")} of ${address}`)}`;
+      return { service, reason: fate === "kept" ? "ConnectionsKept" : "ConnectionsLetGo", message };
+    });
+  });
+}
+
+export class Events {
+  readonly #api: Api;
+  readonly #node: string;
+  readonly #log: Logger;
+  readonly #queue = new BoundedQueue<ServiceEvent>(waitingMax);
+  #standing: ReadonlySet<string> = new Set();
+
+  constructor(api: Api, node: string, log: Logger) {
+    [this.#api, this.#node, this.#log] = [api, node, log];
+  }
+
+  /** The log has every event, also one that the API does not take. */
+  add(event: ServiceEvent): void {
+    const { service, reason, message } = event;
+    this.#log[reason === "ConnectionsKept" ? "info" : "warn"](
+      { object: `${service.namespace}/${service.name}`, reason },
+      message,
+    );
+    this.#queue.push(event);
+  }
+
+  /** For conditions that last: adds only the events that the last call did not have. */
+  setStanding(events: readonly ServiceEvent[]): void {
+    const byKey = new Map(events.map((event) => [`${event.service.uid} ${event.message}`, event]));
+    for (const [key, event] of byKey) if (!this.#standing.has(key)) this.add(event);
+    this.#standing = new Set(byKey.keys());
+  }
+
+  /** {@link run} ends when it has written the waiting events. */
+  close(): void {
+    this.#queue.close();
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    for await (const event of this.#queue.items(signal)) {
+      await retry(() => this.#write(event, signal), { ...retryMs, attempts, signal, onError: () => undefined }).catch(
+        (error: unknown) => this.#log.warn({ error: String(error) }, "could not write an event"),
+      );
+      await sleep(pauseMs, signal);
+    }
+  }
+
+  #write({ service: { name, namespace, uid }, reason, message }: ServiceEvent, signal: AbortSignal): Promise<void> {
+    const now = new Date().toISOString();
+    const event = {
+      metadata: { generateName: `${name}-` },
+      involvedObject: { apiVersion: "v1", kind: "Service", name, namespace, uid },
+      type: reason === "ConnectionsKept" ? "Normal" : "Warning",
+      reason,
+      message,
+      source: { component: "baton", host: this.#node },
+      firstTimestamp: now,
+      lastTimestamp: now,
+      count: 1,
+    };
+    return this.#api.write("create", `/api/v1/namespaces/${namespace}/events`, event, signal);
+  }
+}

@@ -1,0 +1,200 @@
+/** The agent on a node: brings Services and Leases to the kernel, and the kernel's claims and counts to the API. */
+import { isDeepStrictEqual } from "node:util";
+import type { BalancedNode } from "../balanced/balanced-node.ts";
+import { Tallies } from "../balanced/tallies.ts";
+import type { IpAddress } from "../core/flow/address.ts";
+import type { Logger } from "../runtime/log.ts";
+import { BoundedQueue } from "../runtime/queue.ts";
+import { retry, sleep } from "../runtime/retry.ts";
+import type { Api } from "./api.ts";
+import type { Settings } from "./config.ts";
+import { Events, eventsOfTallies } from "./events.ts";
+import { findProxy, type ProxyKind, proxyFaults } from "./kube-proxy.ts";
+import {
+  annotationsOf,
+  installationOf,
+  type Lease,
+  type LeaseObject,
+  leaseCollection,
+  type NodeLease,
+  type NodeReport,
+  peersOf,
+  writeLease,
+} from "./leases.ts";
+import { Mirror, retryMs } from "./mirror.ts";
+import { type Choice, chooseServices, type Service, type ServiceObject, serviceCollection } from "./services.ts";
+import { warningsOf } from "./warnings.ts";
+
+/** A node's first connection of an address is safe once its claim is published. */
+const tickMs = 200;
+const periodsMs = { beat: 1_000, tally: 2_000, proxy: 1_000, review: 60_000 } as const;
+const faultPauseMs = 1_000;
+/** After a boot, kube-proxy may start later than this agent. */
+const proxyWaitMs = 10_000;
+/** The age of a Lease matters only if there are too many. */
+const renewalMs = 86_400_000;
+
+export class NodeAgent {
+  readonly api: Api;
+  readonly kernel: BalancedNode;
+  readonly tallies: Tallies;
+  readonly #settings: Settings & { readonly local: IpAddress };
+  readonly #log: Logger;
+  readonly #events: Events;
+  readonly #services: Mirror<ServiceObject, Service>;
+  readonly #leases: Mirror<LeaseObject, Lease>;
+  /** Each has an item while its loop has work. */
+  readonly #ticks = new BoundedQueue<true>(1);
+  readonly #reports = new BoundedQueue<true>(1);
+  readonly #startedMs = performance.now();
+  readonly #doneMs = new Map<keyof typeof periodsMs, number>();
+  #installation = installationOf([]);
+  #choice: Choice = { taken: [], refused: new Map() };
+  #proxy: ProxyKind;
+  #hasNews = false;
+  #isPublished = false;
+  #fault: string | undefined;
+  /** Undefined until both lists are complete. The kernel keeps what an earlier agent has written. */
+  state: NodeReport["state"] | undefined;
+
+  constructor(settings: Settings & { readonly local: IpAddress }, api: Api, kernel: BalancedNode, log: Logger) {
+    [this.#settings, this.api, this.kernel, this.#log] = [settings, api, kernel, log];
+    const onChange = (): void => {
+      this.#hasNews = true;
+      this.#ticks.push(true);
+    };
+    this.#services = new Mirror(api, serviceCollection(settings), onChange);
+    this.#leases = new Mirror(api, leaseCollection(settings), onChange);
+    this.#events = new Events(api, settings.node, log);
+    this.tallies = new Tallies(kernel.tables);
+    this.#proxy = kernel.tables.families.length > 0 ? "supported" : "none";
+  }
+
+  get isConnected(): boolean {
+    return this.#services.isConnected && this.#leases.isConnected;
+  }
+
+  /** Why the agent is not ready. */
+  troubles(): string[] {
+    if (this.#fault !== undefined) return [this.#fault];
+    if (this.state === undefined) return ["the Services and Leases are not listed yet"];
+    if (this.state === "removed")
+      return [`the Lease ${this.#settings.installation} is missing or marked for an uninstall`];
+    return this.#isPublished ? [] : ["this node's Lease is not written yet"];
+  }
+
+  /** Throws only the abort reason. */
+  async run(signal: AbortSignal): Promise<void> {
+    using _timer = this.api.clock.every(tickMs, () => this.#ticks.push(true));
+    await Promise.all([
+      this.#services.run(this.#log, signal),
+      this.#leases.run(this.#log, signal),
+      this.#events.run(signal),
+      this.#keepLease(signal),
+      this.#keepKernel(signal),
+    ]);
+  }
+
+  async #keepKernel(signal: AbortSignal): Promise<void> {
+    for await (const _ of this.#ticks.items(signal))
+      try {
+        await this.#tick(signal);
+        this.#fault = undefined;
+      } catch (error) {
+        signal.throwIfAborted();
+        if (String(error) !== this.#fault) this.#log.error({ error }, "could not change the kernel");
+        [this.#fault, this.#hasNews] = [String(error), true];
+        await sleep(faultPauseMs, signal);
+      }
+  }
+
+  async #tick(signal: AbortSignal): Promise<void> {
+    const { kernel } = this;
+    const isReview = this.#isDue("review");
+    if (isReview || (this.#proxy === "none" && this.#isDue("proxy"))) await this.#findProxy(signal);
+    if (this.#hasNews) this.#takeNews();
+    if (this.state !== "active") return;
+    if (isReview) await kernel.review(signal);
+    const { crowded } = kernel.claimants;
+    if (kernel.update()) {
+      await kernel.survey(signal);
+      // A former announcer makes room at once.
+      if (kernel.claimants.crowded.size > crowded.size) await kernel.review(signal);
+      this.#report();
+    }
+    if (this.#isDue("beat"))
+      for (const peer of kernel.beat()) this.#log.warn({ peer }, "a node does not answer through the tunnel");
+    if (this.#isDue("tally"))
+      for (const event of eventsOfTallies(this.#settings.node, this.#choice.taken, this.tallies.look()))
+        this.#events.add(event);
+  }
+
+  #isDue(job: keyof typeof periodsMs): boolean {
+    const nowMs = performance.now();
+    if (nowMs - (this.#doneMs.get(job) ?? Number.NEGATIVE_INFINITY) < periodsMs[job]) return false;
+    this.#doneMs.set(job, nowMs);
+    return true;
+  }
+
+  async #findProxy(signal: AbortSignal): Promise<void> {
+    const found = await findProxy(signal);
+    // Connections outlast a restart of kube-proxy, and a reload of the firewall.
+    if (found !== this.#proxy && found !== "none") [this.#proxy, this.#hasNews] = [found, true];
+    else if (this.state === "unsupported") this.#report();
+  }
+
+  #takeNews(): void {
+    const [services, leases, { node, local, addresses }] = [this.#services.items, this.#leases.items, this.#settings];
+    if (services === undefined || leases === undefined) return;
+    this.#hasNews = false;
+    this.#installation = installationOf(leases);
+    const { nodes, isInstalled } = this.#installation;
+    this.#choice = chooseServices(services, new Set([...addresses, ...nodes.flatMap((each) => each.addresses)]));
+    const ifInstalled = this.#proxy === "supported" ? "active" : "unsupported";
+    const state = isInstalled ? ifInstalled : "removed";
+    // After a boot the kernel has neither tables nor connections.
+    if (this.state === undefined && this.kernel.tables.families.length > 0)
+      for (const address of this.#ownLease()?.claims ?? []) this.kernel.claimed.add(address);
+    if (state === "active")
+      this.kernel.set(
+        this.#choice.taken.flatMap(({ ports }) => ports),
+        peersOf(this.#installation, node, local),
+      );
+    else this.kernel.remove();
+    if (state !== this.state) this.#log.info({ state, proxy: this.#proxy }, "the node's state has changed");
+    this.state = state;
+    if (state !== "active") this.#report();
+  }
+
+  #report(): void {
+    this.#reports.push(true);
+    if (this.state === "removed" || (this.#proxy === "none" && performance.now() - this.#startedMs < proxyWaitMs))
+      return;
+    const { claimants, claimed, heartbeats } = this.kernel;
+    const proxyFault = this.#proxy === "supported" ? undefined : proxyFaults[this.#proxy];
+    const known = { ...this.#settings, ...this.#installation, ...this.#choice, ...claimants };
+    this.#events.setStanding(warningsOf({ ...known, claimed, dead: heartbeats.dead, proxyFault }));
+  }
+
+  #ownLease(): NodeLease | undefined {
+    return this.#installation.nodes.find(({ node }) => node === this.#settings.node);
+  }
+
+  /** Writes the Lease whenever it differs from this node's state. */
+  async #keepLease(signal: AbortSignal): Promise<void> {
+    const write = async (): Promise<void> => {
+      const [{ state }, { uid }, own] = [this, this.#installation, this.#ownLease()];
+      if (state === undefined || uid === undefined) return;
+      const report = { state, addresses: this.#settings.addresses, claims: [...this.kernel.claimed] };
+      const isSame = own !== undefined && isDeepStrictEqual(annotationsOf(own), annotationsOf(report));
+      if (!isSame || Date.now() - own.renewedMs > renewalMs) {
+        await writeLease(this.api, this.#settings, uid, report, signal);
+        // Lets the watch bring the write back.
+        await sleep(tickMs, signal);
+      }
+      this.#isPublished = true;
+    };
+    const onError = (error: unknown): void => this.#log.warn({ error: String(error) }, "could not write the Lease");
+    for await (const _ of this.#reports.items(signal)) await retry(write, { ...retryMs, signal, onError });
+  }
+}

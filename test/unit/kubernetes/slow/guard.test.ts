@@ -1,0 +1,115 @@
+/** The guard and the uninstall, against a server on the loopback device. Their pauses are a hundred times shorter. */
+import { pino } from "pino";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { Api } from "../../../../src/kubernetes/api.ts";
+import { kubernetesConfigSchema } from "../../../../src/kubernetes/config.ts";
+import { Guard } from "../../../../src/kubernetes/guard.ts";
+import { exclusionLabel } from "../../../../src/kubernetes/nodes.ts";
+import { uninstall } from "../../../../src/kubernetes/uninstall.ts";
+import { type Clock, systemClock } from "../../../../src/runtime/clock.ts";
+import { FakeApi } from "../../../support/kubernetes-api.ts";
+import { chartLease, nodeLease, paths, serviceObject } from "../../../support/kubernetes-objects.ts";
+
+const log = pino({ level: "silent" });
+const settings = kubernetesConfigSchema.parse({ kubernetes: { node: "n1", addresses: ["192.0.2.1"], namespace: "baton" } }).kubernetes;
+const clock: Clock = { ...systemClock, sleep: (ms, signal) => systemClock.sleep(ms / 100, signal), monotonicMs: () => performance.now() * 100 };
+
+let server: FakeApi;
+let api: Api;
+let world: { hasConnections: boolean; podsAt: string[]; looks: number };
+const until = (condition: () => unknown) => vi.waitUntil(condition, { timeout: 60_000, interval: 10 });
+const labels = () => server.list(paths.nodes).map(({ metadata }) => metadata.labels?.[exclusionLabel]);
+const label = (node: string, value: string): void => server.put(`${paths.nodes}/${node}`, { metadata: { labels: { [exclusionLabel]: value } } });
+const cordon = (unschedulable: boolean): void => server.put(`${paths.nodes}/n1`, { spec: { unschedulable } });
+const guard = (evicted = AbortSignal.abort(), drainTimeoutMs = 300_000): Promise<void> =>
+  new Guard({
+    ...{ settings: { ...settings, drainTimeoutMs }, api, log },
+    hasReadyPod: async (node) => world.podsAt.includes(node),
+    hasConnections: async () => ++world.looks > 0 && world.hasConnections,
+  }).run(evicted);
+
+beforeEach(async () => {
+  server = await FakeApi.start();
+  api = new Api(server.server, server.accountDirectory, clock);
+  world = { hasConnections: true, podsAt: [], looks: 0 };
+  server.put(`${paths.leases}/baton`, chartLease);
+  server.put(`${paths.services}/web`, serviceObject(["203.0.113.1"]));
+  for (const number of [1, 2]) {
+    server.put(`${paths.nodes}/n${number}`, { status: { conditions: [{ type: "Ready", status: "True" }] } });
+    server.put(`${paths.leases}/n${number}`, nodeLease(`n${number}`, `192.0.2.${number}`));
+  }
+  cordon(true);
+});
+afterEach(() => {
+  for (const each of [api, server]) each[Symbol.dispose]();
+});
+
+describe("an evicted guard", () => {
+  it("labels its node and ends with the last connection; another guard removes the label after the uncordon (Q6)", async () => {
+    const stop = new AbortController();
+    const [evicted, other] = [guard(), guard(stop.signal)];
+    await until(() => world.looks > 5);
+    world.hasConnections = false;
+    await evicted;
+    expect(labels()).toEqual(["baton", undefined]);
+    cordon(false);
+    await until(() => labels()[0] === undefined);
+    stop.abort();
+    await other;
+  });
+
+  it("ends at its deadline", async () => {
+    await expect(guard(undefined, 300)).resolves.toBeUndefined();
+  });
+
+  it.each([
+    ["its node is not cordoned", () => cordon(false)],
+    ["baton is uninstalled", () => server.put(`${paths.leases}/baton`)],
+    ["its node has no rules", () => server.put(`${paths.leases}/n1`, nodeLease("n1", "192.0.2.1", [], "unsupported"))],
+    ["the API is down", () => server.setDown(true)],
+  ])("ends without a label if %s", async (_, change) => {
+    change();
+    await guard();
+    expect(labels()).toEqual([undefined, undefined]);
+  });
+
+  it("waits with the label until a Service with the policy Local has a pod elsewhere (Q6)", async () => {
+    server.put(`${paths.services}/web`, { spec: { healthCheckNodePort: 30_000 } });
+    world.podsAt = ["192.0.2.1"];
+    const evicted = guard();
+    await until(() => server.list(paths.events).length > 0);
+    Object.assign(world, { podsAt: [], looks: 0 });
+    await until(() => world.looks > 3);
+    expect(labels()[0]).toBeUndefined();
+    expect(server.list(paths.events).map(({ reason }) => reason)).toEqual(["OnlyNode"]);
+    world.podsAt = ["192.0.2.2"];
+    await until(() => labels()[0] === "baton");
+    cordon(false);
+    await evicted;
+    expect(labels()[0]).toBeUndefined();
+  });
+
+  it("takes the label back when no other node may announce (Q6)", async () => {
+    const evicted = guard();
+    await until(() => labels()[0] === "baton");
+    label("n2", "");
+    world.hasConnections = false;
+    await evicted;
+    expect(labels()).toEqual([undefined, ""]);
+  });
+});
+
+describe("the uninstall", () => {
+  it("removes only baton's labels, and names the nodes that did not answer (Q5)", async () => {
+    label("n1", "baton");
+    label("n2", "true");
+    server.put(`${paths.leases}/n1`, nodeLease("n1", "192.0.2.1", [], "removed"));
+    expect(await uninstall(api, settings, log, new AbortController().signal)).toEqual(["n2"]);
+    expect(labels()).toEqual([undefined, "true"]);
+  });
+
+  it("fails while the API is down", async () => {
+    server.setDown(true);
+    await expect(uninstall(api, settings, log, new AbortController().signal)).rejects.toThrow(/could not uninstall/);
+  });
+});
