@@ -2,12 +2,12 @@
 import { type AddressFamily, familyOf, type IpAddress, networkOf } from "../core/flow/address.ts";
 import { sourcePorts } from "../floating/tunnels.ts";
 import {
+  tunnelDevice as device,
   hopNetworks,
   hopOf,
   linkAddressOf,
   messages,
   nodesMax,
-  tunnelDevice as device,
 } from "../host/dataplane/balanced/layout.ts";
 import { loosenReversePathFilter } from "../host/kernel/devices/device.ts";
 import { ensureHostAddress } from "../host/kernel/devices/device-address.ts";

@@ -41,7 +41,7 @@ export function eventsOfTallies(node: string, services: readonly Service[], tall
   return services.flatMap((service) => {
     const own = service.ports.flatMap((port) => byPort.get(portKey(port)) ?? []);
     return [...Map.groupBy(own, ({ fate, address }) => `${fate} ${address}`).values()].map((group): ServiceEvent => {
-      const { fate, address, count } = group.reduce((sum, each) => ({ ...sum, count: sum.count + each.count }));
+      const { fate, address, count } = group.reduce((sum, each) => ({ ...each, count: sum.count + each.count }));
       const message = `Node ${node} ${fateTexts[fate](`${counted(count, "connection")} of ${address}`)}`;
       return { service, reason: fate === "kept" ? "ConnectionsKept" : "ConnectionsLetGo", message };
     });

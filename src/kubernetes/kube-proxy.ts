@@ -51,12 +51,18 @@ export function isProxied(netfilter: NetlinkSocket, devices: readonly NetworkDev
   const isInMap = (): boolean =>
     listObjects(netfilter, `${ip} kube-proxy`)
       .sets.filter((name) => serviceMaps.includes(name))
-      .flatMap((name) => Array.from(streamSetKeys(netfilter, `${ip} kube-proxy`, name), (key) => raw.equals(key.subarray(0, raw.length))))
+      .flatMap((name) =>
+        Array.from(streamSetKeys(netfilter, `${ip} kube-proxy`, name), (key) =>
+          raw.equals(key.subarray(0, raw.length)),
+        ),
+      )
       .includes(true);
   const compared = Buffer.from(attribute(elementField.value, raw));
   const isInRule = (table: string): boolean =>
     dumpTable(netfilter, nftMessage.getRule, `${ip} ${table}`).some(
-      (rule) => serviceChains.includes(rule.text(ruleField.chain) ?? "") && Buffer.from(rule.bytes(ruleField.expressions) ?? []).includes(compared),
+      (rule) =>
+        serviceChains.includes(rule.text(ruleField.chain) ?? "") &&
+        Buffer.from(rule.bytes(ruleField.expressions) ?? []).includes(compared),
     );
   return ipvsAddresses(devices).includes(address) || isInMap() || ["nat", "filter"].some(isInRule);
 }

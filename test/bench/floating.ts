@@ -29,7 +29,7 @@ interface Row {
   readonly control: Cost;
 }
 
-interface Memory {
+export interface Memory {
   readonly residentBytes: number;
   /** The part that is not read from files, such as the program of Node.js. */
   readonly anonymousBytes: number;
@@ -140,7 +140,7 @@ async function measureResets(installation: Installation, { say, signal }: Floati
   return (await client.call("resets")).map((atMs) => atMs - diedAtMs);
 }
 
-function memoryOf(pid: number): Memory {
+export function memoryOf(pid: number): Memory {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   const bytes = (field: string): number => Number(new RegExp(`^${field}:\\s*(\\d+)`, "m").exec(status)?.[1]) * 1_024;
   return { residentBytes: bytes("VmRSS"), anonymousBytes: bytes("RssAnon"), peakBytes: bytes("VmHWM") };

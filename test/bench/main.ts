@@ -10,6 +10,7 @@ import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
 import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
 import { benchFollow, followDefaults, followParts, followTable } from "./follow.ts";
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
+import { benchKubernetes, kubernetesDefaults, kubernetesTable } from "./kubernetes.ts";
 import { benchPublish, publishDefaults, publishTable } from "./publish.ts";
 import { benchScale, scaleDefaults, scaleMeasurements, scaleTable } from "./scale.ts";
 import { benchStore, storeDefaults, storeTable } from "./store.ts";
@@ -26,6 +27,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${followDefaults.rounds}  --only ${followParts.join("|")}
   floating floating addresses: processor time of packets, the agent's memory, resets after a peer's death
              --rounds ${floatingDefaults.rounds}  --seconds ${floatingDefaults.seconds} (of the idle agent)  --deaths ${floatingDefaults.deaths}
+  kubernetes  a node among 100, with 1,000 Services: processor time of packets, the agent's memory and writes
+             --rounds ${kubernetesDefaults.rounds}  --seconds ${kubernetesDefaults.seconds} (of the idle agent)
   at-rest  an agent without a remap: processor time of a short connection, memory and processor time while idle
              --rounds ${atRestDefaults.rounds}  --rate ${atRestDefaults.rate} (connections per second)  --seconds ${atRestDefaults.seconds} (of the idle agent)
   failover time until new connections work after the holder's death, compared with keepalived
@@ -94,6 +97,17 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchFloating({ rounds, seconds, deaths, ...surroundings });
         return { result, table: floatingTable(result) };
+      };
+    },
+  },
+  kubernetes: {
+    options: ["rounds", "seconds"],
+    of: (values) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? kubernetesDefaults.rounds, 1, 1_000));
+      const seconds = within(values["seconds"] ?? kubernetesDefaults.seconds, 1, 3_600);
+      return async (surroundings) => {
+        const result = await benchKubernetes({ rounds, seconds, ...surroundings });
+        return { result, table: kubernetesTable(result) };
       };
     },
   },

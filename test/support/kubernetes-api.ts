@@ -45,7 +45,13 @@ export class FakeApi implements Disposable {
   static async start(host = "127.0.0.1"): Promise<FakeApi> {
     const [authority, { key, publicKey }] = [await createAuthority("test", Date.now()), createKeyPair()];
     const subject = { role: "coordinator", name: "api" } as const;
-    const { certificate } = await issue(authority, { subject, publicKey, addresses: [host], nowMs: Date.now(), lifetimeMs: 3_600_000 });
+    const { certificate } = await issue(authority, {
+      subject,
+      publicKey,
+      addresses: [host],
+      nowMs: Date.now(),
+      lifetimeMs: 3_600_000,
+    });
     const api = new FakeApi(key, certificate);
     writeFileSync(join(api.accountDirectory, "ca.crt"), authority.certificate);
     await once(api.#listener.listen(0, host), "listening");
@@ -120,6 +126,9 @@ export class FakeApi implements Disposable {
     const all = this.list(path).filter(({ metadata }) => metadata.labels?.[label] === value);
     const [from = 0, version = this.#history.length] = query.get("continue")?.split("+").map(Number) ?? [];
     const to = from + Number(query.get("limit"));
-    return { items: all.slice(from, to), metadata: { resourceVersion: String(version), continue: to < all.length ? `${to}+${version}` : "" } };
+    return {
+      items: all.slice(from, to),
+      metadata: { resourceVersion: String(version), continue: to < all.length ? `${to}+${version}` : "" },
+    };
   }
 }

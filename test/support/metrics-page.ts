@@ -11,6 +11,7 @@ const sections = {
   agent: ["Agent"],
   "hosting agent": ["Agent", "Hosting agent", "Gossip"],
   "floating agent": ["Agent with floating addresses"],
+  "Kubernetes agent": ["Agent in Kubernetes"],
   gateway: ["Gateway"],
   tracker: ["Tracker", "Gossip"],
   coordinator: ["Coordinator", "Gossip"],

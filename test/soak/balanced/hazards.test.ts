@@ -20,7 +20,9 @@ describe("the clients of a Service", () => {
   };
   const expectLetGo = async (): Promise<void> => {
     expect(await site.client.call("echo", "old", { protocols: ["tcp"] })).toEqual({ "tcp reset": 4 });
-    await expect.poll(() => site.client.call("echo", "old", { protocols: ["udp"], waitMs: 500 }), { timeout: 15_000 }).toEqual({ "udp moved": 4 });
+    await expect
+      .poll(() => site.client.call("echo", "old", { protocols: ["udp"], waitMs: 500 }), { timeout: 15_000 })
+      .toEqual({ "udp moved": 4 });
     expect(await site.client.call("open", "new", balanced, 2)).toEqual(all(2));
   };
 
@@ -34,7 +36,8 @@ describe("the clients of a Service", () => {
   });
   afterAll(() => site[Symbol.asyncDispose]());
 
-  const setTtl = (ttl: number): string => sh(site.outside, `sysctl -qw net.ipv4.ip_default_ttl=${ttl} net.ipv6.conf.eth0.hop_limit=${ttl}`);
+  const setTtl = (ttl: number): string =>
+    sh(site.outside, `sysctl -qw net.ipv4.ip_default_ttl=${ttl} net.ipv6.conf.eth0.hop_limit=${ttl}`);
 
   it("open flows with a time to live that just reaches the server", async () => {
     for (const ttl of [3, 6, 7, 8]) {
@@ -86,12 +89,17 @@ describe("the clients of a Service", () => {
 
   it("are let go if the router takes no replies from the old node", async () => {
     await move(far, n1);
-    using _ = filter(site.router, "forward", `iifname lan3 ip saddr ${balanced[0]} drop; iifname lan3 ip6 saddr ${balanced[1]} drop`);
+    using _ = filter(
+      site.router,
+      "forward",
+      `iifname lan3 ip saddr ${balanced[0]} drop; iifname lan3 ip6 saddr ${balanced[1]} drop`,
+    );
     await expectLetGo();
   });
 
   it("lose no datagram to a node whose firewall blocks the tunnel, and keep connections when it opens", async () => {
-    const isDead = async (): Promise<boolean> => (await site.admin(n2, "metrics")).includes(`peer="${n1.addresses[0]}"} 0`);
+    const isDead = async (): Promise<boolean> =>
+      (await site.admin(n2, "metrics")).includes(`peer="${n1.addresses[0]}"} 0`);
     await move(n1, n2);
     {
       using _ = filter(n1.host, "input", "udp dport 7431 drop");
@@ -105,7 +113,11 @@ describe("the clients of a Service", () => {
 
   it("are untouched if their Service is left out", async () => {
     await move(n1, n2);
-    await site.api.call("put", `${paths.services}/echo`, serviceObject(balanced, { annotations: { "baton/keep-connections": "false" } }));
+    await site.api.call(
+      "put",
+      `${paths.services}/echo`,
+      serviceObject(balanced, { annotations: { "baton/keep-connections": "false" } }),
+    );
     await until("the change", () => !n2.host.exec("nft", "list set ip baton_services addresses").includes("elements"));
     expect(await site.client.call("echo", "old")).toEqual(all(2, "reset", "moved"));
   });
@@ -121,7 +133,9 @@ describe("a node", () => {
     const { host } = await site.addNode();
     sh(host, setUp);
     await site.startAgents();
-    await expect.poll(() => site.events("UnsupportedProxy"), { timeout: 30_000 }).toEqual([expect.stringContaining(word)]);
+    await expect
+      .poll(() => site.events("UnsupportedProxy"), { timeout: 30_000 })
+      .toEqual([expect.stringContaining(word)]);
     expect(sh(host, "nft list tables; ip -br link")).not.toContain("baton");
   });
 
@@ -133,7 +147,13 @@ describe("a node", () => {
     await using site = new Site();
     sh(site.router, `ip link add eth0 up type bridge; ip address add 10.0.1.11/24 dev eth0; ${setUp}`);
     const add = (address: string) =>
-      spawnSync("ip", `netns exec ${site.router.name} bin/baton floating add ${address} --peer 10.0.1.12 --dry-run --directory /nonexistent`.split(" "), { encoding: "utf8" });
+      spawnSync(
+        "ip",
+        `netns exec ${site.router.name} bin/baton floating add ${address} --peer 10.0.1.12 --dry-run --directory /nonexistent`.split(
+          " ",
+        ),
+        { encoding: "utf8" },
+      );
     expect(add("10.0.1.100").stderr).toMatch(/kube-proxy serves 10.0.1.100.*docs\/kubernetes.md/s);
     expect(add("10.0.1.101").status).toBe(0);
   });

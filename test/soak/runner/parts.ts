@@ -48,6 +48,7 @@ export const parts: readonly Part[] = [
   folder("packages", "installation, upgrades and alerts"),
   folder("chaos", "random remaps and faults in real labs"),
   folder("floating", "floating addresses and failover"),
+  folder("balanced", "the addresses of Services, without Kubernetes"),
   folder("networks", "edges, links, firewalls and NAT"),
   { name: "containers", about: "baton in Docker", project: "containers-long", paths: ["test/containers/long"] },
   folder("drains", "drains with affinity, shares, stalls and faults"),

@@ -8,7 +8,10 @@ describe("the addresses of Services", () => {
   let n1: SiteNode, n2: SiteNode, n3: SiteNode;
   let pristine: string[];
   const kernelOf = ({ host }: SiteNode): string =>
-    sh(host, "nft -s list ruleset; ip -br link | cut -d' ' -f1; ip route; ip -6 route; ip rule; ip neigh show nud permanent");
+    sh(
+      host,
+      "nft -s list ruleset; ip -br link | cut -d' ' -f1; ip route; ip -6 route; ip rule; ip neigh show nud permanent",
+    );
 
   beforeAll(async () => {
     site = new Site();
@@ -41,9 +44,12 @@ describe("the addresses of Services", () => {
   it("keep them across a router, with packets of full size and fragments", async () => {
     await site.knows(n3, 2);
     site.announce(n3);
-    for (const group of ["first", "second"]) expect(await site.client.call("echo", group, { bytes: 5_000 })).toEqual(all(3));
+    for (const group of ["first", "second"])
+      expect(await site.client.call("echo", group, { bytes: 5_000 })).toEqual(all(3));
     expect(await site.client.call("open", "third", balanced, 3, { bytes: 5_000 })).toEqual(all(3));
-    expect(sh(n3.host, "nft list set ip baton_services unanswered; nft list set ip6 baton_services unanswered")).not.toContain("elements");
+    expect(
+      sh(n3.host, "nft list set ip baton_services unanswered; nft list set ip6 baton_services unanswered"),
+    ).not.toContain("elements");
   });
 
   it("bring an ICMP error to the node that has its connection", async () => {
@@ -58,7 +64,8 @@ describe("the addresses of Services", () => {
   it("leave the traffic of pods and nodes alone (Q2)", async () => {
     sh(site.pods, `ip route add ${balanced[0]} via 10.244.2.1; ip route add ${balanced[1]} via fd44:2::1`);
     const before = handed(n2);
-    for (const actor of [site.pod, await site.actorIn(n2.host)]) expect(await actor.call("open", "inside", balanced, 2)).toEqual(all(2));
+    for (const actor of [site.pod, await site.actorIn(n2.host)])
+      expect(await actor.call("open", "inside", balanced, 2)).toEqual(all(2));
     expect(handed(n2)).toBe(before);
   });
 
@@ -88,7 +95,8 @@ describe("the addresses of Services", () => {
     expect(await site.client.call("open", "fourth", balanced, 3)).toEqual(all(3));
     expect(await site.client.call("echo", "third")).toEqual(all(3));
     await site.api.call("setDown", false);
-    for (const reason of ["ConnectionsLetGo", "NodeUnreachable"]) await until(reason, async () => (await site.events(reason)).length > 0);
+    for (const reason of ["ConnectionsLetGo", "NodeUnreachable"])
+      await until(reason, async () => (await site.events(reason)).length > 0);
     site.router.ip("link set n2 master lan1");
     await site.startAgents([n2, n3]);
     expect(await site.client.call("close", "third")).toEqual(all(3));

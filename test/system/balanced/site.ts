@@ -54,11 +54,17 @@ export class Site implements AsyncDisposable {
 
   async start(): Promise<void> {
     for (const segment of [1, 3])
-      sh(this.router, `ip link add lan${segment} address 02:00:00:00:00:0${segment} type bridge mcast_snooping 0
-        ${configure(`lan${segment}`, `10.0.${segment}.1`, `fd00:${segment}::1`)}`);
-    sh(this.router, `ip link add out type veth peer name eth0 netns ${this.outside.name}; ${configure("out", "10.0.2.1", "fd00:2::1")}
+      sh(
+        this.router,
+        `ip link add lan${segment} address 02:00:00:00:00:0${segment} type bridge mcast_snooping 0
+        ${configure(`lan${segment}`, `10.0.${segment}.1`, `fd00:${segment}::1`)}`,
+      );
+    sh(
+      this.router,
+      `ip link add out type veth peer name eth0 netns ${this.outside.name}; ${configure("out", "10.0.2.1", "fd00:2::1")}
       sysctl -qew net.ipv4.fib_multipath_hash_policy=1 net.ipv6.fib_multipath_hash_policy=1
-      sysctl -qew net.bridge.bridge-nf-call-iptables=0 net.bridge.bridge-nf-call-ip6tables=0`);
+      sysctl -qew net.bridge.bridge-nf-call-iptables=0 net.bridge.bridge-nf-call-ip6tables=0`,
+    );
     sh(this.outside, `${configure("eth0", "10.0.2.50", "fd00:2::50")}; ${defaults(2)}`);
     for (const address of servers) this.pods.ip(`address add ${address} dev lo`);
     this.api = this.resources.use(await Actor.start<ApiCalls>(this.router, "../balanced/api.script.ts"));
@@ -72,13 +78,22 @@ export class Site implements AsyncDisposable {
   /** Its agent does not run yet. */
   async addNode(segment: 1 | 3 = 1, isIpv6Only = false): Promise<SiteNode> {
     const number = this.nodes.length + 1;
-    const [name, addresses] = [`n${number}`, [`10.0.${segment}.${10 + number}`, `fd00:${segment}::${10 + number}`] as const];
+    const [name, addresses] = [
+      `n${number}`,
+      [`10.0.${segment}.${10 + number}`, `fd00:${segment}::${10 + number}`] as const,
+    ];
     const host = this.#host(name);
     sh(this.router, `ip link add ${name} up master lan${segment} type veth peer name eth0 netns ${host.name}`);
-    sh(this.pods, `ip link add ${name} type veth peer name cni0 netns ${host.name}; ${configure(name, `10.244.${number}.2`, `fd44:${number}::2`)}`);
-    sh(host, `${configure("eth0", ...addresses)}; ${configure("cni0", `10.244.${number}.1`, `fd44:${number}::1`)}; ${defaults(segment)}
+    sh(
+      this.pods,
+      `ip link add ${name} type veth peer name cni0 netns ${host.name}; ${configure(name, `10.244.${number}.2`, `fd44:${number}::2`)}`,
+    );
+    sh(
+      host,
+      `${configure("eth0", ...addresses)}; ${configure("cni0", `10.244.${number}.1`, `fd44:${number}::1`)}; ${defaults(segment)}
       ip route add ${servers[0]} via 10.244.${number}.2; ip route add ${servers[1]} via fd44:${number}::2
-      sysctl -qw net.ipv4.conf.all.rp_filter=1; nft '${proxyRules}'`);
+      sysctl -qw net.ipv4.conf.all.rp_filter=1; nft '${proxyRules}'`,
+    );
     const agent = await this.process({ name, host, addresses }, { addresses: addresses.slice(Number(isIpv6Only)) });
     const node = { name, host, addresses, agent };
     this.nodes.push(node);
@@ -89,7 +104,9 @@ export class Site implements AsyncDisposable {
   async process({ name, host, addresses }: Omit<SiteNode, "agent">, settings: object): Promise<ServiceProcess> {
     const kubernetes = { node: name, addresses, namespace: "baton", ...(await this.api.call("access")), ...settings };
     const inside = ["ip", "netns", "exec", host.name, "setpriv", "--bounding-set", "-all,+net_admin,+dac_read_search"];
-    return this.resources.use(await ServiceProcess.create("agent", { kubernetes, admin: { listen: "0.0.0.0:7432" } }, inside));
+    return this.resources.use(
+      await ServiceProcess.create("agent", { kubernetes, admin: { listen: "0.0.0.0:7432" } }, inside),
+    );
   }
 
   async actorIn(host: Namespace): Promise<Actor<TrafficCalls>> {
@@ -99,9 +116,11 @@ export class Site implements AsyncDisposable {
   async startAgents(nodes: readonly SiteNode[] = this.nodes): Promise<void> {
     for (const { agent } of nodes) agent.start();
     for (const node of nodes)
-      await until(`the agent of ${node.name}`, async () => (await this.admin(node, "readyz")) === "ready\n").catch(() => {
-        throw new Error(`the agent of ${node.name} is not ready:\n${node.agent.output.join("\n")}`);
-      });
+      await until(`the agent of ${node.name}`, async () => (await this.admin(node, "readyz")) === "ready\n").catch(
+        () => {
+          throw new Error(`the agent of ${node.name} is not ready:\n${node.agent.output.join("\n")}`);
+        },
+      );
   }
 
   admin({ addresses }: SiteNode, page: string): Promise<string> {
@@ -110,19 +129,23 @@ export class Site implements AsyncDisposable {
 
   announce(...nodes: readonly SiteNode[]): void {
     for (const [at, address] of balanced.entries())
-      this.router.ip(`route replace ${address} ${nodes.map(({ addresses }) => `nexthop via ${addresses[at]}`).join(" ")}`);
+      this.router.ip(
+        `route replace ${address} ${nodes.map(({ addresses }) => `nexthop via ${addresses[at]}`).join(" ")}`,
+      );
   }
 
   /** Waits until the node's kernel asks so many peers about each address. */
   async knows({ name, host }: SiteNode, claimants: number): Promise<void> {
     await until(`${name} to know ${claimants} claimants`, () => {
-      const text = host.exec("nft", "list map ip baton_services claimants; list map ip6 baton_services claimants");
+      const text = sh(host, "for ip in ip ip6; do nft list map $ip baton_services claimants; done");
       return balanced.every((address) => text.split(address).length - 1 === claimants);
     });
   }
 
   async events(reason: string): Promise<string[]> {
-    return (await this.api.call("list", paths.events)).flatMap((event) => (event.reason === reason && event.message) || []);
+    return (await this.api.call("list", paths.events)).flatMap(
+      (event) => (event.reason === reason && event.message) || [],
+    );
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -131,8 +154,11 @@ export class Site implements AsyncDisposable {
 
   #host(name: string): Namespace {
     const host = this.resources.use(new Namespace(`bal-${name}`));
-    sh(host, `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv6.conf.default.accept_dad=0
-      sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.default.rp_filter=0`);
+    sh(
+      host,
+      `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv6.conf.default.accept_dad=0
+      sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.default.rp_filter=0`,
+    );
     return host;
   }
 }
@@ -145,5 +171,8 @@ export const all = (count: number, tcp = "ok", udp = "ok"): Record<string, numbe
 
 /** The packets that the node has handed to peers. */
 export function handed({ host }: SiteNode): number {
-  return [...host.exec("nft", "list counters").matchAll(/packets (\d+)/g)].reduce((sum, [, count]) => sum + Number(count), 0);
+  return [...host.exec("nft", "list counters").matchAll(/packets (\d+)/g)].reduce(
+    (sum, [, count]) => sum + Number(count),
+    0,
+  );
 }

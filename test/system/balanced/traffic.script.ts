@@ -21,7 +21,8 @@ interface Flow {
 
 const nameBytes = 48;
 const groups = new Map<string, Flow[]>();
-const udpSocket = (address: string) => createSocket({ type: isIPv6(address) ? "udp6" : "udp4", recvBufferSize: 1 << 20 });
+const udpSocket = (address: string) =>
+  createSocket({ type: isIPv6(address) ? "udp6" : "udp4", recvBufferSize: 1 << 20 });
 
 function tcpFlow(host: string): Flow {
   const socket = connect({ host, port: servicePort, noDelay: true }).on("error", () => undefined);
@@ -59,7 +60,11 @@ function udpFlow(host: string): Flow {
 }
 
 /** Counts the outcomes: { "tcp ok": 4 }. */
-async function tally(group: string, { protocols, waitMs = 20_000 }: FlowOptions, work: (flow: Flow, signal: AbortSignal) => Promise<Outcome>): Promise<Record<string, number>> {
+async function tally(
+  group: string,
+  { protocols, waitMs = 20_000 }: FlowOptions,
+  work: (flow: Flow, signal: AbortSignal) => Promise<Outcome>,
+): Promise<Record<string, number>> {
   const counts: Record<string, number> = {};
   const flows = (groups.get(group) ?? []).filter(({ protocol }) => protocols?.includes(protocol) ?? true);
   await Promise.all(
@@ -77,7 +82,10 @@ const echo = (group: string, options: FlowOptions = {}) =>
 
 const calls = {
   async serve(addresses: readonly string[]) {
-    await once(createServer((socket) => socket.on("error", () => undefined).pipe(socket)).listen(servicePort), "listening");
+    await once(
+      createServer((socket) => socket.on("error", () => undefined).pipe(socket)).listen(servicePort),
+      "listening",
+    );
     for (const address of addresses) {
       const socket = udpSocket(address).on("message", (data, from) => {
         data.write(`${from.address} ${from.port}`.padEnd(nameBytes));
@@ -89,7 +97,10 @@ const calls = {
   /** Opens so many flows of each protocol to each address. A datagram is sent only once. */
   open(group: string, addresses: readonly string[], count: number, options: FlowOptions = {}) {
     const hosts = addresses.flatMap((address) => Array.from({ length: count }, () => address));
-    groups.set(group, (options.protocols ?? ["tcp", "udp"]).flatMap((protocol) => hosts.map(protocol === "tcp" ? tcpFlow : udpFlow)));
+    groups.set(
+      group,
+      (options.protocols ?? ["tcp", "udp"]).flatMap((protocol) => hosts.map(protocol === "tcp" ? tcpFlow : udpFlow)),
+    );
     return echo(group, options);
   },
   echo,

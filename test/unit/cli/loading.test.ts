@@ -58,6 +58,7 @@ describe("the modules that a process loads", () => {
       "services/cli/services.ts",
     ]);
     expect(packages).not.toContain("commander");
+    expect(own.filter((path) => /kubernetes|balanced/.test(path))).toEqual([]);
   });
 });
 

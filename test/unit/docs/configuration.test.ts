@@ -6,6 +6,7 @@ import { agentConfigSchema } from "../../../src/agent/config.ts";
 import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
 import { floatingConfigSchema } from "../../../src/floating/config.ts";
 import { gatewayConfigSchema } from "../../../src/gateway/config.ts";
+import { kubernetesConfigSchema } from "../../../src/kubernetes/config.ts";
 import { codeIn, pageAt, rowsBelow } from "./pages.ts";
 import { type Setting, settingsOf } from "./settings.ts";
 
@@ -17,6 +18,7 @@ const shared = ["gossip", "stream", "rebuild"];
 const services: readonly (readonly [string, z.ZodType, readonly string[]])[] = [
   ["agent", agentConfigSchema, ["Agent", "Trackers beside agents", ...shared.map((name) => `Section ${name}`)]],
   ["floating agent", floatingConfigSchema, ["Agent with floating addresses"]],
+  ["Kubernetes agent", kubernetesConfigSchema, ["Agent in Kubernetes"]],
   ["gateway", gatewayConfigSchema, ["Gateway"]],
   ["tracker", trackerConfigSchema, ["Tracker", ...shared.map((name) => `Section ${name}`)]],
   ["coordinator", coordinatorConfigSchema, ["Coordinator", "Section gossip"]],

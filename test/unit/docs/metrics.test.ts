@@ -3,6 +3,7 @@ import { Registry } from "prom-client";
 import { describe, expect, it } from "vitest";
 import { floatingMetrics } from "../../../services/agent/floating-metrics.ts";
 import { hostingMetrics } from "../../../services/agent/hosting-metrics.ts";
+import { kubernetesMetrics } from "../../../services/agent/kubernetes-metrics.ts";
 import { type AgentMetricsParts, agentMetrics } from "../../../services/agent/metrics.ts";
 import { coordinatorMetrics } from "../../../services/coordinator/metrics.ts";
 import { gatewayMetrics, type MetricSources } from "../../../services/gateway/metrics.ts";
@@ -14,6 +15,7 @@ import { gossipField } from "../../../src/cluster/membership/config.ts";
 import { ClusterMembership } from "../../../src/cluster/membership/membership.ts";
 import type { FloatingAgent } from "../../../src/floating/floating-agent.ts";
 import { gatewayCounters } from "../../../src/host/dataplane/gateway/gateway-ruleset.ts";
+import type { NodeAgent } from "../../../src/kubernetes/node-agent.ts";
 import { createLog } from "../../../src/runtime/log.ts";
 import { documentedMetrics, type MeasuredService, measuredServices } from "../../support/metrics-page.ts";
 import { codeIn, pageAt, rowsBelow } from "./pages.ts";
@@ -37,6 +39,7 @@ const registries: Readonly<Record<MeasuredService, (membership: ClusterMembershi
     return registry;
   },
   "floating agent": () => floatingMetrics(unread as FloatingAgent),
+  "Kubernetes agent": () => kubernetesMetrics(unread as NodeAgent),
   gateway: () => gatewayMetrics(unread as MetricSources),
   tracker: (membership) => {
     const { registry } = trackerMetrics({ shards: () => [], epoch: () => undefined });

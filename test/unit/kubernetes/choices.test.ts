@@ -4,7 +4,12 @@ import { chooseClaimants } from "../../../src/balanced/claimants.ts";
 import { Heartbeats } from "../../../src/balanced/heartbeats.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { installationOf, type LeaseObject, leaseCollection, peersOf } from "../../../src/kubernetes/leases.ts";
-import { chooseServices, keepAnnotation, type ServiceObject, serviceCollection } from "../../../src/kubernetes/services.ts";
+import {
+  chooseServices,
+  keepAnnotation,
+  type ServiceObject,
+  serviceCollection,
+} from "../../../src/kubernetes/services.ts";
 import { nodeLease, serviceObject } from "../../support/kubernetes-objects.ts";
 
 const address = "203.0.113.1" as IpAddress;
@@ -33,7 +38,10 @@ describe("a Service", () => {
     ["another proxy", serviceObject([address], { labels: { "service.kubernetes.io/service-proxy-name": "x" } })],
     ["node's own", serviceObject([node(1)])],
     ["no TCP or UDP", serviceObject([address], {}, { ports: [{ protocol: "SCTP", port: 1 }] })],
-    ["does not bring", { ...serviceObject([]), status: { loadBalancer: { ingress: [{ ip: address, ipMode: "Proxy" }] } } }],
+    [
+      "does not bring",
+      { ...serviceObject([]), status: { loadBalancer: { ingress: [{ ip: address, ipMode: "Proxy" }] } } },
+    ],
     ["does not bring", serviceObject(["no address"])],
     ["4096 addresses", serviceObject(Array.from({ length: 4_097 }, (_, at) => `fd00::${at}`))],
     ["ignored", serviceObject([])],
@@ -42,8 +50,17 @@ describe("a Service", () => {
 
 describe("the peers", () => {
   it("are the other active nodes, with the newest Lease of each address", () => {
-    const newer = { ...nodeLease("", node(2), [address, "nonsense"]), spec: { holderIdentity: "new", renewTime: "2026-01-01T00:00:00.000000Z" } };
-    const objects = [nodeLease("own", node(1)), nodeLease("old", node(2)), newer, nodeLease("off", node(3), [], "removed"), nodeLease("bad", "")];
+    const newer = {
+      ...nodeLease("", node(2), [address, "nonsense"]),
+      spec: { holderIdentity: "new", renewTime: "2026-01-01T00:00:00.000000Z" },
+    };
+    const objects = [
+      nodeLease("own", node(1)),
+      nodeLease("old", node(2)),
+      newer,
+      nodeLease("off", node(3), [], "removed"),
+      nodeLease("bad", ""),
+    ];
     const { read } = leaseCollection({ namespace: "baton", installation: "baton" });
     const installation = installationOf(objects.flatMap((object) => read(object as LeaseObject) ?? []));
     expect(peersOf(installation, "own", node(1))).toMatchObject([{ node: "new", claims: [address] }]);
@@ -51,7 +68,8 @@ describe("the peers", () => {
 
   it("are asked while at most eight living nodes claim an address", () => {
     const peers = nodes(8).map((each) => ({ address: each, addresses: [each], claims: [address] }));
-    const asked = (claimed: IpAddress[], dead: IpAddress[]) => chooseClaimants([address], peers, new Set(claimed), new Set(dead)).asked.get(address);
+    const asked = (claimed: IpAddress[], dead: IpAddress[]) =>
+      chooseClaimants([address], peers, new Set(claimed), new Set(dead)).asked.get(address);
     expect(asked([], [])).toEqual(nodes(8));
     expect(asked([address], [])).toBeUndefined();
     expect(asked([address], [node(1)])).toEqual([...nodes(8).slice(1), node(1)]);

@@ -19,7 +19,17 @@ import {
   type RuleLayout,
   tunnelDevice,
 } from "./layout.ts";
-import { type Fate, type FlowSets, fates, flowSets, type NotedSets, notedSets, peer, tallyOf, type WrittenSets } from "./sets.ts";
+import {
+  type Fate,
+  type FlowSets,
+  fates,
+  flowSets,
+  type NotedSets,
+  notedSets,
+  peer,
+  tallyOf,
+  type WrittenSets,
+} from "./sets.ts";
 
 interface Scope extends RuleLayout {
   readonly words: FamilyWords;
@@ -46,7 +56,9 @@ const count = ({ port }: Scope, fate: Fate): string => `update @${tallyOf(fate)}
 export function balancedContent(words: FamilyWords, layout: RuleLayout, written: WrittenSets): TableContent {
   const { service } = keysOf(words);
   const scope = { ...layout, words, sets: notedSets(words), port: service.fields };
-  const noted = [scope.sets, ...protocols.map((protocol) => flowSets(words, protocol))].flatMap((sets) => Object.values(sets));
+  const noted = [scope.sets, ...protocols.map((protocol) => flowSets(words, protocol))].flatMap((sets) =>
+    Object.values(sets),
+  );
   return {
     chains: [arriving, searching, answering, probing, delivering].flatMap((chainsOf) => chainsOf(scope)),
     sets: new Map([
@@ -121,7 +133,13 @@ function searching(scope: Scope): Chain[] {
     { name: "search", rules: [...Array.from({ length: claimantsMax }, () => "jump next_claimant"), "goto unowned"] },
     { name: "next_claimant", rules: [next, "goto unowned"] },
     { name: "ask", rules: ask },
-    { name: "skip_dead", rules: forFlows(scope, ({ kept, handed }) => `${kept.has} ${kept.forget} ${handed.forget} ${count(scope, "peer-dead")}`) },
+    {
+      name: "skip_dead",
+      rules: forFlows(
+        scope,
+        ({ kept, handed }) => `${kept.has} ${kept.forget} ${handed.forget} ${count(scope, "peer-dead")}`,
+      ),
+    },
     { name: "returned", rules: returned },
     { name: "unowned", rules: unowned },
   ];

@@ -73,7 +73,9 @@ export type FlowSets = Readonly<Record<keyof typeof ofFlows, KernelSet>>;
 export function flowSets({ addressType: ip, saddr, daddr }: FamilyWords, protocol: Protocol): FlowSets {
   const type = `type ${ip} . ${ip} . inet_service . inet_service . classid; size ${flowsMax}`;
   const fields = `${daddr} . ${saddr} . ${protocol} sport . ${protocol} dport . ${peer}`;
-  return Object.fromEntries(Object.entries(ofFlows).map(([name, ms]) => [name, kernelSet(`${name}_${protocol}`, type, fields, ms)])) as FlowSets;
+  return Object.fromEntries(
+    Object.entries(ofFlows).map(([name, ms]) => [name, kernelSet(`${name}_${protocol}`, type, fields, ms)]),
+  ) as FlowSets;
 }
 
 /** What can become of a flow after a move. Each has a set that counts the flows of each port. */

@@ -11,15 +11,22 @@ import { FakeApi } from "../../../support/kubernetes-api.ts";
 import { chartLease, nodeLease, paths, serviceObject } from "../../../support/kubernetes-objects.ts";
 
 const log = pino({ level: "silent" });
-const settings = kubernetesConfigSchema.parse({ kubernetes: { node: "n1", addresses: ["192.0.2.1"], namespace: "baton" } }).kubernetes;
-const clock: Clock = { ...systemClock, sleep: (ms, signal) => systemClock.sleep(ms / 100, signal), monotonicMs: () => performance.now() * 100 };
+const settings = kubernetesConfigSchema.parse({
+  kubernetes: { node: "n1", addresses: ["192.0.2.1"], namespace: "baton" },
+}).kubernetes;
+const clock: Clock = {
+  ...systemClock,
+  sleep: (ms, signal) => systemClock.sleep(ms / 100, signal),
+  monotonicMs: () => performance.now() * 100,
+};
 
 let server: FakeApi;
 let api: Api;
 let world: { hasConnections: boolean; podsAt: string[]; looks: number };
 const until = (condition: () => unknown) => vi.waitUntil(condition, { timeout: 60_000, interval: 10 });
 const labels = () => server.list(paths.nodes).map(({ metadata }) => metadata.labels?.[exclusionLabel]);
-const label = (node: string, value: string): void => server.put(`${paths.nodes}/${node}`, { metadata: { labels: { [exclusionLabel]: value } } });
+const label = (node: string, value: string): void =>
+  server.put(`${paths.nodes}/${node}`, { metadata: { labels: { [exclusionLabel]: value } } });
 const cordon = (unschedulable: boolean): void => server.put(`${paths.nodes}/n1`, { spec: { unschedulable } });
 const guard = (evicted = AbortSignal.abort(), drainTimeoutMs = 300_000): Promise<void> =>
   new Guard({

@@ -30,7 +30,11 @@ describe("a mirror of the Services", () => {
     [resources, sizes] = [new AsyncDisposableStack(), []];
     server = resources.use(await FakeApi.start());
     for (let name = 0; name < 250; name++) put(name);
-    const mirror = new Mirror(resources.use(new Api(server.server, server.accountDirectory)), collection, (): void => void sizes.push(mirror.items?.length));
+    const mirror = new Mirror(
+      resources.use(new Api(server.server, server.accountDirectory)),
+      collection,
+      (): void => void sizes.push(mirror.items?.length),
+    );
     const stop = new AbortController();
     const running = mirror.run({ warn: () => undefined }, stop.signal).catch(() => undefined);
     resources.defer(() => running);
@@ -55,7 +59,10 @@ describe("a mirror of the Services", () => {
     server.endWatches(`${line("BOOKMARK", { metadata: { resourceVersion: "251" } })}{"type":"ADD`);
     put("new");
     await until(() => sizes.at(-1) === 251);
-    expect(requests("allowWatchBookmarks").map(({ url }) => url.searchParams.get("resourceVersion"))).toEqual(["250", "251"]);
+    expect(requests("allowWatchBookmarks").map(({ url }) => url.searchParams.get("resourceVersion"))).toEqual([
+      "250",
+      "251",
+    ]);
     expect(requests("limit")).toHaveLength(3);
   });
 
@@ -105,6 +112,8 @@ describe("a mirror of the Services", () => {
 });
 
 it("takes the server's address from a pod's environment", () => {
-  expect(serverOf({ KUBERNETES_SERVICE_HOST: "fd00::1", KUBERNETES_SERVICE_PORT: "6443" })).toBe("https://[fd00::1]:6443");
+  expect(serverOf({ KUBERNETES_SERVICE_HOST: "fd00::1", KUBERNETES_SERVICE_PORT: "6443" })).toBe(
+    "https://[fd00::1]:6443",
+  );
   expect(() => serverOf({})).toThrow(/kubernetes.server/);
 });
