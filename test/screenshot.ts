@@ -13,7 +13,7 @@ page.setDefaultTimeout(60_000);
 await page.goto(demo.url);
 await page.getByRole("button", { name: "Move an address of vm-a" }).click();
 await page.getByRole("dialog").getByRole("button", { name: "Move" }).click();
-await page.getByText(/^[34]\d old connections$/).waitFor();
+await page.getByText(/^[34]\d old connections open$/).waitFor();
 const last = await page.getByRole("region", { name: "What it waits for" }).boundingBox();
 const height = (last?.y ?? 0) + (last?.height ?? 0) + 12;
 await page.screenshot({ path, fullPage: true, clip: { x: 0, y: 0, width: 1180, height } });

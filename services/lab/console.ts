@@ -41,11 +41,20 @@ export async function startConsole(
   if (added.code !== 0) throw new LabError(`baton users add ${name} failed: ${added.stderr}`);
   const identity = lab.directory.identity(`person-${name}`);
   writeSecretFile(identity, JSON.stringify(added.json[0]));
-  const inside = ["netns", "exec", hostOf(lab, consoleHost).namespace];
-  await using cleanUp = new AsyncDisposableStack();
+  const env = { BATON_IDENTITY: identity, BATON_ENDPOINT: coordinatorEndpoints(lab.plan).join(",") };
+  return await startConsoleIn(hostOf(lab, consoleHost).namespace, env, options, signal);
+}
 
+export async function startConsoleIn(
+  namespace: string,
+  variables: NodeJS.ProcessEnv,
+  options: readonly string[],
+  signal: AbortSignal,
+): Promise<LabConsole> {
+  const inside = ["netns", "exec", namespace];
+  await using cleanUp = new AsyncDisposableStack();
   const command = [join(installationDirectory, "bin/baton"), "console", "--no-open", "--json", ...options];
-  const env = { ...process.env, BATON_IDENTITY: identity, BATON_ENDPOINT: coordinatorEndpoints(lab.plan).join(",") };
+  const env = { ...process.env, ...variables };
   const served = spawn("ip", [...inside, ...command], { env, stdio: ["ignore", "pipe", "inherit"], detached: true });
   cleanUp.adopt(served, stop);
   const { value: line } = await abortable(createInterface(served.stdout)[Symbol.asyncIterator]().next(), signal);

@@ -142,13 +142,8 @@ export class OperatedLab implements AsyncDisposable {
 
   /** Gives the address standbys, and waits until each witness has had answers of the holder. */
   async guard(standbys: string, witness: string, ...more: readonly string[]): Promise<void> {
-    const replies = async (): Promise<number> => {
-      const counters = await this.fixture.exec(witness, "nstat", "-asz", "IcmpInEchoReps", "Icmp6InEchoReplies");
-      return [...counters.matchAll(/ +(\d+) /g)].reduce((sum, [, count]) => sum + Number(count), 0);
-    };
     await this.baton("addresses", "set", this.address, "--standby", standbys, ...more);
-    const before = await replies();
-    await until("answers to echo requests", withinMs, async () => (await replies()) >= before + 20);
+    await untilWatching(this.fixture, witness);
   }
 }
 
@@ -156,4 +151,14 @@ export class OperatedLab implements AsyncDisposable {
 export async function setCable({ lab }: LabFixture, host: string, state: "up" | "down"): Promise<void> {
   for (const { port } of hostOf(lab, host).cables)
     await runCommand("ip", ["-n", lab.plan.fabricNamespace, "link", "set", port, state]);
+}
+
+/** Waits until the witness of a failover has had answers to its echo requests. */
+export async function untilWatching(fixture: LabFixture, witness: string): Promise<void> {
+  const replies = async (): Promise<number> => {
+    const counters = await fixture.exec(witness, "nstat", "-asz", "IcmpInEchoReps", "Icmp6InEchoReplies");
+    return [...counters.matchAll(/ +(\d+) /g)].reduce((sum, [, count]) => sum + Number(count), 0);
+  };
+  const before = await replies();
+  await until("answers to echo requests", withinMs, async () => (await replies()) >= before + 20);
 }

@@ -30,6 +30,8 @@ export async function list({ terminal }: Shell, options: FloatingOptions): Promi
 export interface HostDescription {
   readonly views: readonly Json[];
   readonly lines: readonly Line[];
+  /** The sentences below the table. */
+  readonly remarks: readonly string[];
   /** By the id that `baton status` gives them. */
   readonly troubles: Readonly<Record<string, readonly Trouble[]>>;
 }
@@ -71,13 +73,16 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
     peers.map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}`).join(", ") +
       (letGo.length > 0 ? "; connections were LET GO" : ""),
   ]);
+  const remarks = [
+    ...(isDrained ? ["This host is drained. To undo that: baton floating resume"] : []),
+    ...describeDrains(wanted, addresses),
+    ...resting.map(
+      (address) => `No drain is planned, so a move of ${address} breaks its connections, as without baton.`,
+    ),
+  ];
   const lines = [
     ...table(["ADDRESS", "HOLDER", "CONNECTIONS HERE", "PEERS"], rows, ["CONNECTIONS HERE"]),
-    ...(isDrained ? [["This host is drained. To undo that: baton floating resume"]] : []),
-    ...describeDrains(wanted, addresses).map((sentence) => [sentence]),
-    ...resting.map((address) => [
-      `No drain is planned, so a move of ${address} breaks its connections, as without baton.`,
-    ]),
+    ...remarks.map((remark) => [remark]),
   ];
   const troubles = {
     "floating-peer": troublesOf(surveyed),
@@ -89,7 +94,7 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
     "floating-let-go": losses,
     "floating-doubt": config === undefined ? [] : recentDoubts(config, addresses),
   };
-  return { views, lines, troubles };
+  return { views, lines, remarks, troubles };
 }
 
 function unheld(views: readonly { readonly address: string }[], isDrained: boolean): Trouble[] {

@@ -1,36 +1,41 @@
+/** The requests that the page can make of a cluster. */
+
 import { z } from "zod";
+import { controlRole } from "../../../src/cluster/authority/control-token.ts";
+import { nodeRoles } from "../../../src/cluster/authority/role.ts";
+import { AuthorityClient, type CreatedToken } from "../../../src/cluster/rpc/client/authority-client.ts";
+import { ControlClient } from "../../../src/cluster/rpc/client/control-client.ts";
 import type { CallOptions } from "../../../src/cluster/rpc/client/leader-calls.ts";
+import { checkForms, parseCheck } from "../../../src/core/api/check.ts";
 import { durationForms, parseDuration } from "../../../src/core/api/duration.ts";
-import type { EvacuationPlan } from "../../../src/core/api/evacuation.ts";
+import type { Evacuation, EvacuationPlan } from "../../../src/core/api/evacuation.ts";
 import { previewWithOptionNames } from "../../../src/core/api/option-names.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
-import { parseIpAddress, parsePrefix, prefixContains } from "../../../src/core/flow/address.ts";
+import type { AddressView } from "../../../src/core/api/views.ts";
+import { movedBy, notUndone } from "../../../src/core/evacuation/undo.ts";
+import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
 import type { Flow } from "../../../src/core/flow/flow.ts";
+import { clientFilter, type FlowSearch, type FoundFlows, flowSearch, flowsShownMax } from "../flow-search.ts";
 import { plain } from "../model/tables.ts";
+import type { Call } from "../source.ts";
 import { type Connection, countOwners, readCredentials } from "./connection.ts";
 import type { Mirror } from "./mirror.ts";
 
 export interface CallContext extends Connection {
   readonly mirror: Mirror;
   readonly terms: Required<CallOptions>;
-}
-
-export interface Call<Input = never, Output = unknown> {
-  /** `change` is refused if the console is read-only. */
-  readonly kind: "read" | "change";
-  readonly input: z.ZodType<Input>;
-  run(input: Input, context: CallContext): Promise<Output>;
+  /** Takes what the command line takes. Throws if it is no address. */
+  parseAddress(text: string): IpAddress;
 }
 
 function call<Input, Output>(
   kind: Call["kind"],
   input: z.ZodType<Input>,
   run: (input: Input, context: CallContext) => Promise<Output>,
-): Call<Input, Output> {
+): Call<Input, Output, CallContext> {
   return { kind, input, run };
 }
 
-const flowsShownMax = 500;
 /** A search for a network reads the address's connections until it has enough, or has read so many. */
 const flowsSearchedMax = 200_000;
 const historyMax = 1_000;
@@ -40,7 +45,15 @@ const text = z.string().max(256);
 const words = z.array(text).max(64).readonly();
 const ofRemap = z.object({ id: text });
 const move = z.object({ address: text, target: text, options: words });
-const evacuation = z.object({ source: text, to: words, options: words });
+const evacuation = z.object({ source: text, to: words, options: words, undo: z.boolean() });
+const settings = z.object({
+  address: text,
+  group: text.exactOptional(),
+  standbys: words.exactOptional(),
+  checks: z.array(z.string()).readonly().exactOptional(),
+  onFailover: z.enum(["follow", "cut"]).exactOptional(),
+});
+const invitation = z.object({ name: text, role: z.enum([...nodeRoles, controlRole]), valid: text });
 /** A request that the page sends twice starts only one remap. */
 const once = { idempotencyKey: text };
 
@@ -55,11 +68,24 @@ export const calls = {
   evacuate: call(
     "change",
     evacuation.extend({ ...once, confirmed: z.array(z.object({ address: text, target: text })).readonly() }),
-    ({ options, confirmed, ...request }, { client, terms, parsePolicy }) => {
-      const moves = confirmed.map(({ address, target }) => ({ address: addressOf(address), target }));
+    ({ options, confirmed, ...request }, { client, terms, parseAddress, parsePolicy }) => {
+      const moves = confirmed.map(({ address, target }) => ({ address: parseAddress(address), target }));
       return client.evacuate({ ...request, confirmed: moves, policy: parsePolicy(options) }, terms);
     },
   ),
+  evacuated: call("read", z.object({}), listEvacuated),
+  addAddress: call(
+    "change",
+    z.object({ address: text, instance: text, privateAddress: text, edge: text, tunnel: z.boolean() }),
+    ({ address, instance, privateAddress, edge, tunnel }, { client, terms, parseAddress }) =>
+      client.addAddress(parseAddress(address), instance, privateAddress && parseAddress(privateAddress), {
+        ...terms,
+        ...(edge && { edge: edge.toLowerCase() }),
+        tunnel,
+      }),
+  ),
+  setAddress: call("change", settings, setAddress),
+  invite: call("change", invitation, invite),
   stopEvacuation: call("change", ofRemap, ({ id }, { client, terms }) => client.stopEvacuation(id, terms)),
   abort: call("change", ofRemap.extend({ cut: z.boolean() }), ({ id, cut }, context) =>
     shown(context, context.client.abortRemap(id, { ...context.terms, cut })),
@@ -87,7 +113,7 @@ export const calls = {
   history: call("read", z.object({ address: text }), ({ address }, { client, terms }) =>
     client.listRemaps({ address, limit: historyMax }, terms),
   ),
-  flows: call("read", z.object({ address: text, client: text }), searchFlows),
+  flows: call("read", flowSearch, searchFlows),
   owners: call(
     "read",
     z.object({ address: text }),
@@ -132,27 +158,67 @@ async function planEvacuation(
   };
 }
 
+/** The last evacuation of each instance that has one to undo, with all addresses that the undo may bring back. */
+async function listEvacuated(
+  _: unknown,
+  { client, terms }: CallContext,
+): Promise<
+  readonly (Pick<Evacuation, "source" | "startedAtMs" | "requestedBy"> & { readonly addresses: readonly string[] })[]
+> {
+  const all = (await client.listEvacuations({}, terms)).toSorted((a, b) => a.startedAtMs - b.startedAtMs);
+  return [...Map.groupBy(all, ({ source }) => source).values()]
+    .map(notUndone)
+    .flatMap((own) =>
+      own
+        .slice(-1)
+        .map(({ source, startedAtMs, requestedBy }) => ({ source, startedAtMs, requestedBy, addresses: movedBy(own) })),
+    );
+}
+
+async function setAddress(
+  { address, checks, ...update }: z.output<typeof settings>,
+  { client, terms }: CallContext,
+): Promise<AddressView> {
+  const view = await client.updateAddress(
+    address,
+    { ...update, ...(checks && { checks: [...new Set(checks.map(checkOf))] }) },
+    terms,
+  );
+  if (update.onFailover === "cut" && view.onFailover !== "cut")
+    throw new Error("the coordinator's version has ignored --on-failover: upgrade all coordinators");
+  return view;
+}
+
+async function invite(
+  { name, role, valid }: z.output<typeof invitation>,
+  { endpoints, clock, terms }: CallContext,
+): Promise<CreatedToken> {
+  const options = { endpoints: endpoints(), signal: clock.timeout(terms.timeoutMs, terms.signal) };
+  if (role === controlRole) {
+    using control = new ControlClient(options);
+    return await control.invite(name, durationMsOf(valid));
+  }
+  using authority = new AuthorityClient(options);
+  return await authority.createToken(role, name, durationMsOf(valid));
+}
+
+function checkOf(check: string): string {
+  const parsed = parseCheck(check);
+  if (parsed === undefined) throw new Error(`${check} is not a check: expected ${checkForms}`);
+  return parsed;
+}
+
 function durationMsOf(duration: string): number {
   const ms = parseDuration(duration);
   if (ms === undefined) throw new Error(`expected ${durationForms}`);
   return ms;
 }
 
-function addressOf(address: string): Flow["key"]["address"] {
-  const parsed = parseIpAddress(address);
-  if (parsed === undefined) throw new Error(`${address} is not an IP address`);
-  return parsed;
-}
-
-/** `client`: an address, a network, or the beginning of an address. `isCut`: more connections may match. */
 async function searchFlows(
-  { address, client: wanted }: { readonly address: string; readonly client: string },
+  { address, client: wanted }: FlowSearch,
   { client, terms }: CallContext,
-): Promise<{ readonly flows: readonly Flow[]; readonly isCut: boolean }> {
-  const [peer, network] = [parseIpAddress(wanted), wanted.includes("/") ? parsePrefix(wanted) : undefined];
-  if (wanted.includes("/") && network === undefined) throw new Error(`${wanted} is not a network like 198.51.100.0/24`);
-  const matches = ({ key }: Flow): boolean =>
-    network === undefined ? key.peer.startsWith(peer ?? wanted.toLowerCase()) : prefixContains(network, key.peer);
+): Promise<FoundFlows> {
+  const [peer, matches] = [parseIpAddress(wanted), clientFilter(wanted)];
   const limit = peer !== undefined || wanted === "" ? flowsShownMax + 1 : flowsSearchedMax;
   const flows: Flow[] = [];
   let read = 0;

@@ -26,7 +26,7 @@ type Copied = Exclude<ClusterTable, "remaps">;
 const boardRows: { readonly [Name in Copied]: (row: ClusterRows[Name]) => Rows[Name] } = {
   instances(view) {
     const { addresses: _, ...row } = withoutReportTime(view);
-    return plain({ ...row, privateAddresses: row.privateAddresses.length });
+    return plain(row);
   },
   gateways: plain,
   addresses: plain,

@@ -2,18 +2,16 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import type { Clock } from "../../../src/runtime/clock.ts";
 import type { Board } from "../cluster/board.ts";
-import { type Call, calls } from "../cluster/calls.ts";
-import type { Connection } from "../cluster/connection.ts";
-import type { Mirror } from "../cluster/mirror.ts";
-import { RemapWatch } from "../cluster/remap-watch.ts";
 import { type Fault, plainText } from "../model/tables.ts";
+import type { Call, Source } from "../source.ts";
 import { foreignFault, presents, securityHeaders } from "./admission.ts";
 import type { PageFiles } from "./page-files.ts";
 
 export interface ServerOptions {
-  readonly connection: Connection;
-  readonly mirror: Mirror;
+  readonly source: Source;
+  readonly clock: Clock;
   readonly board: Board;
   readonly files: PageFiles;
   readonly token: string;
@@ -21,6 +19,7 @@ export interface ServerOptions {
   readonly ticket: string | undefined;
   readonly hostNames: readonly string[];
   readonly isReadOnly: boolean;
+  faultOf(error: unknown): Fault;
 }
 
 const connectionsMax = 512;
@@ -29,7 +28,6 @@ const bodyBytesMax = 262_144;
 const unsentBytesMax = 32 * 1_048_576;
 /** A page takes a longer silence for a lost connection. */
 const keepAliveMs = 2_000;
-const callTimeoutMs = 30_000;
 
 export class ConsoleServer implements Disposable {
   readonly #options: ServerOptions;
@@ -42,7 +40,7 @@ export class ConsoleServer implements Disposable {
     this.#server = createServer((request, response) => {
       this.#answer(request, response).catch((error: unknown) => {
         if (response.headersSent) response.destroy();
-        else refuse(response, 422, options.connection.faultOf(error));
+        else refuse(response, 422, options.faultOf(error));
       });
     });
     this.#server.maxConnections = connectionsMax;
@@ -60,7 +58,7 @@ export class ConsoleServer implements Disposable {
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { connection, mirror, board, token, hostNames } = this.#options;
+    const { source, board, token, hostNames } = this.#options;
     for (const [name, value] of Object.entries(securityHeaders)) response.setHeader(name, value);
     const foreign = foreignFault(request.headers, hostNames);
     if (foreign !== undefined) return refuse(response, 403, { message: foreign });
@@ -82,14 +80,14 @@ export class ConsoleServer implements Disposable {
     const { signal } = closed;
     const [, id] = /^GET \/api\/remaps\/([\w-]{1,128})$/.exec(route) ?? [];
     const [, name = ""] = /^POST \/api\/calls\/(\w+)$/.exec(route) ?? [];
+    const call = source.calls.get(name);
     if (route === "GET /api/events") {
       const following = board.follow(this.#openStream(response));
       response.once("close", () => following[Symbol.dispose]());
-    } else if (id !== undefined) {
+    } else if (id !== undefined && source.watchRemap !== undefined) {
       const send = this.#openStream(response);
-      await new RemapWatch(connection, mirror, (event) => send(JSON.stringify(event))).run(id, signal);
-    } else if (Object.hasOwn(calls, name))
-      await this.#call(calls[name as keyof typeof calls], request, response, signal);
+      await source.watchRemap(id, (event) => send(JSON.stringify(event)), signal);
+    } else if (call !== undefined) await this.#call(call, request, response, signal);
     else refuse(response, 404, { message: "the console has no such call" });
   }
 
@@ -102,21 +100,14 @@ export class ConsoleServer implements Disposable {
     response.end(isGzipped ? gzipped : content);
   }
 
-  async #call(
-    call: Call<unknown>,
-    request: IncomingMessage,
-    response: ServerResponse,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { connection, mirror, isReadOnly } = this.#options;
+  async #call(call: Call, request: IncomingMessage, response: ServerResponse, signal: AbortSignal): Promise<void> {
+    const { isReadOnly } = this.#options;
     if (call.kind === "change" && isReadOnly) return refuse(response, 403, { message: "this console is read-only" });
     const body = await readBody(request);
     if (body === undefined) return refuseOversized(response);
     const input = call.input.safeParse(jsonOf(body));
     if (!input.success) return refuse(response, 400, { message: "the request is not valid for this call" });
-    const answer = await call.run(input.data, { ...connection, mirror, terms: { signal, timeoutMs: callTimeoutMs } });
-    if (call.kind === "change") mirror.changed();
-    sendJson(response, 200, answer);
+    sendJson(response, 200, await call.run(input.data, signal));
   }
 
   /** Begins a stream of server-sent events. Returns the function that sends one. */
@@ -126,7 +117,7 @@ export class ConsoleServer implements Disposable {
       if (response.writableLength > unsentBytesMax) response.destroy();
       else response.write(text);
     };
-    const timer = this.#options.connection.clock.every(keepAliveMs, () => write(":\n\n"));
+    const timer = this.#options.clock.every(keepAliveMs, () => write(":\n\n"));
     response.once("close", () => timer[Symbol.dispose]());
     return (json) => write(`data: ${json}\n\n`);
   }

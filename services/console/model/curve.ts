@@ -1,5 +1,5 @@
 /** The numbers of old and new connections of a remap over time. Pure. */
-import type { Fault, Owners, RemapRow } from "./tables.ts";
+import type { Fault, MoveRow, Owners, RemapRow } from "./tables.ts";
 
 /** `old`: still open at the source. `fresh`: opened at the target since the switch. */
 export type Sample = readonly [atMs: number, old: number, fresh: number];
@@ -28,6 +28,15 @@ export function samplesOf(remap: Pick<RemapRow, "phaseAtMs" | "flows">, atMs: nu
     [phaseAtMs.draining, flows.atSwitch, 0],
     [nowMs, flows.remaining, flows.newAtTarget],
   ];
+}
+
+/** A move has a sample only for a change, so the count stays level until then. An open one ends with its present count. */
+export function curveOfMove({ samples, state, remaining }: MoveRow, readAtMs: number): readonly Sample[] {
+  const all = state === "draining" ? [...samples, { atMs: readAtMs, remaining }] : samples;
+  return all.flatMap((sample, index): Sample[] => [
+    [sample.atMs, (all[index - 1] ?? sample).remaining, 0],
+    [sample.atMs, sample.remaining, 0],
+  ]);
 }
 
 /** Sorted by time. A curve that becomes too long keeps its ends, and the last sample of each of equal periods. */

@@ -3,8 +3,8 @@ import { allUses, type Use } from "../../../src/core/api/use.ts";
 import { isEnded } from "./curve.ts";
 import type { AddressRow, InstanceRow, RemapRow, Tables } from "./tables.ts";
 
-export const instanceStates = ["serving", "draining", "free", "cordoned", "trouble"] as const;
-export type InstanceState = (typeof instanceStates)[number];
+/** `busy` and `idle` are what a host without a cluster knows of a peer. */
+export type InstanceState = "serving" | "draining" | "free" | "cordoned" | "trouble" | "busy" | "idle";
 
 /** An address of which an instance gets the packets. */
 export interface Holding {
@@ -79,7 +79,7 @@ export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
   return fleet.sort((a, b) => rank(b) - rank(a) || byName(a.row.name, b.row.name));
 }
 
-const byName = new Intl.Collator("en", { numeric: true }).compare;
+export const byName = new Intl.Collator("en", { numeric: true }).compare;
 
 function usesIn(tables: FleetTables): readonly Use[] {
   const holderOf = holdersOf(tables);
@@ -92,6 +92,7 @@ const partNames = {
   relays: "relay",
   floating: "floating",
   "floating-connections": "old connections",
+  "floating-packets": "still gets packets",
 } as const;
 
 /** An instance that has an address is not listed for its parts too. */
@@ -126,11 +127,16 @@ function statesOf(
   { row, troubles }: Pick<FleetInstance, "row" | "troubles">,
   uses: readonly Use[],
 ): readonly InstanceState[] {
+  const isEnding = ({ kind }: Use): boolean => ["leaving", "floating-connections", "floating-packets"].includes(kind);
+  const isUnused = uses.length === 0 && troubles.length === 0;
+  const isBusy = row.peer?.roles.includes("busy") === true;
   const applies: Record<InstanceState, boolean> = {
     trouble: troubles.length > 0,
-    draining: uses.some(({ kind }) => kind === "leaving"),
-    serving: uses.some(({ kind }) => kind !== "leaving"),
-    free: uses.length === 0 && troubles.length === 0,
+    draining: uses.some(isEnding),
+    serving: !uses.every(isEnding),
+    free: isUnused && row.peer === undefined,
+    busy: isBusy && troubles.length === 0,
+    idle: isUnused && row.peer !== undefined && !isBusy,
     cordoned: row.cordoned === true,
   };
   return (Object.keys(applies) as InstanceState[]).filter((state) => applies[state]);

@@ -1,5 +1,5 @@
 /** When drains will end. Pure. */
-import type { RemapRow } from "./tables.ts";
+import type { MoveRow, RemapRow } from "./tables.ts";
 
 /**
  * `steady`: the connections don't fall. `ending`: none is left. `shared`: the source still gets new ones. `unchecked`: a check
@@ -17,10 +17,12 @@ export function deadlineAtMs({ policy, phaseAtMs }: RemapRow): number | undefine
   return phaseAtMs.draining + policy.deadlineMs;
 }
 
-/** The outlook of the remap that will end last. */
-export function outlookOf(remaps: readonly RemapRow[], nowMs: number): Outlook {
+/** The outlook of the remap or move that will end last. */
+export function outlookOf(drains: readonly (RemapRow | MoveRow)[], nowMs: number): Outlook {
   const lateness = (outlook: Outlook): number => ("atMs" in outlook ? outlook.atMs : latenessOf[outlook.kind]);
-  const all = remaps.map((remap) => outlookOfOne(remap, nowMs));
+  const all = drains.map((drain) =>
+    "policy" in drain ? outlookOfOne(drain, nowMs) : outlookOfCount(drain.remaining, drain.estimate, nowMs),
+  );
   return all.reduce((last, one) => (lateness(one) > lateness(last) ? one : last), { kind: "ending" });
 }
 
@@ -36,7 +38,11 @@ function outlookOfOne(remap: RemapRow, nowMs: number): Outlook {
 function outlookOfDrain({ phaseAtMs, policy, flows, flowsUnknown, estimate }: RemapRow, nowMs: number): Outlook {
   if (phaseAtMs.draining === undefined || flowsUnknown) return { kind: "unknown" };
   if ((policy.sharePercent ?? 100) < 100) return { kind: "shared" };
-  if (flows.remaining === 0) return { kind: "ending" };
+  return outlookOfCount(flows.remaining, estimate, nowMs);
+}
+
+function outlookOfCount(remaining: number, estimate: RemapRow["estimate"], nowMs: number): Outlook {
+  if (remaining === 0) return { kind: "ending" };
   if (estimate === undefined) return { kind: "unknown" };
   if (estimate.endsAtMs === undefined) return { kind: "steady" };
   return { kind: "estimated", atMs: Math.max(nowMs, estimate.endsAtMs) };

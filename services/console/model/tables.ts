@@ -1,10 +1,13 @@
 /** What the console's server tells its page: tables of rows, and the patches that keep the page's copy current. */
 
 import type { AuditMessage } from "../../../src/cluster/bus/messages.ts";
+import type { DrainEstimate, DrainSample, FlowGroups } from "../../../src/core/api/drain.ts";
 import type { Evacuation } from "../../../src/core/api/evacuation.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
-import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../src/core/api/views.ts";
+import type { AddressView, FloatingHostView, GatewayView, InstanceView } from "../../../src/core/api/views.ts";
 import type { Judgement } from "../../../src/core/status/judge.ts";
+import type { Move } from "../../../src/floating/history/moves.ts";
+import type { PeerView } from "../../../src/floating/survey.ts";
 
 /** A value after its way through {@link plainText}. */
 export type Plain<T> = T extends bigint
@@ -31,17 +34,41 @@ export function plain<T>(value: T): Plain<T> {
 export type RemapRow = Plain<Remap>;
 export type AddressRow = Plain<AddressView>;
 export type EvacuationRow = Plain<Evacuation>;
-export type InstanceRow = Plain<Omit<InstanceView, "addresses" | "privateAddresses">> & {
-  readonly privateAddresses: number;
+export type InstanceRow = Plain<Omit<InstanceView, "addresses">> & {
+  /** Present for a peer of a host without a cluster. Only the peer itself knows its connections, and whether it is free. */
+  readonly peer?: { readonly roles: readonly PeerView["role"][]; readonly channel?: string };
 };
+
+export interface FloatingRow {
+  readonly address: string;
+  readonly hosts: readonly (Pick<FloatingHostView, "instance" | "holds" | "connectionsLeft"> &
+    Partial<Plain<FloatingHostView>> & { readonly stillAddressed?: boolean })[];
+}
+
+/** A move of a floating address, as one of its two hosts has seen it. */
+export interface MoveRow extends Plain<Omit<Move, "peer">> {
+  readonly id: string;
+  /** Undefined: no peer has reported. */
+  readonly source: string | undefined;
+  readonly target: string | undefined;
+  /** Undefined: this host can't know. */
+  readonly kept: number | undefined;
+  readonly lost: number;
+  /** What this console has seen of the drain. It does not know the target's connections. */
+  readonly samples: readonly DrainSample[];
+  readonly busy?: FlowGroups;
+  readonly estimate?: DrainEstimate;
+}
 
 /** Open connections of one address, by the instance that owns them. */
 export type Owners = Readonly<Record<string, number>>;
 
 export interface Session {
+  readonly source: "cluster" | "pair";
   /** Absent: the cluster does not know who calls. */
   readonly person?: { readonly name: string; readonly role: string };
   readonly mayAct: boolean;
+  readonly mayAddHosts: boolean;
 }
 
 /** The console's connection to the leader. */
@@ -55,6 +82,8 @@ export interface Link {
 /** Facts that exist once. */
 export interface Notes {
   readonly session: Session;
+  /** The words that may follow `baton` on the command line. */
+  readonly commands: readonly string[];
   readonly link: Link;
   readonly status: Judgement;
   /** Why NATS can't be read; empty if it can. */
@@ -69,12 +98,13 @@ export interface Notes {
 export interface Rows {
   readonly instances: InstanceRow;
   readonly addresses: AddressRow;
-  readonly floating: Plain<FloatingAddressView>;
+  readonly floating: FloatingRow;
   readonly gateways: Plain<GatewayView>;
   /** By address. */
   readonly connections: Owners;
   /** The open ones, and the newest that have ended while the console ran. */
   readonly remaps: RemapRow;
+  readonly moves: MoveRow;
   readonly evacuations: EvacuationRow;
   /** By position in the stream. */
   readonly audit: AuditMessage;
@@ -106,6 +136,7 @@ export const emptySnapshot: Snapshot = {
     gateways: new Map(),
     connections: new Map(),
     remaps: new Map(),
+    moves: new Map(),
     evacuations: new Map(),
     audit: new Map(),
   },

@@ -3,7 +3,7 @@ import { isEnded } from "./curve.ts";
 import { hasFlipped } from "./fleet.ts";
 import type { Owners, RemapRow } from "./tables.ts";
 
-/** Connections that end at the source; at the target. */
+/** `old`: open at the source. `fresh`: accepted by the target since the switch, also those that have ended. */
 export interface Load {
   readonly old: number;
   readonly fresh: number;
@@ -17,16 +17,13 @@ export interface Traffic extends Load {
   readonly channel?: Load;
 }
 
-/** Without `owners`, all connections that the target has accepted count as open. */
+/** After the switch these are the figures of the chart and the report. Before it, only `owners` has a count. */
 export function trafficOf(remap: RemapRow, owners: Owners | undefined): Traffic {
   if (!hasFlipped(remap)) {
     const load = { old: owners?.[remap.source] ?? remap.flows.atSwitch, fresh: 0 };
     return { ...load, toSource: load };
   }
-  const [old, fresh] = [
-    remap.flows.remaining,
-    owners === undefined ? remap.flows.newAtTarget : (owners[remap.target] ?? 0),
-  ];
+  const { remaining: old, newAtTarget: fresh } = remap.flows;
   const load = { old, fresh };
   if (remap.policy.steer === "source") return { ...load, toSource: load, channel: { old: 0, fresh } };
   return { ...load, toTarget: load, ...(!isEnded(remap) && { channel: { old, fresh: 0 } }) };

@@ -1,8 +1,8 @@
-/** One sentence about how a remap has ended. Pure. */
+/** One sentence about how a remap or a move has ended. Pure. */
 import type { RemapOutcome } from "../../../src/core/api/remap.ts";
 import { lostText } from "../../../src/core/api/report.ts";
 import { counted } from "../../../src/core/api/units.ts";
-import type { RemapRow } from "./tables.ts";
+import type { MoveRow, RemapRow } from "./tables.ts";
 
 type Verdict = readonly [tone: "good" | "warn" | "bad" | "plain", text: string];
 
@@ -30,4 +30,31 @@ export function verdictOf(remap: RemapRow): Verdict {
   const { source, returned, outcome = "completed" } = remap;
   if (returned === undefined || outcome === "source-lost") return verdicts[outcome](remap);
   return ["warn", `The address has returned to ${source}, because ${returned}.`];
+}
+
+const moveVerdicts: Readonly<Record<MoveRow["state"], (move: MoveRow) => Verdict>> = {
+  arrived: ({ source = "the old holder", target }) => [
+    "plain",
+    `The address has come to ${target}. Only ${source} has the figures of the drain.`,
+  ],
+  unplanned: () => ["warn", "The move was not planned, so baton has kept no connection."],
+  draining: ({ source, remaining }) => ["warn", `${source} still has ${counted(remaining, "connection")}.`],
+  drained: ({ source, target }) =>
+    target === undefined
+      ? ["warn", `The address has left ${source}, and no peer has reported it. Its connections may have broken.`]
+      : ["good", `The address has moved to ${target}, and ${source} has no connection of it left.`],
+  returned: ({ source }) => ["warn", `The address has returned to ${source} during the drain.`],
+  rebooted: ({ source, lost }) => [
+    "bad",
+    `${source} rebooted during the drain, and lost ${counted(lost, "connection")}.`,
+  ],
+};
+
+export function verdictOfMove(move: MoveRow): Verdict {
+  const [tone, text] = moveVerdicts[move.state](move);
+  const harm = [
+    move.cut > 0 ? ` A cut has reset ${counted(move.cut, "connection")}.` : "",
+    move.letGo > 0 ? ` baton has let go of ${counted(move.letGo, "connection")}.` : "",
+  ].join("");
+  return [harm === "" || tone === "bad" ? tone : "warn", text + harm];
 }

@@ -1,11 +1,16 @@
 /** The page's copy of the cluster, and hooks that ask the server for more. */
+
 import { type Context, createContext } from "preact";
 import { useContext, useEffect, useMemo, useState } from "preact/hooks";
+import { type ListedAddress, listAddresses } from "../model/addresses.ts";
 import { type FleetInstance, fleetOf } from "../model/fleet.ts";
-import { emptySnapshot, type Patch, patched, type Snapshot } from "../model/tables.ts";
+import { emptySnapshot, type Patch, patched, type Session, type Snapshot } from "../model/tables.ts";
 import { type Answer, ask, type CallName, follow, type InputOf, type OutputOf, type StreamState } from "./server.ts";
+import { type Wording, wordings } from "./wording.ts";
 
 export interface Cluster extends Snapshot {
+  readonly source: Session["source"];
+  readonly wording: Wording;
   readonly stream: StreamState;
   readonly fleet: readonly FleetInstance[];
   /** By the console's clock. */
@@ -47,7 +52,23 @@ export function useFollowedCluster(): Cluster {
     [instances, addresses, floating, remaps, connections],
   );
   const isLive = stream === "open" && notes.link?.fault === undefined;
-  return { notes, tables, stream, fleet, isLive, nowMs: Date.now() + skewMs, mayAct: notes.session?.mayAct === true };
+  const { source = "cluster", mayAct = false } = notes.session ?? {};
+  return {
+    notes,
+    tables,
+    source,
+    wording: wordings[source],
+    stream,
+    fleet,
+    isLive,
+    nowMs: Date.now() + skewMs,
+    mayAct,
+  };
+}
+
+export function useAddresses(): readonly ListedAddress[] {
+  const { addresses, floating, remaps } = useCluster().tables;
+  return useMemo(() => listAddresses({ addresses, floating, remaps }), [addresses, floating, remaps]);
 }
 
 export interface Asked<T> {
@@ -57,11 +78,12 @@ export interface Asked<T> {
   readonly isCurrent: boolean;
 }
 
-/** Makes a call whenever its input changes, and again every `everyMs`. No call is made while `input` is undefined. */
+/** Makes a call whenever its input or `trigger` changes, and again every `everyMs`. No call is made while `input` is undefined. */
 export function useCall<Name extends CallName>(
   name: Name,
   input: InputOf<Name> | undefined,
   everyMs: number,
+  trigger = "",
 ): Asked<OutputOf<Name>> {
   const key = JSON.stringify(input);
   const [last, setLast] = useState<{ readonly key: string; readonly answer: Answer<OutputOf<Name>> }>();
@@ -80,6 +102,6 @@ export function useCall<Name extends CallName>(
       end.abort();
       clearTimeout(timer);
     };
-  }, [name, key, everyMs, isLive]);
+  }, [name, key, everyMs, isLive, trigger]);
   return { answer: key === undefined ? undefined : last?.answer, isCurrent: last !== undefined && last.key === key };
 }

@@ -1,6 +1,8 @@
 /** Entry point of the page: the frame around the views, and the table of their paths. */
+
 import { type JSX, render } from "preact";
 import { useEffect, useRef } from "preact/hooks";
+import type { Session } from "../model/tables.ts";
 import { ClusterContext, useCluster, useFollowedCluster } from "./cluster.ts";
 import { DialogHost } from "./dialogs/dialog.tsx";
 import { useLocation } from "./location.ts";
@@ -8,36 +10,58 @@ import { Empty, Heading, Loading } from "./parts/layout.tsx";
 import { LinkBanner, LinkState } from "./parts/link-state.tsx";
 import { signIn } from "./server.ts";
 import { AddressView } from "./views/address.tsx";
+import { AddressesView } from "./views/addresses.tsx";
 import { AuditView } from "./views/audit.tsx";
 import { ClusterView } from "./views/cluster.tsx";
-import { HistoryView } from "./views/history.tsx";
+import { HistoryView, MoveHistoryView } from "./views/history.tsx";
 import { InstanceView } from "./views/instance.tsx";
+import { MoveView } from "./views/move.tsx";
 import { Overview } from "./views/overview.tsx";
 import { RemapView } from "./views/remap.tsx";
 
 interface Route {
   readonly path: RegExp;
   /** The entry of the navigation under which it belongs. */
-  readonly section: keyof typeof sections;
+  readonly section: string;
+  /** Present for the view that the entry opens. */
+  readonly href?: string;
   readonly View: (props: { readonly name: string }) => JSX.Element;
 }
 
-const sections = { Overview: "/", History: "/remaps", Audit: "/audit", Cluster: "/cluster" } as const;
+const entry = (section: string, href: string, View: Route["View"]): Route => ({
+  path: new RegExp(`^${href}$`),
+  section,
+  href,
+  View,
+});
 
-const routes: readonly Route[] = [
-  { path: /^\/$/, section: "Overview", View: Overview },
-  { path: /^\/instances\/([\w.-]+)$/, section: "Overview", View: InstanceView },
-  { path: /^\/addresses\/([\da-f.:]+)$/, section: "Overview", View: AddressView },
-  { path: /^\/remaps$/, section: "History", View: HistoryView },
-  { path: /^\/remaps\/([\w-]{1,128})$/, section: "History", View: RemapView },
-  { path: /^\/audit$/, section: "Audit", View: AuditView },
-  { path: /^\/cluster$/, section: "Cluster", View: ClusterView },
+const sharedRoutes: readonly Route[] = [
+  entry("Overview", "/", Overview),
+  { path: /^\/instances\/([\w.:-]+)$/, section: "Overview", View: InstanceView },
+  entry("Addresses", "/addresses", AddressesView),
+  { path: /^\/addresses\/([\da-f.:]+)$/, section: "Addresses", View: AddressView },
 ];
+
+const routesOf: Readonly<Record<Session["source"], readonly Route[]>> = {
+  cluster: [
+    ...sharedRoutes,
+    entry("History", "/remaps", HistoryView),
+    { path: /^\/remaps\/([\w-]{1,128})$/, section: "History", View: RemapView },
+    entry("Audit", "/audit", AuditView),
+    entry("Cluster", "/cluster", ClusterView),
+  ],
+  pair: [
+    ...sharedRoutes,
+    entry("History", "/moves", MoveHistoryView),
+    { path: /^\/moves\/([\w.:-]+)$/, section: "History", View: MoveView },
+  ],
+};
 
 function App(): JSX.Element {
   useLocation();
   const cluster = useFollowedCluster();
   const { pathname } = location;
+  const routes = cluster.notes.session === undefined ? [] : routesOf[cluster.source];
   const route = routes.find(({ path }) => path.test(pathname));
   const main = useRef<HTMLElement>(null);
   const shown = useRef(pathname);
@@ -59,11 +83,13 @@ function App(): JSX.Element {
         </a>
         {cluster.stream !== "denied" && (
           <nav aria-label="Views">
-            {Object.entries(sections).map(([name, href]) => (
-              <a key={name} href={href} aria-current={route?.section === name ? "page" : undefined}>
-                {name}
-              </a>
-            ))}
+            {routes
+              .filter(({ href }) => href)
+              .map(({ section: name, href = "/" }) => (
+                <a key={name} href={href} aria-current={route?.section === name ? "page" : undefined}>
+                  {name}
+                </a>
+              ))}
           </nav>
         )}
         {cluster.stream !== "denied" && <LinkState />}
@@ -86,7 +112,7 @@ function Content({ route }: { readonly route: Route | undefined }): JSX.Element 
         </Empty>
       </>
     );
-  if (route === undefined)
+  if (route === undefined && notes.session !== undefined)
     return (
       <>
         <Heading title="There is no such page" />
@@ -98,10 +124,10 @@ function Content({ route }: { readonly route: Route | undefined }): JSX.Element 
   return (
     <DialogHost>
       <LinkBanner />
-      {notes.isLoaded ? (
+      {notes.isLoaded && route ? (
         <route.View name={route.path.exec(location.pathname)?.[1] ?? ""} />
       ) : (
-        <Loading what="the cluster" />
+        <Loading what="the state" />
       )}
     </DialogHost>
   );

@@ -1,11 +1,10 @@
 /** The page's requests to the console's server. */
-import type { Call, Calls } from "../cluster/calls.ts";
+import type { Calls } from "../cluster/calls.ts";
 import type { Fault, Plain } from "../model/tables.ts";
 
 export type CallName = keyof Calls;
 export type InputOf<Name extends CallName> = Parameters<Calls[Name]["run"]>[0];
-export type OutputOf<Name extends CallName> =
-  Calls[Name] extends Call<InputOf<Name>, infer Output> ? Plain<Output> : never;
+export type OutputOf<Name extends CallName> = Plain<Awaited<ReturnType<Calls[Name]["run"]>>>;
 export type Answer<T> =
   | { readonly value: T; readonly fault?: undefined }
   | { readonly value?: undefined; readonly fault: Fault };

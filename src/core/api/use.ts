@@ -4,7 +4,15 @@
 export interface Use {
   readonly instance: string;
   readonly address: string;
-  readonly kind: "holds" | "taken" | "relays" | "arriving" | "leaving" | "floating" | "floating-connections";
+  readonly kind:
+    | "holds"
+    | "taken"
+    | "relays"
+    | "arriving"
+    | "leaving"
+    | "floating"
+    | "floating-connections"
+    | "floating-packets";
   /** Absent: the address, without the ports that have a mapping of their own. */
   readonly ports?: readonly string[] | undefined;
   readonly remap?: string;
@@ -30,9 +38,17 @@ interface Move {
   readonly policy: { readonly ports?: readonly string[] };
 }
 
+interface FloatingHost {
+  readonly instance: string;
+  readonly holds: boolean;
+  readonly connectionsLeft: number;
+  /** A neighbour still sends to it. Only the host itself knows that. */
+  readonly stillAddressed?: boolean;
+}
+
 interface FloatingAddress {
   readonly address: string;
-  readonly hosts: readonly { readonly instance: string; readonly holds: boolean; readonly connectionsLeft: number }[];
+  readonly hosts: readonly FloatingHost[];
 }
 
 export interface UseFacts {
@@ -82,9 +98,11 @@ function usesByRemap({ id, address, source, target, phase, policy }: Move): Use[
 }
 
 function usesByFloating({ address, hosts }: FloatingAddress): Use[] {
-  return hosts
-    .filter(({ holds, connectionsLeft }) => holds || connectionsLeft > 0)
-    .map(({ instance, holds }) => ({ instance, address, kind: holds ? "floating" : "floating-connections" }));
+  return hosts.flatMap(({ instance, holds, connectionsLeft, stillAddressed }): Use[] => {
+    if (holds) return [{ instance, address, kind: "floating" }];
+    if (connectionsLeft > 0) return [{ instance, address, kind: "floating-connections" }];
+    return stillAddressed ? [{ instance, address, kind: "floating-packets" }] : [];
+  });
 }
 
 export function useText({ instance, address, kind, ports, remap }: Use): string {
@@ -97,6 +115,7 @@ export function useText({ instance, address, kind, ports, remap }: Use): string 
     leaving: `remap ${remap} still drains its connections of ${part}`,
     floating: `it holds the floating address ${part}`,
     "floating-connections": `it has connections of the floating address ${part}`,
+    "floating-packets": `a neighbour still sends it packets for the floating address ${part}`,
   };
   return `${instance} is in use: ${texts[kind]}`;
 }

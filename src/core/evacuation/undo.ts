@@ -20,22 +20,28 @@ export function planUndo(
   if (to.length > 0) return refuse("INVALID_ARGUMENT", `an undo moves addresses to ${source}, so it takes no targets`);
   const refusal = queryRefusal(query, facts);
   if (refusal !== undefined) return refusal;
-  const own = all.filter((evacuation) => evacuation.source === source);
-  const isDone = ({ undo, phase }: Evacuation): boolean =>
-    undo === true && (phase === "completed" || phase === "draining");
-  const undone = own.slice(own.findLastIndex(isDone) + 1).filter(({ undo }) => undo !== true);
+  const undone = notUndone(all.filter((evacuation) => evacuation.source === source));
   const running = undone.find((one) => one.phase === "moving" && movesIn("waiting", one).length > 0);
   if (running !== undefined) {
     const next = `wait until it drains, or stop it: baton evacuations stop ${running.id}`;
     return impossible("ADDRESS_BUSY", `evacuation ${running.id} is still moving addresses away from ${source}`, next);
   }
-  const left = undone.flatMap(({ moves }) =>
-    moves.flatMap(({ address, remap }) => (remap === undefined ? [] : address)),
-  );
-  const moves = sortedIpAddresses(new Set(left))
+  const moves = movedBy(undone)
     .filter((address) => (addressOf(address)?.instance ?? source) !== source)
     .map((address) => ({ address, target: source }));
   if (moves.length > 0 && !facts.instances.some(({ name, connected }) => name === source && connected))
     return impossible("INSTANCE_DOWN", `the agent of ${source} is not connected`, "start it, and try again");
   return accept({ source, policy, moves, underWay: [], emptied: [], undo: true });
+}
+
+/** Those of one instance's evacuations, oldest first, that an undo would take back. */
+export function notUndone(own: readonly Evacuation[]): readonly Evacuation[] {
+  const isDone = ({ undo, phase }: Evacuation): boolean =>
+    undo === true && (phase === "completed" || phase === "draining");
+  return own.slice(own.findLastIndex(isDone) + 1).filter(({ undo }) => undo !== true);
+}
+
+export function movedBy(evacuations: readonly Evacuation[]): readonly IpAddress[] {
+  const started = evacuations.flatMap(({ moves }) => moves.filter(({ remap }) => remap !== undefined));
+  return sortedIpAddresses(new Set(started.map(({ address }) => address)));
 }

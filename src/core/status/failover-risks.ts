@@ -3,7 +3,7 @@ import type { AddressView } from "../api/views.ts";
 import type { SingleFailure } from "./single-failures.ts";
 import { listed } from "./words.ts";
 
-type Address = Pick<AddressView, "address" | "instance" | "standbys" | "edge">;
+type Address = Pick<AddressView, "instance" | "standbys" | "edge"> & { readonly address: string };
 
 /** A network that checks addresses may answer for a dead host, so its standbys can't rely on silence. */
 export function needsLeader({ edge }: Pick<Address, "edge">): boolean {

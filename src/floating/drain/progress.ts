@@ -55,7 +55,7 @@ export function lookAtDrain(
   return { busy, draining, remaining, most, groups: groupsOf(draining), estimate, samples };
 }
 
-function groupsOf(connections: ReadonlyMap<IpAddress, Connections>): FlowGroups {
+export function groupsOf(connections: ReadonlyMap<IpAddress, Connections>): FlowGroups {
   const summary = new FlowSummary(0);
   for (const [address, own] of connections)
     for (const { key } of flowsOf(address, own)) summary.add({ key, openedAtMs: 0 });

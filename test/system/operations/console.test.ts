@@ -1,6 +1,9 @@
 /** The console in Chromium, against a secure lab with live connections. Each test continues from the one before. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { outsideEndpoints } from "../../../services/lab/config-files.ts";
@@ -10,22 +13,25 @@ import { killService, startService } from "../../../services/lab/services.ts";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
 import type { UserRole } from "../../../src/cluster/authority/role.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
-import { accessibilityFaults, launchBrowser } from "../../support/browser.ts";
+import { accessibilityFaults, copyCommand, launchBrowser, openPage, saveScreenshot } from "../../support/browser.ts";
 import { killed } from "../../support/killed.ts";
 import { clientAddress, LabFixture, publicAddress } from "../lab-fixture.ts";
+import { setCable, untilWatching } from "../operated-lab.ts";
 
 const waitMs = 40_000;
 const markup = '<img src=x onerror="document.title=1"><b>bold</b>';
 
 describe("the console", { timeout: 120_000 }, () => {
   const cleanUp = new AsyncDisposableStack();
-  /** Errors of scripts, violations of the content security policy, and requests to other hosts. */
   const faults: string[] = [];
   let fixture: LabFixture;
   let client: Client;
   let browser: Browser;
   let operator: LabConsole;
+  let administrator: LabConsole;
   let page: Page;
+  /** Short connections that the target of the first remap has accepted. */
+  let ended = 0;
 
   const signal = (): AbortSignal => AbortSignal.timeout(waitMs);
   const button = (name: string, within: Page | Locator = page): Locator =>
@@ -36,7 +42,11 @@ describe("the console", { timeout: 120_000 }, () => {
   const rowOf = (name: string, of = page): Locator =>
     of.getByRole("region", { name: "Instances" }).getByRole("row", { name });
   const visit = (view: string): Promise<void> => page.getByRole("navigation").getByRole("link", { name: view }).click();
-  const expectAccessible = async (): Promise<void> => expect(await accessibilityFaults(page)).toEqual([]);
+  const expectAccessible = async (name: string, of = page): Promise<void> => {
+    await saveScreenshot(of, name);
+    expect(await accessibilityFaults(of)).toEqual([]);
+  };
+  const figure = (name: string): Promise<string> => page.locator(`dt:text-is("${name}") + dd`).innerText();
   const open = (group: string, count: number) =>
     client.open({ group, kind: "push", to: publicAddress, count, intervalMs: 200 });
   const summary = async (group: string) => (await client.report({ group })).kinds[0];
@@ -45,21 +55,19 @@ describe("the console", { timeout: 120_000 }, () => {
   const outside = (requestedBy: string): BatonClient =>
     new BatonClient(outsideEndpoints(fixture.lab.plan, fixture.lab.directory), { requestedBy });
 
-  async function pageAt(url: string): Promise<Page> {
-    const opened = await browser.newPage({ reducedMotion: "reduce" });
-    opened.setDefaultTimeout(waitMs);
-    opened.on("pageerror", (error) => faults.push(String(error)));
-    opened.on("console", (line) => /Content Security|Trusted/.test(line.text()) && faults.push(line.text()));
-    opened.on(
-      "request",
-      (request) => new URL(request.url()).origin !== new URL(url).origin && faults.push(request.url()),
-    );
-    await opened.goto(url);
-    return opened;
+  const pageAt = (url: string): Promise<Page> => openPage(browser, url, faults, waitMs);
+
+  /** Returns when the script has printed something. */
+  async function run(processes: AsyncDisposableStack, host: string, script: string): Promise<void> {
+    const [program = "", ...args] = [...fixture.inside(host), process.execPath, "-e", script];
+    const { stdout } = processes.adopt(spawn(program, args, { stdio: ["ignore", "pipe", "inherit"] }), killed);
+    await once(stdout, "data", { signal: signal() });
   }
 
   beforeAll(async () => {
-    fixture = cleanUp.use(await LabFixture.start("console", { secure: true, coordinators: 2 }));
+    fixture = cleanUp.use(
+      await LabFixture.start("console", { secure: true, coordinators: 2 }, { BATON_BOUNDS_FAILOVER_LOST_MS: "5000" }),
+    );
     client = fixture.client();
     await Promise.all([open("early", 8), open("old", 12)]);
     operator = cleanUp.use(await consoleOf("operate"));
@@ -79,7 +87,7 @@ describe("the console", { timeout: 120_000 }, () => {
   it("shows the instances, and keeps the search and the filter in the URL", async () => {
     await sees("healthy");
     await sees(/^20$/, rowOf("vm-a"));
-    await expectAccessible();
+    await expectAccessible("overview");
     await page.getByRole("link", { name: /^Serving/ }).click();
     await page.getByRole("searchbox").fill("113.11");
     await page.waitForURL(/\/\?state=serving&q=113\.11$/);
@@ -102,7 +110,7 @@ describe("the console", { timeout: 120_000 }, () => {
       await page.getByRole("searchbox").fill(search);
       await expect.poll(() => rows.count(), { timeout: waitMs, message: search }).toBe(count);
     }
-    await expectAccessible();
+    await expectAccessible("address");
   });
 
   it("shows a refusal in the preview, and says how many connections an option would break", async () => {
@@ -112,7 +120,7 @@ describe("the console", { timeout: 120_000 }, () => {
     await further.fill("--offline-source");
     await sees("NO_OFFLINE_HOOK", dialog());
     expect(await button("Move", dialog()).isDisabled()).toBe(true);
-    await expectAccessible();
+    await expectAccessible("refusal");
     await further.fill("--no-follow");
     await sees("This breaks 20 open connections.", dialog());
     await page.keyboard.press("Escape");
@@ -131,7 +139,7 @@ describe("the console", { timeout: 120_000 }, () => {
     await button("Move", dialog()).click();
     await sees("It waits for vm-a to finish 20 connections.");
     await Promise.all([open("new", 5), client.close("early")]);
-    await sees("5 new + 12 old");
+    await sees("5 new, 12 old");
     expect(await summary("old")).toMatchObject({ states: { open: 12 }, servers: { "vm-a": 12 } });
     expect(await summary("new")).toMatchObject({ states: { open: 5 }, servers: { "vm-b": 5 } });
     await page.getByRole("row", { name: "tcp:7001 passes" }).waitFor();
@@ -139,7 +147,7 @@ describe("the console", { timeout: 120_000 }, () => {
       await sees(group, page.getByRole("region", { name: "Who keeps vm-a busy" }));
     const widthOf = async (band: string): Promise<number> => (await page.locator(band).boundingBox())?.height ?? 0;
     expect((await widthOf(".to-target i.old")) / (await widthOf(".to-target i.fresh"))).toBeCloseTo(12 / 5, 0);
-    await expectAccessible();
+    await expectAccessible("remap");
   });
 
   it("fits a phone, and is readable in the dark", async () => {
@@ -149,7 +157,7 @@ describe("the console", { timeout: 120_000 }, () => {
       await step();
       await sees("draining");
       await expect.poll(() => page.evaluate("document.documentElement.scrollWidth"), { timeout: waitMs }).toBe(360);
-      await expectAccessible();
+      await expectAccessible("phone");
     }
     await page.emulateMedia({ colorScheme: "light" });
     await page.setViewportSize({ width: 1280, height: 720 });
@@ -159,13 +167,13 @@ describe("the console", { timeout: 120_000 }, () => {
     await using viewer = await consoleOf("view");
     await using late = await pageAt(viewer.url);
     await sees("draining", rowOf("vm-a", late));
-    expect(await late.getByRole("button").count()).toBe(0);
+    expect(await late.getByRole("button", { name: /^(?!Copy)/ }).count()).toBe(0);
     await late.getByRole("region", { name: "Open remaps" }).getByRole("link", { name: publicAddress }).click();
     const chart = late.getByRole("img", { name: "Old connections went from 20 to 12, and new ones from 0 to 5." });
     await expect
       .poll(async () => Number(await chart.getAttribute("data-samples")), { timeout: waitMs })
       .toBeGreaterThan(4);
-    expect(await late.getByRole("button").count()).toBe(0);
+    expect(await late.getByRole("button", { name: /^(?!Copy)/ }).count()).toBe(0);
     const { origin, hash } = new URL(viewer.url);
     const answer = await fetch(`${origin}/api/calls/cut`, {
       method: "POST",
@@ -187,15 +195,29 @@ describe("the console", { timeout: 120_000 }, () => {
       const group = `probe ${performance.now()}`;
       const [opened] = await open(group, 1);
       await client.close(group);
+      ended += opened?.servers["vm-b"] ?? 0;
       return opened?.servers;
     };
     await share(0);
     await expect.poll(probe, { timeout: waitMs }).toEqual({ "vm-a": 1 });
     await sees("after the share has reached 100 %");
-    await expectAccessible();
+    expect(await copyCommand(page.getByRole("region", { name: "What it waits for" }))).toMatch(/^baton remaps share/);
+    await expectAccessible("share");
     await share(100);
     await expect.poll(probe, { timeout: waitMs }).toEqual({ "vm-b": 1 });
     await sees(/^(in about|not in sight)/);
+  });
+
+  it("has the same figures in the picture, the chart and the report, also when new connections have ended", async () => {
+    await expect.poll(() => figure("New, accepted by vm-b"), { timeout: waitMs }).toBe(`${5 + ended}`);
+    for (const text of [
+      `${5 + ended} new connections so far`,
+      `${5 + ended} new, accepted by vm-b`,
+      "12 old connections open",
+      "12 old, open at vm-a",
+    ])
+      await sees(text);
+    expect(await figure("Old, open at vm-a")).toBe("12");
   });
 
   it("moves the deadline with the keyboard alone", async () => {
@@ -251,11 +273,11 @@ describe("the console", { timeout: 120_000 }, () => {
     await sees("Open at the switch", page.getByRole("region", { name: "Report" }));
     await expect.poll(() => summary("new"), { timeout: waitMs }).toMatchObject({ states: { failed: 5 } });
     expect(await summary("old")).toMatchObject({ states: { open: 12 } });
-    await expectAccessible();
+    await expectAccessible("cut");
   });
 
   it("lets an administrator evacuate an instance after its plan, and release it after the deadline", async () => {
-    await using administrator = await consoleOf("administer");
+    administrator = cleanUp.use(await consoleOf("administer"));
     await using own = await pageAt(administrator.url);
     await button("Evacuate vm-a", own).click();
     const asked = own.getByRole("dialog");
@@ -270,6 +292,29 @@ describe("the console", { timeout: 120_000 }, () => {
     await button("Reset 13 connections", own).click();
     await visit("Overview");
     await sees("free", rowOf("vm-a"));
+  });
+
+  it("gives only an administrator the line that joins a host, and the cluster accepts that line", async () => {
+    expect(await button("Add a host").count()).toBe(0);
+    await using served = administrator;
+    await using own = await pageAt(served.url);
+    await button("Add a host", own).click();
+    const asked = own.getByRole("dialog");
+    await asked.getByLabel("Name").fill("vm-a");
+    await sees("vm-a has a certificate already", asked);
+    await expectAccessible("add-host", own);
+    await asked.getByLabel("Name").fill("vm-new");
+    await button("Create the command", asked).click();
+    await sees("It works once", asked);
+    const [program, ...words] = (await copyCommand(asked)).split(" ");
+    await expectAccessible("join-line", own);
+    const directory = cleanUp.adopt(mkdtempSync(join(tmpdir(), "baton-join-")), (made) =>
+      rmSync(made, { recursive: true }),
+    );
+    await fixture.exec("nats1", `bin/${program}`, ...words, "--directory", directory);
+    expect((await fixture.baton("nodes")).json[0]).toContainEqual(
+      expect.objectContaining({ name: "vm-new", role: "agent" }),
+    );
   });
 
   it("cordons an instance, and shows groups and standbys", async () => {
@@ -291,11 +336,7 @@ describe("the console", { timeout: 120_000 }, () => {
       ["client1", `net.connect(9100, "${publicAddress}", console.log)`],
     ] as const;
     await using processes = new AsyncDisposableStack();
-    for (const [host, script] of ends) {
-      const [program = "", ...args] = [...fixture.inside(host), process.execPath, "-e", script];
-      const { stdout } = processes.adopt(spawn(program, args, { stdio: ["ignore", "pipe", "inherit"] }), killed);
-      await once(stdout, "data", { signal: signal() });
-    }
+    for (const [host, script] of ends) await run(processes, host, script);
     await sees(/^1$/, rowOf("vm-b"));
     for (const name of ["Move an address of vm-b", "Evacuate vm-b"]) {
       await button(name).click();
@@ -304,16 +345,50 @@ describe("the console", { timeout: 120_000 }, () => {
     }
   });
 
-  it("shows the history and the audit, with markup as text (A11)", async () => {
+  it("undoes the evacuation, and the connections stay", async () => {
+    await open("meanwhile", 3);
+    await sees(/^3$/, rowOf("vm-b"));
+    await button("Undo the evacuation of vm-a").waitFor();
+    await expectAccessible("evacuated");
+    await button("Undo the evacuation of vm-a").click();
+    await dialog()
+      .getByRole("row", { name: `${publicAddress} vm-a` })
+      .waitFor();
+    await sees("baton evacuate vm-a --undo", dialog());
+    await expectAccessible("undo");
+    await button("Bring the addresses back").click();
+    await page.getByRole("region", { name: "Evacuated" }).waitFor({ state: "detached" });
+    await sees("3 of 3 open");
+    expect(await open("home", 4)).toMatchObject([{ servers: { "vm-a": 4 } }]);
+    expect(await client.close("meanwhile")).toMatchObject([{ states: { closed: 3 }, servers: { "vm-b": 3 } }]);
+    await sees("0 open remaps");
+  });
+
+  it("does not show a canary that was undone as a success", async () => {
+    await using listener = new AsyncDisposableStack();
+    await run(listener, "vm-b", "net.createServer((socket) => socket.destroy()).listen(9101, console.log)");
     using other = outside(markup);
-    await other.createRemap({ address: publicAddress, target: "vm-a", policy: { lingerMs: 200 } });
+    const policy = { sharePercent: 30, checks: ["tcp:9101"], onFailure: "return", lingerMs: 200 } as const;
+    const { id } = await other.createRemap({ address: publicAddress, target: "vm-b", policy });
+    await page.goto(new URL(`/remaps/${id}`, operator.url).href);
+    await sees("after the share has reached 100 %");
+    await listener.disposeAsync();
+    await sees(/The address has returned to vm-a, because .*tcp:9101/, page.locator(".notice.warn"));
+    await sees("returned", page.getByRole("status"));
+    await expectAccessible("canary");
+    expect(await page.locator(".notice.good, .steps .good:last-child").count()).toBe(0);
+    expect(await figure("Stayed at vm-a")).toBe("4");
+    expect(await summary("home")).toMatchObject({ states: { open: 4 } });
+  });
+
+  it("shows the history and the audit, with markup as text (A11)", async () => {
     for (const view of ["History", "Audit"]) {
       await visit(view);
       await page.getByRole("heading", { name: view }).waitFor();
       await sees(markup, page.getByRole("table"));
       await sees("administer-person", page.getByRole("table"));
       expect(await page.locator("table img, table b").count()).toBe(0);
-      await expectAccessible();
+      await expectAccessible(view.toLowerCase());
     }
     await page.getByRole("row", { name: /remap-cut operate-person/ }).waitFor();
     await page.getByRole("row", { name: /refused .*view-person/ }).waitFor();
@@ -325,12 +400,68 @@ describe("the console", { timeout: 120_000 }, () => {
       .getByRole("region", { name: "Members" })
       .getByRole("row", { name: /tracker1 alive/ })
       .waitFor();
+    await page.getByRole("row", { name: /vm-a alive agent .*not measured/ }).waitFor();
     await sees("serving", page.getByRole("region", { name: "Shards" }));
     await page
       .getByRole("region", { name: "Certificates" })
       .getByRole("row", { name: /vm-a agent .* in 30\sdays/ })
       .waitFor();
-    await expectAccessible();
+    await expectAccessible("cluster");
+  });
+
+  it("lists the addresses, sets standbys and checks, and refuses a wrong check", async () => {
+    await visit("Addresses");
+    await button(`Settings of ${publicAddress}`).click();
+    await dialog().getByLabel("Standbys").fill(" vm-b, ");
+    await dialog().getByLabel("Checks").fill("tcp:");
+    await button("Save").click();
+    await sees("tcp: is not a check", dialog().getByRole("alert"));
+    await dialog().getByLabel("Checks").fill("TCP:7001");
+    await dialog().getByLabel("Group").fill("");
+    await sees(`baton addresses set ${publicAddress} --standby vm-b --check TCP:7001 --no-group`, dialog());
+    await expectAccessible("settings");
+    await button("Save").click();
+    await dialog().waitFor({ state: "detached" });
+    await page.getByRole("row", { name: `${publicAddress} vm-a gateways vm-b tcp:7001` }).waitFor();
+  });
+
+  it("adds an address that clients then reach, and shows the private addresses of its holder", async () => {
+    await button("Add an address").click();
+    await dialog().getByLabel("Address", { exact: true }).fill(publicAddress);
+    await dialog().getByLabel("Holder").selectOption("vm-a");
+    await button("Add the address").click();
+    await sees("ADDRESS_EXISTS", dialog());
+    await expectAccessible("add-address");
+    await dialog().getByLabel("Address", { exact: true }).fill(" 203.0.113.77 ");
+    await button("Add the address").click();
+    const row = page.getByRole("row", { name: "203.0.113.77 vm-a gateways" });
+    await row.waitFor();
+    await expectAccessible("addresses");
+    const reach = () =>
+      client.open({ group: `added ${performance.now()}`, kind: "echo", to: "203.0.113.77", count: 1 });
+    await expect.poll(reach, { timeout: waitMs }).toMatchObject([{ servers: { "vm-a": 1 } }]);
+    await row.getByRole("link", { name: "vm-a" }).click();
+    using other = outside("test");
+    const holder = (await other.listInstances()).find(({ name }) => name === "vm-a");
+    expect(await figure("Private addresses")).toBe(holder?.privateAddresses.join(", "));
+    await expectAccessible("instance");
+  });
+
+  it("shows a failover with its cause, and the connections that the dead holder has lost", async () => {
+    await visit("History");
+    await untilWatching(fixture, "gw1");
+    await setCable(fixture, "vm-a", "down");
+    await page.getByRole("row", { name: "failover" }).getByRole("link", { name: publicAddress }).click();
+    await sees("Failover: vm-a does not answer gw1.");
+    await saveScreenshot(page, "failover-open");
+    await sees("vm-a failed, and lost");
+    await expectAccessible("failover");
+    await sees("vm-a failed, and lost 4 connections.", page.locator(".notice.bad"));
+    expect(await figure("Lost")).toBe("4");
+    await expect.poll(() => summary("home"), { timeout: waitMs }).toMatchObject({ states: { failed: 4 } });
+    await visit("Overview");
+    await sees("in trouble", rowOf("vm-a"));
+    await expectAccessible("trouble");
   });
 
   it("says when baton console itself has ended", async () => {

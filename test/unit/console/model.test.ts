@@ -93,13 +93,13 @@ describe("the ways of the packets", () => {
 
   it("lead to the source before the flip, and through the target after it", () => {
     expect(trafficOf(preparing, owners)).toEqual({ old: 60, fresh: 0, toSource: { old: 60, fresh: 0 } });
-    const both = { old: 60, fresh: 20 };
+    const both = { old: 60, fresh: 30 };
     expect(trafficOf(remap(), owners)).toEqual({ ...both, toTarget: both, channel: { old: 60, fresh: 0 } });
   });
 
   it("lead through the source if it steers", () => {
     const traffic = trafficOf(remap({ policy: { ...remap().policy, steer: "source" } }), owners);
-    expect(traffic).toEqual({ old: 60, fresh: 20, toSource: { old: 60, fresh: 20 }, channel: { old: 0, fresh: 20 } });
+    expect(traffic).toEqual({ old: 60, fresh: 30, toSource: { old: 60, fresh: 30 }, channel: { old: 0, fresh: 30 } });
   });
 });
 

@@ -10,7 +10,7 @@ import {
 import { defaultPolicy } from "../../../src/core/api/policy.ts";
 
 export function instance(name: string, more: Partial<InstanceRow> = {}): InstanceRow {
-  return { name, connected: true, version: "1", privateAddresses: 2, ...more };
+  return { name, connected: true, version: "1", privateAddresses: [], ...more };
 }
 
 export function address(text: string, holder: string, more: Partial<AddressRow> = {}): AddressRow {

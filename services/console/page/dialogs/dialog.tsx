@@ -1,9 +1,11 @@
 /** What all dialogs share: the button that opens one, the equal command line, and the call that confirming makes. */
-import { createContext, type JSX } from "preact";
+
+import { type ComponentChildren, createContext, type JSX } from "preact";
 import { useContext, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { commandLine } from "../../model/command-line.ts";
 import type { Fault } from "../../model/tables.ts";
 import { useCluster } from "../cluster.ts";
+import { Command } from "../parts/command.tsx";
 import { FaultNotice, type Parent } from "../parts/layout.tsx";
 import type { Answer } from "../server.ts";
 
@@ -59,6 +61,8 @@ interface DialogProps<T> extends Parent {
   readonly isReady?: boolean;
   run(): Promise<Answer<T>>;
   onDone?(value: T): void;
+  /** What the person must read afterwards. Without it the dialog closes. */
+  result?(value: T): ComponentChildren;
 }
 
 export function Dialog<T>(props: DialogProps<T>): JSX.Element {
@@ -69,14 +73,20 @@ export function Dialog<T>(props: DialogProps<T>): JSX.Element {
   const command = commandLine(props.command);
   const [isRunning, setRunning] = useState(false);
   const [failed, setFailed] = useState<{ readonly command: string; readonly fault: Fault }>();
+  const [result, setResult] = useState<ComponentChildren>();
   useLayoutEffect(() => element.current?.showModal(), []);
+  useLayoutEffect(() => {
+    if (result) element.current?.querySelector("button")?.focus();
+  }, [result]);
   const submit = async (): Promise<void> => {
     if (!isReady || isRunning) return;
     setRunning(true);
     const answer = await props.run();
     setRunning(false);
     if (answer.fault !== undefined) return setFailed({ command, fault: answer.fault });
-    element.current?.close();
+    const shown = props.result?.(answer.value);
+    if (shown) setResult(shown);
+    else element.current?.close();
     props.onDone?.(answer.value);
   };
   return (
@@ -88,22 +98,41 @@ export function Dialog<T>(props: DialogProps<T>): JSX.Element {
         }}
       >
         <h2 id={titleId}>{props.title}</h2>
-        {props.children}
-        {failed?.command === command && <FaultNotice fault={failed.fault} />}
-        <div class="command">
-          <small class="dim">The same on the command line</small>
-          <code>{command}</code>
-        </div>
+        {result ? (
+          <section role="status">{result}</section>
+        ) : (
+          <>
+            {props.children}
+            {failed?.command === command && <FaultNotice fault={failed.fault} />}
+            <CommandBlock label="The same on the command line" text={command} />
+          </>
+        )}
         <div class="buttons">
           <button type="button" onClick={() => element.current?.close()}>
-            Cancel
+            {result ? "Close" : "Cancel"}
           </button>
-          <button type="submit" class={isDanger ? "danger solid" : "primary"} disabled={!isReady} aria-busy={isRunning}>
-            {props.confirm}
-          </button>
+          {!result && (
+            <button
+              type="submit"
+              class={isDanger ? "danger solid" : "primary"}
+              disabled={!isReady}
+              aria-busy={isRunning}
+            >
+              {props.confirm}
+            </button>
+          )}
         </div>
       </form>
     </dialog>
+  );
+}
+
+export function CommandBlock({ label, text }: { readonly label: string; readonly text: string }): JSX.Element {
+  return (
+    <div class="command">
+      <small class="dim">{label}</small>
+      <Command text={text} />
+    </div>
   );
 }
 
@@ -143,6 +172,17 @@ export function Field({ label, value, hint, choices, onChange }: FieldProps): JS
       )}
     </div>
   );
+}
+
+/** Returns the values of some fields, and a function that gives each {@link Field} its own. */
+export function useFields<Name extends string>(
+  first: Readonly<Record<Name, string>>,
+): readonly [Readonly<Record<Name, string>>, (name: Name) => Pick<FieldProps, "value" | "onChange">] {
+  const [values, setValues] = useState(first);
+  return [
+    values,
+    (name) => ({ value: values[name], onChange: (value) => setValues((all) => ({ ...all, [name]: value })) }),
+  ];
 }
 
 /** The same for all attempts with one request, so that a repetition after a lost answer starts nothing twice. */

@@ -1,4 +1,5 @@
-/** The dialogs that move one address, and all addresses of an instance. Both show the preview first. */
+/** The dialogs that move one address, and all addresses of an instance away or back. They show the preview first. */
+
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { formatDuration } from "../../../../src/core/api/duration.ts";
@@ -6,10 +7,11 @@ import { formatCount } from "../../../../src/core/api/units.ts";
 import type { FleetInstance } from "../../model/fleet.ts";
 import { useCall, useCluster } from "../cluster.ts";
 import { go } from "../location.ts";
-import { Answered, Facts, FaultNotice, Notice, sentence, Warnings } from "../parts/layout.tsx";
+import { Advice, Command } from "../parts/command.tsx";
+import { Answered, Facts, FaultNotice, Notice, type Parent, sentence, Warnings } from "../parts/layout.tsx";
 import { stateLooks } from "../parts/names.tsx";
 import { type Column, Table } from "../parts/table.tsx";
-import { ask, type OutputOf } from "../server.ts";
+import { ask, type InputOf, type OutputOf } from "../server.ts";
 import { Dialog, Field, useIdempotencyKey } from "./dialog.tsx";
 import { breaksConnections, Effect, usePolicyFields } from "./policy-fields.tsx";
 
@@ -69,7 +71,7 @@ export function MoveDialog({
       <section aria-label="Preview" aria-live="polite">
         {target === "" ? (
           <Notice tone="warn">
-            There is no other instance. Add one: <code>baton nodes add NAME</code>
+            There is no other instance. Add one: <Command text="baton nodes add NAME" />
           </Notice>
         ) : (
           <Answered answer={answer} what="the preview">
@@ -95,7 +97,7 @@ function Preview({ preview }: { readonly preview: OutputOf<"preview"> }): JSX.El
       ))}
       {remarks.map((remark) => (
         <Notice key={remark} tone="warn">
-          {sentence(remark)}
+          <Advice text={sentence(remark)} />
         </Notice>
       ))}
       <Warnings of={preview.warnings} />
@@ -114,28 +116,43 @@ function Preview({ preview }: { readonly preview: OutputOf<"preview"> }): JSX.El
 
 export function EvacuateDialog({ source }: { readonly source: string }): JSX.Element {
   const targets = useTargets(source);
-  const open = useCluster().fleet.find(({ row }) => row.name === source)?.connections ?? 0;
   const [target, setTarget] = useState("");
-  const [policyFields, options] = usePolicyFields();
-  const request = { source, to: target === "" ? [] : [target], options };
-  const idempotencyKey = useIdempotencyKey(request);
-  const { answer, isCurrent } = useCall("plan", request, previewEveryMs);
-  const confirmed = answer?.value?.moves ?? [];
   return (
-    <Dialog
-      title={`Evacuate ${source}`}
-      command={["evacuate", source, ...(target === "" ? [] : ["--to", target]), ...options]}
-      confirm="Evacuate"
-      isDanger={answer?.value !== undefined && breaksConnections(answer.value.policy)}
-      isReady={isCurrent && confirmed.length > 0}
-      run={() => ask("evacuate", { ...request, confirmed, idempotencyKey })}
-    >
+    <PlanDialog source={source} to={target === "" ? [] : [target]} undo={false}>
       <Field
         label="Target"
         value={target}
         choices={[["", "spread over the other instances"], ...targets]}
         onChange={setTarget}
       />
+    </PlanDialog>
+  );
+}
+
+export function UndoDialog({ source }: { readonly source: string }): JSX.Element {
+  return <PlanDialog source={source} to={[]} undo={true} />;
+}
+
+function PlanDialog({ source, to, undo, children }: Parent & Omit<InputOf<"plan">, "options">): JSX.Element {
+  const { connections } = useCluster().tables;
+  const [policyFields, options] = usePolicyFields();
+  const request = { source, to, undo, options };
+  const idempotencyKey = useIdempotencyKey(request);
+  const { answer, isCurrent } = useCall("plan", request, previewEveryMs);
+  const confirmed = answer?.value?.moves ?? [];
+  const open = confirmed
+    .flatMap(({ address }) => Object.values(connections.get(address) ?? {}))
+    .reduce((sum, count) => sum + count, 0);
+  return (
+    <Dialog
+      title={undo ? `Undo the evacuation of ${source}` : `Evacuate ${source}`}
+      command={["evacuate", source, ...to.flatMap((name) => ["--to", name]), ...(undo ? ["--undo"] : []), ...options]}
+      confirm={undo ? "Bring the addresses back" : "Evacuate"}
+      isDanger={answer?.value !== undefined && breaksConnections(answer.value.policy)}
+      isReady={isCurrent && confirmed.length > 0}
+      run={() => ask("evacuate", { ...request, confirmed, idempotencyKey })}
+    >
+      {children}
       {policyFields}
       <section aria-label="Preview">
         <Answered answer={answer} what="the plan">
@@ -155,7 +172,7 @@ export function EvacuateDialog({ source }: { readonly source: string }): JSX.Ele
               {moves.length > 0 && (
                 <Effect
                   policy={policy}
-                  source={source}
+                  source={undo ? undefined : source}
                   open={previewed < moves.length ? Math.max(open, flows) : flows}
                 />
               )}

@@ -64,7 +64,8 @@ export function breaksConnections({ follow, onDeadline, deadlineMs, closeIdleMs 
 /** Says what a remap with this policy does to the connections that are open now. */
 export function Effect(props: {
   readonly policy: RemapRow["policy"];
-  readonly source: string;
+  /** Undefined: there may be several. */
+  readonly source: string | undefined;
   readonly open: number;
 }): JSX.Element {
   const { policy, source, open } = props;
@@ -85,7 +86,7 @@ export function Effect(props: {
   return (
     <Notice tone="good">
       <strong>
-        {source} keeps its {connections}
+        {source === undefined ? "The present holders keep their" : `${source} keeps its`} {connections}
       </strong>{" "}
       for as long as they last.
     </Notice>

@@ -1,8 +1,10 @@
 /** The parts from which the views are built. */
+
 import type { ComponentChildren, JSX } from "preact";
 import type { Fault } from "../../model/tables.ts";
 import { parameter, setParameter, useTitle } from "../location.ts";
 import type { Answer } from "../server.ts";
+import { Advice } from "./command.tsx";
 
 export type Tone = "good" | "busy" | "warn" | "bad" | "plain";
 
@@ -77,7 +79,7 @@ export function sentence(text: string): string {
 export function FaultNotice({ fault }: { readonly fault: Fault }): JSX.Element {
   return (
     <div class="notice bad" role="alert">
-      {sentence(fault.message)} {fault.next && sentence(fault.next)}
+      <Advice text={sentence(fault.message)} /> {fault.next && <Advice text={sentence(fault.next)} />}
     </div>
   );
 }
@@ -86,7 +88,7 @@ export function FaultNotice({ fault }: { readonly fault: Fault }): JSX.Element {
 export function Warnings({ of = [] }: { readonly of: readonly string[] | undefined }): ComponentChildren {
   return of.map((warning) => (
     <Notice key={warning} tone="bad">
-      <strong>Warning:</strong> {warning}.
+      <strong>Warning:</strong> <Advice text={warning} />.
     </Notice>
   ));
 }

@@ -1,6 +1,8 @@
 /** Says who the person is, whether the data is current, and how old it is if not. */
+
 import type { JSX } from "preact";
 import { useCluster } from "../cluster.ts";
+import { Advice } from "./command.tsx";
 import { Badge, Notice, sentence } from "./layout.tsx";
 import { roughly } from "./time.tsx";
 
@@ -23,17 +25,15 @@ export function LinkState(): JSX.Element {
 
 /** The age is outside the alert, so that a screen reader does not repeat it every second. */
 export function LinkBanner(): JSX.Element | null {
-  const { notes, isLive, stream, nowMs } = useCluster();
+  const { notes, isLive, stream, nowMs, wording } = useCluster();
   if (isLive) return null;
   const { confirmedAtMs, fault = "" } = notes.link ?? {};
   return (
     <Notice tone="bad">
-      <strong role="alert">
-        {stream === "lost" ? "The connection to baton console is lost." : "The cluster does not answer."}
-      </strong>{" "}
+      <strong role="alert">{stream === "lost" ? "The connection to baton console is lost." : wording.lost}</strong>{" "}
       {confirmedAtMs !== undefined && `The data is ${roughly(nowMs - confirmedAtMs)} old. `}
       The page keeps trying.
-      <p>{stream === "lost" ? "Check that the command still runs." : sentence(fault)}</p>
+      <p>{stream === "lost" ? "Check that the command still runs." : <Advice text={sentence(fault)} />}</p>
     </Notice>
   );
 }

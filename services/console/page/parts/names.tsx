@@ -5,7 +5,7 @@ import type { RemapPhase } from "../../../../src/core/api/remap.ts";
 import { endWord } from "../../../../src/core/api/report.ts";
 import { isEnded } from "../../model/curve.ts";
 import type { FleetInstance, InstanceState } from "../../model/fleet.ts";
-import type { RemapRow } from "../../model/tables.ts";
+import type { MoveRow, RemapRow } from "../../model/tables.ts";
 import { Badge, type Tone } from "./layout.tsx";
 
 export const stateLooks: Readonly<Record<InstanceState, { readonly name: string; readonly tone: Tone }>> = {
@@ -13,6 +13,8 @@ export const stateLooks: Readonly<Record<InstanceState, { readonly name: string;
   draining: { name: "Draining", tone: "warn" },
   free: { name: "Free", tone: "good" },
   cordoned: { name: "Cordoned", tone: "plain" },
+  busy: { name: "Busy", tone: "warn" },
+  idle: { name: "Idle", tone: "plain" },
   trouble: { name: "In trouble", tone: "bad" },
 };
 
@@ -27,11 +29,29 @@ const phaseTones: Readonly<Record<RemapPhase, Tone>> = {
   aborted: "bad",
 };
 
-export function InstanceLink({ name }: { readonly name: string }): JSX.Element {
+export function InstanceLink({ name }: { readonly name: string | undefined }): JSX.Element {
+  if (name === undefined) return <span class="dim">an unknown host</span>;
   return (
     <a class="name" href={`/instances/${name}`}>
       {name}
     </a>
+  );
+}
+
+export function InstanceLinks({
+  names,
+  none,
+}: {
+  readonly names: readonly string[];
+  readonly none: string;
+}): JSX.Element {
+  if (names.length === 0) return <span class="dim">{none}</span>;
+  return (
+    <span class="list">
+      {names.map((name) => (
+        <InstanceLink key={name} name={name} />
+      ))}
+    </span>
   );
 }
 
@@ -43,7 +63,7 @@ export function AddressLink({ address }: { readonly address: string }): JSX.Elem
   );
 }
 
-export function SourceToTarget({ remap }: { readonly remap: Pick<RemapRow, "source" | "target"> }): JSX.Element {
+export function SourceToTarget({ remap }: { readonly remap: Pick<MoveRow, "source" | "target"> }): JSX.Element {
   return (
     <>
       <InstanceLink name={remap.source} /> <span class="dim">to</span> <InstanceLink name={remap.target} />

@@ -5,15 +5,15 @@ import { formatCount } from "../../../../src/core/api/units.ts";
 import { endMsOf } from "../../model/curve.ts";
 import { hasFlipped } from "../../model/fleet.ts";
 import { outlookOf } from "../../model/outlook.ts";
-import type { RemapRow } from "../../model/tables.ts";
+import type { MoveRow, RemapRow } from "../../model/tables.ts";
 import { useCluster } from "../cluster.ts";
 import { Meter } from "./layout.tsx";
 import { PhaseBadge, RemapTags, SourceToTarget } from "./names.tsx";
 import { type Column, Table } from "./table.tsx";
 import { Relative, roughly } from "./time.tsx";
 
-/** When the last of these remaps will have drained. */
-export function DrainEnd({ remaps }: { readonly remaps: readonly RemapRow[] }): JSX.Element {
+/** When the last of these remaps or moves will have drained. */
+export function DrainEnd({ remaps }: { readonly remaps: readonly (RemapRow | MoveRow)[] }): JSX.Element {
   const { nowMs } = useCluster();
   const outlook = outlookOf(remaps, nowMs);
   const left = "atMs" in outlook ? roughly(outlook.atMs - nowMs) : "";

@@ -1,9 +1,11 @@
 /** What `baton status` says. */
+
 import type { JSX } from "preact";
 import type { Severity } from "../../../../src/core/status/findings.ts";
 import type { Health } from "../../../../src/core/status/judge.ts";
 import { useCluster } from "../cluster.ts";
-import { Badge, Notice, sentence, type Tone } from "./layout.tsx";
+import { Advice } from "./command.tsx";
+import { Badge, Notice, type Tone } from "./layout.tsx";
 
 const healthTones: Readonly<Record<Health, Tone>> = { healthy: "good", degraded: "warn", failing: "bad" };
 const severityTones: Readonly<Record<Severity, Tone>> = { failure: "bad", warning: "warn", note: "plain" };
@@ -19,10 +21,14 @@ export function Findings({ withNotes = false }: { readonly withNotes?: boolean }
   const findings = useCluster().notes.status?.findings.filter(({ severity }) => withNotes || severity !== "note") ?? [];
   return (
     <>
-      {findings.map(({ id, severity, text, next }) => (
-        <Notice key={id} tone={severityTones[severity]}>
-          <strong>{severity}:</strong> {text}
-          {next && <p>{sentence(`Next: ${next}`)}</p>}
+      {findings.map(({ id, severity, text, next }, index) => (
+        <Notice key={`${id} ${index}`} tone={severityTones[severity]}>
+          <strong>{severity}:</strong> <Advice text={text} />
+          {next && (
+            <p>
+              Next: <Advice text={next} />
+            </p>
+          )}
         </Notice>
       ))}
     </>

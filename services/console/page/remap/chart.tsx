@@ -21,11 +21,8 @@ const tickCounts = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].flatMap((power) => [1, 2, 5].m
 type Mark = readonly [seconds: number, phase: string];
 
 export function Chart({ remap, curve }: { readonly remap: RemapRow; readonly curve: readonly Sample[] }): JSX.Element {
-  const { nowMs, isLive, notes } = useCluster();
-  const [pointed, setPointed] = useState<number | undefined>();
-  const [first, last] = [curve[0], curve.at(-1)];
   if (remap.flowsUnknown) return <Empty>The connections of {remap.source} are unknown.</Empty>;
-  if (first === undefined || last === undefined)
+  if (curve.length === 0)
     return (
       <Empty>
         {endMsOf(remap)
@@ -33,10 +30,27 @@ export function Chart({ remap, curve }: { readonly remap: RemapRow; readonly cur
           : "The curves begin at the switch."}
       </Empty>
     );
-  const startMs = remap.phaseAtMs.preparing ?? first[0];
-  const untilMs = endMsOf(remap) ?? (isLive ? nowMs : (notes.link?.confirmedAtMs ?? 0));
+  const { source, target, phaseAtMs, flows } = remap;
+  // The last sample has the report's figures, even if a later one has come by another way.
+  const current = curve.with(-1, [curve.at(-1)?.[0] ?? 0, flows.remaining, flows.newAtTarget]);
+  return <Curves curve={current} source={source} target={target} phaseAtMs={phaseAtMs} />;
+}
+
+interface CurvesProps extends Pick<RemapRow, "source" | "phaseAtMs"> {
+  readonly curve: readonly Sample[];
+  /** Absent: its connections are not known. */
+  readonly target?: string;
+}
+
+export function Curves({ curve, source, target, phaseAtMs }: CurvesProps): JSX.Element | null {
+  const { nowMs, isLive, notes } = useCluster();
+  const [pointed, setPointed] = useState<number | undefined>();
+  const [first, last] = [curve[0], curve.at(-1)];
+  if (first === undefined || last === undefined) return null;
+  const startMs = phaseAtMs.preparing ?? phaseAtMs.draining ?? first[0];
+  const untilMs = endMsOf({ phaseAtMs }) ?? (isLive ? nowMs : (notes.link?.confirmedAtMs ?? 0));
   const samples: readonly Sample[] = [
-    [startMs, first[1], 0],
+    [phaseAtMs.preparing ?? first[0], first[1], 0],
     ...curve,
     [Math.max(untilMs, last[0] + 1), last[1], last[2]],
   ];
@@ -44,19 +58,24 @@ export function Chart({ remap, curve }: { readonly remap: RemapRow; readonly cur
   const data: uPlot.AlignedData = [
     samples.map(([ms]) => (ms - startMs) / 1_000),
     samples.map((one) => one[1]),
-    samples.map((one) => one[2]),
+    samples.map((one) => (target === undefined ? null : one[2])),
   ];
-  const marks = Object.entries(remap.phaseAtMs).map(([phase, ms]): Mark => [(ms - startMs) / 1_000, phase]);
-  const summary = `Old connections went from ${first[1]} to ${last[1]}, and new ones from 0 to ${last[2]}.`;
+  const marks = Object.entries(phaseAtMs)
+    .filter(([, ms]) => ms >= (samples[0]?.[0] ?? 0))
+    .map(([phase, ms]): Mark => [(ms - startMs) / 1_000, phase]);
+  const ofTarget = target === undefined ? "" : `, and new ones from 0 to ${last[2]}`;
+  const summary = `Old connections went from ${first[1]} to ${last[1]}${ofTarget}.`;
   return (
     <div class="chart">
       <p class="legend">
         <span class="old">
-          <b>{formatCount(old)}</b> old, open at {remap.source}
+          <b>{formatCount(old)}</b> old, open at {source}
         </span>
-        <span class="fresh">
-          <b>{formatCount(fresh)}</b> new, accepted by {remap.target}
-        </span>
+        {target !== undefined && (
+          <span class="fresh">
+            <b>{formatCount(fresh)}</b> new, accepted by {target} since the switch
+          </span>
+        )}
         {pointed !== undefined && <span class="dim">after {roughly(atMs - startMs)}</span>}
       </p>
       <div role="img" aria-label={summary} data-samples={curve.length}>

@@ -1,8 +1,8 @@
 /** Edge, target and source as boxes, with lines as wide as the number of connections that take them. */
 import type { JSX } from "preact";
 import { counted, formatBytes, formatCount } from "../../../../src/core/api/units.ts";
-import type { Owners, RemapRow } from "../../model/tables.ts";
-import { type Load, trafficOf } from "../../model/traffic.ts";
+import type { MoveRow, Owners, RemapRow } from "../../model/tables.ts";
+import { type Load, type Traffic, trafficOf } from "../../model/traffic.ts";
 import { useCluster } from "../cluster.ts";
 import { InstanceLink } from "../parts/names.tsx";
 
@@ -17,9 +17,50 @@ export function Diagram({
   readonly owners: Owners | undefined;
 }): JSX.Element {
   const edge = useCluster().tables.addresses.get(remap.address)?.edge?.name ?? "gateways";
-  const { old, fresh, toTarget, toSource, channel } = trafficOf(remap, owners);
+  const traffic = trafficOf(remap, owners);
+  const carried = remap.followed.bytes > 0 ? `, ${formatBytes(remap.followed.bytes)} so far` : "";
+  const texts = {
+    edge,
+    target: `${counted(traffic.fresh, "new connection")} so far`,
+    channel: remap.channel && `${remap.channel.kind} channel${carried}`,
+    source: remap.flowsUnknown ? "old connections unknown" : `${counted(traffic.old, "old connection")} open`,
+  };
+  return (
+    <Picture
+      of={remap}
+      traffic={traffic}
+      atSwitch={remap.flows.atSwitch}
+      texts={texts}
+      isSteered={remap.policy.steer === "source"}
+    />
+  );
+}
+
+export function MoveDiagram({ move }: { readonly move: MoveRow }): JSX.Element {
+  const channel = useCluster().tables.instances.get(move.target ?? "")?.peer?.channel;
+  const load = { old: move.remaining, fresh: 0 };
+  const texts = {
+    edge: "floating",
+    target: move.target === undefined ? "no peer has reported" : "gets the new connections",
+    channel: channel && `${channel} channel`,
+    source: `${counted(move.remaining, "old connection")} open`,
+  };
+  const traffic = { ...load, ...(move.target !== undefined && { toTarget: load, channel: load }) };
+  return <Picture of={move} traffic={traffic} atSwitch={move.connections} texts={texts} isSteered={false} />;
+}
+
+interface PictureProps {
+  readonly of: Pick<MoveRow, "address" | "source" | "target">;
+  readonly traffic: Traffic;
+  readonly atSwitch: number;
+  readonly texts: Readonly<Record<"edge" | "target" | "channel" | "source", string | undefined>>;
+  readonly isSteered: boolean;
+}
+
+function Picture({ of, traffic, atSwitch, texts, isSteered }: PictureProps): JSX.Element {
+  const { old, fresh, toTarget, toSource, channel } = traffic;
   const widthOf = (count: number): string =>
-    `${count === 0 ? 0 : Math.max(widthMinPx, Math.round((widthMaxPx * count) / Math.max(old + fresh, remap.flows.atSwitch)))}px`;
+    `${count === 0 ? 0 : Math.max(widthMinPx, Math.round((widthMaxPx * count) / Math.max(old + fresh, atSwitch)))}px`;
   const line = (name: string, label: string, load: Load | undefined, note = ""): JSX.Element => (
     <div
       class={`line ${name} ${load === undefined ? "unused" : ""}`}
@@ -40,26 +81,24 @@ export function Diagram({
       </span>
     </div>
   );
-  const carried = remap.followed.bytes > 0 ? `, ${formatBytes(remap.followed.bytes)} so far` : "";
-  const isSteered = remap.policy.steer === "source";
   return (
     <div class={`diagram ${isSteered ? "steered" : ""}`}>
       <div class="box edge">
         <small>Edge</small>
-        <span class="name">{edge}</span>
-        <span class="mono dim">{remap.address}</span>
+        <span class="name">{texts.edge}</span>
+        <span class="mono dim">{of.address}</span>
       </div>
       {line("to-target", "From the edge to the target", toTarget)}
       <div class="box target">
         <small>Target</small>
-        <InstanceLink name={remap.target} />
-        <span>{counted(fresh, "new connection")}</span>
+        <InstanceLink name={of.target} />
+        <span>{texts.target}</span>
       </div>
-      {line("channel", "Through the channel", channel, remap.channel && `${remap.channel.kind} channel${carried}`)}
+      {line("channel", "Through the channel", channel, texts.channel)}
       <div class="box source">
         <small>Source</small>
-        <InstanceLink name={remap.source} />
-        <span>{remap.flowsUnknown ? "old connections unknown" : counted(old, "old connection")}</span>
+        <InstanceLink name={of.source} />
+        <span>{texts.source}</span>
       </div>
       {toSource && line("to-source", "From the edge to the source", toSource)}
     </div>
@@ -68,5 +107,5 @@ export function Diagram({
 
 function loadText({ old, fresh }: Load): string {
   const parts = [...(fresh > 0 ? [`${formatCount(fresh)} new`] : []), ...(old > 0 ? [`${formatCount(old)} old`] : [])];
-  return parts.join(" + ") || "no connections";
+  return parts.join(", ") || "no connections";
 }

@@ -1,9 +1,12 @@
 /** The phases of a remap as steps, with the time that each took. */
+
 import type { JSX } from "preact";
 import { formatDuration } from "../../../../src/core/api/duration.ts";
-import { remapPhases } from "../../../../src/core/api/remap.ts";
+import { type RemapPhase, remapPhases } from "../../../../src/core/api/remap.ts";
+import { endWord } from "../../../../src/core/api/report.ts";
 import { isEnded } from "../../model/curve.ts";
 import type { RemapRow } from "../../model/tables.ts";
+import { verdictOf } from "../../model/verdict.ts";
 import { useCluster } from "../cluster.ts";
 import { roughly } from "../parts/time.tsx";
 
@@ -22,19 +25,18 @@ export function Phases({ remap }: { readonly remap: RemapRow }): JSX.Element {
         const took = isNow
           ? !isEnded(remap) && roughly(nowMs - (atMs ?? nowMs))
           : atMs && untilMs && formatDuration(untilMs - atMs);
-        const look = phase.startsWith("abort")
-          ? "bad"
-          : isNow && !isEnded(remap)
-            ? "warn"
-            : atMs === undefined
-              ? ""
-              : "good";
         return (
-          <li key={phase} class={look} aria-current={isNow ? "step" : undefined}>
-            {phase} <span class="dim">{took}</span>
+          <li key={phase} class={lookOf(phase, remap)} aria-current={isNow ? "step" : undefined}>
+            {(isNow && endWord(remap)?.replace("-", " ")) || phase} <span class="dim">{took}</span>
           </li>
         );
       })}
     </ol>
   );
+}
+
+function lookOf(phase: RemapPhase, remap: RemapRow): string {
+  if (phase.startsWith("abort")) return "bad";
+  if (phase === remap.phase) return isEnded(remap) ? verdictOf(remap)[0] : "warn";
+  return phase in remap.phaseAtMs ? "good" : "";
 }

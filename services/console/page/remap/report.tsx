@@ -9,6 +9,7 @@ import { deadlineAtMs } from "../../model/outlook.ts";
 import type { RemapRow } from "../../model/tables.ts";
 import { verdictOf } from "../../model/verdict.ts";
 import { useCluster } from "../cluster.ts";
+import { Advice } from "../parts/command.tsx";
 import { Card, Facts, Notice } from "../parts/layout.tsx";
 import { DrainEnd } from "../parts/remap-table.tsx";
 import { Absolute, Relative, roughly } from "../parts/time.tsx";
@@ -54,7 +55,8 @@ export function Waits({ remap }: Props): JSX.Element {
       <ul class="waits">
         {remap.waitingFor.slice(0, waitsShownMax).map(({ node, what, sinceMs }) => (
           <li key={`${node} ${what}`}>
-            It waits for <strong>{node}</strong> {what}. <span class="dim">For {roughly(nowMs - sinceMs)}.</span>
+            It waits for <strong>{node}</strong> <Advice text={what} />.{" "}
+            <span class="dim">For {roughly(nowMs - sinceMs)}.</span>
           </li>
         ))}
         {hidden > 0 && <li class="dim">And for {formatCount(hidden)} more.</li>}
@@ -72,13 +74,13 @@ export function Figures({ remap }: Props): JSX.Element {
   const ofSource = (count: number): string => (remap.flowsUnknown ? "unknown" : formatCount(count));
   const ofDrain = {
     "Open at the switch": ofSource(flows.atSwitch),
-    "Still open": !isEnded(remap) && ofSource(flows.remaining),
+    [`Old, open at ${remap.source}`]: !isEnded(remap) && ofSource(flows.remaining),
     [`Stayed at ${remap.source}`]: remap.returned !== undefined && ofSource(flows.remaining),
     "Ended by themselves": ofSource(flows.closed),
     Superseded: flows.superseded > 0 && formatCount(flows.superseded),
     Cut: formatCount(flows.cut),
     Lost: ofSource(flows.lost),
-    [`New at ${remap.target}`]: formatCount(flows.newAtTarget),
+    [`New, accepted by ${remap.target}`]: formatCount(flows.newAtTarget),
     Forwarded: `${formatBytes(followed.bytes)} in ${counted(followed.packets, "packet")}`,
   };
   const facts = {

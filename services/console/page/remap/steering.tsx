@@ -53,14 +53,18 @@ export function Sides({ remap }: Props): JSX.Element | null {
       ),
     },
     { name: "Share", kind: "number", cell: (side) => `${shares[side]} %` },
-    { name: "New connections", kind: "number", cell: (side) => formatCount(sides[side].accepted) },
+    { name: "Handshakes answered", kind: "number", cell: (side) => formatCount(sides[side].accepted) },
     { name: "Refusals", kind: "number", cell: (side) => formatCount(sides[side].refused) },
     { name: "Resets", kind: "number", cell: (side) => formatCount(sides[side].resets) },
   ];
   return (
     <Card
       title="Both sides"
-      aside={rampToPercent !== undefined && <span class="dim">on a ramp to {rampToPercent} %</span>}
+      aside={
+        <span class="dim">
+          since the share was set{rampToPercent !== undefined && `; on a ramp to ${rampToPercent} %`}
+        </span>
+      }
     >
       <Table columns={columns} rows={["target", "source"]} keyOf={(side) => side} empty="" />
     </Card>

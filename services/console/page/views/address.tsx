@@ -1,13 +1,13 @@
 /** One address: its holder, its connections and its remaps. */
 import type { JSX } from "preact";
 import { formatCount } from "../../../../src/core/api/units.ts";
-import { holdersOf } from "../../model/fleet.ts";
-import { useCall, useCluster } from "../cluster.ts";
-import { Action } from "../dialogs/dialog.tsx";
-import { MoveDialog } from "../dialogs/move.tsx";
+import { useAddresses, useCall, useCluster } from "../cluster.ts";
+import { AddressActions } from "../dialogs/address.tsx";
 import { parameter } from "../location.ts";
+import { Command } from "../parts/command.tsx";
 import { Answered, Card, Empty, Facts, Heading, Search } from "../parts/layout.tsx";
-import { InstanceLink } from "../parts/names.tsx";
+import { MovesCard } from "../parts/move-table.tsx";
+import { InstanceLink, InstanceLinks } from "../parts/names.tsx";
 import { RemapTable } from "../parts/remap-table.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { Relative } from "../parts/time.tsx";
@@ -19,26 +19,27 @@ type FlowRow = OutputOf<"flows">["flows"][number];
 const flowsEveryMs = 5_000;
 
 export function AddressView({ name: address }: { readonly name: string }): JSX.Element {
-  const { tables } = useCluster();
-  const [row, floating] = [tables.addresses.get(address), tables.floating.get(address)];
+  const { tables, wording } = useCluster();
+  const listed = useAddresses().find((one) => one.address === address);
   const history = useHistory(address);
-  if (row === undefined && floating === undefined)
+  if (listed === undefined)
     return (
       <>
         <Heading title={address} />
         <Empty>
-          The cluster has no such address. Add it: <code>baton addresses add {address} --instance NAME</code>
+          There is no such address. Add it: <Command text={wording.addAddress(address)} />
         </Empty>
       </>
     );
-  const holder = row === undefined ? floating?.hosts.find(({ holds }) => holds)?.instance : holdersOf(tables)(row);
+  const { mapped: row, holders, standbys, edge } = listed;
   const owners = Object.entries(tables.connections.get(address) ?? {});
   const facts = {
-    Holder: holder === undefined ? "not known" : <InstanceLink name={holder} />,
-    Edge: row === undefined ? "floating: other software moves it" : (row.edge?.name ?? "gateways"),
-    Group: row?.group && <a href={`/?q=${encodeURIComponent(row.group)}`}>{row.group}</a>,
+    Holder: <InstanceLinks names={holders} none="not known" />,
+    Edge: row === undefined ? "floating: other software moves it" : edge,
+    "Private address": row && <span class="mono">{row.private}</span>,
+    Group: row?.group && <a href={`/addresses?q=${encodeURIComponent(row.group)}`}>{row.group}</a>,
     "On failover": row?.onFailover,
-    Standbys: row?.standbys?.join(", "),
+    [wording.standbys]: <InstanceLinks names={standbys} none="none" />,
     Checks: row?.checks?.join(", "),
     Relay: row?.relay && <InstanceLink name={row.relay} />,
     Ports: row?.ports?.map(({ port, instance }) => `${port} at ${instance}`).join(", "),
@@ -47,14 +48,7 @@ export function AddressView({ name: address }: { readonly name: string }): JSX.E
   return (
     <>
       <Heading title={address}>
-        {row && holder && (
-          <Action
-            label="Move"
-            of={address}
-            kind="primary"
-            dialog={() => <MoveDialog addresses={[address]} source={holder} />}
-          />
-        )}
+        <AddressActions listed={listed} />
       </Heading>
       <Card title="Address">
         <Facts of={facts} />
@@ -64,31 +58,33 @@ export function AddressView({ name: address }: { readonly name: string }): JSX.E
           <RemapTable remaps={history.value} empty="" rowsPerPage={3} />
         </Card>
       )}
+      <MovesCard title="Moves" matches={(move) => move.address === address} />
       <Flows address={address} />
     </>
   );
 }
 
 function Flows({ address }: { readonly address: string }): JSX.Element {
+  const { wording } = useCluster();
   const client = parameter("client").trim();
   const { answer } = useCall("flows", { address, client }, flowsEveryMs);
   const empty = client
     ? "No connection of this client is open. Try a part of its address, or a network such as 198.51.100.0/24."
     : "No connection is open. They appear here when clients connect.";
   return (
-    <Card title="Connections" aside={<Search name="client" label="Search by client address or network" />}>
+    <Card title={wording.connections} aside={<Search name="client" label="Search by client address or network" />}>
       <Answered answer={answer} what="the connections">
         {({ flows, isCut }) => (
           <>
             <Table
-              columns={columns}
-              rows={flows.toSorted((a, b) => a.openedAtMs - b.openedAtMs)}
+              columns={flows[0]?.openedAtMs === undefined ? columns : [...columns, opened]}
+              rows={flows.toSorted((a, b) => (a.openedAtMs ?? 0) - (b.openedAtMs ?? 0))}
               keyOf={({ key }) => JSON.stringify(key)}
               empty={empty}
             />
             {isCut && (
               <Empty>
-                There may be more. Narrow the search, or list all: <code>baton flows {address} --limit 0</code>
+                There may be more. Narrow the search, or list all: <Command text={`baton flows ${address} --limit 0`} />
               </Empty>
             )}
           </>
@@ -125,5 +121,6 @@ const columns: readonly Column<FlowRow>[] = [
     ),
   },
   { name: "State", cell: ({ state }) => state },
-  { name: "Opened", cell: ({ openedAtMs }) => <Relative atMs={openedAtMs} /> },
 ];
+
+const opened: Column<FlowRow> = { name: "Opened", cell: ({ openedAtMs = 0 }) => <Relative atMs={openedAtMs} /> };

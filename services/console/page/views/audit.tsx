@@ -1,8 +1,10 @@
 /** The audit: who has changed what, and which calls were refused. */
+
 import type { JSX } from "preact";
 import type { Rows } from "../../model/tables.ts";
 import { useCluster } from "../cluster.ts";
 import { parameter } from "../location.ts";
+import { Command } from "../parts/command.tsx";
 import { Badge, Card, Heading, Notice, Search } from "../parts/layout.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { Absolute } from "../parts/time.tsx";
@@ -27,7 +29,7 @@ export function AuditView(): JSX.Element {
         <Notice tone="warn">
           The console reads the audit from NATS, and can't now: {notes.eventsFault}.
           <p>
-            Run it with the identity of a person, or name a server: <code>baton console --nats HOST:4222</code>
+            Run it with the identity of a person, or name a server: <Command text="baton console --nats HOST:4222" />
           </p>
         </Notice>
       )}

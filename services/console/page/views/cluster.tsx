@@ -6,6 +6,8 @@ import { effectText } from "../../../../src/core/status/single-failures.ts";
 import { listed } from "../../../../src/core/status/words.ts";
 import type { Rows } from "../../model/tables.ts";
 import { useCall, useCluster } from "../cluster.ts";
+import { AddHost } from "../dialogs/host.tsx";
+import { Advice, Command } from "../parts/command.tsx";
 import { Answered, Badge, Card, Empty, Heading, Meter, Notice, type Tone } from "../parts/layout.tsx";
 import { Findings, HealthBadge } from "../parts/status.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -28,7 +30,9 @@ export function ClusterView(): JSX.Element {
   const members = useCall("members", {}, listsEveryMs).answer;
   return (
     <>
-      <Heading title="Cluster" badges={<HealthBadge />} about={leader && `${leader} leads.`} />
+      <Heading title="Cluster" badges={<HealthBadge />} about={leader && `${leader} leads.`}>
+        <AddHost />
+      </Heading>
       <Findings withNotes={true} />
       <div class="tiles">
         {parts.map(({ part, running, total, versions }) => (
@@ -48,7 +52,7 @@ export function ClusterView(): JSX.Element {
               <strong>{host}</strong> has {listed(has)}. Without it {effectText(effect)}.
               {next.map((step) => (
                 <p key={step} class="dim">
-                  Next: {step}
+                  Next: <Advice text={step} />
                 </p>
               ))}
             </Notice>
@@ -103,11 +107,15 @@ const memberColumns: readonly Column<Member>[] = [
   { name: "Address", cell: ({ address }) => <span class="mono">{address}</span> },
   {
     name: "Load",
-    cell: ({ load }) => (
-      <>
-        <Meter share={load} /> {Math.round(100 * load)} %
-      </>
-    ),
+    // Only members of the gossip have an address, and measure their load.
+    cell: ({ load, address }) =>
+      address === "" ? (
+        <span class="dim">not measured</span>
+      ) : (
+        <>
+          <Meter share={load} /> {Math.round(100 * load)} %
+        </>
+      ),
   },
 ];
 
@@ -199,7 +207,7 @@ function Certificates(): JSX.Element {
   ];
   const none = (
     <>
-      The cluster has no certificates. <code>baton init</code> makes it secure.
+      The cluster has no certificates. <Command text="baton init" /> makes it secure.
     </>
   );
   return (

@@ -1,4 +1,4 @@
-/** The remaps that the leader remembers, open and ended. */
+/** The remaps that the leader remembers, open and ended, or the moves that a host without a cluster has seen. */
 
 import type { JSX } from "preact";
 import { endWord } from "../../../../src/core/api/report.ts";
@@ -6,7 +6,9 @@ import { isNoOlder } from "../../model/curve.ts";
 import type { RemapRow } from "../../model/tables.ts";
 import { useCall, useCluster } from "../cluster.ts";
 import { parameter } from "../location.ts";
+import { Command } from "../parts/command.tsx";
 import { Answered, Card, Heading, Search } from "../parts/layout.tsx";
+import { MoveTable, useMoves } from "../parts/move-table.tsx";
 import { RemapTable } from "../parts/remap-table.tsx";
 import type { Answer } from "../server.ts";
 
@@ -15,11 +17,11 @@ const historyEveryMs = 120_000;
 
 /** Of one address, or of all if it is empty. */
 export function useHistory(address: string): Answer<readonly RemapRow[]> | undefined {
-  const { remaps } = useCluster().tables;
-  const { answer } = useCall("history", { address }, historyEveryMs);
+  const { tables, source } = useCluster();
+  const { answer } = useCall("history", source === "cluster" ? { address } : undefined, historyEveryMs);
   if (answer?.value === undefined) return answer;
   const byId = new Map(answer.value.map((remap) => [remap.id, remap]));
-  for (const remap of remaps.values())
+  for (const remap of tables.remaps.values())
     if ((address === "" || address === remap.address) && isNoOlder(remap, byId.get(remap.id) ?? remap))
       byId.set(remap.id, remap);
   return { value: [...byId.values()] };
@@ -36,7 +38,7 @@ export function HistoryView(): JSX.Element {
   ) : (
     <>
       No address has moved yet. Choose one in the <a href="/">overview</a>, or run{" "}
-      <code>baton remap ADDRESS --to INSTANCE</code>.
+      <Command text="baton remap ADDRESS --to INSTANCE" />.
     </>
   );
   return (
@@ -46,6 +48,30 @@ export function HistoryView(): JSX.Element {
         <Answered answer={useHistory("")} what="the history">
           {(remaps) => <RemapTable remaps={remaps.filter(matches)} empty={empty} />}
         </Answered>
+      </Card>
+    </>
+  );
+}
+
+export function MoveHistoryView(): JSX.Element {
+  const wanted = parameter("q").trim().toLowerCase();
+  const moves = useMoves(({ address, source, target, state }) =>
+    [address, source, target, state].some((text) => text?.toLowerCase().includes(wanted)),
+  );
+  const empty = wanted ? (
+    <>
+      No move matches. <a href="/moves">Show all moves</a>.
+    </>
+  ) : (
+    <>
+      This host has seen no move yet. To start one, run <Command text="baton floating drain" /> at the holder.
+    </>
+  );
+  return (
+    <>
+      <Heading title="History" about="The moves from and to this host. Choose one to see its report." />
+      <Card title="Moves" aside={<Search name="q" label="Search by address, host or state" />}>
+        <MoveTable rows={moves} empty={empty} />
       </Card>
     </>
   );

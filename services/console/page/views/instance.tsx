@@ -1,12 +1,17 @@
 /** One instance with all its addresses and open remaps. */
+
 import type { JSX } from "preact";
 import { formatCount } from "../../../../src/core/api/units.ts";
-import type { Holding } from "../../model/fleet.ts";
+import type { FleetInstance, Holding } from "../../model/fleet.ts";
 import { useCluster } from "../cluster.ts";
+import { AddAddress } from "../dialogs/address.tsx";
 import { Action } from "../dialogs/dialog.tsx";
 import { InstanceActions } from "../dialogs/instance-actions.tsx";
 import { MoveDialog } from "../dialogs/move.tsx";
+import { Advice } from "../parts/command.tsx";
+import { Evacuated } from "../parts/evacuations.tsx";
 import { Card, Empty, Facts, Heading, Notice, sentence } from "../parts/layout.tsx";
+import { MovesCard } from "../parts/move-table.tsx";
 import { AddressLink, StateBadges } from "../parts/names.tsx";
 import { RemapTable } from "../parts/remap-table.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -14,18 +19,61 @@ import { Relative } from "../parts/time.tsx";
 import { Connections, FreeWhen } from "./overview.tsx";
 
 export function InstanceView({ name }: { readonly name: string }): JSX.Element {
-  const { fleet, tables } = useCluster();
+  const { fleet, wording } = useCluster();
   const instance = fleet.find(({ row }) => row.name === name);
   if (instance === undefined)
     return (
       <>
         <Heading title={name} />
         <Empty>
-          The cluster has no such instance. The <a href="/">overview</a> lists all.
+          There is no such {wording.instance.toLowerCase()}. The <a href="/">overview</a> lists all.
         </Empty>
       </>
     );
-  const { row, holdings, leaving, arriving, troubles } = instance;
+  const { row, leaving, arriving, troubles } = instance;
+  const facts = {
+    Connections: <Connections instance={instance} />,
+    Free: troubles.length === 0 && <FreeWhen instance={instance} />,
+    "Standby of": instance.standbyOf.join(", ") || undefined,
+    "Private addresses": row.privateAddresses.length > 0 && (
+      <span class="list mono">{row.privateAddresses.join(", ")}</span>
+    ),
+    Channel: row.peer?.channel,
+    Version: row.version || undefined,
+    "Last seen": row.lastSeenMs !== undefined && <Relative atMs={row.lastSeenMs} />,
+  };
+  return (
+    <>
+      <Heading title={name} badges={<StateBadges instance={instance} />}>
+        <InstanceActions instance={instance} />
+      </Heading>
+      {troubles.map((trouble) => (
+        <Notice key={trouble} tone="bad">
+          <Advice text={sentence(trouble)} />
+        </Notice>
+      ))}
+      <Card title={wording.instance}>
+        <Facts of={facts} />
+      </Card>
+      {leaving.length + arriving.length > 0 && (
+        <Card title="Open remaps">
+          <RemapTable remaps={[...leaving, ...arriving]} empty="" rowsPerPage={10} />
+        </Card>
+      )}
+      <MovesCard
+        title="Open drains"
+        matches={({ state, source, target }) => state === "draining" && [source, target].includes(name)}
+      />
+      <Evacuated only={name} />
+      <Holdings instance={instance} />
+    </>
+  );
+}
+
+function Holdings({ instance }: { readonly instance: FleetInstance }): JSX.Element {
+  const { tables } = useCluster();
+  const { row, holdings } = instance;
+  const { name } = row;
   const columns: readonly Column<Holding>[] = [
     {
       name: "Address",
@@ -38,7 +86,8 @@ export function InstanceView({ name }: { readonly name: string }): JSX.Element {
     {
       name: "Connections",
       kind: "number",
-      cell: ({ address }) => formatCount(tables.connections.get(address)?.[name] ?? 0),
+      cell: ({ address }) =>
+        row.peer ? <Connections instance={instance} /> : formatCount(tables.connections.get(address)?.[name] ?? 0),
     },
     {
       name: "Actions",
@@ -49,44 +98,14 @@ export function InstanceView({ name }: { readonly name: string }): JSX.Element {
         ),
     },
   ];
-  const facts = {
-    Connections: <Connections instance={instance} />,
-    Free: troubles.length === 0 && <FreeWhen instance={instance} />,
-    "Standby of": instance.standbyOf.join(", ") || undefined,
-    "Private addresses": formatCount(row.privateAddresses),
-    Version: row.version || undefined,
-    "Last seen": row.lastSeenMs !== undefined && <Relative atMs={row.lastSeenMs} />,
-  };
   return (
-    <>
-      <Heading title={name} badges={<StateBadges instance={instance} />}>
-        <InstanceActions instance={instance} />
-      </Heading>
-      {troubles.map((trouble) => (
-        <Notice key={trouble} tone="bad">
-          {sentence(trouble)}
-        </Notice>
-      ))}
-      <Card title="Instance">
-        <Facts of={facts} />
-      </Card>
-      {leaving.length + arriving.length > 0 && (
-        <Card title="Open remaps">
-          <RemapTable remaps={[...leaving, ...arriving]} empty="" rowsPerPage={10} />
-        </Card>
-      )}
-      <Card title="Addresses">
-        <Table
-          columns={columns}
-          rows={holdings}
-          keyOf={({ address, part }) => `${address} ${part}`}
-          empty={
-            <>
-              It has no address. Move one here, or run <code>baton addresses add ADDRESS --instance {name}</code>.
-            </>
-          }
-        />
-      </Card>
-    </>
+    <Card title="Addresses" aside={<AddAddress instance={name} />}>
+      <Table
+        columns={columns}
+        rows={holdings}
+        keyOf={({ address, part }) => `${address} ${part}`}
+        empty="It has no address."
+      />
+    </Card>
   );
 }

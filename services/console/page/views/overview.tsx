@@ -2,32 +2,83 @@
 import type { ComponentChildren, JSX } from "preact";
 import { counted, formatCount } from "../../../../src/core/api/units.ts";
 import { isEnded } from "../../model/curve.ts";
-import { type FleetInstance, instanceStates, matching } from "../../model/fleet.ts";
-import type { EvacuationRow } from "../../model/tables.ts";
+import { type FleetInstance, matching } from "../../model/fleet.ts";
 import { useCluster } from "../cluster.ts";
-import { Action } from "../dialogs/dialog.tsx";
+import { AddHost } from "../dialogs/host.tsx";
 import { InstanceActions } from "../dialogs/instance-actions.tsx";
-import { StopDialog } from "../dialogs/orders.tsx";
 import { hrefWith, parameter } from "../location.ts";
-import { Card, Heading, Meter, Notice, Search, sentence } from "../parts/layout.tsx";
+import { Advice, Command } from "../parts/command.tsx";
+import { Evacuated, Evacuations } from "../parts/evacuations.tsx";
+import { Card, Heading, Notice, Search, sentence } from "../parts/layout.tsx";
+import { MovesCard, useMoves } from "../parts/move-table.tsx";
 import { AddressLink, InstanceLink, StateBadges, stateLooks } from "../parts/names.tsx";
 import { DrainEnd, RemapTable } from "../parts/remap-table.tsx";
 import { Findings, HealthBadge } from "../parts/status.tsx";
 import { type Column, Table } from "../parts/table.tsx";
+import { Relative } from "../parts/time.tsx";
 
 const addressesShownMax = 3;
 const remapsPerPage = 5;
 
 export function Overview(): JSX.Element {
-  const { fleet, tables, notes, mayAct } = useCluster();
+  const { fleet, tables, source, wording, mayAct } = useCluster();
   const open = [...tables.remaps.values()].filter((remap) => !isEnded(remap));
   const addresses = tables.addresses.size + tables.floating.size;
+  const name: Column<FleetInstance> = { name: wording.instance, cell: ({ row }) => <InstanceLink name={row.name} /> };
+  const empty =
+    fleet.length === 0 ? (
+      <>
+        No agent has connected yet. <Command text="baton nodes add NAME" /> prints the command that adds an instance.
+      </>
+    ) : (
+      <>
+        Nothing matches. <a href="/">Show all {wording.instances.toLowerCase()}</a>.
+      </>
+    );
+  return (
+    <>
+      <Heading
+        title="Overview"
+        badges={<HealthBadge />}
+        about={source === "pair" ? <AboutPair /> : <AboutCluster addresses={addresses} open={open.length} />}
+      >
+        <AddHost />
+      </Heading>
+      <Findings withNotes={source === "pair"} />
+      {fleet.length > 0 && addresses === 0 && (
+        <Notice tone="plain">
+          There is no <a href="/addresses">address</a> yet. Add one: <Command text={wording.addAddress("ADDRESS")} />
+        </Notice>
+      )}
+      <StateFilter />
+      <Evacuations />
+      <MovesCard title="Open drains" matches={({ state }) => state === "draining"} />
+      {open.length > 0 && (
+        <Card title="Open remaps">
+          <RemapTable remaps={open} empty="" rowsPerPage={remapsPerPage} />
+        </Card>
+      )}
+      <Evacuated />
+      <Card title={wording.instances} aside={<Search name="q" label="Search by name, address or group" />}>
+        <Table
+          columns={[name, ...columns].filter(({ kind }) => mayAct || kind !== "actions")}
+          rows={matching(fleet, parameter("q"), parameter("state"))}
+          keyOf={({ row }) => row.name}
+          empty={empty}
+        />
+      </Card>
+    </>
+  );
+}
+
+function AboutCluster({ addresses, open }: { readonly addresses: number; readonly open: number }): JSX.Element {
+  const { notes } = useCluster();
   const risks = notes.status?.singleFailures.length ?? 0;
   const remarks = notes.status?.findings.filter(({ severity }) => severity === "note").length ?? 0;
-  const about = (
+  return (
     <>
       {notes.status?.leader && `${notes.status.leader} leads. `}
-      {formatCount(addresses)} {addresses === 1 ? "address" : "addresses"}, {counted(open.length, "open remap")}.{" "}
+      {formatCount(addresses)} {addresses === 1 ? "address" : "addresses"}, {counted(open, "open remap")}.{" "}
       {risks > 0 && (
         <>
           <a href="/cluster">{counted(risks, "single point")} of failure</a>.{" "}
@@ -40,60 +91,25 @@ export function Overview(): JSX.Element {
       )}
     </>
   );
-  const empty =
-    fleet.length === 0 ? (
-      <>
-        No agent has connected yet. <code>baton nodes add NAME</code> prints the command that adds an instance.
-      </>
-    ) : (
-      <>
-        No instance matches. <a href="/">Show all instances</a>.
-      </>
-    );
+}
+
+function AboutPair(): JSX.Element {
+  const { fleet, notes, nowMs } = useCluster();
+  const own = fleet.find(({ row }) => row.peer === undefined);
   return (
     <>
-      <Heading title="Overview" badges={<HealthBadge />} about={about} />
-      <Findings />
-      {fleet.length > 0 && addresses === 0 && (
-        <Notice tone="plain">
-          The cluster has no address yet. Add one: <code>baton addresses add ADDRESS --instance NAME</code>
-        </Notice>
-      )}
-      <StateFilter />
-      {tables.evacuations.size > 0 && (
-        <Card title="Evacuations">
-          <Table
-            columns={evacuationColumns}
-            rows={[...tables.evacuations.values()]}
-            keyOf={({ id }) => id}
-            empty=""
-            rowsPerPage={remapsPerPage}
-          />
-        </Card>
-      )}
-      {open.length > 0 && (
-        <Card title="Open remaps">
-          <RemapTable remaps={open} empty="" rowsPerPage={remapsPerPage} />
-        </Card>
-      )}
-      <Card title="Instances" aside={<Search name="q" label="Search by name, address or group" />}>
-        <Table
-          columns={columns.filter(({ kind }) => mayAct || kind !== "actions")}
-          rows={matching(fleet, parameter("q"), parameter("state"))}
-          keyOf={({ row }) => row.name}
-          empty={empty}
-        />
-      </Card>
+      This host is {own?.row.name}, with {counted(fleet.length - 1, "peer")} and no cluster. Read{" "}
+      <Relative atMs={notes.link?.confirmedAtMs ?? nowMs} />.
     </>
   );
 }
 
 function StateFilter(): JSX.Element {
-  const { fleet } = useCluster();
-  const all = { state: "", name: "All instances", tone: "plain" };
+  const { fleet, wording } = useCluster();
+  const all = { state: "", name: `All ${wording.instances.toLowerCase()}`, tone: "plain" };
   return (
-    <nav class="tiles" aria-label="Instances by state">
-      {[all, ...instanceStates.map((state) => ({ state, ...stateLooks[state] }))].map(({ state, name, tone }) => (
+    <nav class="tiles" aria-label={`${wording.instances} by state`}>
+      {[all, ...wording.states.map((state) => ({ state, ...stateLooks[state] }))].map(({ state, name, tone }) => (
         <a key={state} class={tone} href={hrefWith({ state })} aria-current={parameter("state") === state}>
           <span>{name}</span> <b>{formatCount(matching(fleet, "", state).length)}</b>
         </a>
@@ -130,6 +146,7 @@ export function Connections({ instance }: { readonly instance: FleetInstance }):
     notes: { counting },
     isLive,
   } = useCluster();
+  if (instance.row.peer) return <span class="dim">not known here</span>;
   if (counting === undefined || (counting === "failed" && isLive)) return <span class="dim">not known</span>;
   const isExact = counting !== "incomplete" && !instance.row.flowsUnknown && !instance.row.flowsOnDemand;
   return `${isExact ? "" : "about "}${formatCount(instance.connections)}`;
@@ -137,13 +154,39 @@ export function Connections({ instance }: { readonly instance: FleetInstance }):
 
 /** When the instance will be free, or why it will not. */
 export function FreeWhen({
-  instance: { states, leaving, troubles },
+  instance: { row, states, leaving, holdings, troubles },
 }: {
   readonly instance: FleetInstance;
 }): ComponentChildren {
-  if (troubles[0] !== undefined) return <span class="trouble">{sentence(troubles[0])}</span>;
+  const { source } = useCluster();
+  const moves = useMoves((move) => move.state === "draining" && move.source === row.name && move.remaining > 0);
+  if (troubles[0] !== undefined)
+    return (
+      <span class="trouble">
+        <Advice text={sentence(troubles[0])} />
+      </span>
+    );
   if (states.includes("free")) return "now";
-  if (!states.includes("serving")) return <DrainEnd remaps={leaving} />;
+  if (!states.includes("serving")) {
+    if (row.peer)
+      return (
+        <span class="dim">
+          ask there: <Command text="baton floating wait" />
+        </span>
+      );
+    // Each holding is a floating address that has left. Only one with an open move has an estimate.
+    return holdings.length > moves.length ? (
+      "when no client sends to it any more"
+    ) : (
+      <DrainEnd remaps={[...leaving, ...moves]} />
+    );
+  }
+  if (source === "pair")
+    return (
+      <span class="dim">
+        after <Command text="baton floating drain" /> {row.peer && "there"}
+      </span>
+    );
   return (
     <span class="dim">
       when its addresses have moved
@@ -157,51 +200,9 @@ export function FreeWhen({
 }
 
 const columns: readonly Column<FleetInstance>[] = [
-  { name: "Instance", cell: ({ row }) => <InstanceLink name={row.name} /> },
   { name: "State", cell: (instance) => <StateBadges instance={instance} /> },
   { name: "Addresses", cell: (instance) => <Addresses instance={instance} /> },
   { name: "Connections", kind: "number", cell: (instance) => <Connections instance={instance} /> },
   { name: "Free", cell: (instance) => <FreeWhen instance={instance} /> },
   { name: "Actions", kind: "actions", cell: (instance) => <InstanceActions instance={instance} /> },
-];
-
-function Moves({ evacuation: { moves } }: { readonly evacuation: EvacuationRow }): JSX.Element {
-  const byState = Map.groupBy(moves, ({ state }) => state);
-  const counts = [...byState].map(([state, some]) => `${formatCount(some.length)} ${state}`);
-  const failure = moves.find(({ error }) => error !== undefined);
-  return (
-    <>
-      <Meter share={(byState.get("completed")?.length ?? 0) / moves.length} tone="good" /> {counts.join(", ")}
-      {failure && (
-        <p class="trouble">
-          {failure.address}: {failure.error?.message}
-        </p>
-      )}
-    </>
-  );
-}
-
-const evacuationColumns: readonly Column<EvacuationRow>[] = [
-  {
-    name: "Instance",
-    cell: ({ source, undo }) => (
-      <>
-        <InstanceLink name={source} /> {undo && <span class="tag">undo</span>}
-      </>
-    ),
-  },
-  { name: "Addresses", cell: (evacuation) => <Moves evacuation={evacuation} /> },
-  { name: "Started by", cell: ({ requestedBy }) => requestedBy },
-  {
-    name: "Actions",
-    kind: "actions",
-    cell: (evacuation) =>
-      evacuation.phase === "moving" && (
-        <Action
-          label="Stop"
-          of={`the evacuation of ${evacuation.source}`}
-          dialog={() => <StopDialog evacuation={evacuation} />}
-        />
-      ),
-  },
 ];

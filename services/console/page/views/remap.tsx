@@ -1,9 +1,12 @@
 /** One remap: live while it is open, and as a report when it has ended. */
+
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { isEnded, type RemapEvent } from "../../model/curve.ts";
+import { hasFlipped } from "../../model/fleet.ts";
 import type { RemapRow } from "../../model/tables.ts";
 import { RemapActions } from "../dialogs/orders.tsx";
+import { Advice } from "../parts/command.tsx";
 import { Card, Empty, FaultNotice, Heading, Loading, Notice, sentence, Warnings } from "../parts/layout.tsx";
 import { AddressLink, PhaseBadge, RemapTags, SourceToTarget } from "../parts/names.tsx";
 import { Relative } from "../parts/time.tsx";
@@ -50,7 +53,7 @@ export function RemapView({ name: id }: { readonly name: string }): JSX.Element 
       {isEnded(remap) && <Verdict remap={remap} />}
       {remap.stall && (
         <Notice tone="bad">
-          <strong>The old connections don't work.</strong> {sentence(remap.stall.message)}
+          <strong>The old connections don't work.</strong> <Advice text={sentence(remap.stall.message)} />
         </Notice>
       )}
       {remap.failover && (
@@ -62,7 +65,7 @@ export function RemapView({ name: id }: { readonly name: string }): JSX.Element 
       {remap.error && <FaultNotice fault={remap.error} />}
       {remap.remarks?.map((remark) => (
         <Notice key={remark} tone="warn">
-          {sentence(remark)}
+          <Advice text={sentence(remark)} />
         </Notice>
       ))}
       {!isEnded(remap) && (
@@ -77,7 +80,7 @@ export function RemapView({ name: id }: { readonly name: string }): JSX.Element 
       {!isEnded(remap) && (
         <div class="pair">
           <Waits remap={remap} />
-          <Busy remap={remap} />
+          <Busy of={remap} remaining={hasFlipped(remap) && !remap.flowsUnknown ? remap.flows.remaining : undefined} />
         </div>
       )}
       <Checks remap={remap} />

@@ -104,11 +104,25 @@ describe("baton console (A11)", () => {
   });
 
   it("refuses every change if it is read-only", async () => {
-    const reads = ["preview", "plan", "history", "flows", "owners", "members", "shards", "certificates"];
+    const reads = ["preview", "plan", "evacuated", "history", "flows", "owners", "members", "shards", "certificates"];
     for (const name of Object.keys(calls)) {
       const { status } = await ask(wall, `POST /api/calls/${name}`, bearer(wallToken), "not JSON");
       expect(status, name).toBe(reads.includes(name) ? 400 : 403);
     }
+  });
+
+  it("prints the ssh command that forwards its port", async () => {
+    const child = spawn(baton, ["console", "--no-open", "--listen", "127.0.0.1:0"], {
+      env: { ...env, USER: "root", SUDO_USER: "admin" },
+    });
+    children.push(child);
+    let text = "";
+    child.stdout.on("data", (part) => {
+      text += part;
+    });
+    await expect
+      .poll(() => text, { timeout: 30_000 })
+      .toMatch(/:(\d+)\/#token=.*ssh -N -L \1:127\.0\.0\.1:\1 admin@\S+\n$/s);
   });
 
   it("refuses unknown calls", async () => {
