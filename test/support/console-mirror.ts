@@ -1,5 +1,5 @@
 /** The console's reading of a cluster, in this process and without NATS. */
-import { Board } from "../../services/console/cluster/board.ts";
+import { Board } from "../../services/console/board.ts";
 import { Mirror } from "../../services/console/cluster/mirror.ts";
 import { emptySnapshot, patched, type Snapshot } from "../../services/console/model/tables.ts";
 import { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";

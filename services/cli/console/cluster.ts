@@ -7,7 +7,7 @@ import { ownIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
 import { BatonEvents } from "../../../src/sdk/events/subscription.ts";
-import type { Board } from "../../console/cluster/board.ts";
+import type { Board } from "../../console/board.ts";
 import type { Connection } from "../../console/cluster/connection.ts";
 import { clusterSource } from "../../console/cluster/source.ts";
 import type { Source } from "../../console/source.ts";

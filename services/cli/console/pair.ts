@@ -1,11 +1,11 @@
 /** Connects the console to this host's floating addresses. */
 import type { Finding } from "../../../src/core/status/findings.ts";
-import type { Board } from "../../console/cluster/board.ts";
+import type { Board } from "../../console/board.ts";
 import { type PairHost, PairSource } from "../../console/pair/source.ts";
 import type { Source } from "../../console/source.ts";
 import { agentFile, readFloating } from "../floating/host-config.ts";
-import { describeHost } from "../floating/list.ts";
 import type { Shell } from "../shell.ts";
+import { judgeFloating } from "../status/floating.ts";
 import { faultOf } from "./command-line.ts";
 
 /** Fails at once without root's rights, or with a wrong configuration. */
@@ -15,10 +15,7 @@ export async function openPair({ env, clock }: Shell, board: Board): Promise<Sou
     const config = await readFloating(options);
     if (config === undefined) throw new Error(`${agentFile(options)} does not exist any more`);
     if (config.isInCluster) throw new Error("this host has joined a cluster: start  baton console  again");
-    const { troubles, remarks } = describeHost(config);
-    const findings = Object.entries(troubles).flatMap(([id, some]) =>
-      some.map(({ found, next }): Finding => ({ id, severity: "warning", text: found, next })),
-    );
+    const { findings, remarks } = await judgeFloating(env);
     const notes = remarks.map((text): Finding => ({ id: "floating-remark", severity: "note", text }));
     return { ...config, findings: [...findings, ...notes], health: findings.length === 0 ? "healthy" : "degraded" };
   };

@@ -5,7 +5,7 @@ import { parseIpAddress } from "../../../src/core/flow/address.ts";
 import { openBrowser } from "../../../src/runtime/browser.ts";
 import { formatEndpoint, isLoopback, parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import { listenFault } from "../../../src/runtime/listen-fault.ts";
-import { Board } from "../../console/cluster/board.ts";
+import { Board } from "../../console/board.ts";
 import { loadPageFiles } from "../../console/http/page-files.ts";
 import { ConsoleServer } from "../../console/http/server.ts";
 import { catalogue } from "../catalogue.ts";

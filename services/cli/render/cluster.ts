@@ -24,7 +24,7 @@ export function memberTable(views: readonly MemberView[]): Line[] {
     view.roles.join(" "),
     view.address,
     paint(view.state, statePaint[view.state]),
-    `${Math.round(view.load * 100)}%`,
+    view.address === "" ? "-" : `${Math.round(view.load * 100)}%`,
     view.hosting === undefined ? "" : paint(view.hosting, hostingPaint[view.hosting]),
   ]);
   return table(["MEMBER", "ROLES", "ADDRESS", "STATE", "LOAD", "HOSTING"], rows, ["LOAD"]);

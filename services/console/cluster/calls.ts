@@ -152,7 +152,16 @@ async function planEvacuation(
   );
   return {
     ...plan,
-    warnings: [...new Set(previews.flatMap(({ warnings = [] }) => warnings))],
+    warnings: [
+      ...new Set(
+        previews
+          .map(previewWithOptionNames)
+          .flatMap(({ address, refusals, warnings = [] }) => [
+            ...refusals.map(({ message }) => `the move of ${address} would be refused now: ${message}`),
+            ...warnings,
+          ]),
+      ),
+    ],
     previewed: previews.length,
     flows: previews.reduce((sum, { flows }) => sum + flows, 0),
   };

@@ -3,9 +3,9 @@ import { type RemapMessage, remapOfMessage } from "../../../src/core/api/remap-j
 import { parseIpAddress } from "../../../src/core/flow/address.ts";
 import { abortable } from "../../../src/runtime/abortable.ts";
 import type { BatonEvents } from "../../../src/sdk/events/subscription.ts";
+import type { Board } from "../board.ts";
 import { type Sample, samplesOf } from "../model/curve.ts";
 import { plain, type RemapRow } from "../model/tables.ts";
-import type { Board } from "./board.ts";
 import type { Connection } from "./connection.ts";
 
 const auditRowsMax = 1_000;

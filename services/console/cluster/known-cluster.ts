@@ -16,8 +16,8 @@ import type { Remap } from "../../../src/core/api/remap.ts";
 import type { ControlStatus } from "../../../src/core/api/status.ts";
 import type { FloatingAddressView, GatewayView, InstanceView } from "../../../src/core/api/views.ts";
 import { judge } from "../../../src/core/status/judge.ts";
+import type { Board } from "../board.ts";
 import { type Link, plain, type Rows } from "../model/tables.ts";
-import type { Board } from "./board.ts";
 import { type Connection, ownersOf, readTimeoutMs } from "./connection.ts";
 import type { KnownRemaps } from "./known-remaps.ts";
 

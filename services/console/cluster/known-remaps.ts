@@ -1,8 +1,8 @@
 /** The newest state and the curve of each remap that the console has heard of. */
 import type { Clock } from "../../../src/runtime/clock.ts";
+import type { Board } from "../board.ts";
 import { isEnded, isNoOlder, merged, type Sample, samplesOf } from "../model/curve.ts";
 import type { RemapRow } from "../model/tables.ts";
-import type { Board } from "./board.ts";
 
 /** Remaps that have ended stay, because they correct the list of addresses until that is read again. */
 const endedMax = 500;

@@ -5,8 +5,8 @@
 
 import { isUnknownCall } from "../../../src/cluster/rpc/client/leader-calls.ts";
 import { askStatus } from "../../../src/cluster/rpc/client/status-client.ts";
+import type { Board } from "../board.ts";
 import type { RemapRow } from "../model/tables.ts";
-import type { Board } from "./board.ts";
 import { type Connection, linkTimeoutMs } from "./connection.ts";
 import { EventFeed } from "./event-feed.ts";
 import { KnownCluster } from "./known-cluster.ts";

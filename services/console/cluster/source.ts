@@ -1,9 +1,9 @@
 /** A cluster as the source of the console's data. */
 import { callAccess } from "../../../src/cluster/authority/call-access.ts";
 import type { Subject } from "../../../src/cluster/authority/role.ts";
+import type { Board } from "../board.ts";
 import type { Session } from "../model/tables.ts";
 import type { Call, Source } from "../source.ts";
-import type { Board } from "./board.ts";
 import { type CallContext, calls } from "./calls.ts";
 import { Mirror } from "./mirror.ts";
 import { RemapWatch } from "./remap-watch.ts";

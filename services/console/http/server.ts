@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Clock } from "../../../src/runtime/clock.ts";
-import type { Board } from "../cluster/board.ts";
+import type { Board } from "../board.ts";
 import { type Fault, plainText } from "../model/tables.ts";
 import type { Call, Source } from "../source.ts";
 import { foreignFault, presents, securityHeaders } from "./admission.ts";

@@ -19,10 +19,13 @@ export function endMsOf({ phaseAtMs }: Pick<RemapRow, "phaseAtMs">): number | un
   return phaseAtMs.completed ?? phaseAtMs.aborted;
 }
 
-/** The samples that one state of a remap proves: its figures at `atMs`, and those at the switch. None before the drain. */
-export function samplesOf(remap: Pick<RemapRow, "phaseAtMs" | "flows">, atMs: number): readonly Sample[] {
+/** The samples that one state of a remap proves: its figures at `atMs`, and those at the switch. None before the first count. */
+export function samplesOf(
+  remap: Pick<RemapRow, "phaseAtMs" | "flows" | "flowsUnknown">,
+  atMs: number,
+): readonly Sample[] {
   const { flows, phaseAtMs } = remap;
-  if (phaseAtMs.draining === undefined) return [];
+  if (phaseAtMs.draining === undefined || remap.flowsUnknown) return [];
   const nowMs = endMsOf(remap) ?? Math.max(atMs, phaseAtMs.draining + 1);
   return [
     [phaseAtMs.draining, flows.atSwitch, 0],
@@ -30,13 +33,10 @@ export function samplesOf(remap: Pick<RemapRow, "phaseAtMs" | "flows">, atMs: nu
   ];
 }
 
-/** A move has a sample only for a change, so the count stays level until then. An open one ends with its present count. */
+/** An open move ends with its present count. */
 export function curveOfMove({ samples, state, remaining }: MoveRow, readAtMs: number): readonly Sample[] {
   const all = state === "draining" ? [...samples, { atMs: readAtMs, remaining }] : samples;
-  return all.flatMap((sample, index): Sample[] => [
-    [sample.atMs, (all[index - 1] ?? sample).remaining, 0],
-    [sample.atMs, sample.remaining, 0],
-  ]);
+  return all.map((sample) => [sample.atMs, sample.remaining, 0]);
 }
 
 /** Sorted by time. A curve that becomes too long keeps its ends, and the last sample of each of equal periods. */

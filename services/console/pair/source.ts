@@ -9,7 +9,7 @@ import { surveyPeers } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
 import { version } from "../../../src/runtime/version.ts";
-import type { Board } from "../cluster/board.ts";
+import type { Board } from "../board.ts";
 import { clientFilter, type FlowSearch, type FoundFlows, flowSearch, flowsShownMax } from "../flow-search.ts";
 import type { Fault, Link, Session, Tables } from "../model/tables.ts";
 import type { Call, Source } from "../source.ts";

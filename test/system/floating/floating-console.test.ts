@@ -19,7 +19,7 @@ describe("the console of a pair", { timeout: 120_000 }, () => {
 
   const card = (name: string): Locator => page.getByRole("region", { name, exact: true });
   const sees = (text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
-  const seesRow = (name: string | RegExp): Promise<void> => page.getByRole("row", { name }).waitFor();
+  const seesRow = (name: string | RegExp): Promise<void> => page.getByRole("row", { name }).first().waitFor();
   const visit = (view: string): Promise<void> => page.getByRole("navigation").getByRole("link", { name: view }).click();
   const expectAccessible = async (name: string): Promise<void> => {
     await saveScreenshot(page, `pair-${name}`);
@@ -61,6 +61,9 @@ describe("the console of a pair", { timeout: 120_000 }, () => {
     await page.getByRole("searchbox").fill("10.0.3.0/24");
     await sees("No connection of this client is open.");
     await expectAccessible("address");
+    await page.getByRole("link", { name: "10.0.1.12" }).first().click();
+    await card("Host").getByText("direct").waitFor();
+    await expectAccessible("peer");
   });
 
   it("shows the drain live", async () => {
@@ -69,7 +72,8 @@ describe("the console of a pair", { timeout: 120_000 }, () => {
     await handOver(lan, "lb1");
     await seesRow(`lb1 draining ${lan.address} old connections 20`);
     await seesRow(`10.0.1.12 serving ${lan.address}`);
-    await sees("This host is drained.");
+    await sees("This host is drained, but still has connections.");
+    await seesRow("lb1 to 10.0.1.12 draining 20 of 20 open");
     await expectAccessible("draining");
     await card("Open drains").getByRole("link", { name: lan.address }).click();
     await sees("20 old connections open");

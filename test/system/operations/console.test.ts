@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
 import { outsideEndpoints } from "../../../services/lab/config-files.ts";
 import { type LabConsole, startConsole } from "../../../services/lab/console.ts";
 import { serviceOf } from "../../../services/lab/lab.ts";
@@ -65,9 +65,10 @@ describe("the console", { timeout: 120_000 }, () => {
   }
 
   beforeAll(async () => {
-    fixture = cleanUp.use(
-      await LabFixture.start("console", { secure: true, coordinators: 2 }, { BATON_BOUNDS_FAILOVER_LOST_MS: "5000" }),
-    );
+    // Also for the coordinator that a test starts again.
+    vi.stubEnv("BATON_BOUNDS_FAILOVER_LOST_MS", "5000");
+    cleanUp.defer(() => void vi.unstubAllEnvs());
+    fixture = cleanUp.use(await LabFixture.start("console", { secure: true, coordinators: 2 }));
     client = fixture.client();
     await Promise.all([open("early", 8), open("old", 12)]);
     operator = cleanUp.use(await consoleOf("operate"));
@@ -432,7 +433,7 @@ describe("the console", { timeout: 120_000 }, () => {
     await button("Add the address").click();
     await sees("ADDRESS_EXISTS", dialog());
     await expectAccessible("add-address");
-    await dialog().getByLabel("Address", { exact: true }).fill(" 203.0.113.77 ");
+    await dialog().getByLabel("Address", { exact: true }).fill(" 203.0.113.77/24 ");
     await button("Add the address").click();
     const row = page.getByRole("row", { name: "203.0.113.77 vm-a gateways" });
     await row.waitFor();
@@ -454,9 +455,8 @@ describe("the console", { timeout: 120_000 }, () => {
     await page.getByRole("row", { name: "failover" }).getByRole("link", { name: publicAddress }).click();
     await sees("Failover: vm-a does not answer gw1.");
     await saveScreenshot(page, "failover-open");
-    await sees("vm-a failed, and lost");
-    await expectAccessible("failover");
     await sees("vm-a failed, and lost 4 connections.", page.locator(".notice.bad"));
+    await expectAccessible("failover");
     expect(await figure("Lost")).toBe("4");
     await expect.poll(() => summary("home"), { timeout: waitMs }).toMatchObject({ states: { failed: 4 } });
     await visit("Overview");

@@ -1,6 +1,6 @@
 /** How the console keeps its pages current, and how often it asks the leader. */
 import { describe, expect, it, vi } from "vitest";
-import { Board } from "../../../services/console/cluster/board.ts";
+import { Board } from "../../../services/console/board.ts";
 import { Poll } from "../../../services/console/cluster/poll.ts";
 import { emptySnapshot, type Patch, patched } from "../../../services/console/model/tables.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";

@@ -62,6 +62,10 @@ describe("the fleet", () => {
 });
 
 describe("the curve of a remap", () => {
+  it("has no sample while nobody has counted the source's connections", () => {
+    expect(samplesOf(remap({ flowsUnknown: true }), 2_000)).toEqual([]);
+  });
+
   it("begins at the switch and ends with the remap, whenever the console hears of it", () => {
     expect(samplesOf(preparing, 500)).toEqual([]);
     expect(samplesOf(completed, 99_000)).toEqual([

@@ -5,6 +5,8 @@ import { passagesOf } from "../../model/advice.ts";
 import { useCluster } from "../cluster.ts";
 
 const confirmationMs = 2_000;
+/** A line must not break at one of its hyphens. */
+const option = /((?<= )--[a-z-]{1,24})/;
 const icons = { copy: "M5.5 5.5h8v8h-8zM10.5 3.5v-1h-8v8h1", done: "M3 8.5l3.5 3.5 6.5-7.5" } as const;
 
 export function Command({ text }: { readonly text: string }): JSX.Element {
@@ -27,7 +29,9 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
   const label = isCopied ? "Copied" : "Copy the command";
   return (
     <span class="copyable">
-      <code ref={code}>{text}</code>
+      <code ref={code}>
+        {text.split(option).map((part, index) => (index % 2 === 1 ? <span key={index}>{part}</span> : part))}
+      </code>
       <button type="button" aria-label={label} title={label} onClick={() => void copy()}>
         <svg viewBox="0 0 16 16" aria-hidden="true">
           <path d={isCopied ? icons.done : icons.copy} />

@@ -68,7 +68,8 @@ export function Loading({ what }: { readonly what: string }): JSX.Element {
 }
 
 /** Other words at the beginning of a message may be names, which keep their case. */
-const firstWord = /^(?=(?:an?|the|this|there|it|no|nothing|check|use|expected|refused|failed|option|unknown|too) )./;
+const firstWord =
+  /^(?=(?:an?|the|this|there|it|no|neither|nothing|check|use|expected|refused|failed|option|unknown|too) )./;
 
 /** The cluster's messages begin in lower case and have no full stop. */
 export function sentence(text: string): string {

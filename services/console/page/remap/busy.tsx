@@ -20,9 +20,7 @@ export function Busy({ of: { address, source, busy }, remaining }: Props): JSX.E
   return (
     <Card title={`Who keeps ${source} busy`} aside={<a href={connections}>All connections</a>}>
       {busy === undefined ? (
-        <Empty>
-          {remaining === 0 ? "Nobody: no old connection is left." : `${source} reports this during the drain.`}
-        </Empty>
+        <Empty>{remaining === 0 ? "Nobody: no old connection is left." : `${source} has not reported this yet.`}</Empty>
       ) : (
         <div class="groups">
           {(Object.keys(groupings) as (keyof typeof groupings)[])

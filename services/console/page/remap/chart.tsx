@@ -129,6 +129,8 @@ const series = (name: string): uPlot.Series => ({
   stroke: colour(name),
   fill: colour(name, "22"),
   width: 2,
+  // A count stays until the next sample, which may come much later.
+  ...(uPlot.paths.stepped && { paths: uPlot.paths.stepped({ align: 1 }) }),
   points: { show: false },
 });
 

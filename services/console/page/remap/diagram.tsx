@@ -36,17 +36,22 @@ export function Diagram({
   );
 }
 
+/** The packets pass the present holder, which may no longer be the target of the move. */
 export function MoveDiagram({ move }: { readonly move: MoveRow }): JSX.Element {
-  const channel = useCluster().tables.instances.get(move.target ?? "")?.peer?.channel;
+  const { floating, instances } = useCluster().tables;
+  const target = floating.get(move.address)?.hosts.find(({ holds }) => holds)?.instance;
+  const channel = instances.get(target ?? "")?.peer?.channel;
   const load = { old: move.remaining, fresh: 0 };
   const texts = {
     edge: "floating",
-    target: move.target === undefined ? "no peer has reported" : "gets the new connections",
+    target: target === undefined ? "no peer has reported" : "gets the new connections",
     channel: channel && `${channel} channel`,
     source: `${counted(move.remaining, "old connection")} open`,
   };
-  const traffic = { ...load, ...(move.target !== undefined && { toTarget: load, channel: load }) };
-  return <Picture of={move} traffic={traffic} atSwitch={move.connections} texts={texts} isSteered={false} />;
+  const traffic = { ...load, ...(target !== undefined && { toTarget: load, channel: load }) };
+  return (
+    <Picture of={{ ...move, target }} traffic={traffic} atSwitch={move.connections} texts={texts} isSteered={false} />
+  );
 }
 
 interface PictureProps {

@@ -62,7 +62,7 @@ export function Sides({ remap }: Props): JSX.Element | null {
       title="Both sides"
       aside={
         <span class="dim">
-          since the share was set{rampToPercent !== undefined && `; on a ramp to ${rampToPercent} %`}
+          since the share was first set{rampToPercent !== undefined && `; on a ramp to ${rampToPercent} %`}
         </span>
       }
     >

@@ -107,9 +107,9 @@ const memberColumns: readonly Column<Member>[] = [
   { name: "Address", cell: ({ address }) => <span class="mono">{address}</span> },
   {
     name: "Load",
-    // Only members of the gossip have an address, and measure their load.
-    cell: ({ load, address }) =>
-      address === "" ? (
+    // Only members of the gossip have an address. They measure their load while they run.
+    cell: ({ load, address, state }) =>
+      address === "" || state === "dead" || state === "left" ? (
         <span class="dim">not measured</span>
       ) : (
         <>

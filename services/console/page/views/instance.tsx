@@ -36,7 +36,7 @@ export function InstanceView({ name }: { readonly name: string }): JSX.Element {
     Free: troubles.length === 0 && <FreeWhen instance={instance} />,
     "Standby of": instance.standbyOf.join(", ") || undefined,
     "Private addresses": row.privateAddresses.length > 0 && (
-      <span class="list mono">{row.privateAddresses.join(", ")}</span>
+      <span class="mono wide">{row.privateAddresses.join(", ")}</span>
     ),
     Channel: row.peer?.channel,
     Version: row.version || undefined,

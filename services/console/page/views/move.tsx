@@ -105,7 +105,7 @@ function Waits({ move }: Props): JSX.Element {
 function Figures({ move }: Props): JSX.Element {
   const { state, kept, atMs, endedAtMs } = move;
   const ofDrain = {
-    "Old connections": formatCount(move.connections),
+    "Open at the move": formatCount(move.connections),
     [`Old, open at ${move.source}`]: state === "draining" && formatCount(move.remaining),
     Kept: kept === undefined ? "unknown" : formatCount(kept),
     Cut: formatCount(move.cut),

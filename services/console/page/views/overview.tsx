@@ -18,6 +18,8 @@ import { type Column, Table } from "../parts/table.tsx";
 import { Relative } from "../parts/time.tsx";
 
 const addressesShownMax = 3;
+/** The age of older data is shown. */
+const currentMs = 3_000;
 const remapsPerPage = 5;
 
 export function Overview(): JSX.Element {
@@ -95,11 +97,17 @@ function AboutCluster({ addresses, open }: { readonly addresses: number; readonl
 
 function AboutPair(): JSX.Element {
   const { fleet, notes, nowMs } = useCluster();
+  const readAtMs = notes.link?.confirmedAtMs ?? nowMs;
   const own = fleet.find(({ row }) => row.peer === undefined);
   return (
     <>
-      This host is {own?.row.name}, with {counted(fleet.length - 1, "peer")} and no cluster. Read{" "}
-      <Relative atMs={notes.link?.confirmedAtMs ?? nowMs} />.
+      This host is {own?.row.name}, with {counted(fleet.length - 1, "peer")} and no cluster.
+      {nowMs - readAtMs > currentMs && (
+        <>
+          {" "}
+          It was last read <Relative atMs={readAtMs} />.
+        </>
+      )}
     </>
   );
 }
@@ -175,11 +183,7 @@ export function FreeWhen({
         </span>
       );
     // Each holding is a floating address that has left. Only one with an open move has an estimate.
-    return holdings.length > moves.length ? (
-      "when no client sends to it any more"
-    ) : (
-      <DrainEnd remaps={[...leaving, ...moves]} />
-    );
+    return holdings.length > moves.length ? "when its clients have left" : <DrainEnd remaps={[...leaving, ...moves]} />;
   }
   if (source === "pair")
     return (

@@ -1,6 +1,6 @@
-/** Holds what the console knows of the cluster, and sends each change to the open pages as a patch. */
-import type { Clock } from "../../../src/runtime/clock.ts";
-import { type Notes, type Patch, plainText, type Rows, type TableName } from "../model/tables.ts";
+/** Holds what the console knows, and sends each change to the open pages as a patch. */
+import type { Clock } from "../../src/runtime/clock.ts";
+import { type Notes, type Patch, plainText, type Rows, type TableName } from "./model/tables.ts";
 
 /** Changes within this time go into one patch. */
 const gatherMs = 40;
