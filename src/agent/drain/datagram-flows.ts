@@ -111,6 +111,8 @@ export class DatagramFlows implements Disposable {
       this.#end(known.get(idOf(key)) ?? { key });
     };
     await eachInSlices(chosen, end, this.#slices);
+    // Their tracking entries would count in a later drain.
+    if (address.cut) await eachInSlices(known.values(), (flow) => this.#end(flow), this.#slices);
     return sent.size - chosen.length;
   }
 

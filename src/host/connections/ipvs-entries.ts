@@ -5,7 +5,7 @@
  * Once its sysctl `conntrack` is set, IPVS keeps the entries of new connections itself. This class adds entries for
  * older connections, and deletes them when IPVS has dropped the connection. Their packets keep them up to date.
  *
- * With direct routing no reply passes this host, so every connection needs an added entry. It names the real server, as with NAT.
+ * With direct routing no reply passes this host, so every connection needs an added entry.
  */
 
 import type { IpAddress } from "../../core/flow/address.ts";
@@ -15,7 +15,7 @@ import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
 import { adoptedMark, type MarkLayout } from "../dataplane/nft/mark.ts";
-import { routesDirectly } from "../dataplane/nft/virtual-services.ts";
+import { type IpvsService, routesDirectly } from "../dataplane/nft/virtual-services.ts";
 import {
   createConntrack,
   deleteConntrack,
@@ -24,7 +24,9 @@ import {
   renewConntrack,
   streamConntrack,
 } from "../kernel/conntrack/conntrack.ts";
-import { type IpvsConnection, listIpvsConnections, listIpvsServices, realServerOf } from "../kernel/ipvs.ts";
+import { directReply, type IpvsConnection, listIpvsConnections, listIpvsServices, realServerOf } from "../kernel/ipvs.ts";
+import { isLocal } from "../kernel/routing/route.ts";
+import { openRouteSocket } from "../kernel/routing/rtnetlink.ts";
 
 export interface IpvsKernel {
   readonly marks: MarkLayout;
@@ -125,11 +127,14 @@ export class IpvsEntries implements Disposable {
     let added = 0;
     const [services, expiries, nowMs] = [listIpvsServices(), new Map<string, number>(), this.#clock.monotonicMs()];
     const { established } = entryTimeouts();
+    const local = localServers(services);
     const match = (connection: IpvsConnection): void => {
       if (connection.original.destination !== own || !isTranslated(connection)) return;
       const entry = entries.get(keyOf(connection));
       entries.delete(keyOf(connection));
       if (realServerOf(services, connection)?.translates === false) {
+        // Such a server has a socket here, and an added entry would block its replies.
+        if (local.has(connection.reply.source)) return;
         const expiryMs = nowMs + connection.expiresSeconds * 1_000;
         if (connection.protocol === "udp") expiries.set(keyOf(connection), expiryMs);
         // IPVS keeps a UDP flow that a drain has ended. It gets a new entry only after a further datagram.
@@ -159,10 +164,17 @@ export class IpvsEntries implements Disposable {
       const mark = adoptedMark(this.#kernel.marks);
       // With less than the full timeout a connection would look idle.
       const timeoutSeconds = connection.protocol === "tcp" ? establishedSeconds : connection.expiresSeconds;
-      createConntrack(this.#conntrack, { ...connection, mark, timeoutSeconds, isAnswered: true });
+      const reply = directReply(connection.original);
+      createConntrack(this.#conntrack, { ...connection, reply, mark, timeoutSeconds, isAnswered: true });
     } else if (entry.tcpState === "ESTABLISHED" && (entry.timeoutSeconds ?? 0) < renewalSeconds)
       renewConntrack(this.#conntrack, entry, 2 * renewalSeconds);
   }
+}
+
+function localServers(services: readonly IpvsService[]): ReadonlySet<IpAddress> {
+  using routes = openRouteSocket();
+  const direct = services.flatMap(({ servers }) => servers.filter(({ translates }) => !translates));
+  return new Set([...new Set(direct.map(({ address }) => address))].filter((address) => isLocal(routes, address)));
 }
 
 function keyOf(connection: Pick<ConntrackRecord, "protocol" | "original">): string {

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { type IpAddress, ipAddressFromBytes } from "../../core/flow/address.ts";
-import { type ConntrackRecord, type ConntrackTcpState, isBalanced } from "../../core/flow/observe.ts";
+import { type ConntrackRecord, type ConntrackTcpState, isBalanced, reversed, type Tuple } from "../../core/flow/observe.ts";
 import { type IpvsService, mayTake, type RealServer } from "../dataplane/nft/virtual-services.ts";
 
 /** With the value 1, connection tracking keeps an entry for each connection that IPVS begins from then on. */
@@ -67,11 +67,21 @@ export function realServerOf(services: readonly IpvsService[], connection: IpvsE
   return undefined;
 }
 
+/**
+ * The reply tuple of the tracking entry that baton adds for direct routing. Another port makes the entry count as translated.
+ * The address must stay: otherwise a host with NAT routes IPVS's packet again, and delivers it to itself.
+ */
+export function directReply(original: Tuple): Tuple {
+  return { ...reversed(original), sourcePort: 0xffff - original.destinationPort };
+}
+
 /** Returns a test of whether a connection's real server replies directly to the client. It reads the services at most once. */
 export function directRouting(): (record: ConntrackRecord) => boolean {
   let services: readonly IpvsService[] | undefined;
   return (record) => {
     if (!isBalanced(record)) return false;
+    const { source, sourcePort } = directReply(record.original);
+    if (record.reply.source === source && record.reply.sourcePort === sourcePort) return true;
     services ??= listIpvsServices();
     return realServerOf(services, record)?.translates === false;
   };
