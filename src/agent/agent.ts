@@ -382,14 +382,15 @@ export class Agent {
   }
 
   #usable({ state }: AgentDesired): AgentState {
-    return this.#parts.services.withoutSilent(withinFabric(this.#parts.keeper.claims.applyTo(state)));
+    const { claims } = this.#parts.keeper;
+    return this.#parts.services.withoutSilent(withinFabric(claims.applyTo(state)), claims.claimed);
   }
 
   /** Applies the held state again when an owner has stopped or begun to answer. */
   #followSilence(): void {
     const held = this.#held;
-    if (held === undefined || held.state.links.length === 0) return;
-    if (!isDeepStrictEqual(this.#usable(held).addresses, this.#state?.addresses)) this.#applyAgain(held);
+    if (held === undefined || (held.state.links.length === 0 && this.#claimed === "")) return;
+    if (!isDeepStrictEqual(this.#usable(held), this.#state)) this.#applyAgain(held);
   }
 
   /** The refusal of a newer state still stands afterwards. */

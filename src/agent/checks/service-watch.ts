@@ -1,5 +1,6 @@
 /** What the agent finds out about the services of its host and their clients, and about the hosts that it watches. */
 
+import { FormerHolders, type LanFacts } from "../../core/failover/former-holders.ts";
 import { bypassSilent } from "../../core/node/bypass.ts";
 import { type AgentState, type CheckRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
 import type { NodeStatus, SideReport } from "../../core/node/status.ts";
@@ -26,6 +27,7 @@ const listenersMs = 2_000;
 
 export class ServiceWatch {
   readonly #parts: ServiceWatchParts;
+  readonly #former = new FormerHolders();
   #ofRemaps: readonly CheckRequest[] = [];
   #order: WatchOrder = noWatch;
   #sides: readonly SideReport[] = [];
@@ -50,12 +52,16 @@ export class ServiceWatch {
   watch(order: WatchOrder): void {
     this.#order = order;
     this.#syncChecks();
-    this.#parts.hosts.watch(order);
+    this.#syncHosts();
   }
 
-  /** The state in which hosts that don't answer get no new flows. */
-  withoutSilent(state: AgentState): AgentState {
-    return bypassSilent(state, this.#parts.hosts.reports());
+  /** The state in which hosts that don't answer get no new flows, and a dead former holder gets no packets. */
+  withoutSilent(state: AgentState, claimed: LanFacts["claimed"]): AgentState {
+    const { hosts } = this.#parts;
+    const awaited = this.#former.awaited.join();
+    const result = this.#former.applyTo(bypassSilent(state, hosts.reports()), { silences: hosts.silences(), claimed });
+    if (this.#former.awaited.join() !== awaited) this.#syncHosts();
+    return result;
   }
 
   /** Whether a failover needs reports several times a second. */
@@ -105,6 +111,10 @@ export class ServiceWatch {
       links.some(({ hostAddress }) => hostAddress !== undefined) ||
       addresses.some(({ onHost }) => onHost?.announce === "routed");
     return this.#parts.daemons.check(nowMs, mayAnnounce);
+  }
+
+  #syncHosts(): void {
+    this.#parts.hosts.watch({ ...this.#order, hosts: [...new Set([...this.#order.hosts, ...this.#former.awaited])] });
   }
 
   #syncChecks(): void {

@@ -59,7 +59,9 @@ const vetoRounds = 8;
 const unpluggedRounds = 4;
 /** Source and target of a remap both answer for a moment. */
 const overlapTicks = 8;
-/** After a takeover, the former holder has this time to come back before its clients get resets. */
+/** After this silence a holder's clients get resets. keepalived takes over after 2.6 to 3.6 s. */
+export const deadRounds = 11;
+/** A former holder that is heard again keeps its clients from getting resets for this time. */
 const quietTicks = 40;
 /** A host that has given way waits this long for a leader to have its connections followed. */
 const waitingTicks = 240;
@@ -213,8 +215,9 @@ export class Claim {
   }
 
   #begin(): void {
+    const quiet = this.taken === undefined ? 0 : Math.max(0, deadRounds - this.#unanswered);
     this.hold();
-    Object.assign(this.#left, { pause: 0, overlap: 0, quiet: this.taken === undefined ? 0 : quietTicks });
+    Object.assign(this.#left, { pause: 0, overlap: 0, quiet });
   }
 
   #question({ link, pauseTicks }: RoundFacts): Question | undefined {

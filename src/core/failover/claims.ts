@@ -6,6 +6,7 @@ import type { IpAddress } from "../flow/address.ts";
 import type { ClaimOrder, ClaimReport, LanAddress } from "../node/claim.ts";
 import { type AgentAddress, type AgentState, hasSwitched, noWatch, type WatchOrder } from "../node/state.ts";
 import { byHandGeneration, Claim, type Question, type Rank, type RoundFacts } from "./claim.ts";
+import type { LanFacts } from "./former-holders.ts";
 
 /** What must survive a restart of the agent, besides the watch order. */
 export interface SavedClaim extends LanAddress {
@@ -59,6 +60,10 @@ export class Claims {
 
   get places(): readonly LanAddress[] {
     return Array.from(this.#claims.values(), ({ place }) => place);
+  }
+
+  get claimed(): LanFacts["claimed"] {
+    return Array.from(this.#claims, ([address, { taken }]) => ({ address, isTaken: taken !== undefined }));
   }
 
   /** Whether rounds are needed four times a second. */

@@ -211,6 +211,8 @@ export interface Link {
   readonly returnPath: ReturnPath;
   /** Default: {@link defaultUdpPolicy}. */
   readonly udp?: UdpPolicy;
+  /** The holder answers the owner's clients itself. Only its own agent sets this, so it is not on the wire. */
+  readonly ownerDead?: true;
 }
 
 /** This host's end of the channel. */

@@ -8,7 +8,7 @@ import type { LinkId } from "../node/state.ts";
 import type { DrainReport, LinkReport } from "../node/status.ts";
 import { onlyEndsRelay } from "./entry.ts";
 import { isFlipped, isSourceLost } from "./phase.ts";
-import type { LinkTraffic, RemapLive, RemapState, RunCounts } from "./record.ts";
+import type { LinkTraffic, RemapLive, RemapRecord, RemapState, RunCounts } from "./record.ts";
 import type { Context } from "./transition.ts";
 import type { World } from "./world.ts";
 
@@ -30,9 +30,18 @@ export function hasSourceRebooted({ record: { source, sourceKernel } }: RemapSta
   return sourceKernel !== undefined && kernel !== undefined && kernel !== sourceKernel;
 }
 
+/** The standby may have reset clients before the source came back (SPEC W10). Nobody has counted them. */
+export function mayHaveResetClients(record: RemapRecord): boolean {
+  const { edge, failover, policy } = record;
+  return (
+    edge?.name === "lan" && failover?.unattended === true && policy.follow && isFlipped(record) && !isSourceLost(record)
+  );
+}
+
 /** The switch is over, and neither the source nor the trackers have given a number. */
 export function areFlowsUnknown({ record, live }: RemapState): boolean {
   if (!isFlipped(record) || record.phase.kind === "switching" || onlyEndsRelay(record)) return false;
+  if (record.phase.kind === "completed" && mayHaveResetClients(record)) return true;
   // A share or an affinity may have given it connections after its last count.
   const wasFed = record.policy.sharePercent !== undefined || record.policy.clientAffinityMs !== undefined;
   if (wasFed && isSourceLost(record) && live.flows.lost === 0) return true;

@@ -6,7 +6,7 @@ import { comparePorts } from "../flow/port.ts";
 import { type AddressRemaps, holderOf, placementOf, relayOf } from "./address-remaps.ts";
 import { bypassWarnings } from "./bypass.ts";
 import { relayLinkOf } from "./entry.ts";
-import { areFlowsUnknown } from "./figures.ts";
+import { areFlowsUnknown, mayHaveResetClients } from "./figures.ts";
 import { stillHolds } from "./phase.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
 import { stallOf } from "./stall-watch.ts";
@@ -63,6 +63,8 @@ export function remapOf(state: RemapState): Remap {
 function drainProgressOf({ record, live }: RemapState): Partial<Remap> {
   const { checks, sides, samples } = live;
   const warnings = [...bypassWarnings({ record, live }), ...(live.warnings ?? record.warnings ?? [])];
+  if (mayHaveResetClients(record))
+    warnings.push(`a client that sends after ${record.source} has been silent for 3 s loses its connection`);
   const { busy, estimate } = record.phase.kind === "draining" ? live : {};
   return {
     ...(warnings.length > 0 && { warnings }),

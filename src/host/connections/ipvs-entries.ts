@@ -24,7 +24,13 @@ import {
   renewConntrack,
   streamConntrack,
 } from "../kernel/conntrack/conntrack.ts";
-import { directReply, type IpvsConnection, listIpvsConnections, listIpvsServices, realServerOf } from "../kernel/ipvs.ts";
+import {
+  directReply,
+  type IpvsConnection,
+  listIpvsConnections,
+  listIpvsServices,
+  realServerOf,
+} from "../kernel/ipvs.ts";
 import { isLocal } from "../kernel/routing/route.ts";
 import { openRouteSocket } from "../kernel/routing/rtnetlink.ts";
 

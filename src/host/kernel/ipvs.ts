@@ -2,7 +2,13 @@
 import { existsSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { type IpAddress, ipAddressFromBytes } from "../../core/flow/address.ts";
-import { type ConntrackRecord, type ConntrackTcpState, isBalanced, reversed, type Tuple } from "../../core/flow/observe.ts";
+import {
+  type ConntrackRecord,
+  type ConntrackTcpState,
+  isBalanced,
+  reversed,
+  type Tuple,
+} from "../../core/flow/observe.ts";
 import { type IpvsService, mayTake, type RealServer } from "../dataplane/nft/virtual-services.ts";
 
 /** With the value 1, connection tracking keeps an entry for each connection that IPVS begins from then on. */

@@ -2,6 +2,7 @@
  * A node's part in failovers: it sends echo requests to the hosts of its {@link WatchOrder}, and says when a report is due.
  * It counts unanswered requests and not time, so a pause of this process makes no host look dead.
  */
+import type { Silences } from "../../core/failover/former-holders.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { heartbeatMs, type WatchOrder } from "../../core/node/state.ts";
 import type { HostReport } from "../../core/node/status.ts";
@@ -62,6 +63,11 @@ export class HostWatch {
     }
     if (isDue) this.#reportedMs = nowMs;
     return isDue;
+  }
+
+  silences(): Silences {
+    const known = [...this.#hosts].filter(([, { answers }]) => answers !== undefined);
+    return new Map(known.map(([host, { unanswered }]) => [host, unanswered]));
   }
 
   reports(): HostReport[] {

@@ -22,11 +22,14 @@ describe.each(["killed", "unplugged", "rebooted"] as const)("a machine that is %
   describe.each(["vm-a", "vm-b"] as const)("%s", (host) => {
     const other = otherOf(host);
 
-    it("loses the address sooner than with keepalived, and breaks nothing when it returns (W6, W7, X8)", async () => {
+    it("loses the address sooner than with keepalived, and breaks nothing when it returns (W6, W7, W10, X8)", async () => {
       const [old, meanwhile] = [await pair.connect(), `${host}-${fault}`];
       const outages = await pair.outagesMs(host, fault);
       process.stdout.write(`${host} ${fault}: ${JSON.stringify(outages)} ms\n`);
-      expect.soft(outages.baton).toBeLessThan(outages.keepalived);
+      expect.soft(outages.baton.connecting).toBeLessThan(outages.keepalived.connecting);
+      // keepalived's own time varies by a second, with the moment of its last advertisement.
+      for (const client of ["sending", "udp"] as const)
+        expect.soft(outages.baton[client], client).toBeLessThan(outages.keepalived[client] + 500);
       await openPushed(meanwhile);
       using _questions = pair.provoke();
       await pair.mend(host, fault);

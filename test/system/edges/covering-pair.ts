@@ -21,6 +21,11 @@ export type Fault = "killed" | "unplugged" | "rebooted";
 export const otherOf = (host: Machine): Machine => (host === "vm-a" ? "vm-b" : "vm-a");
 const servicesOf = (host: Machine) => (host === "vm-a" ? ["agent", "coordinator", "tracker", "nats"] : ["agent"]);
 
+/** How long clients have waited: for a new connection, for the end of an old one on which they send, and in an old UDP flow. */
+export type Waits = Readonly<Record<"connecting" | "sending" | "udp", number>>;
+
+const intervalMs = 50;
+
 export class CoveringPair {
   readonly cluster: TypedCluster;
   #groups = 0;
@@ -93,25 +98,34 @@ export class CoveringPair {
     this.#startKeepalived(host);
   }
 
-  /** Fails the holder. Returns the longest time in which no new connection was answered, for baton and for keepalived. */
-  async outagesMs(holder: Machine, fault: Fault): Promise<{ baton: number; keepalived: number }> {
+  /** Fails the holder. A host that shuts down keeps its connections until they end, so only new ones count there. */
+  async outagesMs(holder: Machine, fault: Fault): Promise<{ baton: Waits; keepalived: Waits }> {
     await using subject = new Client(this.cluster.inside("client1"));
     await using control = new Client(this.cluster.inside("client1"));
-    await Promise.all([subject.visit(address, 50), control.visit(controlAddress, 50)]);
     const answersOf = async (client: Client, name: Machine): Promise<number[]> =>
       (await client.report()).visits.filter(({ server }) => server === name).map(({ atMs, tookMs }) => atMs + tookMs);
-    const answered = async (name: Machine): Promise<void> => {
-      for (const client of [subject, control])
-        await expect.poll(() => answersOf(client, name), patiently).not.toEqual([]);
+    const begin = async (client: Client, to: string): Promise<void> => {
+      await client.open({ group: "old", kind: "echo", to, count: 5, intervalMs });
+      await client.datagrams({ group: "old", to, count: 1, intervalMs });
+      await client.visit(to, intervalMs);
+      await expect.poll(async () => (await answersOf(client, holder)).length, patiently).toBeGreaterThan(20);
     };
-    await answered(holder);
+    const waitsOf = async (client: Client): Promise<Waits> => {
+      await expect.poll(() => answersOf(client, otherOf(holder)), patiently).not.toEqual([]);
+      const failedMs = Math.max(...(await answersOf(client, holder)));
+      const connecting = Math.round(Math.min(...(await answersOf(client, otherOf(holder)))) - failedMs);
+      if (fault === "rebooted") return { connecting, sending: 0, udp: 0 };
+      const endedMs = async () =>
+        Math.max(...(await client.report({ records: true })).records.map(({ endedAtMs }) => endedAtMs ?? Infinity));
+      const flow = () => client.collect("old", { end: false });
+      await expect.poll(endedMs, patiently).toBeLessThan(Infinity);
+      await expect.poll(async () => Object.keys((await flow()).servers).join(), patiently).toContain(otherOf(holder));
+      const udp = (await flow()).lostAtMs.length * intervalMs;
+      return { connecting, sending: Math.round((await endedMs()) - failedMs), udp };
+    };
+    await Promise.all([begin(subject, address), begin(control, controlAddress)]);
     await this.fail(holder, fault);
-    await answered(otherOf(holder));
-    const gapOf = async (client: Client): Promise<number> =>
-      Math.round(
-        Math.min(...(await answersOf(client, otherOf(holder)))) - Math.max(...(await answersOf(client, holder))),
-      );
-    return { baton: await gapOf(subject), keepalived: await gapOf(control) };
+    return { baton: await waitsOf(subject), keepalived: await waitsOf(control) };
   }
 
   /** The router asks for the address again and again, as some neighbour of a busy segment does. */

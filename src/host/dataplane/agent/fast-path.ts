@@ -86,6 +86,7 @@ export function fastPathObstacles(scope: RuleScope, host: FastPathHost): Readonl
 function obstacleOf(scope: RuleScope, link: Link, host: FastPathHost): string {
   if (host.use === "off") return "fastPath is false in the target's configuration";
   if (host.use === "unsupported") return "the target's kernel does not support it (module nft_fwd_netdev)";
+  if (link.ownerDead) return `${link.peer} does not answer`;
   if (link.kind !== "direct") return `the channel is a tunnel (${link.kind})`;
   if (scope.deviceOf(link.localPrivate) === absentDevice) return "the target has lost its private address";
   if (scope.isOnFilteringBridge(link.localPrivate))

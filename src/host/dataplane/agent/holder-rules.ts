@@ -28,8 +28,9 @@ const lookupLimit = "limit rate 2000/second burst 2000 packets";
  * sends it after the host's NAT.
  */
 export function toOwner(scope: RuleScope, link: Link): string[] {
-  const { daddr } = scope.words;
+  const { saddr, daddr } = scope.words;
   return [
+    ...(link.ownerDead ? [`${saddr} != ${scope.state.probeSource} ${scope.keep}`] : []),
     "notrack",
     scope.setMark(packetMark(scope.host.marks, "followed", link.id)),
     `${isTracked} accept`,

@@ -126,14 +126,14 @@ describe("standbys without a leader (W6)", () => {
     expect(run(3)).toEqual(["", "b"]);
   });
 
-  it("stop draining towards the dead holder, and hold back resets for ten seconds", () => {
+  it("stop draining towards the dead holder, and hold back resets for three seconds (W10)", () => {
     const { a, b, run } = lan();
     b.take({ ...entry(0n, undefined, { egress: { kind: "channel", link: 1 }, cut: true }), discards: [address] });
     a.cable = "unplugged";
-    run(40);
+    run(11);
     expect(b.state.addresses).toMatchObject([{ egress: { kind: "normal" }, cut: false, quiet: true }]);
     expect(b.state.discards).toBeUndefined();
-    run(8);
+    run(1);
     expect(b.state.addresses[0]?.quiet).toBeUndefined();
   });
 

@@ -1,0 +1,70 @@
+/**
+ * The hosts that were silent when this host got a LAN address from them.
+ *
+ * With keepalived, a client of a dead holder reaches the new holder after three seconds, and begins again. So from then on this
+ * host answers such clients itself. It still follows the former holder: if that comes back, the TCP connections continue whose
+ * clients have sent nothing. UDP flows stay here.
+ */
+import { defaultUdpPolicy } from "../api/udp-policy.ts";
+import type { IpAddress } from "../flow/address.ts";
+import { questionsMin } from "../node/claim.ts";
+import type { AgentState, Link } from "../node/state.ts";
+import { deadRounds } from "./claim.ts";
+
+/** `unaffected`: the host answered when the address moved, or came back in time. */
+type Fate = "unaffected" | "silent" | "dead" | "returned";
+
+/** For each watched host that has ever answered: the echo requests since its last answer. */
+export type Silences = ReadonlyMap<IpAddress, number>;
+
+export interface LanFacts {
+  readonly silences: Silences;
+  /** The LAN addresses that this host holds, or for which it is a standby. */
+  readonly claimed: readonly { readonly address: IpAddress; readonly isTaken: boolean }[];
+}
+
+export class FormerHolders {
+  /** By address, and by the private address of the host. */
+  #fates: ReadonlyMap<IpAddress, ReadonlyMap<IpAddress, Fate>> = new Map();
+
+  /** The hosts whose return this host must notice, whatever the leader has it watch. */
+  get awaited(): readonly IpAddress[] {
+    const all = [...this.#fates.values()].flatMap((fates) => [...fates]);
+    return [...new Set(all.flatMap(([host, fate]) => (fate === "silent" || fate === "dead" ? host : [])))];
+  }
+
+  /** The state for the kernel. Call it for each state, and in each round of echo requests. */
+  applyTo(state: AgentState, facts: LanFacts): AgentState {
+    this.#note(state, facts);
+    return this.#fates.size === 0 ? state : { ...state, links: state.links.map((link) => this.#changed(link)) };
+  }
+
+  #note({ links }: AgentState, { silences, claimed }: LanFacts): void {
+    const followed = Map.groupBy(
+      links.filter(({ ownerEnd }) => !ownerEnd),
+      ({ localPrivate }) => localPrivate,
+    );
+    const next = claimed.flatMap(({ address, isTaken }) => {
+      const before = this.#fates.get(address);
+      // Until a leader adopts a takeover, no link names the former holder.
+      const unnamed = isTaken ? (before ?? silences).keys() : [];
+      const hosts = [...unnamed, ...(followed.get(address) ?? []).map(({ peerPrivate }) => peerPrivate)];
+      const fates = new Map(hosts.map((host) => [host, nextFate(before?.get(host), silences.get(host) ?? 0)]));
+      return fates.size === 0 ? [] : [[address, fates] as const];
+    });
+    this.#fates = new Map(next);
+  }
+
+  #changed(link: Link): Link {
+    const fate = link.ownerEnd ? undefined : this.#fates.get(link.localPrivate)?.get(link.peerPrivate);
+    if (fate !== "dead" && fate !== "returned") return link;
+    const udp = { ...(link.udp ?? defaultUdpPolicy), flows: "move", exceptPorts: [] } as const;
+    return { ...link, udp, ...(fate === "dead" && { ownerDead: true }) };
+  }
+}
+
+function nextFate(fate: Fate | undefined, unanswered: number): Fate {
+  if (fate === "unaffected" || fate === "returned") return fate;
+  if (unanswered < questionsMin) return fate === "dead" ? "returned" : "unaffected";
+  return unanswered < deadRounds ? "silent" : "dead";
+}

@@ -1,0 +1,39 @@
+import { describe, expect, it } from "vitest";
+import { FormerHolders } from "../../../../src/core/failover/former-holders.ts";
+import type { IpAddress } from "../../../../src/core/flow/address.ts";
+import type { AgentState } from "../../../../src/core/node/state.ts";
+
+const [address, host] = ["10.0.1.100", "10.0.1.11"] as [IpAddress, IpAddress];
+const link = { id: 1, localPrivate: address, peerPrivate: host, ownerEnd: false };
+
+/** Each step is the number of unanswered requests, and what the holder does. Returns who gets the old clients' packets. */
+function run(...steps: (readonly [number, "follows" | "has taken" | "rests"])[]): string[] {
+  const former = new FormerHolders();
+  return steps.map(([unanswered, role]) => {
+    const state = { links: role === "follows" ? [link] : [] } as unknown as AgentState;
+    const facts = { silences: new Map([[host, unanswered]]), claimed: [{ address, isTaken: role === "has taken" }] };
+    const [result] = former.applyTo(state, facts).links;
+    if (result?.ownerDead) expect(former.awaited).toEqual([host]);
+    if (result === undefined || result.ownerDead) return "holder";
+    return result.udp?.flows === "move" ? "owner, without UDP" : "owner";
+  });
+}
+
+describe("the clients of a former LAN holder (W10)", () => {
+  it("reach the new holder after three seconds, until the former one is back", () => {
+    expect(run([6, "follows"], [11, "follows"], [1, "follows"])).toEqual(["owner", "holder", "owner, without UDP"]);
+  });
+
+  it("lose nothing in a shorter outage", () => {
+    expect(run([6, "follows"], [10, "follows"], [1, "follows"])).toEqual(["owner", "owner", "owner"]);
+  });
+
+  it("wait for a source that answered when the address moved", () => {
+    expect(run([1, "follows"], [50, "follows"])).toEqual(["owner", "owner"]);
+  });
+
+  it("keep their UDP flows at the new holder when a leader adopts the takeover, but not in a later remap", () => {
+    const seen = run([20, "has taken"], [1, "has taken"], [1, "follows"], [1, "rests"], [1, "follows"]);
+    expect(seen).toEqual(["holder", "holder", "owner, without UDP", "holder", "owner"]);
+  });
+});
