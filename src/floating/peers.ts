@@ -56,8 +56,8 @@ export function preparePeers(
 /** Whether the kernel has found another link-layer address for one of the peers, as after the failover of a bond. */
 export function hasNewLinkAddress(routes: NetlinkSocket, peers: readonly Peer[]): boolean {
   return peers.some((peer) => {
-    if (peer.linkAddress === undefined || findDevice(routes, peer.device) === undefined) return false;
-    return (findNeighbour(routes, peer)?.linkAddress || peer.linkAddress) !== peer.linkAddress;
+    if (peer.linkAddress === undefined) return false;
+    return (findNeighbour(routes, peer, peer.deviceIndex)?.linkAddress || peer.linkAddress) !== peer.linkAddress;
   });
 }
 

@@ -16,11 +16,18 @@ const busyReportsMax = 16;
 /** For each peer and call of {@link Reporter.sendLetters}. */
 const lettersMax = 128;
 
+interface Built {
+  readonly text: string;
+  readonly packet: Uint8Array;
+}
+
 export class Reporter implements Disposable {
   readonly #socket = new RawIpSocket();
   readonly #census: Census;
   readonly #plans: Plans;
   readonly #roles: Roles;
+  /** The last reports to each peer. Building one takes longer than sending it, and they rarely change. */
+  readonly #built = new WeakMap<Peer, Map<string, Built>>();
   #turn = 0;
   #letters: Letter[] = [];
 
@@ -81,7 +88,7 @@ export class Reporter implements Disposable {
       prepared: plans.isPrepared(address) && layout.isFollowing && !rests,
       rests,
     };
-    const report = buildReport({ address, role, flags, ticket: plans.ticket, ...more }, peer);
+    const report = this.#build({ address, role, flags, ticket: plans.ticket, ...more }, peer);
     // At rest no routing rule leads a mark into the tunnel.
     if (peer.tunnel === undefined || rests) this.#socket.send(report, peer.tunnel?.nextHop ?? peer.address);
     else this.#socket.send(report, peer.address, detourMark(layout.marks, peer.index));
@@ -89,6 +96,16 @@ export class Reporter implements Disposable {
 
   [Symbol.dispose](): void {
     this.#socket[Symbol.dispose]();
+  }
+
+  #build(report: Report, peer: Peer): Uint8Array {
+    const built = this.#built.get(peer) ?? new Map<string, Built>();
+    const [key, text] = [report.isFullSize ? "full size" : report.address, JSON.stringify(report)];
+    const last = built.get(key);
+    if (last?.text === text) return last.packet;
+    const packet = buildReport(report, peer);
+    this.#built.set(peer, built.set(key, { text, packet }));
+    return packet;
   }
 
   /** Only for such addresses can a host not tell from its role whether the routers take its replies. */

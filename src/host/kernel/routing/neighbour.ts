@@ -52,11 +52,16 @@ const useFlag = 1;
 const [selfFlag, bridgeFamily] = [2, 7];
 const neighbourHeaderBytes = 12;
 
-export function findNeighbour(socket: NetlinkSocket, key: NeighbourKey): FoundNeighbour | undefined {
-  const payload = concatBytes([header(socket, key, state.none), attribute(field.address, rawAddress(key.address))]);
+/** @param index of the device, if the caller knows it. Finding it takes longer than the rest. */
+export function findNeighbour(
+  socket: NetlinkSocket,
+  key: NeighbourKey,
+  index = indexOf(socket, key),
+): FoundNeighbour | undefined {
+  const payload = concatBytes([header(index, key, state.none), attribute(field.address, rawAddress(key.address))]);
   const outcome = socket.tryRequest(message.get, 0, payload, `find neighbour ${key.address}`);
   if (outcome.ok) return outcome.messages.map(({ payload }) => decodeNeighbour(payload, key))[0];
-  if (outcome.error.errno === "ENOENT") return undefined;
+  if (outcome.error.errno === "ENOENT" || outcome.error.errno === "ENODEV") return undefined;
   throw outcome.error;
 }
 
@@ -78,7 +83,10 @@ export function listNeighbours(socket: NetlinkSocket): readonly ListedNeighbour[
 
 /** Makes the kernel ask for the link-layer address again when it next needs it. A permanent entry stays. */
 export function forgetNeighbour(socket: NetlinkSocket, key: NeighbourKey): void {
-  const payload = concatBytes([header(socket, key, state.none), attribute(field.address, rawAddress(key.address))]);
+  const payload = concatBytes([
+    header(indexOf(socket, key), key, state.none),
+    attribute(field.address, rawAddress(key.address)),
+  ]);
   const found = socket.tryRequest(message.get, 0, payload, `find neighbour ${key.address}`);
   if (found.ok && found.messages.every((entry) => (viewOf(entry.payload).getUint16(8, true) & permanent) === 0))
     socket.tryRequest(message.remove, 0, payload, `forget neighbour ${key.address}`);
@@ -89,7 +97,7 @@ export function resolveNeighbour(socket: NetlinkSocket, key: NeighbourKey): bool
   const isResolved = (): boolean => (findNeighbour(socket, key)?.linkAddress ?? "") !== "";
   if (isResolved()) return true;
   const payload = concatBytes([
-    header(socket, key, state.none, useFlag),
+    header(indexOf(socket, key), key, state.none, useFlag),
     attribute(field.address, rawAddress(key.address)),
   ]);
   const outcome = socket.tryRequest(message.create, messageFlags.create, payload, `resolve neighbour ${key.address}`);
@@ -100,7 +108,7 @@ export function resolveNeighbour(socket: NetlinkSocket, key: NeighbourKey): bool
 export function replaceNeighbour(socket: NetlinkSocket, neighbour: Neighbour): void {
   const { address, linkAddress } = neighbour;
   const payload = concatBytes([
-    header(socket, neighbour, permanent),
+    header(indexOf(socket, neighbour), neighbour, permanent),
     attribute(field.address, rawAddress(address)),
     attribute(field.linkAddress, parseLinkAddress(linkAddress)),
     u8Attribute(field.protocol, batonProtocol),
@@ -139,12 +147,16 @@ export function hasNeighbour(socket: NetlinkSocket, neighbour: Neighbour): boole
   return found?.state === "confirmed" && found.linkAddress === neighbour.linkAddress;
 }
 
+function indexOf(socket: NetlinkSocket, { device }: NeighbourKey): number {
+  return requireDevice(socket, device).index;
+}
+
 /** struct ndmsg */
-function header(socket: NetlinkSocket, key: NeighbourKey, wantedState: number, flags = 0): Uint8Array {
+function header(index: number, key: NeighbourKey, wantedState: number, flags = 0): Uint8Array {
   const bytes = new Uint8Array(neighbourHeaderBytes);
   const view = viewOf(bytes);
   view.setUint8(0, familyNumber[familyOf(key.address)]);
-  view.setInt32(4, requireDevice(socket, key.device).index, true);
+  view.setInt32(4, index, true);
   view.setUint16(8, wantedState, true);
   view.setUint8(10, flags);
   return bytes;
