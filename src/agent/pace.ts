@@ -9,9 +9,10 @@ import type { Agent } from "./agent.ts";
 
 /** Time between two looks for notifications that the kernel's rules or routing have changed. */
 const checkMs = 25;
-const checksPerTick = 10;
+/** Measured on the clock, because a busy agent takes fewer looks, and a failover counts ticks. */
+const tickMs = 250;
 const ticksPerRest = 8;
-const restMs = checkMs * checksPerTick * ticksPerRest;
+const restMs = tickMs * ticksPerRest;
 /** Checks after an order or a change. The watch of the rules needs 20 to settle. */
 const checksAfterChange = 40;
 const delayResolutionMs = 5;
@@ -48,10 +49,14 @@ export class Pace {
   async #work(agent: Pick<Agent, "tick" | "restore" | "isBusy">, signal: AbortSignal): Promise<void> {
     this.#delay.enable();
     try {
-      for (let checks = 1; this.#checksLeft-- > 0 || agent.isBusy; checks++) {
+      let dueMs = performance.now() + tickMs;
+      while (this.#checksLeft-- > 0 || agent.isBusy) {
         await sleep(checkMs, signal);
-        if (checks % checksPerTick === 0) agent.tick();
-        else agent.restore();
+        if (performance.now() < dueMs) agent.restore();
+        else {
+          agent.tick();
+          dueMs = performance.now() + tickMs;
+        }
       }
     } finally {
       this.#lateMs = this.takeDelayMs();

@@ -65,7 +65,9 @@ export const deadRounds = 11;
 const quietTicks = 40;
 /** A host that has given way waits this long for a leader to have its connections followed. */
 const waitingTicks = 240;
-const noWaits = { pause: 0, overlap: 0, conflict: 0, veto: 0, quiet: 0, waiting: 0 };
+/** After its cable is back, a host needs this time to be heard by the one that has taken its address. */
+const mutedTicks = 6;
+const noWaits = { muted: 0, pause: 0, overlap: 0, conflict: 0, veto: 0, quiet: 0, waiting: 0 };
 
 export class Claim {
   place: LanAddress;
@@ -103,6 +105,11 @@ export class Claim {
   /** Packets of unknown connections may belong to another host, so this one must not reset them. */
   get isQuiet(): boolean {
     return !this.#holds || this.#left.quiet > 0;
+  }
+
+  /** A segment from this host would make its client answer, and the new holder would reset that client. */
+  get isMuted(): boolean {
+    return !this.#holds && this.#left.muted > 0;
   }
 
   get isFree(): boolean {
@@ -174,6 +181,7 @@ export class Claim {
     const from = holders.at(-1)?.from;
     this.#link = link;
     this.#downRounds = link === "down" ? this.#downRounds + 1 : 0;
+    if (link === "down") this.#left.muted = mutedTicks;
     this.#heard = holders.findLast(({ rank }) => rank !== undefined)?.rank ?? this.#heard;
     if (from !== undefined && !(this.#holds && this.#left.overlap > 0)) {
       if (this.#rival === undefined) Object.assign(this.#left, { conflict: overlapTicks, pause: 0 });

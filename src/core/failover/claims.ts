@@ -73,7 +73,7 @@ export class Claims {
 
   /** Changes whenever {@link applyTo} would give another result for the same state. */
   get effect(): string {
-    const ofClaims = this.#deviating().map(({ place, holds, isQuiet }) => [place.address, holds, isQuiet]);
+    const ofClaims = this.#deviating().map((one) => [one.place.address, one.holds, one.isQuiet, one.isMuted]);
     return [...ofClaims, ...this.#unconfirmed.keys()].join();
   }
 
@@ -167,7 +167,7 @@ export class Claims {
     for (const claim of deviating) {
       const { address } = claim.place;
       const entry = claim.taken === undefined ? entries.get(address) : takenEntry(claim, entries.get(address));
-      if (entry !== undefined) entries.set(address, claim.holds ? entry : withheld(entry));
+      if (entry !== undefined) entries.set(address, claim.holds ? entry : withheld(entry, claim.isMuted));
     }
     const addresses = [...entries.values()].map((one) => (this.#unconfirmed.has(one.address) ? withheld(one) : one));
     const { discards = [], ...rest } = state;
@@ -230,8 +230,9 @@ export class Claims {
 }
 
 /** The host keeps its connections, and serves the packets that still reach it. */
-function withheld(entry: AgentAddress): AgentAddress {
-  return entry.onHost ? { ...entry, onHost: { hostAddress: entry.onHost.hostAddress }, quiet: true } : entry;
+function withheld(entry: AgentAddress, isMuted = false): AgentAddress {
+  if (entry.onHost === undefined) return entry;
+  return { ...entry, onHost: { hostAddress: entry.onHost.hostAddress }, quiet: true, ...(isMuted && { muted: true }) };
 }
 
 /** A standby may still drain towards the holder that it replaces. Its drain and its cuts end. */

@@ -14,8 +14,17 @@ import { deadRounds } from "./claim.ts";
 /** `unaffected`: the host answered when the address moved, or came back in time. */
 type Fate = "unaffected" | "silent" | "dead" | "returned";
 
-/** For each watched host that has ever answered: the echo requests since its last answer. */
-export type Silences = ReadonlyMap<IpAddress, number>;
+/** The echo requests since a host's last answer, and the time from the first to the last of them. */
+interface Silence {
+  readonly unanswered: number;
+  readonly forMs: number;
+}
+
+/** For each watched host that has ever answered. */
+export type Silences = ReadonlyMap<IpAddress, Silence>;
+
+/** A busy agent sends fewer requests, so the time decides. A host falls silent up to one round before the first request. */
+const deadMs = (deadRounds - 1) * 250;
 
 export interface LanFacts {
   readonly silences: Silences;
@@ -49,7 +58,7 @@ export class FormerHolders {
       // Until a leader adopts a takeover, no link names the former holder.
       const unnamed = isTaken ? (before ?? silences).keys() : [];
       const hosts = [...unnamed, ...(followed.get(address) ?? []).map(({ peerPrivate }) => peerPrivate)];
-      const fates = new Map(hosts.map((host) => [host, nextFate(before?.get(host), silences.get(host) ?? 0)]));
+      const fates = new Map(hosts.map((host) => [host, nextFate(before?.get(host), silences.get(host))]));
       return fates.size === 0 ? [] : [[address, fates] as const];
     });
     this.#fates = new Map(next);
@@ -63,8 +72,8 @@ export class FormerHolders {
   }
 }
 
-function nextFate(fate: Fate | undefined, unanswered: number): Fate {
+function nextFate(fate: Fate | undefined, silence: Silence | undefined): Fate {
   if (fate === "unaffected" || fate === "returned") return fate;
-  if (unanswered < questionsMin) return fate === "dead" ? "returned" : "unaffected";
-  return unanswered < deadRounds ? "silent" : "dead";
+  if (silence === undefined || silence.unanswered < questionsMin) return fate === "dead" ? "returned" : "unaffected";
+  return silence.forMs < deadMs ? "silent" : "dead";
 }

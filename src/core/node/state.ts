@@ -120,6 +120,8 @@ export interface AgentAddress {
   readonly returning?: true;
   /** The host resets no unknown connection. Only its own claims set this, so it is not on the wire. */
   readonly quiet?: true;
+  /** The host sends its clients no TCP segment. It is not on the wire either. */
+  readonly muted?: true;
   /** Present at the instance that decides about new flows. */
   readonly share?: Share;
   /** The agent counts this host's answers to clients for the remap of this generation. */

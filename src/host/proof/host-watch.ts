@@ -20,6 +20,8 @@ const tags = 2 ** 16;
 interface Watched {
   readonly tag: number;
   unanswered: number;
+  /** When the first of them was sent. */
+  askedMs: number;
   /** Absent until the host has answered once. */
   answers?: boolean;
 }
@@ -41,7 +43,7 @@ export class HostWatch {
     const fresh = (): Watched => {
       do this.#lastTag = (this.#lastTag + 1) % tags;
       while (used.has(this.#lastTag));
-      return { tag: this.#lastTag, unanswered: 0 };
+      return { tag: this.#lastTag, unanswered: 0, askedMs: 0 };
     };
     this.#hosts = new Map(hosts.slice(0, tags / 2).map((host) => [host, this.#hosts.get(host) ?? fresh()]));
     this.#beats = heartbeat;
@@ -58,6 +60,7 @@ export class HostWatch {
       const before = watched.answers;
       if (answered.has(watched.tag)) Object.assign(watched, { unanswered: 0, answers: true });
       else if (before !== undefined && watched.unanswered >= unansweredMax) watched.answers = false;
+      if (watched.unanswered === 0) watched.askedMs = nowMs;
       if (sends && this.#echoes.send(host, watched.tag)) watched.unanswered++;
       isDue ||= watched.answers !== before;
     }
@@ -67,7 +70,9 @@ export class HostWatch {
 
   silences(): Silences {
     const known = [...this.#hosts].filter(([, { answers }]) => answers !== undefined);
-    return new Map(known.map(([host, { unanswered }]) => [host, unanswered]));
+    return new Map(
+      known.map(([host, { unanswered, askedMs }]) => [host, { unanswered, forMs: this.#sentMs - askedMs }]),
+    );
   }
 
   reports(): HostReport[] {

@@ -18,6 +18,13 @@ afterAll(() => cluster?.[Symbol.asyncDispose]());
 const openPushed = (group: string) =>
   cluster.client.open({ group, kind: "push", to: address, count: 20, intervalMs: 100 });
 
+/** The former holder's UDP flow would count for two minutes. Its connections must end by themselves, also those that were reset. */
+async function cutUdpFlow(host: string): Promise<void> {
+  await expect.poll(() => pair.exec(host, "ss", "-Htn", "state", "established", "src", address), patiently).toBe("");
+  for (const { id, phase } of await cluster.eventually<{ id: string; phase: string }[]>("vm-a", ["remaps"]))
+    if (phase === "draining") await cluster.run("vm-a", ["remaps", "cut", id, "--yes"]);
+}
+
 describe.each(["killed", "unplugged", "rebooted"] as const)("a machine that is %s", { timeout: 400_000 }, (fault) => {
   describe.each(["vm-a", "vm-b"] as const)("%s", (host) => {
     const other = otherOf(host);
@@ -36,6 +43,7 @@ describe.each(["killed", "unplugged", "rebooted"] as const)("a machine that is %
       await pair.adopted(other);
       if (fault === "unplugged") await cluster.expectAlive(old, host);
       await cluster.client.close(old);
+      if (fault === "unplugged") await cutUdpFlow(host);
       await pair.settled(other);
       await cluster.expectAlive(meanwhile, other);
       await cluster.client.close(meanwhile);

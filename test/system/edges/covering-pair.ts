@@ -117,10 +117,15 @@ export class CoveringPair {
       if (fault === "rebooted") return { connecting, sending: 0, udp: 0 };
       const endedMs = async () =>
         Math.max(...(await client.report({ records: true })).records.map(({ endedAtMs }) => endedAtMs ?? Infinity));
-      const flow = () => client.collect("old", { end: false });
+      // Without baton the server's answers are foreign, because they come from the host's own address.
+      const datagrams = async () => {
+        const { sent, lostAtMs, foreign } = await client.collect("old", { end: false });
+        return { lost: lostAtMs.length - foreign, answered: sent - lostAtMs.length + foreign };
+      };
       await expect.poll(endedMs, patiently).toBeLessThan(Infinity);
-      await expect.poll(async () => Object.keys((await flow()).servers).join(), patiently).toContain(otherOf(holder));
-      const udp = (await flow()).lostAtMs.length * intervalMs;
+      const { answered } = await datagrams();
+      await expect.poll(async () => (await datagrams()).answered, patiently).toBeGreaterThan(answered);
+      const udp = (await datagrams()).lost * intervalMs;
       return { connecting, sending: Math.round((await endedMs()) - failedMs), udp };
     };
     await Promise.all([begin(subject, address), begin(control, controlAddress)]);

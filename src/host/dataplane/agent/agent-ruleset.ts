@@ -35,6 +35,7 @@ import {
   followSets,
   offerSets,
   ownerSets,
+  revivedSet,
   setName,
   sharedAddressSets,
   tableName,
@@ -161,6 +162,7 @@ function setsOf({ state, words }: RuleScope): Map<string, string> {
         sets.set(setName.ofLink(kind.name, address.egress.link), definitionOf(kind, words));
   }
   for (const link of state.links) {
+    if (link.ownerDead) sets.set(setName.ofLink(revivedSet.name, link.id), definitionOf(revivedSet, words));
     if (!link.ownerEnd || link.returnPath !== "direct") continue;
     for (const kind of answeringOwnerSets) sets.set(setName.ofLink(kind.name, link.id), definitionOf(kind, words));
   }

@@ -36,6 +36,9 @@ export function edgeChains(scope: RuleScope): Chain[] {
         ...addresses.flatMap((address) => lowerSegments(scope, address, leaving(address))),
         // A part of the edge may still bring packets of the target's connections.
         ...guarded.map((address) => `${leaving(address)} ${isReset} drop`),
+        ...addresses.flatMap((address) =>
+          address.muted ? `${leaving(address)} oifname != "lo" meta l4proto tcp drop` : [],
+        ),
         ...quietSpares(scope),
       ],
     },

@@ -22,6 +22,8 @@ import { datagramsFromOwner } from "./udp-rules.ts";
 const unknownLimit = "limit rate over 20000/second burst 5000 packets";
 const lookupLimit = "limit rate 2000/second burst 2000 packets";
 
+const revived = ({ id }: Link): string => `@${setName.ofLink("revived", id)}`;
+
 /**
  * Sends a packet into the channel, translated statelessly and without connection tracking. The rules that lead here
  * count the packet if it has to be counted. A packet that is tracked already only gets its mark here: translated-rules.ts
@@ -30,7 +32,9 @@ const lookupLimit = "limit rate 2000/second burst 2000 packets";
 export function toOwner(scope: RuleScope, link: Link): string[] {
   const { saddr, daddr } = scope.words;
   return [
-    ...(link.ownerDead ? [`${saddr} != ${scope.state.probeSource} ${scope.keep}`] : []),
+    ...(link.ownerDead
+      ? [`${saddr} != ${scope.state.probeSource} meta nfproto != ${revived(link)} ${scope.keep}`]
+      : []),
     "notrack",
     scope.setMark(packetMark(scope.host.marks, "followed", link.id)),
     `${isTracked} accept`,
@@ -57,6 +61,7 @@ export function fromOwner(scope: RuleScope, link: Link): string[] {
   if (!scope.follows(link)) return [answered, `${daddr} != ${scope.state.probeSource} accept`, ...pass];
   const known = [
     ...pass,
+    ...(link.ownerDead ? [`add ${revived(link)} { meta nfproto }`] : []),
     `${outbound} ${set("follow")} ${count} accept`,
     answered,
     `${toProber} accept`,

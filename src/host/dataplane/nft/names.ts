@@ -126,6 +126,9 @@ export const ownerSets = [
 /** At the owner's end of a link whose edge flips at an unknown moment. It has an element from that moment. */
 export const flippedSet = { name: "flipped", key: ["nf_proto"], options: "size 2; flags dynamic" } as const;
 
+/** Holder: has an element once a dead owner has sent a packet. The agent notices its return only later. */
+export const revivedSet = { ...flippedSet, name: "revived" } as const;
+
 /** Further sets at the owner's end of a link with direct return. */
 export const answeringOwnerSets = [
   /**
@@ -228,7 +231,7 @@ export type OfferSet = (typeof offerSets)[number]["name"];
 export type FollowSet = (typeof followSets)[number]["name"];
 export type OwnerSet =
   | (typeof ownerSets | typeof answeringOwnerSets | typeof cuttingOwnerSets)[number]["name"]
-  | typeof flippedSet.name;
+  | (typeof flippedSet | typeof revivedSet)["name"];
 export type AffinitySet = (typeof affinitySets)[number]["name"];
 export type AddressSet = (
   | typeof addressSets

@@ -11,7 +11,8 @@ function run(...steps: (readonly [number, "follows" | "has taken" | "rests"])[])
   const former = new FormerHolders();
   return steps.map(([unanswered, role]) => {
     const state = { links: role === "follows" ? [link] : [] } as unknown as AgentState;
-    const facts = { silences: new Map([[host, unanswered]]), claimed: [{ address, isTaken: role === "has taken" }] };
+    const silences = new Map([[host, { unanswered, forMs: (unanswered - 1) * 250 }]]);
+    const facts = { silences, claimed: [{ address, isTaken: role === "has taken" }] };
     const [result] = former.applyTo(state, facts).links;
     if (result?.ownerDead) expect(former.awaited).toEqual([host]);
     if (result === undefined || result.ownerDead) return "holder";
