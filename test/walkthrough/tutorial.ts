@@ -49,12 +49,12 @@ const cluster: readonly Step[] = [
 
   run('start vm-b -- node $dir/server.cjs "version 2"'),
   retry("baton lab exec vm-b -- curl -sS localhost", /^version 2$/),
-  run("baton remap 10.77.0.100 --to vm-b --check http:80/ --wait draining", /draining, 1 of 1 open/),
+  run("baton remap 10.77.0.100 --to vm-b --check http:80/ --wait draining", /vm-a → vm-b: draining/),
   run(askCluster, /^version 2$/),
   downloadGets(/^version 1$/m),
 
   run("kill $download", empty),
-  retry("baton remaps", /vm-a → vm-b +completed/),
+  retry("baton remaps", /vm-a → vm-b +completed +0\/1 /),
   cleanUp,
 ];
 
