@@ -80,7 +80,7 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
   const endpoints =
     named.length > 0 ? named : defaultEndpoints(own.length > 0 ? own : networkChecks.coordinatorsOf(network.services));
   const isMember = own.length === 0 && (await adoptMemberIdentity(options.config, endpoints));
-  // A member's exit code is about that host, and not about the rest of its cluster.
+  // On a member, only its own checks decide the exit code. The leader's reports may be about other hosts, or older than a fix.
   const ofCluster = (result: CheckResult): CheckResult =>
     isMember && result.state === "failed" ? { ...result, state: "limited" } : result;
   const [host, coordinators, nodes, nats] = await Promise.all([
