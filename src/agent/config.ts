@@ -126,7 +126,7 @@ export const agentConfigSchema = settings
   .refine(
     ({ floating = [], privateAddresses }) => !floating.some(({ address }) => privateAddresses.includes(address)),
     {
-      error: "only addresses that stay at this host: remove the floating ones from this list",
+      error: "only addresses that stay at this host: remove the floating ones from this list, and restart the agent",
       path: ["privateAddresses"],
     },
   );

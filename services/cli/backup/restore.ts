@@ -18,12 +18,12 @@ import {
   authorityFileOf,
   configFile,
   type HostFiles,
-  lastingFacts,
   prepareFiles,
   type Started,
   startServices,
 } from "../setup/host-files.ts";
 import { publicDeviceOf } from "../setup/init.ts";
+import { lastingFacts } from "../setup/lasting-facts.ts";
 import { natsCommand } from "../setup/nats-server.ts";
 import { type Archive, readArchive, type SavedHost } from "./archive.ts";
 import { hostAnswers } from "./connect.ts";
@@ -100,7 +100,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
 async function planOf(archive: Archive, saved: SavedHost, { files, address, signal }: RestoreOptions): Promise<Plan> {
   const config = coordinatorOf(saved);
   const lost = lostHosts(saved, config);
-  const facts = lastingFacts(files, [saved.address, address ?? ""]);
+  const facts = lastingFacts(files, [saved.address], address ?? saved.address);
   const own = addressOf(facts, config.fabric, lost.addresses, address);
   const move = { from: lost.addresses, to: own.address };
   const devices = { devices: readdirSync("/sys/class/net"), publicDevice: publicDeviceOf(facts, own.device) };

@@ -10,6 +10,7 @@ import {
   type Prefix,
   parseIpAddress,
   parsePrefix,
+  prefixContains,
 } from "../../../src/core/flow/address.ts";
 
 export interface HostAddress {
@@ -74,6 +75,18 @@ export function readHostFacts(named: readonly string[] = []): HostFacts {
   const lasting = lastingIpv6Addresses();
   const addresses = [...ipv4, ...all.filter(({ address }) => lasting.includes(address))];
   return { ...common, addresses, defaultDevice: defaultDevice ?? defaultIpv6Device() };
+}
+
+/** A virtual address stays if the host has no other on its device or network, as the owner of an address in VRRP. */
+export function withoutVirtual(facts: HostFacts, virtual: readonly IpAddress[]): HostFacts {
+  const own = facts.addresses.filter(({ address }) => !virtual.includes(address));
+  const hasOther = ({ address, device }: HostAddress): boolean =>
+    own.some(
+      (other) =>
+        familyOf(other.address) === familyOf(address) &&
+        (other.device === device || prefixContains(other.network, address)),
+    );
+  return { ...facts, addresses: facts.addresses.filter((each) => own.includes(each) || !hasOther(each)) };
 }
 
 /** The kernel writes IPv4 addresses and masks in the byte order of the host. */

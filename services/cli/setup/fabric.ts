@@ -6,7 +6,8 @@ import { fabricPrefixesMax, overlap } from "../config/fabric.ts";
 import type { HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { configFile, type HostFiles, lastingFacts } from "./host-files.ts";
+import { configFile, type HostFiles } from "./host-files.ts";
+import { lastingFacts } from "./lasting-facts.ts";
 
 /** This host's network, with only its addresses within the prefixes of `--fabric`. */
 export function withinOption(facts: HostFacts, fabric: readonly Prefix[]): HostFacts {

@@ -12,15 +12,12 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { parseDocument } from "yaml";
-import { z } from "zod";
 import { isStandalone } from "../../../src/agent/standalone.ts";
 import { type IdentityContent, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
 import type { NatsTls } from "../../../src/cluster/authority/nats-configuration.ts";
 import type { NodeRole } from "../../../src/cluster/authority/role.ts";
-import { hasSetting, loadConfig } from "../../../src/runtime/config.ts";
-import { addressField } from "../../../src/runtime/config-fields.ts";
 import { type DraftedService, type DraftOptions, draftConfig } from "../config/draft.ts";
-import { type HostFacts, readHostFacts } from "../config/host-facts.ts";
+import type { HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
@@ -82,16 +79,6 @@ export function isConfigured(files: HostFiles, service: NodeRole): boolean {
 export function configuredName(files: HostFiles, service: NodeRole): string | undefined {
   if (!isConfigured(files, service)) return undefined;
   return String(parseDocument(readFileSync(configFile(files, service), "utf8")).get("name"));
-}
-
-/** This host's network without its floating addresses, which it may lose at any time. */
-export function lastingFacts(files: HostFiles, named: readonly string[]): HostFacts {
-  const [facts, file] = [readHostFacts(named), configFile(files, "agent")];
-  if (!hasSetting(file, "floating")) return facts;
-  const loaded = loadConfig(z.looseObject({ floating: z.array(z.looseObject({ address: addressField })) }), file, {});
-  if (!loaded.ok) throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"), `correct ${file}`);
-  const floating = new Set(loaded.value.floating.map(({ address }) => address));
-  return { ...facts, addresses: facts.addresses.filter(({ address }) => !floating.has(address)) };
 }
 
 /** The configuration that `baton config` drafts. Throws if the host's network does not allow the service. */

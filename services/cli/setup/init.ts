@@ -24,13 +24,13 @@ import {
   draftedText,
   type HostFiles,
   isConfigured,
-  lastingFacts,
   natsFiles,
   prepareFiles,
   type Started,
   startServices,
   writeService,
 } from "./host-files.ts";
+import { lastingFacts } from "./lasting-facts.ts";
 import { natsCommand, natsConfFile, natsConfText } from "./nats-server.ts";
 
 export interface InitOptions {
@@ -122,10 +122,8 @@ function planNew({ files, publicPrefixes, address, fabric: named, gateway, agent
       "gateways need the prefixes of the public addresses",
       "name them, as in  baton init 203.0.113.0/24",
     );
-  const facts = lastingFacts(files, [
-    address ?? "",
-    ...[...publicPrefixes, ...(named ?? [])].map((prefix) => prefix.address),
-  ]);
+  const networks = [...publicPrefixes, ...(named ?? [])].map((prefix) => prefix.address);
+  const facts = lastingFacts(files, networks, address);
   const own = ownAddress(named && address === undefined ? withinOption(facts, named) : facts, address);
   if (named !== undefined) withinOption({ ...facts, addresses: [own] }, named);
   const fabric = named ?? findFabric(facts, withOtherFamily(facts, own), publicPrefixes);

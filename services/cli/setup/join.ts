@@ -35,7 +35,6 @@ import {
   draftedText,
   type HostFiles,
   isConfigured,
-  lastingFacts,
   natsFiles,
   prepareFiles,
   type Started,
@@ -43,6 +42,7 @@ import {
   writeService,
 } from "./host-files.ts";
 import { publicDeviceOf } from "./init.ts";
+import { lastingFacts } from "./lasting-facts.ts";
 
 export interface JoinOptions {
   readonly files: HostFiles;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { deviceTowards, findFabric } from "../../../services/cli/config/fabric.ts";
-import type { HostFacts } from "../../../services/cli/config/host-facts.ts";
+import { type HostFacts, withoutVirtual } from "../../../services/cli/config/host-facts.ts";
 import { fabricOf, prefixOf } from "../../../services/cli/setup/command-parts.ts";
 import { checkFabric } from "../../../services/cli/setup/fabric.ts";
 import { formatPrefix } from "../../../src/core/flow/address.ts";
@@ -58,4 +58,20 @@ describe("the fabric", () => {
   ])("refuses a wrong --fabric, case %#", (text, message) => {
     expect(() => checkFabric(fabricOf(text) ?? [], gateways.map(prefixOf))).toThrow(message);
   });
+});
+
+it.each([
+  ["on the host's device", "192.0.2.9/32", "eth1", 1],
+  ["on a device of its own in the host's network", "10.1.0.100/32", "vrrp.51", 1],
+  ["that is the only one of its network", "10.2.0.5/24", "eth2", 2],
+  ["that is the only one of its family", "fd00::5/64", "eth1", 2],
+])("with keepalived's address %s (%s on %s), the host has %i of its own", (_name, text, device, count) => {
+  const facts = host("10.1.0.5/24", "eth1");
+  const virtual = host(text, "eth1").addresses.map((each) => ({ ...each, device }));
+  const addresses = [...facts.addresses, ...virtual];
+  const lasting = withoutVirtual(
+    { ...facts, addresses },
+    virtual.map(({ address }) => address),
+  );
+  expect(lasting.addresses).toEqual(addresses.slice(0, count));
 });
