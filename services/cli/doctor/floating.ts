@@ -3,6 +3,7 @@ import { Census } from "../../../src/floating/census.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../../src/floating/config.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
@@ -22,7 +23,7 @@ export function checkFloating(file: string): CheckResult[] {
 
 export function checkPeers(
   addresses: readonly FloatingAddress[],
-  config: Pick<FloatingConfig, "stateDirectory" | "mover">,
+  config: Pick<FloatingConfig, "stateDirectory" | "mover"> & { readonly coordinators?: readonly unknown[] },
 ): CheckResult[] {
   const name = "floating peers";
   try {
@@ -35,6 +36,8 @@ export function checkPeers(
       ({ found, next }): CheckResult => ({ name: "floating connections", state: "failed", found, next }),
     );
     const others = [...databases, ...losses, ...checkKeepalived(addresses, (address) => census.holds(address))];
+    for (const trouble of config.coordinators ? findOwnConnections(addresses) : [])
+      others.push({ name: "own connections", state: "limited", ...trouble });
     const obstacle = addresses.length > 0 && shutdownObstacle(config);
     if (obstacle) others.push({ name: "drain at shutdown", state: "limited", ...obstacle });
     if (troubles.length === 0) return [{ name, state: "ok", found: "all return test packets of full size" }, ...others];

@@ -4,6 +4,7 @@ import { Drain } from "../../../src/floating/drain/drain.ts";
 import type { Progress } from "../../../src/floating/drain/progress.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
 import { recentDoubts, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -34,6 +35,8 @@ export async function followDrain(
   const { terminal, clock, signal } = shell;
   const sinceMs = clock.nowMs() - reportedMs;
   const history = new HistoryFile(config, (message) => terminal.note(`warning: ${message}`));
+  for (const { found, next } of config.isInCluster ? findOwnConnections(addresses) : [])
+    terminal.note(`warning: ${found}\nnext: ${next}`);
   using drain = new Drain(shell, addresses, history);
   try {
     await untilFree(shell, drain, options, () => recentDoubts(config, addresses), watch);
