@@ -59,6 +59,8 @@ function troubleOf(
   { asking, answering, full_size: fullSize, sample_4: lostSamples, passesAnyPort }: PeerSets,
   { isPrepared, isResting }: Readonly<Record<"isPrepared" | "isResting", boolean>>,
 ): Trouble | undefined {
+  const ofFirewalld = familyOf(address) === 6 ? " (with firewalld, set IPv6_rpfilter=no in firewalld.conf)" : "";
+  const exemption = `exempt the device ${device} from both firewalls' reverse-path filters${ofFirewalld}`;
   if (asking === undefined)
     return { found: `baton has no rules for the peer ${peer}`, next: "start or restart baton's agent" };
   if (!isPrepared && tunnel !== undefined)
@@ -83,7 +85,7 @@ function troubleOf(
       ...(isResting ? ["check that baton's agent runs here, and may send TCP packets to port 9 of the address"] : []),
       `run  baton floating add ${address} --peer ${local}${options}${isResting ? " --keep planned" : ""}  there`,
       `both hosts need the same --channel${tunnel?.kind === "wireguard" ? " and key file" : ""}`,
-      ...(tunnel === undefined ? [] : [`let both firewalls accept ${tunnelTraffic(tunnel, familyOf(peer))}`]),
+      ...(tunnel === undefined ? [] : [`let both firewalls accept ${tunnelTraffic(tunnel, familyOf(peer))}`, exemption]),
       "a firewall that drops outgoing packets needs  ct state untracked accept",
     ];
     return { found: `${peer} does not return test packets for ${address}`, next: steps.join("; ") };
@@ -103,7 +105,7 @@ function troubleOf(
   if (lostSamples?.has(address) && !isResting)
     return {
       found: `${peer} does not return copies of clients' packets for ${address}`,
-      next: `exempt the device ${device} from both firewalls' reverse-path filters; if the network checks source addresses, use --channel vxlan`,
+      next: `${exemption}; if the network checks source addresses, use --channel vxlan`,
     };
   return undefined;
 }

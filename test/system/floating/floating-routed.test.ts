@@ -98,6 +98,21 @@ describe("when BGP moves an address", { timeout: 180_000 }, () => {
     for (const group of ["old", "new"]) await traffic.close(group);
   });
 
+  it("the agent names a tunnel whose packets a reverse-path filter like firewalld's drops (Z7)", async () => {
+    await using site = new Routed(6);
+    const traffic = await site.begin({});
+    const filter = "meta l4proto icmpv6 accept; fib saddr . mark . iif oif missing drop";
+    site.sh("lb2", `nft 'table inet t { chain c { type filter hook prerouting priority filter + 10; ${filter}; }; }'`);
+    const advice = async () => (await site.listed("lb1")).peers[0]?.next;
+    await expect.poll(advice, { timeout: withinMs }).toMatch(/exempt the device baton-f-.* reverse-path/);
+    site.sh("lb2", `nft insert rule inet t c iifname ${(await advice())?.match(/baton-f-\S+/)} accept`);
+    await site.untilHealthy("lb1");
+    site.hold("lb2", true);
+    site.hold("lb1", false);
+    await site.untilRouted("lb2", "lb2");
+    await traffic.close("old");
+  });
+
   it("the agent names a blocked tunnel and lost fragments, and restores a removed tunnel (Z5, Z6, Z7)", async () => {
     await using site = new Routed(4);
     const kernel = () => site.sh("lb1", "nft list ruleset; ip rule; ip route show table all; ip -br address");
