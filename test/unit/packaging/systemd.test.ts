@@ -54,6 +54,10 @@ describe("the systemd units", () => {
     expect(seconds("JobRunningTimeoutSec")).toBeGreaterThan(seconds("TimeoutStopSec"));
   });
 
+  it("let the agent see which modules for tunnels are installed", () => {
+    expect(text("baton-agent.service")).not.toMatch(/^ProtectKernelModules=/m);
+  });
+
   it.skipIf(!hasAnalyze)("pass `systemd-analyze verify`", () => {
     const files = units.map((name) => join(folder, name));
     const { stderr } = spawnSync("systemd-analyze", ["verify", ...files], { encoding: "utf8" });
