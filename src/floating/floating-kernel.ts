@@ -89,7 +89,10 @@ export class FloatingKernel implements Disposable {
           { message: unguarded },
           "this kernel refused the guard table: if another program removes baton's rules, connections may break",
         );
-      if (isDamaged && this.layout !== undefined) log.warn("another program changed baton's rules: they are restored");
+      if (isDamaged && this.layout !== undefined) {
+        const loss = this.layout.isFollowing ? ", but UDP flows of a drain may have moved to the holder" : "";
+        log.warn(`another program changed baton's rules: they are restored${loss}`);
+      }
       this.layout = layout;
     }
     this.#setFastPath(followed);

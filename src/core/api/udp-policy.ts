@@ -15,6 +15,9 @@ export interface UdpPolicy {
 /** DNS moves at once, because each question stands alone. */
 export const defaultUdpPolicy: UdpPolicy = { idleMs: 120_000, flows: "follow", exceptPorts: [53] };
 
+/** By default, Linux forgets a silent flow after this time, unless both ends have sent in it for two seconds. */
+export const kernelUdpTimeoutMs = 30_000;
+
 /** Maximum number of ports in {@link UdpPolicy.exceptPorts}. */
 export const udpPortsMax = 64;
 

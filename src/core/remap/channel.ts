@@ -242,10 +242,12 @@ function unsupported({ hello }: End, kind: Tunnel): string {
 
 function tooSmall(kind: ChannelKind, mtu: number, packetSize: number, owner: End, target: End): ChannelChoice {
   const ends = `${owner.hello.name} (${owner.private}) and ${target.hello.name} (${target.private})`;
+  const lacking = [owner, target].find((end) => !supports(end, "wireguard"));
+  const fragments = `A wireguard channel needs no larger MTU${lacking ? `, but ${unsupported(lacking, "wireguard")}` : ""}`;
   const remedy =
     kind === "direct"
       ? `raise the MTU of their devices to ${packetSize}`
-      : `raise the MTU of the fabric to ${packetSize + overheadBytes[kind][familyOf(owner.private)]}, or connect both instances to the same link`;
+      : `raise the MTU of the fabric to ${packetSize + overheadBytes[kind][familyOf(owner.private)]}, or connect both instances to the same link. ${fragments}`;
   const message = `existing connections send packets of up to ${packetSize} bytes, but a ${kind} channel between ${ends} carries ${mtu} bytes at most: ${remedy}`;
   return { ok: false, error: { code: "MTU_TOO_SMALL", message } };
 }

@@ -1,7 +1,10 @@
-/** Warns about ports at which the source has clients and the target has no listener, and about databases with one writer. */
+/**
+ * Warns about ports at which the source has clients and the target has no listener, about databases with one writer, and
+ * about silent UDP flows.
+ */
 
 import { portOfCheck } from "../api/check.ts";
-import { defaultUdpPolicy, staysWithOwner } from "../api/udp-policy.ts";
+import { defaultUdpPolicy, kernelUdpTimeoutMs, staysWithOwner } from "../api/udp-policy.ts";
 import { familyOf, type IpAddress } from "../flow/address.ts";
 import { type Port, partsOfPort } from "../flow/port.ts";
 import type { Place } from "../inventory/inventory.ts";
@@ -81,11 +84,26 @@ function warningOf({ source, target }: Route, { port, hadListener }: UnservedPor
 }
 
 /** Whether the source has a UDP server whose flows stay there. */
-export function followsUdpServer(record: RemapRecord, { agents }: World): boolean {
-  return (agents.get(record.source)?.status.listeners ?? []).some(({ port, address }) => {
+export function followsUdpServer(record: RemapRecord, world: World): boolean {
+  return followedUdpPorts(record, world).length > 0;
+}
+
+/** The agent raises the kernel's timeout only during a remap, because a longer one needs a larger connection table. */
+export function silentFlowRemarks(route: Route, clientPorts: readonly string[], world: World): string[] {
+  const { source, target, policy } = route;
+  if (!policy.follow || (policy.udp ?? defaultUdpPolicy).idleMs <= kernelUdpTimeoutMs) return [];
+  const ports = [...new Set(followedUdpPorts(route, world))].filter((port) => clientPorts.includes(port));
+  if (ports.length === 0) return [];
+  return [
+    `before the remap, the kernel of ${source} may forget a flow of ${ports.slice(0, warningsMax).join(", ")} after ${kernelUdpTimeoutMs / 1_000} s of silence: such a flow moves to ${target}`,
+  ];
+}
+
+function followedUdpPorts(route: Route, { agents }: World): Port[] {
+  return (agents.get(route.source)?.status.listeners ?? []).flatMap(({ port, address }) => {
     const { protocol, number } = partsOfPort(port as Port);
-    const stays = protocol === "udp" && staysWithOwner(record.policy.udp ?? defaultUdpPolicy, number);
-    return stays && takes(address, [record.sourcePrivate, record.address]);
+    const stays = protocol === "udp" && staysWithOwner(route.policy.udp ?? defaultUdpPolicy, number);
+    return stays && takes(address, [route.sourcePrivate, route.address]) ? [port] : [];
   });
 }
 

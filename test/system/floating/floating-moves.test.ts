@@ -307,6 +307,7 @@ describe("a floating address", { timeout: 180_000 }, () => {
       await tcp.expectProgress();
     }
     await tcp.close("tcp");
+    for (const host of lan.hosts) expect(lan.log(`agent-${host}`)).toContain("UDP flows of a drain may have moved");
   });
 
   it("sends no reset for a packet that arrives while the agent restores the rules (Z5)", async () => {

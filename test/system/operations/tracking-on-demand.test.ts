@@ -62,6 +62,7 @@ describe("tracking on demand (D42)", () => {
       remarks: [
         `vm-a tracks udp/${named} all the time, so silent flows stay there`,
         expect.stringMatching(new RegExp(`udp/${ports.datagrams}.* first watches them for 3 s`)),
+        expect.stringContaining(`may forget a flow of udp/${named} after 30 s`),
       ],
     });
     const { id } = await lab.fixture.remap("vm-b", "draining");

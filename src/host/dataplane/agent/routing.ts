@@ -9,7 +9,7 @@
  * each of its own rules that select a table by the private address, for the mark of the return traffic.
  */
 
-import { defaultUdpPolicy } from "../../../core/api/udp-policy.ts";
+import { defaultUdpPolicy, kernelUdpTimeoutMs } from "../../../core/api/udp-policy.ts";
 import {
   type AddressFamily,
   familyOf,
@@ -242,7 +242,7 @@ function preferenceBefore(rules: readonly HostRule[]): number {
 
 /** Sysctls for the time after which the kernel forgets a silent UDP flow, and their defaults in milliseconds. */
 const udpTimeouts = [
-  ["nf_conntrack_udp_timeout", 30_000],
+  ["nf_conntrack_udp_timeout", kernelUdpTimeoutMs],
   ["nf_conntrack_udp_timeout_stream", 120_000],
 ] as const;
 

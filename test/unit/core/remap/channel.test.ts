@@ -65,7 +65,7 @@ describe("the channel", () => {
   it("is refused, with the sizes, if packets of existing connections would not fit", () => {
     const choice = chooseChannel("auto", owner(), far(), clientMtu(gateway(1500, 1500)));
     expect(refusal(choice)).toMatchObject({ code: "MTU_TOO_SMALL" });
-    expect(refusal(choice).message).toMatch(/up to 1500 bytes.*carries 1450.*1550/);
+    expect(refusal(choice).message).toMatch(/up to 1500 bytes.*carries 1450.*1550.*no larger MTU.*modprobe wireguard/);
     expect(refusal(chooseChannel("auto", owner(), near({ mtu: 1400 }), clientMtu(gateway(1500, 1500)))).code).toBe(
       "MTU_TOO_SMALL",
     );
