@@ -118,7 +118,10 @@ export function replaceNeighbour(socket: NetlinkSocket, neighbour: Neighbour): v
 
 /** Also deletes a permanent entry. */
 export function deleteNeighbour(socket: NetlinkSocket, key: NeighbourKey): void {
-  const payload = concatBytes([header(socket, key, state.none), attribute(field.address, rawAddress(key.address))]);
+  const payload = concatBytes([
+    header(indexOf(socket, key), key, state.none),
+    attribute(field.address, rawAddress(key.address)),
+  ]);
   socket.tryRequest(message.remove, 0, payload, `delete neighbour ${key.address}`);
 }
 
@@ -134,7 +137,7 @@ export function deleteRemote(socket: NetlinkSocket, remote: Neighbour): void {
 
 function aboutRemote(socket: NetlinkSocket, remote: Neighbour): Uint8Array {
   return concatBytes([
-    header(socket, remote, permanent, selfFlag).fill(bridgeFamily, 0, 1),
+    header(indexOf(socket, remote), remote, permanent, selfFlag).fill(bridgeFamily, 0, 1),
     attribute(field.address, rawAddress(remote.address)),
     attribute(field.linkAddress, parseLinkAddress(remote.linkAddress)),
   ]);
