@@ -1,5 +1,6 @@
 /** The system calls of the meter. They act on the calling thread, and throw if they fail. */
 import { closeSync, openSync, readFileSync } from "node:fs";
+import { resolve } from "node:path";
 import koffi from "koffi";
 
 const libc = koffi.load(null);
@@ -40,9 +41,9 @@ const options = { noDelay: 1, congestion: 13, receiveTimeout: 20, sendTimeout: 2
 /** struct timeval */
 const timeout = BigInt64Array.of(5n, 0n);
 
-/** Sockets that the thread opens afterwards belong to this namespace. */
+/** Sockets that the thread opens afterwards belong to the namespace with this name or path. */
 export function enter(namespace: string): void {
-  const file = openSync(`/run/netns/${namespace}`, "r");
+  const file = openSync(resolve("/run/netns", namespace), "r");
   try {
     setns(file, networkNamespace);
   } finally {

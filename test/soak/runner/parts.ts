@@ -42,6 +42,7 @@ export const parts: readonly Part[] = [
     lock: "qemu",
     isOptional: true,
   },
+  folder("kubernetes", "the Helm chart on real Kubernetes, beside a control"),
   folder("docs", "documented commands and the console's demo"),
   folder("store", "backups, power cuts and control hosts"),
   folder("security", "certificates and their replacement"),

@@ -54,8 +54,10 @@ describe("a configuration in the documents", () => {
     expect(parse(whole(service))).toHaveProperty("name");
   });
 
-  // test/soak/packages/fleet.test.ts runs the play.
-  const configurations = inLanguage("yaml").filter(([, { info }]) => info[0] !== "ansible");
+  // test/soak/packages/fleet.test.ts runs the play, and test/kubernetes/recipes.ts the pod templates.
+  const configurations = inLanguage("yaml").filter(
+    ([, { info }]) => !["ansible", "kubernetes"].includes(info[0] ?? ""),
+  );
 
   it.each(configurations)("at %s is accepted by the service that it names", (at, { info, text }) => {
     const [service = "", part] = info;

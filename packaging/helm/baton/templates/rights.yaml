@@ -1,0 +1,15 @@
+{{ include "baton.account" (dict "root" $ "role" "agent"
+  "cluster" (dict "services" "list, watch" "events" "create")
+  "leases" "list, watch, create, patch") }}
+{{- if .Values.guard.replicas }}
+---
+{{ include "baton.account" (dict "root" $ "role" "guard"
+  "cluster" (dict "nodes" "get, list, patch" "services" "list" "events" "create")
+  "leases" "list") }}
+{{- end }}
+---
+# This account exists only during `helm uninstall`.
+{{ include "baton.account" (dict "root" $ "role" "uninstall"
+  "cluster" (dict "nodes" "get, patch")
+  "leases" "list, patch"
+  "annotations" (dict "helm.sh/hook" "pre-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded")) }}

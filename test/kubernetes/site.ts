@@ -1,0 +1,175 @@
+/** The test cluster with an ingress, its Services and their speakers, and what an operator does there. */
+import { writeFileSync } from "node:fs";
+import { setTimeout as delay } from "node:timers/promises";
+import { Cluster, eventually, type NodeName, nodeNames, type ProxyMode } from "./cluster.ts";
+import { isReady, type Pod } from "./mirror.ts";
+import { documented, ingress, kubeVip, noIngressLabel } from "./recipes.ts";
+import { createServices, type Service, services } from "./services.ts";
+import { Speakers } from "./speakers.ts";
+import { View } from "./view.ts";
+
+const listingsApartMs = 300;
+const listEndpoints: Readonly<Record<ProxyMode, string>> = {
+  iptables: "{ iptables-save -t nat; ip6tables-save -t nat; } | grep '^-A KUBE-SVC'",
+  nftables: "nft list table ip kube-proxy && nft list table ip6 kube-proxy",
+};
+
+export class Site implements AsyncDisposable {
+  readonly cluster: Cluster;
+  readonly view: View;
+  readonly speakers: Speakers;
+  readonly #mode: ProxyMode;
+  readonly #resources: AsyncDisposableStack;
+  #hasChart = false;
+
+  private constructor(
+    mode: ProxyMode,
+    cluster: Cluster,
+    view: View,
+    speakers: Speakers,
+    resources: AsyncDisposableStack,
+  ) {
+    this.cluster = cluster;
+    this.view = view;
+    this.speakers = speakers;
+    this.#mode = mode;
+    this.#resources = resources;
+  }
+
+  /** The Services answer after {@link settle}. */
+  static async start(mode: ProxyMode): Promise<Site> {
+    await using resources = new AsyncDisposableStack();
+    const cluster = resources.use(await Cluster.start(mode));
+    try {
+      const view = resources.use(new View(cluster));
+      await createServices(cluster);
+      await eventually("the nodes have joined", () =>
+        nodeNames.every((node) => view.label(node, "kubernetes.io/hostname") === node),
+      );
+      await cluster.apply([ingress, kubeVip]);
+      const speakers = resources.use(await Speakers.start(cluster, view));
+      return new Site(mode, cluster, view, speakers, resources.move());
+    } catch (error) {
+      await cluster.keepLogs();
+      throw error;
+    }
+  }
+
+  get hasChart(): boolean {
+    return this.#hasChart;
+  }
+
+  /** Afterwards exactly these nodes have a pod of the ingress, all speakers run, and n1 announces all that it can. */
+  async settle(nodes: readonly NodeName[] = nodeNames): Promise<void> {
+    const { cluster, view, speakers } = this;
+    for (const node of nodeNames)
+      if (nodes.includes(node) !== (view.label(node, noIngressLabel) === undefined))
+        await cluster.sh(`kubectl label node ${node} ${noIngressLabel}${nodes.includes(node) ? "-" : "=true"}`);
+    await eventually("the pods are ready", () => {
+      for (const pod of this.leavingPods()) this.release(pod);
+      return (
+        view.pods.labelled("app", "ingress").length === nodes.length &&
+        nodes.every((node) => view.readyPod("ingress", node)) &&
+        nodeNames.every((node) => view.readyPod("kube-vip", node))
+      );
+    });
+    await this.untilProxied(nodes.length);
+    // A guard would wait for the connections that an earlier test has broken.
+    const forget = services.flatMap(({ addresses }) => addresses.map((to) => `conntrack --delete --dst ${to} || true`));
+    if (this.podsOf("guard").length > 0) await cluster.on("n1", forget.join("; "));
+    await speakers.runOn("n1");
+    await speakers.runOn(...nodeNames);
+  }
+
+  /** Waits until each kube-proxy has rules for exactly the ready pods. */
+  untilProxied(pods: number): Promise<void> {
+    return eventually("kube-proxy knows the pods", async () => {
+      await delay(listingsApartMs);
+      const ready = this.view.pods.labelled("app", "ingress").filter(isReady);
+      if (ready.length !== pods) return false;
+      const wanted = ready.flatMap(({ status }) => (status.podIPs ?? []).flatMap(({ ip }) => services.map(() => ip)));
+      return (await this.cluster.onAll(`${listEndpoints[this.#mode]} || true`)).every((rules) => {
+        const found = [...rules.matchAll(/(?:->|dnat to) \[?([\da-f.:]+)\]?:7000/g)].map(([, ip]) => ip);
+        return found.sort().join() === wanted.sort().join();
+      });
+    });
+  }
+
+  ingressOn(node: NodeName): Pod {
+    const pod = this.view.readyPod("ingress", node);
+    if (pod === undefined) throw new Error(`${node} has no ready pod of the ingress`);
+    return pod;
+  }
+
+  leavingPods(): Pod[] {
+    return this.view.pods.labelled("app", "ingress").filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
+  }
+
+  /** Ends the wait in the pod's preStop hook. */
+  release(pod: Pod): void {
+    writeFileSync(this.cluster.file(`signals/${pod.metadata.name}`), "");
+  }
+
+  podsOf(role: "agent" | "guard"): Pod[] {
+    return this.view.pods.labelled("app.kubernetes.io/component", role);
+  }
+
+  async install(options = ""): Promise<void> {
+    await this.#deploy(`IMAGE=baton; ${documented("helm install")} ${options}`);
+    this.#hasChart = true;
+  }
+
+  /** `values`: as for `--set`. */
+  upgrade(values: string): Promise<void> {
+    return this.#deploy(documented("helm upgrade").replace(/\S+$/, values));
+  }
+
+  async addGuards(options = ""): Promise<void> {
+    await this.#deploy(`${documented("helm upgrade")} ${options}`);
+    await this.untilGuarded();
+  }
+
+  async untilGuarded(): Promise<void> {
+    await this.cluster.sh("kubectl rollout status --namespace baton deployment/baton-guard");
+    for (const { metadata } of this.podsOf("guard").filter(isReady))
+      await this.cluster.sh(`until kubectl logs -n baton ${metadata.name} | grep -q "guard started"; do sleep 1; done`);
+  }
+
+  async uninstall(): Promise<void> {
+    await this.cluster.sh(documented("helm uninstall"));
+    this.#hasChart = false;
+    await eventually(
+      "baton's pods and Leases are gone",
+      () => [...this.podsOf("agent"), ...this.podsOf("guard"), ...this.view.leases.items].length === 0,
+    );
+  }
+
+  /** With the chart, waits until the announcing nodes have claimed the addresses. They need a connection for that. */
+  async untilClaimed(wanted: readonly Service[]): Promise<void> {
+    if (!this.#hasChart) return;
+    await eventually("the nodes have claimed their addresses", () =>
+      wanted.every((service) =>
+        this.speakers
+          .announcing(service)
+          .every((node) => service.addresses.every((address) => this.view.claims(node).includes(address))),
+      ),
+    );
+  }
+
+  /** The parts of each node's kernel that belong neither to kube-proxy nor to pods. */
+  kernels(): Promise<string[]> {
+    return this.cluster.onAll(`{
+      nft list tables; ip rule; ip -6 rule; ip -brief link; ip route show table all; ip neighbour show nud permanent
+      sysctl --all --pattern '^net.(ipv[46].conf|netfilter)' | grep -v conntrack_count
+    } | grep -v veth | sort`);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#resources.disposeAsync();
+  }
+
+  async #deploy(command: string): Promise<void> {
+    await this.cluster.sh(command);
+    await this.cluster.sh("kubectl rollout status --namespace baton daemonset/baton-agent");
+  }
+}
