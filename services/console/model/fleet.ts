@@ -104,7 +104,7 @@ function holdingsOf(uses: readonly Use[], { addresses }: FleetTables): readonly 
     if (part === undefined) holdings.set(address, addresses.get(address) ?? { address });
     else holdings.set(`${address} ${part}`, { address, part });
   }
-  return [...holdings.values()];
+  return [...holdings.values()].sort((a, b) => byName(a.address, b.address));
 }
 
 function troublesOf(

@@ -17,6 +17,11 @@ const completed = remap({ phase: "completed", phaseAtMs: { ...remap().phaseAtMs,
 const statesOf = (tables: Tables): string[] => fleetOf(tables).map(({ row, states }) => `${row.name} ${states}`);
 
 describe("the fleet", () => {
+  it("sorts the addresses of an instance, which arrive in any order", () => {
+    const [own] = fleetOf(tablesOf([a], [atA, address("203.0.113.9", "vm-a")]));
+    expect(own?.holdings).toMatchObject([{ address: "203.0.113.9" }, { address: "203.0.113.10" }]);
+  });
+
   it("follows a remap before the list of addresses is read again", () => {
     const during = (one: typeof preparing): string[] => statesOf(tablesOf([c, b, a], [atA], [one]));
     expect(during(preparing)).toEqual(["vm-a draining,serving", "vm-b serving", "vm-c free"]);

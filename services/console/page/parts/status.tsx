@@ -11,8 +11,9 @@ const healthTones: Readonly<Record<Health, Tone>> = { healthy: "good", degraded:
 const severityTones: Readonly<Record<Severity, Tone>> = { failure: "bad", warning: "warn", note: "plain" };
 
 export function HealthBadge(): JSX.Element | null {
-  const { notes, stream } = useCluster();
+  const { notes, stream, isLive } = useCluster();
   if (notes.status === undefined || stream !== "open") return null;
+  if (notes.status.health === "healthy" && !isLive) return null;
   return <Badge tone={healthTones[notes.status.health]}>{notes.status.health}</Badge>;
 }
 

@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import { formatCount } from "../../../../src/core/api/units.ts";
 import { effectText } from "../../../../src/core/status/single-failures.ts";
 import { listed } from "../../../../src/core/status/words.ts";
+import { byName } from "../../model/fleet.ts";
 import type { Rows } from "../../model/tables.ts";
 import { useCall, useCluster } from "../cluster.ts";
 import { AddHost } from "../dialogs/host.tsx";
@@ -76,7 +77,7 @@ export function ClusterView(): JSX.Element {
         <Card title="Gateways">
           <Table
             columns={gatewayColumns}
-            rows={[...tables.gateways.values()]}
+            rows={[...tables.gateways.values()].sort((a, b) => byName(a.name, b.name))}
             keyOf={({ name }) => name}
             rowsPerPage={rowsPerPage}
             empty=""
