@@ -66,7 +66,7 @@ export async function benchConsole({
   cluster.startCoordinators();
   await cluster.startNodes();
   await using connections = new Connections(cluster);
-  await connections.start();
+  connections.start();
   const begun = await Promise.all(Array.from({ length: openRemaps }, (_, index) => begin(cluster, index)));
   for (const { id } of begun) await cluster.calls.waitForRemap(id, "draining");
   const share = async (what: string, ms: number): Promise<number> => {
@@ -81,7 +81,7 @@ export async function benchConsole({
   const url = await startConsole(cluster, running);
   say("the page");
   const ofPage = await measurePage(cluster, connections, url);
-  for (let index = 1; index < consoles; index++) await startConsole(cluster, running);
+  await Promise.all(Array.from({ length: consoles - 1 }, () => startConsole(cluster, running)));
   const withConsoles = await share(`with ${consoles} consoles`, seconds * 1_000);
   await running.disposeAsync();
   const cpuShare = { before, withConsoles, after: await share("without consoles again", seconds * 250) };
@@ -136,10 +136,9 @@ class Connections implements AsyncDisposable {
     this.#probe = publisherOf(probed);
   }
 
-  async start(): Promise<void> {
+  start(): void {
     const { addresses, agents } = this.#cluster.size;
     for (let index = 0; index < addresses; index++) this.#busy.change(flowAt(index, 1_024, "open"));
-    await this.#probe.snapshot(addressAt(0, "public"), [], this.#cluster.signal);
     const beganMs = performance.now();
     let made = 0;
     const change = (): void => {
@@ -149,8 +148,9 @@ class Connections implements AsyncDisposable {
     this.#running.adopt(setInterval(change, 200), clearInterval);
   }
 
+  /** Call it after the instance's remap has begun, because that snapshot would end this publisher's run. */
   openProbe(number: number): void {
-    this.#probe.change(flowAt(0, 2_000 + number, "open"));
+    this.#probe.change(flowAt(this.#cluster.size.addresses - 1, 2_000 + number, "open"));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

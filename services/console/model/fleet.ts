@@ -20,7 +20,6 @@ export interface FleetInstance {
   /** Open remaps of which it is the source; the target. */
   readonly leaving: readonly RemapRow[];
   readonly arriving: readonly RemapRow[];
-  readonly connections: number;
   /** The addresses that move to it when their holder fails. */
   readonly standbyOf: readonly string[];
   /** What an operator should mend, in words. */
@@ -29,14 +28,14 @@ export interface FleetInstance {
   readonly states: readonly InstanceState[];
 }
 
-export type FleetTables = Pick<Tables, "instances" | "addresses" | "floating" | "remaps" | "connections">;
+export type FleetTables = Pick<Tables, "instances" | "addresses" | "floating" | "remaps">;
 
 /** Whether the edge sends the address to the target, or has done so. */
 export function hasFlipped({ phaseAtMs }: RemapRow): boolean {
   return phaseAtMs.draining !== undefined;
 }
 
-/** The list of addresses is read seldom in a large cluster. Remaps of a later generation say what has moved since. */
+/** The list of addresses may be older than the remaps. Remaps of a later generation say what has moved since. */
 export function holdersOf({ addresses, remaps }: Pick<Tables, "addresses" | "remaps">): (row: AddressRow) => string {
   const newest = new Map<string, RemapRow>();
   for (const remap of remaps.values()) {
@@ -56,9 +55,6 @@ export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
     ({ address, standbys: names }) => names?.map((name) => ({ address, name })) ?? [],
   );
   const byStandby = Map.groupBy(standbys, ({ name }) => name);
-  const counts = new Map<string, number>();
-  for (const owners of tables.connections.values())
-    for (const owner in owners) counts.set(owner, (counts.get(owner) ?? 0) + (owners[owner] ?? 0));
   const fleet = [...tables.instances.values()].map((row): FleetInstance => {
     const [leaving, arriving] = [bySource.get(row.name) ?? [], byTarget.get(row.name) ?? []];
     const own = uses.get(row.name) ?? [];
@@ -73,10 +69,18 @@ export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
     const standbyOf = (byStandby.get(row.name) ?? [])
       .map(({ address }) => address)
       .filter((address) => !held.has(address));
-    return { ...known, standbyOf, connections: counts.get(row.name) ?? 0, states: statesOf(known, own) };
+    return { ...known, standbyOf, states: statesOf(known, own) };
   });
   const rank = ({ states }: FleetInstance): number => ["draining", "trouble"].indexOf(states[0] ?? "");
   return fleet.sort((a, b) => rank(b) - rank(a) || byName(a.row.name, b.row.name));
+}
+
+/** By instance. They are no part of the fleet, because they change far more often. */
+export function connectionsByOwner(connections: Tables["connections"]): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>();
+  for (const owners of connections.values())
+    for (const owner in owners) counts.set(owner, (counts.get(owner) ?? 0) + (owners[owner] ?? 0));
+  return counts;
 }
 
 export const byName = new Intl.Collator("en", { numeric: true }).compare;

@@ -3,7 +3,7 @@
 import { type Context, createContext } from "preact";
 import { useContext, useEffect, useMemo, useState } from "preact/hooks";
 import { type ListedAddress, listAddresses } from "../model/addresses.ts";
-import { type FleetInstance, fleetOf } from "../model/fleet.ts";
+import { connectionsByOwner, type FleetInstance, fleetOf } from "../model/fleet.ts";
 import { emptySnapshot, type Patch, patched, type Session, type Snapshot } from "../model/tables.ts";
 import { type Answer, ask, type CallName, follow, type InputOf, type OutputOf, type StreamState } from "./server.ts";
 import { type Wording, wordings } from "./wording.ts";
@@ -13,6 +13,8 @@ export interface Cluster extends Snapshot {
   readonly wording: Wording;
   readonly stream: StreamState;
   readonly fleet: readonly FleetInstance[];
+  /** Open connections, by instance. */
+  readonly counts: ReadonlyMap<string, number>;
   /** By the console's clock. */
   readonly nowMs: number;
   readonly mayAct: boolean;
@@ -48,9 +50,10 @@ export function useFollowedCluster(): Cluster {
   }, []);
   const { instances, addresses, floating, remaps, connections } = tables;
   const fleet = useMemo(
-    () => fleetOf({ instances, addresses, floating, remaps, connections }),
-    [instances, addresses, floating, remaps, connections],
+    () => fleetOf({ instances, addresses, floating, remaps }),
+    [instances, addresses, floating, remaps],
   );
+  const counts = useMemo(() => connectionsByOwner(connections), [connections]);
   const isLive = stream === "open" && notes.link?.fault === undefined;
   const { source = "cluster", mayAct = false } = notes.session ?? {};
   return {
@@ -60,6 +63,7 @@ export function useFollowedCluster(): Cluster {
     wording: wordings[source],
     stream,
     fleet,
+    counts,
     isLive,
     nowMs: Date.now() + skewMs,
     mayAct,

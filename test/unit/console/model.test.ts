@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { parsePolicy } from "../../../services/cli/console/command-line.ts";
 import { commandLine, optionWords } from "../../../services/console/model/command-line.ts";
 import { isNoOlder, merged, type Sample, samplesMax, samplesOf } from "../../../services/console/model/curve.ts";
-import { fleetOf, matching } from "../../../services/console/model/fleet.ts";
+import { connectionsByOwner, fleetOf, matching } from "../../../services/console/model/fleet.ts";
 import { outlookOf } from "../../../services/console/model/outlook.ts";
 import type { Tables } from "../../../services/console/model/tables.ts";
 import { trafficOf } from "../../../services/console/model/traffic.ts";
@@ -61,8 +61,9 @@ describe("the fleet", () => {
       ["203.0.113.10", { "vm-a": 60, "vm-b": 30 }],
       ["203.0.113.11", { "vm-b": 5 }],
     ]) as Tables["connections"];
-    const found = matching(fleetOf({ ...tablesOf([a, b, c], [atA], [remap()]), connections }), " 113.10", "");
-    expect(found.map(({ row, connections: count }) => `${row.name} ${count}`)).toEqual(["vm-a 60", "vm-b 35"]);
+    const found = matching(fleetOf(tablesOf([a, b, c], [atA], [remap()])), " 113.10", "");
+    const counts = connectionsByOwner(connections);
+    expect(found.map(({ row }) => `${row.name} ${counts.get(row.name)}`)).toEqual(["vm-a 60", "vm-b 35"]);
   });
 });
 

@@ -107,6 +107,16 @@ describe("the tables of a watch (E18)", () => {
     await follow(() => troublesOf("vm-a") === "it has drifted");
   });
 
+  it.each([
+    [{ covered: new Set([publicA]) }, { instances: { rows: [{ coveredAddresses: [publicA] }] } }],
+    [{ failoverTroubles: new Map([["vm-a", ["alone"]]]) }, { instances: { rows: [{ troubles: ["alone"] }] } }],
+    [{ takers: new Map([[publicA, { instance: "vm-b" }]]) }, { addresses: { rows: [{ takenBy: "vm-b" }] } }],
+  ])("follow what the leader concludes about failovers: %o", async (conclusion, change) => {
+    await expectLists();
+    Object.assign(leader.cluster, conclusion);
+    expect(round()).toMatchObject(change);
+  });
+
   it("follow floating addresses", async () => {
     report("vm-b", { floating: [{ address: publicA, holds: true, connectionsLeft: 0, peers: [] }] });
     await follow(() => troublesOf("vm-b").includes("also mapped"));

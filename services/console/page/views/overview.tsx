@@ -152,12 +152,13 @@ function Addresses({ instance: { holdings, row, standbyOf } }: { readonly instan
 export function Connections({ instance }: { readonly instance: FleetInstance }): ComponentChildren {
   const {
     notes: { counting },
+    counts,
     isLive,
   } = useCluster();
   if (instance.row.peer) return <span class="dim">not known here</span>;
   if (counting === undefined || (counting === "failed" && isLive)) return <span class="dim">not known</span>;
   const isExact = counting !== "incomplete" && !instance.row.flowsUnknown && !instance.row.flowsOnDemand;
-  return `${isExact ? "" : "about "}${formatCount(instance.connections)}`;
+  return `${isExact ? "" : "about "}${formatCount(counts.get(instance.row.name) ?? 0)}`;
 }
 
 /** When the instance will be free, or why it will not. */
