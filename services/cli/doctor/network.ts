@@ -136,8 +136,8 @@ export function judgeAgent({ privateAddresses }: AgentConfig, network: HostNetwo
       : {
           name: "default route",
           state: "failed",
-          found: "this host has none, so its replies do not reach the clients",
-          next: "send it through a gateway: ip route add default via ADDRESS-OF-THE-GATEWAY",
+          found: "this host has none, so its replies reach only the networks that it has a route to",
+          next: "if clients are elsewhere, name your router, or baton's gateway if you use one: ip route add default via ADDRESS",
         };
   return [addresses, route];
 }

@@ -36,7 +36,8 @@ const settingTexts: Readonly<Record<string, (view: AddressView) => string>> = {
 };
 
 export function addressTable(views: readonly AddressView[]): Line[] {
-  if (views.length === 0) return [["No public addresses. Add one: baton addresses add ADDRESS --instance NAME"]];
+  if (views.length === 0)
+    return [["No public addresses. Add one: baton addresses add ADDRESS --instance NAME  (on a LAN, with --edge lan)"]];
   const hasEdges = views.some(({ edge }) => edge !== undefined);
   const edgeCell = (text: string): string[] => (hasEdges ? [text] : []);
   const settings = Object.entries(settingTexts).filter(([, text]) => views.some((view) => text(view) !== ""));
