@@ -42,7 +42,7 @@ const moveVerdicts: Readonly<Record<MoveRow["state"], (move: MoveRow) => Verdict
   drained: ({ source, target }) =>
     target === undefined
       ? ["warn", `The address has left ${source}, and no peer has reported it. Its connections may have broken.`]
-      : ["good", `The address has moved to ${target}, and ${source} has no connection of it left.`],
+      : ["good", `The address has moved to ${target}, and the drain of ${source} has ended.`],
   returned: ({ source }) => ["warn", `The address has returned to ${source} during the drain.`],
   rebooted: ({ source, lost }) => [
     "bad",

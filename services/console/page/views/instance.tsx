@@ -104,7 +104,7 @@ function Holdings({ instance }: { readonly instance: FleetInstance }): JSX.Eleme
         columns={columns}
         rows={holdings}
         keyOf={({ address, part }) => `${address} ${part}`}
-        empty="It has no address."
+        empty={row.peer ? "It reports no address." : "It has no address."}
       />
     </Card>
   );
