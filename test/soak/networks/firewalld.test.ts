@@ -20,7 +20,9 @@ beforeAll(async () => {
 }, timeout);
 
 const address = "203.0.113.10";
-const install = run("systemctl stop firewalld && dpkg --install baton_*.deb");
+/** The set-up needs hosts without rules, also if firewalld was still starting. */
+const stopFirewall = "systemctl stop firewalld && nft flush ruleset";
+const install = run(`${stopFirewall} && dpkg --install baton_*.deb`);
 /** The unit may count as started before the rules are in the kernel. */
 const startFirewall = [run("systemctl restart firewalld"), retry("firewall-cmd --state")];
 const doctor = 'baton doctor --json | grep -oP \'\\{"name":"forwarding".*?\\}\'';
@@ -39,7 +41,7 @@ const steps: readonly Step[] = [
   ]),
   ...on("vm-a", start("/usr/lib/baton/node/bin/node -e 'net.createServer((socket) => socket.pipe(socket)).listen(7)'")),
   ...on("coordinator1", retry(`baton addresses add ${address} --instance vm-a`)),
-  ...on("client1", run("systemctl stop firewalld"), retry(ping), retry(`exec 5<>/dev/tcp/${address}/7`)),
+  ...on("client1", run(stopFirewall), retry(ping), retry(`exec 5<>/dev/tcp/${address}/7`)),
   ...echoes("open"),
 
   ...on("gw1", ...startFirewall),
@@ -54,7 +56,12 @@ const steps: readonly Step[] = [
 
   ...on("vm-b", ...startFirewall),
   ...on("coordinator1", run(`! baton remap ${address} --to vm-b --channel direct --yes --wait draining`, /A firewall/)),
-  ...on("vm-b", run("baton doctor --fix --yes", /success/), run(doctor, /"state":"ok"/)),
+  ...on(
+    "vm-b",
+    exits(2, run("baton doctor --fix", /--new-policy baton.*nothing was changed/s)),
+    run("baton doctor --fix --yes", /success.*forwarding +ok/s),
+    run("baton doctor --fix", /nothing that --fix can mend/),
+  ),
   ...on("coordinator1", run(`baton remap ${address} --to vm-b --channel direct --yes --wait draining`)),
   ...echoes("followed"),
 
