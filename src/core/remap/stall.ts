@@ -206,7 +206,8 @@ function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Readin
     candidates.find(({ place }) => explainsJam(leaks[place], jam, last)) ??
     candidates.find((section) => losesSome(section, jam, last, now));
   if (lossy !== undefined) return lossy.place;
-  if (ageMs < confirmMs.leak && candidates.some((section) => mayLose(section, jam, now))) return undefined;
+  const undecided = candidates.filter(({ place }) => ageMs < confirmMs.leak || leaks[place]?.sinceMs === last.atMs);
+  if (undecided.some((section) => mayLose(section, jam, now))) return undefined;
   if (isUnserved) return "behind-source";
   if (now.way === undefined) return "unlocated";
   const [arrive, leave] = directions.map((direction) => grownPackets(direction, jam.first, now) > 0);
@@ -215,7 +216,7 @@ function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Readin
   const isHeard = unheard < stalled * (1 - passingShare);
   if (isHeard && !arrive && grownPackets("back", jam.first, last) === 0) return undefined;
   // Sockets and counters disagree: the clients' next retransmissions are due, or the next sample is.
-  if (isHeard !== arrive && unheard > 0 && ageMs < retransmitsWithinMs) return undefined;
+  if (isHeard !== arrive && ageMs < retransmitsWithinMs) return undefined;
   return isHeard && arrive ? "back-to-clients" : "from-clients";
 }
 

@@ -62,14 +62,15 @@ describe("the judgement of a drain (R20)", () => {
     ["from-clients", [{ back: passing }]],
     ["back-to-clients", [{ back: passing, on: [0, 0, 50, 50] }, { on: [50, 50, 0, 0] }]],
     ["back-in-source", [{}, {}]],
+    ["to-source", [{ back: passing, on: [50, 50, 0, 0] }]],
   ])("waits for the next retransmissions before it names %s", (place, seconds) => {
     const all = [...times(3, {}), ...seconds, {}].map((second) => ({ ...second, stalled: 20 }));
     expect(changes(verdicts(all))).toEqual([undefined, place]);
   });
 
-  it("waits for late retransmissions of clients that some sockets have heard", () => {
+  it.each([10, 0])("waits for late retransmissions of clients if only %i of 20 sockets are unheard", (unheard) => {
     const seconds = [...times(4, { back: passing }), { back: passing, on: passing }];
-    const all = seconds.map((second) => ({ ...second, stalled: 20, unheard: 10 }));
+    const all = seconds.map((second) => ({ ...second, stalled: 20, unheard }));
     expect(changes(verdicts(all))).toEqual([undefined, "back-to-clients"]);
   });
 
