@@ -1,4 +1,4 @@
-/** A drain notices when its old connections stop working. test/soak/drains/stalls.test.ts has all points of the way. */
+/** A drain notices when its old connections stop working. test/soak/drains/alone/stalls.test.ts has all points of the way. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { points, StallLab } from "../stall-lab.ts";

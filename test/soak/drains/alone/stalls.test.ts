@@ -4,12 +4,13 @@
  */
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { serviceOf } from "../../../services/lab/lab.ts";
-import { killService, readinessOf, startService } from "../../../services/lab/services.ts";
-import { ports } from "../../../services/lab/traffic/protocol.ts";
-import { families } from "../../system/dual-lab.ts";
-import { addressesOf, publicAddress, until } from "../../system/lab-fixture.ts";
-import { containerPorts, points, reportedWithinMs, StallLab, type Traffic } from "../../system/stall-lab.ts";
+import { serviceOf } from "../../../../services/lab/lab.ts";
+import { killService, readinessOf, startService } from "../../../../services/lab/services.ts";
+import { ports } from "../../../../services/lab/traffic/protocol.ts";
+import { families } from "../../../system/dual-lab.ts";
+import { addressesOf, publicAddress, until } from "../../../system/lab-fixture.ts";
+import { containerPorts, points, reportedWithinMs, StallLab, type Traffic } from "../../../system/stall-lab.ts";
+import { inFull } from "../../extent.ts";
 
 type PointName = keyof typeof points;
 
@@ -39,7 +40,7 @@ const ways: Readonly<Record<string, Way>> = {
   "with the fast path": {
     traffic: [echoes],
     fastPath: true,
-    points: ["answers at the gateway", ...between, ...inSource],
+    points: ["answers at the gateway", ...between, ...inFull(...inSource)],
   },
   "to a container": {
     traffic: [translated],
@@ -62,13 +63,13 @@ const ways: Readonly<Record<string, Way>> = {
     traffic: mixed,
     options: ["--return=direct"],
     fastPath: true,
-    points: [...atGateway, "requests between the hosts", ...inSource],
+    points: [...atGateway, ...inFull("requests between the hosts", ...inSource)],
   },
   "through a tunnel": {
     traffic: mixed,
     options: ["--channel=vxlan"],
     fastPath: false,
-    points: [...inTarget, "requests in the tunnel", "answers in the source"],
+    points: ["requests in the tunnel", ...inFull(...inTarget, "answers in the source")],
   },
   "of one connection": {
     traffic: [{ kind: "push", count: 1, intervalMs }],
@@ -147,7 +148,7 @@ describe("a drain of UDP flows", () => {
     for (const family of families) await lab.client.collect(`flows ${family}`, { end: true });
   });
 
-  it.each([...between, ...inSource])("reports the loss of %s (R20)", async (name) => {
+  it.each([...between, ...inFull(...inSource)])("reports the loss of %s (R20)", async (name) => {
     const packets = points[name].packets.map((match) => match.replace(/tcp (.port) \S+/, `udp $1 ${ports.datagrams}`));
     expect(await lab.expectReported({ ...points[name], packets })).toBeLessThan(reportedWithinMs);
   });
@@ -189,7 +190,7 @@ describe("a drain whose connections work", () => {
       hooks: ["input priority 0"],
       packets: [`tcp dport ${deadPort}-${deadPort + 4}`],
     });
-    const script = fileURLToPath(new URL("../../system/send-packets.ts", import.meta.url));
+    const script = fileURLToPath(new URL("../../../system/send-packets.ts", import.meta.url));
     const scan = async () => {
       for (let round = 0; round < 5; round++)
         await fixture.exec("client1", process.execPath, script, "scan", publicAddress, `${ports.echo}`, "500");
