@@ -22,6 +22,7 @@ const { seed, remaps } = readSettings(process.env, randomInt(1, 2 ** 31), isFull
 const timeout = 900_000 + remaps * 30_000;
 /** Services load code and open connections in the first rounds, so the first measurement follows them. */
 const warmUpRounds = 5;
+const measuredRoundsMin = 3;
 /** Leaders remove old keys late, and NATS removes the consumers of dead processes late. */
 const tidying = { timeout: 90_000, interval: 5_000 };
 
@@ -43,7 +44,8 @@ it.for(sites)(`$name: no connection breaks and nothing grows, with CHAOS_SEED=${
 });
 
 async function runChaos(fixture: LabFixture, site: Site): Promise<void> {
-  const { rounds, survivors } = planChaos(seed, site, Math.ceil(remaps * site.fraction));
+  const remapsMin = (warmUpRounds + measuredRoundsMin) * site.addresses.length;
+  const { rounds, survivors } = planChaos(seed, site, Math.max(remapsMin, remaps * site.fraction));
   for (const fabric of fabricPrefixes) await startCardWatch(fixture.namespace("client1"), fabric);
   using run = new ChaosRun(fixture, site);
   const play = async (some: readonly Round[]): Promise<number> => {

@@ -36,7 +36,7 @@ export const sites: readonly Site[] = [
   {
     name: "bgp",
     options: { ...common, edge: "bgp" },
-    fraction: 0.2,
+    fraction: 0.1,
     addresses: [
       { address: "203.0.113.10", edge: "routed", home: "vm-a", client: "client1" },
       { address: "203.0.113.11", edge: "routed", home: "vm-b", client: "client1" },
@@ -45,7 +45,7 @@ export const sites: readonly Site[] = [
   {
     name: "cloud",
     options: { ...common, edge: "cloud" },
-    fraction: 0.2,
+    fraction: 0.1,
     addresses: [{ address: "203.0.113.11", edge: "hetzner", home: "vm-b", client: "client1" }],
   },
 ];
