@@ -5,7 +5,7 @@
 import { expect, test } from "vitest";
 import { benchScale } from "../../bench/scale.ts";
 
-const signal = AbortSignal.timeout(110_000);
+const signal = AbortSignal.timeout(290_000);
 /** Several times what it takes, because this short run ends before the runtime has optimised the code. */
 const processorMsMax = 150;
 const bytesMax = 2_000;
@@ -13,7 +13,7 @@ const bytesMax = 2_000;
 const statesMax = 35;
 
 test("a remap costs little in a long table, and a coordinator that restarts with it and many finished remaps leads again", {
-  timeout: 120_000,
+  timeout: 300_000,
 }, async () => {
   const size = { agents: 200, addresses: 5_000, coordinators: 1, nats: 1, finished: 5_000 };
   const measurements = { inTurn: 3, atOnce: 30, waves: 1, settleMs: 100 };

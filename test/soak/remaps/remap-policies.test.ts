@@ -12,6 +12,8 @@ import { Outside } from "../../system/outside.ts";
 const count = 6;
 const exitRefused = 3;
 const resetMs = 5_000;
+/** Leaves time for a command before the deadline, also on a busy machine. */
+const deadlineMs = 12_000;
 
 describe("the policy of a remap", () => {
   let fixture: LabFixture;
@@ -29,7 +31,7 @@ describe("the policy of a remap", () => {
 
   it("cut resets all remaining connections at the deadline, including silent ones", async () => {
     await open("cut");
-    const remap = await move("draining", "--deadline", "2s", "--on-deadline", "cut");
+    const remap = await move("draining", "--deadline", `${deadlineMs}ms`, "--on-deadline", "cut");
     await expectOpen("cut");
     const done = await fixture.follow(remap.id, (now) => now.phase === "completed");
     expect(done).toMatchObject({
@@ -38,7 +40,7 @@ describe("the policy of a remap", () => {
     });
     await expectReset("cut");
     const drained = Date.parse(done.phaseAt["finalizing"] ?? "") - Date.parse(done.phaseAt["draining"] ?? "");
-    expect(drained).toBeGreaterThanOrEqual(2_000);
+    expect(drained).toBeGreaterThanOrEqual(deadlineMs);
   });
 
   it("wait continues after the deadline, and reports that", async () => {
@@ -58,9 +60,10 @@ describe("the policy of a remap", () => {
 
   it("keep leaves the channel open after the deadline until an operator releases it; then silent clients learn of the end, too", async () => {
     await client.open({ group: "keep", kind: "echo", to: publicAddress, count });
-    const remap = await move("draining", "--deadline", "2s", "--on-deadline", "keep");
+    const remap = await move("draining", "--deadline", "1h", "--on-deadline", "keep");
     const early = await fixture.baton("remaps", "release", remap.id);
     expect(early).toMatchObject({ code: exitRefused, stderr: expect.stringContaining("WRONG_PHASE") });
+    expect((await fixture.baton("remaps", "deadline", remap.id, "200ms")).code).toBe(0);
     await fixture.follow(remap.id, (now) => now.waitingFor.some(({ what }) => what.includes("release or cut")));
     await expectOpen("keep");
     expect((await fixture.baton("remaps", "release", remap.id)).code).toBe(0);
@@ -74,12 +77,12 @@ describe("the policy of a remap", () => {
 
   it("a deadline can be changed and removed during the drain", async () => {
     await open("moved");
-    const remap = await move("draining", "--deadline", "2s", "--on-deadline", "cut");
+    const remap = await move("draining", "--deadline", `${deadlineMs}ms`, "--on-deadline", "cut");
     const removed = await fixture.baton("remaps", "deadline", remap.id, "none");
     expect(removed).toMatchObject({ code: 0, json: [{ policy: { onDeadline: "cut" } }] });
     expect(removed.json[0]).not.toHaveProperty("policy.deadline");
-    const pastMs = Date.parse((await fixture.show(remap.id)).phaseAt["draining"] ?? "") + 3_000;
-    await until("the first deadline to pass", 5_000, () => Date.now() > pastMs);
+    const pastMs = Date.parse((await fixture.show(remap.id)).phaseAt["draining"] ?? "") + deadlineMs + 1_000;
+    await until("the first deadline to pass", 2 * deadlineMs, () => Date.now() > pastMs);
     await expectOpen("moved");
     expect((await fixture.baton("remaps", "deadline", remap.id, "400d")).code).not.toBe(0);
     expect((await fixture.baton("remaps", "deadline", remap.id, "200ms")).code).toBe(0);

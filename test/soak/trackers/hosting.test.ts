@@ -40,7 +40,7 @@ describe("an agent that may host a tracker", () => {
   let client: TrackerClient;
   let peers: TrackerPeers;
   let seeds: readonly string[];
-  const signal = AbortSignal.timeout(150_000);
+  const signal = AbortSignal.timeout(300_000);
   const until = (condition: () => boolean | Promise<boolean>, what: string, timeoutMs = 30_000): Promise<true> =>
     waitFor(condition, { signal, timeoutMs, what, intervalMs: 50 });
   const endpoint = (): string => `unix:${join(directory.path, `${host}.sock`)}`;

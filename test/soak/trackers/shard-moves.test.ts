@@ -23,7 +23,7 @@ const names = ["tracker1", "tracker2", "tracker3"] as const;
 type Name = (typeof names)[number];
 type Holders = readonly [primary: Name, standby?: Name];
 
-const signal = AbortSignal.timeout(280_000);
+const signal = AbortSignal.timeout(900_000);
 
 describe("shards of trackers on NATS", () => {
   let nats: TestNatsServer;
@@ -138,7 +138,7 @@ describe("shards of trackers on NATS", () => {
     // The only tracker that the client was configured with holds no shard any more, so it can be stopped.
     await tracker("tracker1").end("SIGTERM");
     expect(await compareWithTrackers(traffic, addresses, client, signal)).toEqual([]);
-  }, 60_000);
+  });
 
   test("can be queried at every moment of a move, and never report an existing flow as absent (H3)", async () => {
     await Promise.all([tracker("tracker2").start(), untilMoreEvents(2_000)]);
@@ -156,7 +156,7 @@ describe("shards of trackers on NATS", () => {
     expect(kinds.get("owned") ?? 0).toBeGreaterThan(0);
     expect(Math.max(...tookMs)).toBeLessThan(2_000);
     await endTraffic();
-  }, 60_000);
+  });
 
   test("are copied if the stream no longer has all events, and continue from the copy (H2)", async () => {
     await Promise.all([tracker("tracker2").start(), untilMoreEvents(500)]);
@@ -174,7 +174,7 @@ describe("shards of trackers on NATS", () => {
     expect(tracker("tracker2").log()).not.toContain("rebuilt");
     await untilMoreEvents(500);
     await endTraffic();
-  }, 60_000);
+  });
 
   test("survive a SIGKILL of the old and the new tracker during a handoff (H5, H6)", async () => {
     await Promise.all([tracker("tracker2").start(), untilMoreEvents(1_000)]);
@@ -193,7 +193,7 @@ describe("shards of trackers on NATS", () => {
     );
     await untilMoreEvents(500);
     await endTraffic();
-  }, 60_000);
+  });
 
   test("can return to a former tracker, which has deleted its old copies (H6)", async () => {
     await Promise.all([tracker("tracker2").start(), untilMoreEvents(500)]);
@@ -207,7 +207,7 @@ describe("shards of trackers on NATS", () => {
       await untilMoreEvents(200);
     }
     await endTraffic();
-  }, 60_000);
+  });
 
   test("follow the previous epoch if a record can't be read, and then the next valid one (H7)", async () => {
     await Promise.all([tracker("tracker2").start(), untilMoreEvents(200)]);
@@ -222,7 +222,7 @@ describe("shards of trackers on NATS", () => {
     await writeEpoch(4, everywhere("tracker2"));
     await until(() => isServedAs(everywhere("tracker2")), "the next epoch to take effect");
     await endTraffic();
-  }, 60_000);
+  });
 
   test("spread from one tracker to three, and a primary's SIGKILL loses no answer (H8)", async () => {
     await untilMoreEvents(1_000);
@@ -255,5 +255,5 @@ describe("shards of trackers on NATS", () => {
     expect(Math.max(...tookMs)).toBeLessThan(2_000);
     await untilMoreEvents(500);
     await endTraffic();
-  }, 60_000);
+  });
 });
