@@ -7,7 +7,7 @@ import type { ListedAddress } from "../../system/floating/site.ts";
 import type { Conversations } from "../../system/translated/conversations.ts";
 import { DirectorPair, floating, type Host, hosts } from "./director-pair.ts";
 import { stepMs } from "./machine.ts";
-import { installedSystem, packageUnderTest } from "./system.ts";
+import { systemUnderTest } from "./system.ts";
 
 vi.setConfig({ testTimeout: 2 * stepMs, hookTimeout: 2 * stepMs });
 
@@ -31,8 +31,7 @@ describe("a pair with virtual servers, with direct routing and with NAT", () => 
   };
 
   beforeAll(async () => {
-    using built = await packageUnderTest();
-    pair = await DirectorPair.start(await installedSystem("bookworm", built.file));
+    pair = await DirectorPair.start(await systemUnderTest());
   });
 
   afterAll(() => pair?.[Symbol.asyncDispose]());

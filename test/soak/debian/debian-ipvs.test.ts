@@ -22,7 +22,7 @@ import {
 import { explainFailures } from "./journal.ts";
 import { eventually, LabMachine } from "./lab-machine.ts";
 import { stepMs } from "./machine.ts";
-import { installedSystem, packageUnderTest } from "./system.ts";
+import { systemUnderTest } from "./system.ts";
 
 vi.setConfig({ testTimeout: stepMs, hookTimeout: 2 * stepMs });
 
@@ -106,8 +106,7 @@ describe("an instance with IPVS", () => {
   };
 
   beforeAll(async () => {
-    using built = await packageUnderTest();
-    lab = resources.use(await LabMachine.start(await installedSystem("bookworm", built.file), "vm-b"));
+    lab = resources.use(await LabMachine.start(await systemUnderTest(), "vm-b"));
     const start = async (host: string) => resources.use(await startEnds(lab.fixture.namespace(host)));
     [client, backend] = [await start("client1"), await start(realServer.host)];
     const other = await start("vm-a");

@@ -37,16 +37,9 @@ mkdir -p "root$(dirname ${patienceFile})"
 printf '[Unit]\\nJobRunningTimeoutSec=10min\\n[Service]\\nTimeoutStartSec=10min\\nEnvironment=NODE_COMPILE_CACHE=/var/lib/baton/cache\\n' >root${patienceFile}
 umount root`;
 
-export async function packageUnderTest(): Promise<Disposable & { readonly file: string }> {
-  return { file: await builtDeb(), [Symbol.dispose]: () => undefined };
-}
-
-export async function systemUnderTest(): Promise<string> {
-  return await installedSystem(release.suite, await builtDeb());
-}
-
 /** Returns the directory of the system. It is built again only for another package or another image. */
-export async function installedSystem(suite: string, packageFile: string): Promise<string> {
+export async function systemUnderTest(): Promise<string> {
+  const [{ suite }, packageFile] = [release, await builtDeb()];
   const [image, system] = [join(cache, suite), join(cache, `${suite}-installed`)];
   await run(join(import.meta.dirname, "image.sh"), [suite, image]);
   const hash = createHash("sha256")
