@@ -25,6 +25,7 @@ export class Tallies {
     kept: new Map(),
     "peer-dead": new Map(),
     "peer-filter": new Map(),
+    "server-hung": new Map(),
   };
 
   constructor(tables: BalancedTables) {

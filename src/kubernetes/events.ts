@@ -30,6 +30,7 @@ const attempts = 6;
 const fateTexts: Readonly<Record<Fate, (connections: string) => string>> = {
   kept: (connections) => `kept ${connections} that now arrive at another node`,
   "peer-dead": (connections) => `let go of ${connections}, because the node that had them stopped answering`,
+  "server-hung": (connections) => `let go of ${connections}, because their pod acknowledged nothing`,
   "peer-filter": (connections) =>
     `let go of ${connections}, because it dropped their packets. Let its firewall accept them from the device ${tunnelDevice}`,
 };

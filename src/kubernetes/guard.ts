@@ -22,6 +22,7 @@ export interface GuardParts {
 
 const idleLookMs = 30_000;
 const excludedLookMs = 3_000;
+const servicesLookMs = 15_000;
 const drainLookMs = 1_000;
 /** Looks in a row without a connection. The announcers need a moment to follow the label. */
 const quietLooks = 3;
@@ -35,6 +36,7 @@ export class Guard {
   /** The Services with the policy Local of which this node has had a pod during the drain. A pod that terminates may still serve. */
   readonly #hosted = new Set<string>();
   #isDraining = false;
+  #listed: { readonly services: readonly Service[]; readonly atMs: number } | undefined;
 
   constructor(parts: GuardParts) {
     this.#parts = parts;
@@ -90,7 +92,10 @@ export class Guard {
       return "no drain";
     }
     this.#isDraining = true;
-    const services = [...(await api.list(serviceCollection(settings), signal)).items.values()];
+    const atMs = api.clock.monotonicMs();
+    if (this.#listed === undefined || atMs - this.#listed.atMs > servicesLookMs)
+      this.#listed = { atMs, services: [...(await api.list(serviceCollection(settings), signal)).items.values()] };
+    const { services } = this.#listed;
     const dependent = await this.#dependentServices(services, own, nodes, signal);
     const message = `Node ${settings.node} goes on announcing during its drain, because no other node can serve this Service`;
     this.#events.setStanding(dependent.map((service) => ({ service, reason: "OnlyNode", message })));

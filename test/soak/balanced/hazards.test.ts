@@ -80,6 +80,22 @@ describe("the clients of a Service", () => {
     await until("the event", async () => (await site.events("ConnectionsLetGo")).join().includes("firewall"));
   });
 
+  it("are let go if their pod has vanished, while those of a living pod stay", async () => {
+    await move(n1, n2);
+    site.announce(far);
+    expect(await site.client.call("open", "living", balanced, 2)).toEqual(all(2));
+    site.announce(n2);
+    await site.client.call("echo", "living");
+    await until("the checks", () => far.host.exec("nft", "list chains ip6").includes("chain leaving"));
+    using _ = filter(site.pods, "input", "iifname n1 meta l4proto tcp drop");
+    const ended = site.client.call("echo", "old", { protocols: ["tcp"] });
+    await until("the event", async () => {
+      expect(await site.client.call("echo", "living")).toEqual(all(2));
+      return (await site.events("ConnectionsLetGo")).join().includes("their pod");
+    });
+    expect(await ended).toEqual({ "tcp reset": 4 });
+  });
+
   it("open UDP flows at a node whose firewall drops what the tunnel brings back", async () => {
     site.announce(far);
     using _ = filter(far.host, "forward", 'iifname "baton-services" drop');
@@ -111,6 +127,15 @@ describe("the clients of a Service", () => {
     expect(await site.client.call("echo", "old")).toEqual(all(2));
   });
 
+  it("keep an idle connection's claim after its lingering, while a claim without connections ends", async () => {
+    await move(n1, n2);
+    for (const { host } of [n1, far]) sh(host, "for ip in ip ip6; do nft flush set $ip baton_services used; done");
+    sh(far.host, "conntrack -F 2>&1");
+    await expect.poll(() => site.admin(far, "metrics"), { timeout: 90_000, interval: 500 }).toContain("baton_kubernetes_claims 0\n");
+    await site.knows(n2, 1);
+    expect(await site.client.call("echo", "old", { protocols: ["tcp"] })).toEqual({ "tcp ok": 4 });
+  });
+
   it("are untouched if their Service is left out", async () => {
     await move(n1, n2);
     await site.api.call(
@@ -118,7 +143,7 @@ describe("the clients of a Service", () => {
       `${paths.services}/echo`,
       serviceObject(balanced, { annotations: { "baton/keep-connections": "false" } }),
     );
-    await until("the change", () => !n2.host.exec("nft", "list set ip baton_services addresses").includes("elements"));
+    await site.knows(n2, 0);
     expect(await site.client.call("echo", "old")).toEqual(all(2, "reset", "moved"));
   });
 });

@@ -60,7 +60,7 @@ export function balancedContent(words: FamilyWords, layout: RuleLayout, written:
     Object.values(sets),
   );
   return {
-    chains: [arriving, searching, answering, probing, delivering].flatMap((chainsOf) => chainsOf(scope)),
+    chains: [arriving, searching, answering, probing, beginning, lettingGo].flatMap((chainsOf) => chainsOf(scope)),
     sets: new Map([
       ...noted.map(({ name, definition }) => [name, definition] as const),
       ...[...written].map(([name, { definition }]) => [name, definition] as const),
@@ -207,28 +207,40 @@ function probing(scope: Scope): Chain[] {
   ];
 }
 
-/** Notices that a filter of this node drops the packets from the tunnel. Only the first packet of a flow passes a NAT chain. */
-function delivering(scope: Scope): Chain[] {
-  const { words, sets, port, isKeeping } = scope;
-  const { check_1, check_2, check_3, check_pause } = sets;
-  const began = `${fromTunnel} ${sets.undelivered.by(`ct original ${words.daddr}`).forget}`;
+/** Only the first packet of a flow passes a NAT chain, so these cost the others nothing. */
+function beginning({ words, sets, port }: Scope): Chain[] {
+  const delivered = `${fromTunnel} ${sets.undelivered.by(`ct original ${words.daddr}`).forget}`;
   // While the NAT's rules change, a first packet can pass untranslated. Its tracking entry would spoil every retry.
   const untranslated = ["iifname @uplinks", fromTunnel].map((from) => `${port} @ports ${from} drop`);
+  return [
+    { name: "first_forwarded", hook: "type nat hook postrouting priority 90", rules: [delivered, ...untranslated] },
+    { name: "first_received", hook: "type nat hook input priority 90", rules: [delivered] },
+  ];
+}
+
+/** A node refuses its own flow if its filters drop the packets or the server is gone. The client then fares as without baton. */
+function lettingGo(scope: Scope): Chain[] {
+  if (!scope.isKeeping) return [];
+  const { check_1, check_2, check_3, check_pause, unheard, reply_awaited } = scope.sets;
+  const letGo = (condition: string, fate: Fate): string[] => [
+    ...forFlows(scope, ({ taken }) => `${condition} ${taken.has} ${taken.forget} ${count(scope, fate)}`),
+    `${condition} goto refuse`,
+  ];
   const check = [
-    ...forFlows(scope, ({ taken }) => `${check_3.has} ${taken.has} ${taken.forget} ${count(scope, "peer-filter")}`),
-    `${check_3.has} goto refuse`,
+    ...letGo(check_3.has, "peer-filter"),
+    ...letGo(`${unheard.has} ${reply_awaited.lacks} ${check_1.has}`, "peer-filter"),
+    ...letGo(`${unheard.has} ${reply_awaited.lacks}`, "server-hung"),
+    `tcp flags & psh == psh ${unheard.lacks} ${reply_awaited.note} ${unheard.note}`,
     `${check_2.has} ${check_3.note}`,
     `${check_1.has} ${check_2.note}`,
     `${check_1.note} ${check_pause.note}`,
   ];
-  const delivered = ["postrouting", "input"].map((hook) => ({
-    name: `delivered_${hook}`,
-    hook: `type filter hook ${hook} priority 90`,
-    rules: [`${fromTunnel} ${check_1.has} ${check_1.forget} ${check_2.forget} ${check_3.forget}`],
-  }));
+  const delivered = `${fromTunnel} ${check_1.has} ${check_1.forget} ${check_2.forget} ${check_3.forget}`;
+  const heard = unheard.by(`${scope.words.daddr} . meta l4proto . th dport`).forget;
   return [
-    { name: "first_forwarded", hook: "type nat hook postrouting priority 90", rules: [began, ...untranslated] },
-    { name: "first_received", hook: "type nat hook input priority 90", rules: [began] },
-    ...when<Chain>(isKeeping, { name: "check", rules: check }, ...delivered),
+    { name: "check", rules: check },
+    // Before the NAT replaces the client's address.
+    { name: "leaving", hook: "type filter hook postrouting priority 90", rules: [delivered, heard] },
+    { name: "received", hook: "type filter hook input priority 90", rules: [delivered] },
   ];
 }

@@ -39,6 +39,9 @@ const noted = {
   check_2: ["client", timeoutOf("check_2")],
   check_3: ["client", timeoutOf("check_3")],
   check_pause: ["client", timeoutOf("check_pause")],
+  /** The server's kernel has sent nothing since such a packet with TCP data; it still has time for that. */
+  unheard: ["client", timeoutOf("check_1")],
+  reply_awaited: ["client", timeoutOf("awaited")],
 } as const;
 
 export type NotedSet = keyof typeof noted;
@@ -79,7 +82,7 @@ export function flowSets({ addressType: ip, saddr, daddr }: FamilyWords, protoco
 }
 
 /** What can become of a flow after a move. Each has a set that counts the flows of each port. */
-export const fates = ["kept", "peer-dead", "peer-filter"] as const;
+export const fates = ["kept", "peer-dead", "peer-filter", "server-hung"] as const;
 export type Fate = (typeof fates)[number];
 export const tallyOf = (fate: Fate): string => `count_${fate.replace("-", "_")}`;
 
