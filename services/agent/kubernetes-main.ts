@@ -1,6 +1,7 @@
 /** The processes of the Helm chart's pods. When an agent exits, its rules stay in the kernel. */
 import { BalancedNode } from "../../src/balanced/balanced-node.ts";
 import { addressesInUse } from "../../src/balanced/outside.ts";
+import { BalancedTables } from "../../src/balanced/tables.ts";
 import { requireNetworkCapabilities } from "../../src/host/kernel/capabilities.ts";
 import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
 import { Api, serverOf } from "../../src/kubernetes/api.ts";
@@ -46,7 +47,9 @@ const roles: Readonly<Record<Settings["role"], Role>> = {
     using api = apiOf(settings);
     const hasConnections: GuardParts["hasConnections"] = async (ports, until) =>
       (await addressesInUse(settings, ports, until)).size > 0;
-    await new Guard({ settings, api, log, hasReadyPod, hasConnections }).run(signal);
+    using tables = new BalancedTables();
+    const deadIds = (): Set<number> => tables.peerIds("dead");
+    await new Guard({ deadIds, settings, api, log, hasReadyPod, hasConnections }).run(signal);
   },
   async uninstall({ kubernetes: settings }, log, { signal }) {
     using api = apiOf(settings);

@@ -4,7 +4,7 @@ import type { Cause } from "../../src/floating/letting-go/causes.ts";
 import type { NodeAgent } from "../../src/kubernetes/node-agent.ts";
 import { peerMetrics, readMetrics, type Sample } from "./peer-metrics.ts";
 
-const causes = ["peer-dead", "peer-filter", "server-hung"] as const satisfies readonly Cause[];
+const causes = ["peer-dead", "peer-filter", "replies-lost"] as const satisfies readonly Cause[];
 
 export function kubernetesMetrics(agent: NodeAgent): Registry {
   const registry = new Registry();

@@ -1,8 +1,8 @@
 /** Keeps a node's kernel in step with the balanced addresses and the peers' claims, and decides the node's own claims. */
 import { addressFamilies, familyOf, type IpAddress } from "../core/flow/address.ts";
+import { overheadBytes } from "../core/remap/channel.ts";
 import { type BalancedPort, hopOf, idOf, tunnelDevice } from "../host/dataplane/balanced/layout.ts";
 import { reportPort } from "../host/dataplane/floating/reports.ts";
-import { planTunnel } from "../host/dataplane/floating/tunnel.ts";
 import { deleteDevice, listDevices } from "../host/kernel/devices/device.ts";
 import { addressFamily, KernelSocket, socketType } from "../host/kernel/libc.ts";
 import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
@@ -23,6 +23,7 @@ export interface BalancedSettings extends NodeSettings {
 const crowdedLingerMs = 30_000;
 /** The kernel's clock is coarser than this process's. */
 const clockSlackMs = 50;
+const mtuMax = 65_000;
 const udpHeadersBytes = 28;
 
 export class BalancedNode implements Disposable {
@@ -93,17 +94,19 @@ export class BalancedNode implements Disposable {
   }
 
   /**
-   * Ends the claims without connections. A claim that no peer shares costs nothing and stays, so an address with rare
+   * Ends the claims without connections. A claim that no living peer shares costs nothing and stays, so an address with rare
    * clients does not come and go. Also has the next update look at the devices again.
    */
   async review(signal: AbortSignal): Promise<void> {
     const { asked, crowded } = this.claimants;
+    const { dead } = this.heartbeats;
+    const isShared = (address: IpAddress): boolean => asked.get(address)?.some((peer) => !dead.has(peer)) === true;
     const quiet = (): Set<IpAddress> => {
       const [used, justUsed] = [this.tables.addresses("used"), this.tables.addresses("used", crowdedLingerMs)];
       this.#claim(justUsed);
       return new Set(
         [...this.claimed].filter((each) =>
-          crowded.has(each) ? !justUsed.has(each) : asked.has(each) && !used.has(each),
+          crowded.has(each) ? !justUsed.has(each) : isShared(each) && !used.has(each),
         ),
       );
     };
@@ -144,7 +147,11 @@ export class BalancedNode implements Disposable {
     const outside = outsideDevices(this.#routes, all, this.#settings, ports);
     const uplink = all.find((device) => device.name !== "lo" && isOnLink(device, [local])) ?? outside[0];
     if (uplink === undefined) throw new Error(`no device has the node's address ${local} or a default route`);
-    const { mtu } = planTunnel("vxlan", { local, address: local, index: 0 }, uplink.mtu);
+    // Only in IPv4 does the kernel send the tunnel's packets in fragments.
+    const mtu =
+      familyOf(local) === 4
+        ? Math.min(mtuMax, Math.max(uplink.mtu, ...outside.map((device) => device.mtu)))
+        : uplink.mtu - overheadBytes.vxlan[6];
     // Heartbeats are IPv4 packets, whatever carries the tunnel.
     const families = addressFamilies.filter(
       (family) => family === 4 || [local, ...this.addresses].some((each) => familyOf(each) === family),

@@ -25,7 +25,7 @@ export class Tallies {
     kept: new Map(),
     "peer-dead": new Map(),
     "peer-filter": new Map(),
-    "server-hung": new Map(),
+    "replies-lost": new Map(),
   };
 
   constructor(tables: BalancedTables) {

@@ -19,18 +19,22 @@ export interface ServiceEvent {
     | "TooManyAnnouncers"
     | "UnsupportedProxy"
     | "UnsupportedService"
-    | "OnlyNode";
+    | "OnlyNode"
+    | "DrainUnguarded";
   readonly message: string;
 }
 
 const waitingMax = 4_096;
 const pauseMs = 100;
+/** Kubernetes deletes an event after an hour. */
+const repeats = { afterMs: 3_000_000, apartMs: 60_000 } as const;
 const attempts = 6;
 
 const fateTexts: Readonly<Record<Fate, (connections: string) => string>> = {
   kept: (connections) => `kept ${connections} that now arrive at another node`,
-  "peer-dead": (connections) => `let go of ${connections}, because the node that had them stopped answering`,
-  "server-hung": (connections) => `let go of ${connections}, because their pod acknowledged nothing`,
+  "peer-dead": (connections) =>
+    `let go of ${connections}, because the node that had them stopped answering, or its router drops its replies`,
+  "replies-lost": (connections) => `let go of ${connections}, because no reply of their pod reached the clients`,
   "peer-filter": (connections) =>
     `let go of ${connections}, because it dropped their packets. Let its firewall accept them from the device ${tunnelDevice}`,
 };
@@ -54,7 +58,9 @@ export class Events {
   readonly #node: string;
   readonly #log: Logger;
   readonly #queue = new BoundedQueue<ServiceEvent>(waitingMax);
-  #standing: ReadonlySet<string> = new Set();
+  /** When each lasting condition was last reported. */
+  #standing = new Map<string, number>();
+  #repeatedMs = 0;
 
   constructor(api: Api, node: string, log: Logger) {
     [this.#api, this.#node, this.#log] = [api, node, log];
@@ -70,11 +76,19 @@ export class Events {
     this.#queue.push(event);
   }
 
-  /** For conditions that last: adds only the events that the last call did not have. */
+  /** For conditions that last: adds the events that the last call did not have, and now and then repeats an old one. */
   setStanding(events: readonly ServiceEvent[]): void {
-    const byKey = new Map(events.map((event) => [`${event.service.uid} ${event.message}`, event]));
-    for (const [key, event] of byKey) if (!this.#standing.has(key)) this.add(event);
-    this.#standing = new Set(byKey.keys());
+    const [before, nowMs] = [this.#standing, this.#api.clock.monotonicMs()];
+    this.#standing = new Map();
+    for (const [key, event] of new Map(events.map((each) => [`${each.service.uid} ${each.message}`, each]))) {
+      const atMs = before.get(key);
+      const isDue =
+        atMs === undefined || (nowMs - atMs > repeats.afterMs && nowMs - this.#repeatedMs > repeats.apartMs);
+      this.#standing.set(key, isDue ? nowMs : atMs);
+      if (!isDue) continue;
+      this.#repeatedMs = nowMs;
+      this.add(event);
+    }
   }
 
   /** {@link run} ends when it has written the waiting events. */

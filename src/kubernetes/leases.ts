@@ -11,6 +11,9 @@ import type { Settings } from "./config.ts";
 const installationLabel = "baton/installation";
 export const uninstallingAnnotation = "baton/uninstalling";
 const kind = { apiVersion: "coordination.k8s.io/v1", kind: "Lease" } as const;
+/** Renewals only show which nodes are gone for good. */
+export const renewalMs = 86_400_000;
+const missedRenewalsMax = 3;
 const states = ["active", "unsupported", "removed"] as const;
 
 export interface LeaseObject extends ApiObject {
@@ -21,6 +24,8 @@ export interface NodeReport {
   readonly state: (typeof states)[number];
   readonly addresses: readonly IpAddress[];
   readonly claims: readonly IpAddress[];
+  /** Of the kernel that has this state. */
+  readonly bootId: string;
 }
 
 export interface NodeLease extends NodeReport, ClaimingNode {
@@ -36,6 +41,7 @@ export interface Installation {
   readonly isInstalled: boolean;
   /** The newest comes first. */
   readonly nodes: readonly NodeLease[];
+  readonly expired: readonly NodeLease[];
 }
 
 type Place = Pick<Settings, "namespace" | "installation">;
@@ -48,7 +54,7 @@ export const tunnelEndOf = (addresses: readonly IpAddress[]): IpAddress | undefi
 
 export function leaseCollection(place: Place): Collection<LeaseObject, Lease> {
   const read = ({ metadata: { name, uid, annotations = {} }, spec }: LeaseObject): Lease | undefined => {
-    if (name === place.installation) return { uid, isUninstalling: uninstallingAnnotation in annotations };
+    if (name === place.installation) return { uid, isUninstalling: annotations[uninstallingAnnotation] === "true" };
     const list = (key: string): IpAddress[] =>
       (annotations[key] ?? "").split(/\s+/).flatMap((text) => parseIpAddress(text) ?? []);
     const [addresses, node] = [list("baton/addresses"), spec?.holderIdentity];
@@ -60,20 +66,27 @@ export function leaseCollection(place: Place): Collection<LeaseObject, Lease> {
       address,
       addresses,
       claims: list("baton/claims"),
+      bootId: annotations["baton/boot-id"] ?? "",
       renewedMs: Date.parse(spec?.renewTime ?? "") || 0,
     };
   };
   return { path: leasesPath(place), query: { labelSelector: `${installationLabel}=${place.installation}` }, read };
 }
 
-export function installationOf(leases: readonly Lease[]): Installation {
+export function installationOf(leases: readonly Lease[], nowMs: number): Installation {
   const chart = leases.find((lease) => "uid" in lease);
   const nodes = leases.filter((lease) => "node" in lease).sort((a, b) => b.renewedMs - a.renewedMs);
-  return { uid: chart?.uid, isInstalled: chart?.isUninstalling === false, nodes };
+  const isCurrent = ({ renewedMs }: NodeLease): boolean => nowMs - renewedMs < missedRenewalsMax * renewalMs;
+  return {
+    uid: chart?.uid,
+    isInstalled: chart?.isUninstalling === false,
+    nodes: nodes.filter(isCurrent),
+    expired: nodes.filter((lease) => !isCurrent(lease)),
+  };
 }
 
 export async function readInstallation(api: Api, place: Place, signal: AbortSignal): Promise<Installation> {
-  return installationOf([...(await api.list(leaseCollection(place), signal)).items.values()]);
+  return installationOf([...(await api.list(leaseCollection(place), signal)).items.values()], api.clock.nowMs());
 }
 
 /** The Lease of a deleted node stays. A newer one with its address takes its place. */
@@ -87,8 +100,13 @@ export function peersOf({ nodes }: Installation, name: string, local: IpAddress)
     .slice(0, nodesMax);
 }
 
-export function annotationsOf({ state, addresses, claims }: NodeReport): Record<string, string> {
-  return { "baton/state": state, "baton/addresses": addresses.join(" "), "baton/claims": claims.toSorted().join(" ") };
+export function annotationsOf({ state, addresses, claims, bootId }: NodeReport): Record<string, string> {
+  return {
+    "baton/state": state,
+    "baton/boot-id": bootId,
+    "baton/addresses": addresses.join(" "),
+    "baton/claims": claims.toSorted().join(" "),
+  };
 }
 
 export function writeLease(

@@ -5,6 +5,7 @@ import { backoffBoundMs } from "../runtime/retry.ts";
 import { type Api, type ApiObject, type Collection, hasStatus } from "./api.ts";
 
 export const retryMs = { initialMs: 200, maxMs: 10_000 } as const;
+const bookmarkWaitMs = 240_000;
 
 export class Mirror<Raw extends ApiObject, Kept> {
   readonly #api: Api;
@@ -30,6 +31,8 @@ export class Mirror<Raw extends ApiObject, Kept> {
       const beganMs = clock.monotonicMs();
       try {
         if (await this.#follow(signal)) attempt = 1;
+        // A server that is behind the version may send nothing, not even a bookmark.
+        else if (clock.monotonicMs() - beganMs > bookmarkWaitMs) this.#version = undefined;
       } catch (error) {
         signal.throwIfAborted();
         this.isConnected = false;
@@ -42,19 +45,20 @@ export class Mirror<Raw extends ApiObject, Kept> {
     }
   }
 
-  /** Returns whether the watch has made progress. */
+  /** Returns whether the watch has brought anything. */
   async #follow(signal: AbortSignal): Promise<boolean> {
     if (this.#version === undefined || this.#items === undefined) {
       ({ items: this.#items, version: this.#version } = await this.#api.list(this.#collection, signal));
       this.#onChange();
     }
     const [items, from] = [this.#items, this.#version];
+    let hasEvents = false;
     const onOpen = (): void => {
       this.isConnected = true;
     };
     for await (const { type, object } of this.#api.watch(this.#collection, from, onOpen, signal)) {
       const { uid, resourceVersion } = object.metadata;
-      this.#version = resourceVersion;
+      [this.#version, hasEvents] = [resourceVersion, true];
       if (type === "BOOKMARK") continue;
       const kept = type === "DELETED" ? undefined : this.#collection.read(object);
       if (isDeepStrictEqual(kept, items.get(uid))) continue;
@@ -62,6 +66,6 @@ export class Mirror<Raw extends ApiObject, Kept> {
       else items.set(uid, kept);
       this.#onChange();
     }
-    return this.#version !== from;
+    return hasEvents;
   }
 }

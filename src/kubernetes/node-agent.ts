@@ -1,4 +1,5 @@
 /** The agent on a node: brings Services and Leases to the kernel, and the kernel's claims and counts to the API. */
+import { readFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import type { BalancedNode } from "../balanced/balanced-node.ts";
 import { Tallies } from "../balanced/tallies.ts";
@@ -19,6 +20,8 @@ import {
   type NodeLease,
   type NodeReport,
   peersOf,
+  renewalMs,
+  uninstallingAnnotation,
   writeLease,
 } from "./leases.ts";
 import { Mirror, retryMs } from "./mirror.ts";
@@ -31,8 +34,8 @@ const periodsMs = { beat: 1_000, tally: 2_000, proxy: 1_000, review: 60_000 } as
 const faultPauseMs = 1_000;
 /** After a boot, kube-proxy may start later than this agent. */
 const proxyWaitMs = 10_000;
-/** The age of a Lease matters only if there are too many. */
-const renewalMs = 86_400_000;
+/** Connections outlast a restart of kube-proxy, and a reload of the firewall. */
+const proxyAbsenceMs = 300_000;
 
 export class NodeAgent {
   readonly api: Api;
@@ -46,9 +49,10 @@ export class NodeAgent {
   /** Each has an item while its loop has work. */
   readonly #ticks = new BoundedQueue<true>(1);
   readonly #reports = new BoundedQueue<true>(1);
-  readonly #startedMs = performance.now();
+  readonly #bootId = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
+  #proxySeenMs = performance.now();
   readonly #doneMs = new Map<keyof typeof periodsMs, number>();
-  #installation = installationOf([]);
+  #installation = installationOf([], 0);
   #choice: Choice = { taken: [], refused: new Map() };
   #proxy: ProxyKind;
   #hasNews = false;
@@ -79,7 +83,9 @@ export class NodeAgent {
     if (this.#fault !== undefined) return [this.#fault];
     if (this.state === undefined) return ["the Services and Leases are not listed yet"];
     if (this.state === "removed")
-      return [`the Lease ${this.#settings.installation} is missing or marked for an uninstall`];
+      return [
+        `the Lease ${this.#settings.installation} is missing or has the annotation ${uninstallingAnnotation}=true`,
+      ];
     return this.#isPublished ? [] : ["this node's Lease is not written yet"];
   }
 
@@ -138,8 +144,9 @@ export class NodeAgent {
 
   async #findProxy(signal: AbortSignal): Promise<void> {
     const found = await findProxy(signal);
-    // Connections outlast a restart of kube-proxy, and a reload of the firewall.
-    if (found !== this.#proxy && found !== "none") [this.#proxy, this.#hasNews] = [found, true];
+    if (found !== "none") this.#proxySeenMs = performance.now();
+    const isCertain = found !== "none" || performance.now() - this.#proxySeenMs > proxyAbsenceMs;
+    if (found !== this.#proxy && isCertain) [this.#proxy, this.#hasNews] = [found, true];
     else if (this.state === "unsupported") this.#report();
   }
 
@@ -147,7 +154,7 @@ export class NodeAgent {
     const [services, leases, { node, local, addresses }] = [this.#services.items, this.#leases.items, this.#settings];
     if (services === undefined || leases === undefined) return;
     this.#hasNews = false;
-    this.#installation = installationOf(leases);
+    this.#installation = installationOf(leases, Date.now());
     const { nodes, isInstalled } = this.#installation;
     this.#choice = chooseServices(services, new Set([...addresses, ...nodes.flatMap((each) => each.addresses)]));
     const ifInstalled = this.#proxy === "supported" ? "active" : "unsupported";
@@ -168,7 +175,7 @@ export class NodeAgent {
 
   #report(): void {
     this.#reports.push(true);
-    if (this.state === "removed" || (this.#proxy === "none" && performance.now() - this.#startedMs < proxyWaitMs))
+    if (this.state === "removed" || (this.#proxy === "none" && performance.now() - this.#proxySeenMs < proxyWaitMs))
       return;
     const { claimants, claimed, heartbeats } = this.kernel;
     const proxyFault = this.#proxy === "supported" ? undefined : proxyFaults[this.#proxy];
@@ -185,7 +192,12 @@ export class NodeAgent {
     const write = async (): Promise<void> => {
       const [{ state }, { uid }, own] = [this, this.#installation, this.#ownLease()];
       if (state === undefined || uid === undefined) return;
-      const report = { state, addresses: this.#settings.addresses, claims: [...this.kernel.claimed] };
+      const report = {
+        state,
+        bootId: this.#bootId,
+        addresses: this.#settings.addresses,
+        claims: [...this.kernel.claimed],
+      };
       const isSame = own !== undefined && isDeepStrictEqual(annotationsOf(own), annotationsOf(report));
       if (!isSame || Date.now() - own.renewedMs > renewalMs) {
         await writeLease(this.api, this.#settings, uid, report, signal);

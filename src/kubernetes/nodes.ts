@@ -7,7 +7,10 @@ const ownValue = "baton";
 
 export interface NodeObject extends ApiObject {
   readonly spec?: { readonly unschedulable?: boolean };
-  readonly status?: { readonly conditions?: readonly { readonly type: string; readonly status: string }[] };
+  readonly status?: {
+    readonly nodeInfo?: { readonly bootID?: string };
+    readonly conditions?: readonly { readonly type: string; readonly status: string }[];
+  };
 }
 
 const pathOf = (name: string): string => `/api/v1/nodes/${encodeURIComponent(name)}`;

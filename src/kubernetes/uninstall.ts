@@ -35,10 +35,10 @@ export async function uninstall(api: Api, settings: Settings, log: Logger, signa
   const endMs = clock.monotonicMs() + agentsWaitMs;
   for (;;) {
     await clock.sleep(lookMs, signal);
-    const { nodes } = await call(() => readInstallation(api, settings, signal));
+    const { nodes, expired } = await call(() => readInstallation(api, settings, signal));
     const left = nodes.filter(({ state }) => state === "active").map(({ node }) => node);
     if (left.length > 0 && clock.monotonicMs() < endMs) continue;
-    for (const lease of nodes)
+    for (const lease of [...nodes, ...expired])
       await call(async () => {
         // An installation without the guard has no right to read nodes.
         const node = await readNode(api, lease.node, signal).catch(ignoring(403));

@@ -18,6 +18,14 @@ export function serviceObject(addresses: readonly string[], metadata: object = {
 }
 
 export function nodeLease(node: string, address: string, claims: readonly string[] = [], state = "active"): object {
-  const annotations = { "baton/state": state, "baton/addresses": address, "baton/claims": claims.join(" ") };
-  return { metadata: { ...chartLease.metadata, annotations }, spec: { holderIdentity: node } };
+  const annotations = {
+    "baton/boot-id": "first",
+    "baton/state": state,
+    "baton/addresses": address,
+    "baton/claims": claims.join(" "),
+  };
+  return {
+    metadata: { ...chartLease.metadata, annotations },
+    spec: { holderIdentity: node, renewTime: new Date().toISOString() },
+  };
 }

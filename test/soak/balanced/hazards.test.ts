@@ -1,7 +1,9 @@
 /** Networks, firewalls and proxies in which baton could harm the clients of a Service. */
 import { spawnSync } from "node:child_process";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { paths, serviceObject } from "../../support/kubernetes-objects.ts";
+import { deleteConntrack, dumpConntrack, openConntrack } from "../../../src/host/kernel/conntrack/conntrack.ts";
+import { within } from "../../bench/cost/system-calls.ts";
+import { paths, serviceObject, servicePort } from "../../support/kubernetes-objects.ts";
 import { all, balanced, handed, proxyRules, Site, type SiteNode, sh, until } from "../../system/balanced/site.ts";
 import type { Namespace } from "../../system/kernel/namespace.ts";
 
@@ -85,15 +87,32 @@ describe("the clients of a Service", () => {
     site.announce(far);
     expect(await site.client.call("open", "living", balanced, 2)).toEqual(all(2));
     site.announce(n2);
-    await site.client.call("echo", "living");
-    await until("the checks", () => far.host.exec("nft", "list chains ip6").includes("chain leaving"));
     using _ = filter(site.pods, "input", "iifname n1 meta l4proto tcp drop");
-    const ended = site.client.call("echo", "old", { protocols: ["tcp"] });
+    let ended: object | undefined;
+    void site.client.call("echo", "old", { protocols: ["tcp"] }).then((outcome) => (ended = outcome));
     await until("the event", async () => {
       expect(await site.client.call("echo", "living")).toEqual(all(2));
-      return (await site.events("ConnectionsLetGo")).join().includes("their pod");
+      return ended && (await site.events("ConnectionsLetGo")).join().includes("their pod");
     });
-    expect(await ended).toEqual({ "tcp reset": 4 });
+    expect(ended).toEqual({ "tcp reset": 4 });
+  });
+
+  it("get a reset if the replies of a node on the same segment are lost", async () => {
+    await move(n1, n2);
+    using _ = filter(n1.host, "forward", "iifname cni0 drop");
+    expect(await site.client.call("echo", "old", { protocols: ["tcp"], bytes: 50_000 })).toEqual({ "tcp reset": 4 });
+  });
+
+  it("can't reach the tunnel's port, and pods can't either", async () => {
+    using _ = filter(n1.host, "prerouting", "udp length 10 counter");
+    site.pods.ip(`route add ${n2.addresses[0]} via 10.244.1.1`);
+    for (const [host, to] of [
+      [site.outside, n1.addresses[0]],
+      [site.pods, "10.244.1.1"],
+      [site.pods, n2.addresses[0]],
+    ] as const)
+      host.exec("bash", "-c", `for port in 7431 7433; do echo x >/dev/udp/${to}/$port; done`);
+    await expect.poll(() => n1.host.exec("nft", "list table inet test"), { timeout: 10_000 }).toContain("packets 3 ");
   });
 
   it("open UDP flows at a node whose firewall drops what the tunnel brings back", async () => {
@@ -130,8 +149,12 @@ describe("the clients of a Service", () => {
   it("keep an idle connection's claim after its lingering, while a claim without connections ends", async () => {
     await move(n1, n2);
     for (const { host } of [n1, far]) sh(host, "for ip in ip ip6; do nft flush set $ip baton_services used; done");
-    sh(far.host, "conntrack -F 2>&1");
-    await expect.poll(() => site.admin(far, "metrics"), { timeout: 90_000, interval: 500 }).toContain("baton_kubernetes_claims 0\n");
+    using conntrack = within(far.host.name, openConntrack);
+    for (const record of dumpConntrack(conntrack))
+      if (record.original.destinationPort === servicePort) deleteConntrack(conntrack, record);
+    await expect
+      .poll(() => site.admin(far, "metrics"), { timeout: 90_000, interval: 500 })
+      .toContain("baton_kubernetes_claims 0\n");
     await site.knows(n2, 1);
     expect(await site.client.call("echo", "old", { protocols: ["tcp"] })).toEqual({ "tcp ok": 4 });
   });
@@ -143,7 +166,7 @@ describe("the clients of a Service", () => {
       `${paths.services}/echo`,
       serviceObject(balanced, { annotations: { "baton/keep-connections": "false" } }),
     );
-    await site.knows(n2, 0);
+    await until("the change", () => !n2.host.exec("nft", "list set ip baton_services addresses").includes("elements"));
     expect(await site.client.call("echo", "old")).toEqual(all(2, "reset", "moved"));
   });
 });

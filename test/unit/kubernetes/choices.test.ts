@@ -52,17 +52,21 @@ describe("the peers", () => {
   it("are the other active nodes, with the newest Lease of each address", () => {
     const newer = {
       ...nodeLease("", node(2), [address, "nonsense"]),
-      spec: { holderIdentity: "new", renewTime: "2026-01-01T00:00:00.000000Z" },
+      spec: { holderIdentity: "new", renewTime: new Date(Date.now() + 60_000).toISOString() },
     };
     const objects = [
       nodeLease("own", node(1)),
       nodeLease("old", node(2)),
       newer,
+      { ...nodeLease("", node(4)), spec: { holderIdentity: "gone", renewTime: "2020-01-01T00:00:00.000000Z" } },
       nodeLease("off", node(3), [], "removed"),
       nodeLease("bad", ""),
     ];
     const { read } = leaseCollection({ namespace: "baton", installation: "baton" });
-    const installation = installationOf(objects.flatMap((object) => read(object as LeaseObject) ?? []));
+    const installation = installationOf(
+      objects.flatMap((object) => read(object as LeaseObject) ?? []),
+      Date.now(),
+    );
     expect(peersOf(installation, "own", node(1))).toMatchObject([{ node: "new", claims: [address] }]);
   });
 

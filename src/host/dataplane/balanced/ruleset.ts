@@ -45,6 +45,8 @@ const isFlow = "meta l4proto { tcp, udp }";
 const stay = `${peer} set none accept`;
 /** Enough for the way to a peer and back, and from there to a server on another node. */
 const hopsMin = 6;
+/** A longer TCP packet has data. */
+const headersMaxBytes = 120;
 
 const protocols = ["tcp", "udp"] as const;
 const forFlows = ({ words }: Scope, rule: (sets: FlowSets) => string): string[] =>
@@ -80,7 +82,7 @@ function arriving({ words, local, tunnelPort, port, sets }: Scope): Chain[] {
       rules: [
         `${fromTunnel} goto tunnel`,
         `${isKnown} accept`,
-        ...when(familyOf(local) === family, `udp dport ${tunnelPort} ${saddr} != @nodes ${daddr} ${local} drop`),
+        ...when(familyOf(local) === family, `udp dport ${tunnelPort} ${saddr} != @nodes jump stranger`),
         `${daddr} @addresses iifname @uplinks ${saddr} != @nodes ct state != untracked jump outside`,
         `${saddr} @addresses ${peer} set th sport . th dport map @testers ${daddr} set ${saddr} goto answered`,
       ],
@@ -94,6 +96,11 @@ function arriving({ words, local, tunnelPort, port, sets }: Scope): Chain[] {
         `udp dport ${dnsPort} accept`,
         `${peer} set none goto search`,
       ],
+    },
+    // The tunnel listens at all addresses of a node. A container could reach another node's from this node's address.
+    {
+      name: "stranger",
+      rules: [`${port} != @ports fib daddr type { local, broadcast, multicast } drop`, `${daddr} @nodes drop`],
     },
     { name: "claim", rules: [sets.used.note, `${daddr} != @claimed ${sets.unclaimed.note}`, stay] },
   ];
@@ -146,7 +153,7 @@ function searching(scope: Scope): Chain[] {
 }
 
 function answering(scope: Scope): Chain[] {
-  const { words, sets, local, port, isKeeping } = scope;
+  const { words, sets, local, port } = scope;
   const is = (message: Message): string => `ether daddr ${linkAddressOf(local, message)}`;
   const fromPeer = [
     `${is("ask")} goto asked`,
@@ -163,7 +170,8 @@ function answering(scope: Scope): Chain[] {
     "goto refuse",
   ];
   const keep = [
-    ...when(isKeeping, `${sets.check_pause.lacks} jump check`),
+    `tcp flags & rst == rst ${stay}`,
+    `${sets.check_pause.lacks} jump check`,
     ...forFlows(scope, ({ taken }) => `${taken.lacks} ${taken.add} ${count(scope, "kept")}`),
     ...forFlows(scope, ({ taken }) => taken.note),
     sets.keeping.note,
@@ -218,29 +226,35 @@ function beginning({ words, sets, port }: Scope): Chain[] {
   ];
 }
 
-/** A node refuses its own flow if its filters drop the packets or the server is gone. The client then fares as without baton. */
+/**
+ * A node refuses its own flow if its filters drop the packets, or if the client keeps repeating a segment. The client then
+ * fares as without baton.
+ */
 function lettingGo(scope: Scope): Chain[] {
-  if (!scope.isKeeping) return [];
-  const { check_1, check_2, check_3, check_pause, unheard, reply_awaited } = scope.sets;
-  const letGo = (condition: string, fate: Fate): string[] => [
-    ...forFlows(scope, ({ taken }) => `${condition} ${taken.has} ${taken.forget} ${count(scope, fate)}`),
-    `${condition} goto refuse`,
-  ];
-  const check = [
-    ...letGo(check_3.has, "peer-filter"),
-    ...letGo(`${unheard.has} ${reply_awaited.lacks} ${check_1.has}`, "peer-filter"),
-    ...letGo(`${unheard.has} ${reply_awaited.lacks}`, "server-hung"),
-    `tcp flags & psh == psh ${unheard.lacks} ${reply_awaited.note} ${unheard.note}`,
+  const { check_1, check_2, check_3, check_pause, segment_seen: seen, segment_young: young } = scope.sets;
+  const letGo = (fate: Fate): Chain => ({
+    name: `${tallyOf(fate)}_and_refuse`,
+    rules: [...forFlows(scope, ({ taken }) => `${taken.has} ${taken.forget} ${count(scope, fate)}`), "goto refuse"],
+  });
+  const [filtered, stalled] = [letGo("peer-filter"), letGo("replies-lost")];
+  const strike = [
+    `${check_3.has} goto ${filtered.name}`,
     `${check_2.has} ${check_3.note}`,
     `${check_1.has} ${check_2.note}`,
-    `${check_1.note} ${check_pause.note}`,
+    check_1.note,
   ];
-  const delivered = `${fromTunnel} ${check_1.has} ${check_1.forget} ${check_2.forget} ${check_3.forget}`;
-  const heard = unheard.by(`${scope.words.daddr} . meta l4proto . th dport`).forget;
-  return [
-    { name: "check", rules: check },
-    // Before the NAT replaces the client's address.
-    { name: "leaving", hook: "type filter hook postrouting priority 90", rules: [delivered, heard] },
-    { name: "received", hook: "type filter hook input priority 90", rules: [delivered] },
+  const check = [
+    ...when(scope.isKeeping, ...strike),
+    check_pause.note,
+    `tcp flags & psh == 0 meta length <= ${headersMaxBytes} return`,
+    `${seen.has} ${young.lacks} goto ${stalled.name}`,
+    `${seen.lacks} ${young.note} ${seen.note}`,
   ];
+  // Before the NAT replaces the client's address.
+  const delivered = ["postrouting", "input"].map((hook) => ({
+    name: `delivered_${hook}`,
+    hook: `type filter hook ${hook} priority 90`,
+    rules: [`${fromTunnel} ${check_1.has} ${check_1.forget} ${check_2.forget} ${check_3.forget}`],
+  }));
+  return [{ name: "check", rules: check }, filtered, stalled, ...when(scope.isKeeping, ...delivered)];
 }

@@ -39,9 +39,9 @@ const noted = {
   check_2: ["client", timeoutOf("check_2")],
   check_3: ["client", timeoutOf("check_3")],
   check_pause: ["client", timeoutOf("check_pause")],
-  /** The server's kernel has sent nothing since such a packet with TCP data; it still has time for that. */
-  unheard: ["client", timeoutOf("check_1")],
-  reply_awaited: ["client", timeoutOf("awaited")],
+  /** A TCP segment with data has arrived from a peer; its client may still repeat it. */
+  segment_seen: ["segment", 10_000],
+  segment_young: ["segment", 2_500],
 } as const;
 
 export type NotedSet = keyof typeof noted;
@@ -49,9 +49,11 @@ export type NotedSets = Readonly<Record<NotedSet, KernelSet>>;
 
 export function notedSets(words: FamilyWords): NotedSets {
   const key = (type: string, fields: string) => ({ type: `type ${type}; size ${flowsMax}`, fields });
+  const segment = `${words.saddr} . tcp sport . tcp sequence`;
   const keys = {
     ...keysOf(words),
     address: key(words.addressType, words.daddr),
+    segment: { type: `typeof ${segment}; size ${flowsMax}`, fields: segment },
     peer: key("classid", peer),
     claim: key(`${words.addressType} . classid`, `${words.daddr} . ${peer}`),
   };
@@ -82,7 +84,7 @@ export function flowSets({ addressType: ip, saddr, daddr }: FamilyWords, protoco
 }
 
 /** What can become of a flow after a move. Each has a set that counts the flows of each port. */
-export const fates = ["kept", "peer-dead", "peer-filter", "server-hung"] as const;
+export const fates = ["kept", "peer-dead", "peer-filter", "replies-lost"] as const;
 export type Fate = (typeof fates)[number];
 export const tallyOf = (fate: Fate): string => `count_${fate.replace("-", "_")}`;
 

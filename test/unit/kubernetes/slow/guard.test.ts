@@ -1,6 +1,8 @@
 /** The guard and the uninstall, against a server on the loopback device. Their pauses are a hundred times shorter. */
 import { pino } from "pino";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import type { IpAddress } from "../../../../src/core/flow/address.ts";
+import { idOf } from "../../../../src/host/dataplane/balanced/layout.ts";
 import { Api } from "../../../../src/kubernetes/api.ts";
 import { kubernetesConfigSchema } from "../../../../src/kubernetes/config.ts";
 import { Guard } from "../../../../src/kubernetes/guard.ts";
@@ -22,7 +24,7 @@ const clock: Clock = {
 
 let server: FakeApi;
 let api: Api;
-let world: { hasConnections: boolean; podsAt: string[]; looks: number };
+let world: { hasConnections: boolean; podsAt: string[]; dead: string[]; looks: number };
 const until = (condition: () => unknown) => vi.waitUntil(condition, { timeout: 60_000, interval: 10 });
 const labels = () => server.list(paths.nodes).map(({ metadata }) => metadata.labels?.[exclusionLabel]);
 const label = (node: string, value: string): void =>
@@ -31,6 +33,7 @@ const cordon = (unschedulable: boolean): void => server.put(`${paths.nodes}/n1`,
 const guard = (evicted = AbortSignal.abort(), drainTimeoutMs = 300_000): Promise<void> =>
   new Guard({
     ...{ settings: { ...settings, drainTimeoutMs }, api, log },
+    deadIds: () => new Set(world.dead.map((node) => idOf(node as IpAddress))),
     hasReadyPod: async (node) => world.podsAt.includes(node),
     hasConnections: async () => ++world.looks > 0 && world.hasConnections,
   }).run(evicted);
@@ -38,11 +41,13 @@ const guard = (evicted = AbortSignal.abort(), drainTimeoutMs = 300_000): Promise
 beforeEach(async () => {
   server = await FakeApi.start();
   api = new Api(server.server, server.accountDirectory, clock);
-  world = { hasConnections: true, podsAt: [], looks: 0 };
+  world = { hasConnections: true, dead: [], podsAt: [], looks: 0 };
   server.put(`${paths.leases}/baton`, chartLease);
   server.put(`${paths.services}/web`, serviceObject(["203.0.113.1"]));
   for (const number of [1, 2]) {
-    server.put(`${paths.nodes}/n${number}`, { status: { conditions: [{ type: "Ready", status: "True" }] } });
+    server.put(`${paths.nodes}/n${number}`, {
+      status: { nodeInfo: { bootID: "first" }, conditions: [{ type: "Ready", status: "True" }] },
+    });
     server.put(`${paths.leases}/n${number}`, nodeLease(`n${number}`, `192.0.2.${number}`));
   }
   cordon(true);
@@ -103,6 +108,52 @@ describe("an evicted guard", () => {
     world.hasConnections = false;
     await evicted;
     expect(labels()).toEqual([undefined, ""]);
+  });
+});
+
+describe("a guard", () => {
+  const claim = (number: number, state = "active"): void =>
+    server.put(`${paths.leases}/n${number}`, nodeLease(`n${number}`, `192.0.2.${number}`, ["203.0.113.1"], state));
+
+  it.each([
+    ["node n2", () => world.dead.push("192.0.2.2")],
+    ["node n2", () => claim(2, "unsupported")],
+    ["too many", () => [2, 3, 4, 5, 6, 7, 8, 9].map((number) => claim(number))],
+    [
+      "leaves",
+      () => server.put(`${paths.services}/web`, { metadata: { annotations: { "baton/keep-connections": "false" } } }),
+    ],
+  ])("causes no move that would break connections: %s", async (words, change) => {
+    claim(1);
+    change();
+    const evicted = guard();
+    await until(() => world.looks > 3 && server.list(paths.events).length > 0);
+    expect(labels()[0]).toBeUndefined();
+    expect(server.list(paths.events)).toMatchObject([
+      { reason: "DrainUnguarded", message: expect.stringContaining(words) },
+    ]);
+    cordon(false);
+    await evicted;
+  });
+
+  it.each([
+    [
+      "its agent is back after a boot",
+      () => server.put(`${paths.leases}/n1`, { metadata: { annotations: { "baton/boot-id": "second" } } }),
+    ],
+    ["the last other node has failed", () => server.put(`${paths.nodes}/n2`, { status: { conditions: [] } })],
+  ])("lets a drained node announce once %s (Q6)", async (_, change) => {
+    api = new Api(server.server, server.accountDirectory, { ...clock, monotonicMs: () => 0 });
+    label("n1", "baton");
+    server.put(`${paths.nodes}/n1`, { spec: { unschedulable: false }, status: { nodeInfo: { bootID: "second" } } });
+    const stop = new AbortController();
+    const running = guard(stop.signal);
+    await until(() => server.requests.length > 10);
+    expect(labels()[0]).toBe("baton");
+    change();
+    await until(() => labels()[0] === undefined);
+    stop.abort();
+    await running;
   });
 });
 
