@@ -46,7 +46,7 @@ const roles: Readonly<Record<Settings["role"], Role>> = {
     extendGrace(settings.drainTimeoutMs);
     using api = apiOf(settings);
     const hasConnections: GuardParts["hasConnections"] = async (ports, until) =>
-      (await addressesInUse(settings, ports, until)).size > 0;
+      (await addressesInUse(settings, ports, until, 1)).size > 0;
     using tables = new BalancedTables();
     const deadIds = (): Set<number> => tables.peerIds("dead");
     await new Guard({ deadIds, settings, api, log, hasReadyPod, hasConnections }).run(signal);

@@ -2,6 +2,7 @@
 import { addressFamilies, familyOf, type IpAddress } from "../core/flow/address.ts";
 import { overheadBytes } from "../core/remap/channel.ts";
 import { type BalancedPort, hopOf, idOf, tunnelDevice } from "../host/dataplane/balanced/layout.ts";
+import { lingerMs } from "../host/dataplane/balanced/sets.ts";
 import { reportPort } from "../host/dataplane/floating/reports.ts";
 import { deleteDevice, listDevices } from "../host/kernel/devices/device.ts";
 import { addressFamily, KernelSocket, socketType } from "../host/kernel/libc.ts";
@@ -40,6 +41,8 @@ export class BalancedNode implements Disposable {
   #peers: readonly ClaimingNode[] = [];
   /** The addresses whose connections from before the rules were looked for. */
   #surveyed: ReadonlySet<IpAddress> = new Set();
+  /** When a listing has last found a connection of the address. Listings are costly. */
+  readonly #inUseMs = new Map<IpAddress, number>();
   #tunnel: (KeptTunnel & { readonly wanted: string }) | undefined;
   #heartbeat = new Uint8Array();
   #beatMs = 0;
@@ -70,11 +73,13 @@ export class BalancedNode implements Disposable {
   /** Tests some peers and this node's rules. Returns the peers that have just died. */
   beat(): readonly IpAddress[] {
     const answered = this.tables.peerIds("beating", performance.now() - this.#beatMs + clockSlackMs);
+    const { skipped } = this.heartbeats;
     const { died, back, next } = this.heartbeats.round((peer) => answered.has(idOf(peer)));
     // The kernel would otherwise skip the peer for the first packet of the next move.
     if (back.length > 0) this.tables.flush("unanswered", "missed");
     const isKeeping = this.tables.elements("keeping").length > 0;
-    if (died.length + back.length > 0 || isKeeping !== this.#isKeeping || this.tables.isDamaged()) this.#isStale = true;
+    const hasVerdict = died.length + back.length > 0 || skipped.size !== this.heartbeats.skipped.size;
+    if (hasVerdict || isKeeping !== this.#isKeeping || this.tables.isDamaged()) this.#isStale = true;
     [this.#beatMs, this.#isKeeping] = [performance.now(), isKeeping];
     for (const number of next.flatMap((peer) => this.#tunnel?.numbers.get(peer) ?? [])) {
       const to = socketAddress(hopOf(4, number, "probe"));
@@ -110,12 +115,16 @@ export class BalancedNode implements Disposable {
         ),
       );
     };
-    const candidates = quiet();
+    const nowMs = performance.now();
+    for (const [address, atMs] of this.#inUseMs)
+      if (nowMs - atMs > lingerMs || crowded.has(address)) this.#inUseMs.delete(address);
+    const candidates = new Set([...quiet()].filter((address) => !this.#inUseMs.has(address)));
     const inUse = await addressesInUse(
       this.#settings,
       this.#ports.filter(({ address }) => candidates.has(address)),
       signal,
     );
+    for (const address of inUse) this.#inUseMs.set(address, nowMs);
     // A connection may have begun during the listing.
     for (const address of candidates.intersection(quiet())) if (!inUse.has(address)) this.claimed.delete(address);
     [this.#tunnel, this.#isStale] = [undefined, true];
@@ -142,7 +151,12 @@ export class BalancedNode implements Disposable {
   }
 
   #write(): void {
-    const [{ local, tunnelPort }, ports, { claimed }, { dead }] = [this.#settings, this.#ports, this, this.heartbeats];
+    const [{ local, tunnelPort }, ports, { claimed }, { dead, skipped }] = [
+      this.#settings,
+      this.#ports,
+      this,
+      this.heartbeats,
+    ];
     const all = listDevices(this.#routes);
     const outside = outsideDevices(this.#routes, all, this.#settings, ports);
     const uplink = all.find((device) => device.name !== "lo" && isOnLink(device, [local])) ?? outside[0];
@@ -172,6 +186,15 @@ export class BalancedNode implements Disposable {
     const roomBytes = outside.some((device) => device.mtu > mtu) ? mtu : undefined;
     const rules = { local, tunnelPort, deviceIndex, roomBytes, isKeeping: this.#isKeeping };
     const devices = outside.map(({ name }) => name);
-    this.tables.write(families, { ...rules, ports, devices, peers, claimants: this.claimants.asked, dead, claimed });
+    this.tables.write(families, {
+      ...rules,
+      ports,
+      devices,
+      peers,
+      claimants: this.claimants.asked,
+      dead,
+      skipped,
+      claimed,
+    });
   }
 }

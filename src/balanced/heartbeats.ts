@@ -11,24 +11,36 @@ const beatsMax = 10;
 export class Heartbeats {
   /** Lost heartbeats in a row. The peer whose turn is next comes first. */
   readonly #misses = new Map<IpAddress, number>();
+  /** For each peer that has ever answered: those of its misses during which another peer did answer. */
+  readonly #provenMisses = new Map<IpAddress, number>();
   #sent: readonly IpAddress[] = [];
 
   get dead(): Set<IpAddress> {
     return new Set([...this.#misses].flatMap(([peer, misses]) => (misses >= missesMax ? peer : [])));
   }
 
+  /** Dead peers whose silence is not due to this node's link. A node that was cut off must ask the others as soon as it returns. */
+  get skipped(): Set<IpAddress> {
+    return new Set([...this.dead].filter((peer) => (this.#provenMisses.get(peer) ?? missesMax) >= missesMax));
+  }
+
   setPeers(peers: ReadonlySet<IpAddress>, wasDead: (peer: IpAddress) => boolean): void {
-    for (const peer of this.#misses.keys()) if (!peers.has(peer)) this.#misses.delete(peer);
+    for (const counts of [this.#misses, this.#provenMisses])
+      for (const peer of counts.keys()) if (!peers.has(peer)) counts.delete(peer);
     for (const peer of peers) if (!this.#misses.has(peer)) this.#misses.set(peer, wasDead(peer) ? missesMax : 0);
   }
 
   /** Judges the last round. `back`: peers that answer after a miss. `next`: those to send to now. */
   round(hasAnswered: (peer: IpAddress) => boolean): Record<"died" | "back" | "next", readonly IpAddress[]> {
     const [died, back, steady, silent]: [IpAddress[], IpAddress[], IpAddress[], IpAddress[]] = [[], [], [], []];
+    const isConnected = this.#sent.some(hasAnswered);
     for (const peer of this.#sent) {
       const before = this.#misses.get(peer);
       if (before === undefined) continue;
       const misses = hasAnswered(peer) ? 0 : before + 1;
+      const proven = this.#provenMisses.get(peer);
+      if (misses === 0) this.#provenMisses.set(peer, 0);
+      else if (isConnected && proven !== undefined) this.#provenMisses.set(peer, proven + 1);
       if (misses === missesMax) died.push(peer);
       if (misses < before) back.push(peer);
       this.#misses.delete(peer);

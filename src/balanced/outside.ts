@@ -9,7 +9,7 @@ import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { mainRoutes } from "../host/kernel/routing/egress-route.ts";
 import { pathTowards } from "../host/kernel/routing/route.ts";
 import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
-import { eachInSlices } from "../runtime/slices.ts";
+import { nextTurn, systemClock } from "../runtime/clock.ts";
 
 export interface NodeSettings {
   /** The node's own. */
@@ -48,6 +48,7 @@ export async function addressesInUse(
   node: NodeSettings,
   ports: readonly BalancedPort[],
   signal: AbortSignal,
+  enough: number = new Set(ports.map(({ address }) => address)).size,
 ): Promise<Set<IpAddress>> {
   const found = new Set<IpAddress>();
   if (ports.length === 0) return found;
@@ -66,6 +67,11 @@ export async function addressesInUse(
       else insiders.add(source);
     }
   };
-  await eachInSlices(streamConntrack(conntrack), take, { sliceMs: 4, signal });
+  for (const records of streamConntrack(conntrack)) {
+    take(records);
+    if (found.size >= enough) break;
+    await nextTurn(systemClock);
+    signal.throwIfAborted();
+  }
   return found;
 }

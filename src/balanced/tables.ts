@@ -11,6 +11,7 @@ import {
   renderUpdate,
   type TableObjects,
 } from "../host/dataplane/nft/table-update.ts";
+import { returnFreeMemory } from "../host/kernel/free-memory.ts";
 import { KernelError } from "../host/kernel/kernel-error.ts";
 import { viewOf } from "../host/kernel/netlink/attributes.ts";
 import { NetlinkSocket, netlinkFamily } from "../host/kernel/netlink/netlink.ts";
@@ -49,6 +50,7 @@ export class BalancedTables implements Disposable {
       this.#written.set(family, { objects: objectsOf(content), sets });
     }
     this.#watch.accept();
+    returnFreeMemory();
   }
 
   keepOnly(families: readonly AddressFamily[]): void {

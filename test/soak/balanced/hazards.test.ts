@@ -55,6 +55,25 @@ describe("the clients of a Service", () => {
     expect(await site.client.call("close", "old")).toEqual(all(2));
   });
 
+  it("keep their connections when a node returns and announces at once", async () => {
+    const dead = ({ host }: SiteNode): number =>
+      host.exec("nft", "list set ip6 baton_services dead").split(":").length - 1;
+    await until(
+      "heartbeats",
+      () => n1.host.exec("nft", "list set ip baton_services beating").match(/expires/g)?.length === 2,
+    );
+    await move(n2, n2);
+    site.router.ip("link set n1 nomaster");
+    await until("the verdicts", () => dead(n1) === 2);
+    n1.agent.pause();
+    site.router.ip("link set n1 master lan1");
+    site.announce(n1);
+    const outcome = await site.client.call("echo", "old");
+    n1.agent.resume();
+    expect(outcome).toEqual(all(2));
+    await until("the return", () => site.nodes.every((node) => dead(node) === 0));
+  });
+
   it("have a datagram that nobody serves visit each claimant once", async () => {
     site.announce(n2);
     n2.host.exec("nft", "flush table ip kube-proxy; flush table ip6 kube-proxy");
@@ -138,11 +157,11 @@ describe("the clients of a Service", () => {
     await move(n1, n2);
     {
       using _ = filter(n1.host, "input", "udp dport 7431 drop");
-      await until("the verdict", () => n2.host.exec("nft", "list set ip6 baton_services dead").includes("elements"));
+      await until("the verdict", () => n2.host.exec("nft", "list set ip6 baton_services skipped").includes("elements"));
       expect(await isDead()).toBe(true);
       expect(await site.client.call("open", "new", balanced, 2)).toEqual(all(2));
     }
-    await until("the return", () => !n2.host.exec("nft", "list set ip6 baton_services dead").includes("elements"));
+    await until("the return", () => !n2.host.exec("nft", "list set ip6 baton_services skipped").includes("elements"));
     expect(await site.client.call("echo", "old")).toEqual(all(2));
   });
 

@@ -79,6 +79,16 @@ describe("the peers", () => {
     expect(asked([address], [node(1)])).toEqual([...nodes(8).slice(1), node(1)]);
   });
 
+  it("are not skipped if all fall silent together, unless they have never answered", () => {
+    const heartbeats = new Heartbeats();
+    heartbeats.setPeers(new Set(nodes(3)), () => false);
+    const skippedAfter = (answering: readonly IpAddress[]): IpAddress[] => {
+      for (let round = 0; round < 4; round++) heartbeats.round((peer) => answering.includes(peer));
+      return [...heartbeats.skipped].sort();
+    };
+    expect([nodes(2), [], nodes(1)].map(skippedAfter)).toEqual([[node(3)], [node(3)], [node(2), node(3)]]);
+  });
+
   it("take turns for heartbeats, die after three lost ones, and return with one", () => {
     const heartbeats = new Heartbeats();
     heartbeats.setPeers(new Set(nodes(100)), () => false);

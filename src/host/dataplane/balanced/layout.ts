@@ -52,8 +52,9 @@ export interface SetLayout {
   readonly peers: readonly Peer[];
   /** The peers to ask about each address, in their order. */
   readonly claimants: ReadonlyMap<IpAddress, readonly IpAddress[]>;
-  /** The peers that return no heartbeats. */
+  /** The peers that return no heartbeats, for the guard and the next agent; those of them that the rules don't ask. */
   readonly dead: ReadonlySet<IpAddress>;
+  readonly skipped: ReadonlySet<IpAddress>;
   /** The addresses that this node claims. */
   readonly claimed: ReadonlySet<IpAddress>;
 }

@@ -113,7 +113,7 @@ function searching(scope: Scope): Chain[] {
   const mayBeNew = `meta l4proto udp ${flowSets(words, "udp").kept.lacks}`;
   const ask = [
     ...forFlows(scope, ({ refused }) => `${refused.has} ${refused.note} return`),
-    `${peer} @dead goto skip_dead`,
+    `${peer} @skipped goto skip_dead`,
     ...forFlows(scope, ({ handed, kept }) => `${handed.has} ${unanswered.lacks} ${kept.note}`),
     ...when(roomBytes !== undefined, `${mayBeNew} meta length > ${roomBytes} return`),
     `${isFlow} ${sets.probed.lacks} jump probe`,

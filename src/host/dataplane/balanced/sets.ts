@@ -27,7 +27,7 @@ const noted = {
   prompt: ["claim", tunnelAnswerMs],
   /** A second probe has left without an answer, and has started the timer `awaited`. One lost probe proves nothing. */
   missed: ["claim", timeoutOf("missed")],
-  awaited: ["claim", timeoutOf("awaited")],
+  awaited: ["claim", 1_000],
 
   undelivered: ["address", timeoutOf("undelivered")],
   delivering: ["address", timeoutOf("delivering")],
@@ -125,6 +125,7 @@ export function writtenSets({ family, addressType: ip }: FamilyWords, layout: Se
     set("claimed", ip, [...layout.claimed].filter(isOwn)),
     set("claimants", `classid . ${ip} : classid`, successors),
     set("dead", "classid", [...layout.dead].map(classOf)),
+    set("skipped", "classid", [...layout.skipped].map(classOf)),
     set("nodes", ip, [...classes.keys()].filter(isOwn)),
     set(
       "senders",
