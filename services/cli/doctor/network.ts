@@ -26,6 +26,7 @@ import { defaultMarkMask, markLayout } from "../../../src/host/dataplane/nft/mar
 import { deviceSysctlPath, readSysctl } from "../../../src/host/kernel/sysctl.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import type { CheckResult } from "./check.ts";
+import type { SavedState } from "./saved-state.ts";
 import { checkSshUnit } from "./ssh-unit.ts";
 
 const run = promisify(execFile);
@@ -72,7 +73,7 @@ export async function checkNetwork(directory: string): Promise<HostChecks> {
   }
   const marks = markLayout(services.agent?.markMask ?? defaultMarkMask) ?? { mask: defaultMarkMask, shift: 16 };
   const { gateway } = services;
-  const fabric = await (await import("./saved-fabric.ts")).savedFabric(services.agent, gateway);
+  const { fabric, addresses: served } = await (await import("./saved-state.ts")).savedState(services.agent, gateway);
   const forwards = (device: string): boolean => readSysctl(deviceSysctlPath(4, device, "forwarding")) !== "0";
   const network = readNetwork(addresses.value, routes.value, forwards);
   const isPrivate = (address: IpAddress): boolean => services.agent?.privateAddresses.includes(address) === true;
@@ -93,7 +94,7 @@ export async function checkNetwork(directory: string): Promise<HostChecks> {
             droppingChains(ruleset.value, forwarded),
             "no other program drops baton's packets",
           ),
-      ...(services.agent === undefined ? [] : judgeAgent(services.agent, network)),
+      ...(services.agent === undefined ? [] : judgeAgent(services.agent, network, served)),
       ...(services.agent?.sshTunnels ? checkSshUnit() : []),
       ...(gateway === undefined ? [] : judgeGateway(gateway, network)),
       ...(services.coordinator === undefined ? [] : judgeCoordinator(services.coordinator, network)),
@@ -118,7 +119,11 @@ function conflictResult(name: string, conflicts: readonly Conflict[], fine: stri
   return { name, state: "failed", found, next: conflicts.map(({ remedy }) => remedy).join(" ; "), fixes };
 }
 
-export function judgeAgent({ privateAddresses }: AgentConfig, network: HostNetwork): readonly CheckResult[] {
+export function judgeAgent(
+  { privateAddresses }: AgentConfig,
+  network: HostNetwork,
+  served?: SavedState["addresses"],
+): readonly CheckResult[] {
   const own = new Set([...network.devices.values()].flat());
   const missing = privateAddresses.filter((address) => !own.has(address));
   const addresses: CheckResult =
@@ -130,16 +135,24 @@ export function judgeAgent({ privateAddresses }: AgentConfig, network: HostNetwo
           found: `no device of this host has ${missing.join(", ")}`,
           next: `correct privateAddresses in the agent's configuration, or add the address: ip address add ${missing[0]}/24 dev DEVICE`,
         };
-  const route: CheckResult =
-    network.defaultDevices.length > 0
-      ? { name: "default route", state: "ok", found: `through ${network.defaultDevices.join(", ")}` }
-      : {
-          name: "default route",
-          state: "failed",
-          found: "this host has none, so its replies reach only the networks that it has a route to",
-          next: "if clients are elsewhere, name your router, or baton's gateway if you use one: ip route add default via ADDRESS",
-        };
-  return [addresses, route];
+  return [addresses, judgeDefaultRoute(network, served)];
+}
+
+/** The clients of an address that the host has itself may all be neighbours. Those of a translated address are not. */
+function judgeDefaultRoute({ defaultDevices }: HostNetwork, served: SavedState["addresses"]): CheckResult {
+  const name = "default route";
+  if (defaultDevices.length > 0) return { name, state: "ok", found: `through ${defaultDevices.join(", ")}` };
+  const next = "name your router, or baton's gateway if you use one: ip route add default via ADDRESS";
+  const translated = served?.find(({ onHost }) => onHost === undefined);
+  if (translated !== undefined)
+    return {
+      name,
+      state: "failed",
+      found: `this host has none, and the replies of ${translated.address} need it`,
+      next,
+    };
+  const found = "this host has none, so its replies reach only the networks that it has a route to";
+  return { name, state: "limited", found, next: `if clients are elsewhere, ${next}` };
 }
 
 export function judgeGateway(config: GatewayConfig, network: HostNetwork): readonly CheckResult[] {

@@ -33,10 +33,18 @@ describe("the network of an instance", () => {
     const [missing, none] = judgeAgent(
       agent("10.77.0.11", "10.77.0.12"),
       readNetwork(addresses, [], () => true),
+      [{ address: ip("203.0.113.10") }],
     );
     expect(missing).toMatchObject({ state: "failed", found: "no device of this host has 10.77.0.12" });
     expect(missing?.next).toContain("ip address add 10.77.0.12/24");
     expect(none).toMatchObject({ state: "failed", next: expect.stringContaining("ip route add default via") });
+  });
+
+  test("needs no default route while it is new, or has only addresses of its LAN", () => {
+    const onLan = { address: ip("10.77.0.100"), onHost: { hostAddress: ip("10.77.0.11") } };
+    const network = readNetwork(addresses, [], () => true);
+    for (const served of [undefined, [], [onLan]])
+      expect(judgeAgent(agent("10.77.0.11"), network, served)).toMatchObject([{ state: "ok" }, { state: "limited" }]);
   });
 });
 
