@@ -11,7 +11,7 @@ import { CommandFailed } from "./failure.ts";
 type Lists = Pick<BatonClient, "listRemaps">;
 
 /** For `read`, an address without an open remap names its newest one. */
-export type Purpose = "read" | "change";
+export type Purpose = "read" | "change" | "abort";
 
 const wholeId = /^r[0-9a-z]+-[0-9a-f]{10}$/;
 const openRemapsMax = 1_000_000;
@@ -38,10 +38,23 @@ export async function findRemap(coordinators: Lists, name: string, purpose: Purp
 function ofAddress(address: IpAddress, newestFirst: readonly Remap[], purpose: Purpose): Remap {
   const open = newestFirst.filter((remap) => !hasEnded(remap));
   const found = atMostOne(open, `${address} has ${open.length} open remaps`);
+  if (found !== undefined && purpose === "abort") refuseReturn(found, newestFirst);
   if (found !== undefined) return found;
   if (purpose === "read" && newestFirst[0] !== undefined) return newestFirst[0];
   const message = `${address} has no ${purpose === "read" ? "recent" : "open"} remap`;
   throw new CommandFailed(exitCodes.refused, message, "list the remaps:  baton remaps");
+}
+
+/** A second abort, or one after a failed check, would send the address to the target that it has just left. */
+function refuseReturn(open: Remap, newestFirst: readonly Remap[]): void {
+  const before = newestFirst.find(({ generation, phase }) => generation < open.generation && phase !== "aborted");
+  if (before?.returned === undefined || before.source !== open.target) return;
+  const message = `${open.address} has already returned to ${open.target}, because ${before.returned}`;
+  throw new CommandFailed(
+    exitCodes.refused,
+    message,
+    `to move it to ${open.source} again:  baton remaps abort ${open.id}`,
+  );
 }
 
 function atMostOne(remaps: readonly Remap[], several: string): Remap | undefined {

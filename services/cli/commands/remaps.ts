@@ -207,7 +207,7 @@ function addOrder(group: Command, host: Host, order: Order): void {
     .option("--yes", "do not ask for confirmation")
     .action(
       action(host, (name: string, options: OrderOptions) =>
-        withRemap(host.shell, options, name, "change", async (coordinators, id) => {
+        withRemap(host.shell, options, name, order.name === "abort" ? "abort" : "change", async (coordinators, id) => {
           const asks = terminal.interactive && !options.yes && !options.json;
           if (asks && !(await terminal.confirm(order.question(options), signal))) {
             terminal.note("The remap was not changed.");
@@ -272,7 +272,7 @@ function withRemap(
   return withCoordinators(shell, options, async (coordinators) => {
     const found = await findRemap(coordinators, name, purpose);
     // A question may follow, and the user must know which remap it is about.
-    if (found !== undefined && purpose === "change" && !options.json) shell.terminal.note(`Remap ${remapLabel(found)}`);
+    if (found !== undefined && purpose !== "read" && !options.json) shell.terminal.note(`Remap ${remapLabel(found)}`);
     return await body(coordinators, found?.id ?? name);
   });
 }

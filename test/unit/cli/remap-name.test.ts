@@ -44,3 +44,13 @@ it.each([
 it.each(["", " ", "rmy8a5lpb-ba28f9595a"])("%j goes to the coordinator without a look at the lists", async (name) => {
   expect(await findRemap({ listRemaps: () => expect.unreachable() }, name, "change")).toBeUndefined();
 });
+
+it("an abort by address does not undo the remap that has brought the address back", async () => {
+  const first = { ...remap("ra", 1, "completed"), source: "vm-a", target: "vm-b", generation: 2n };
+  const back = { ...remap("rb", 1, "draining"), source: "vm-b", target: "vm-a", generation: 3n };
+  const undone = { listRemaps: async () => [back, { ...first, returned: "a check failed" }] };
+  await expect(findRemap(undone, "10.0.1.1", "abort")).rejects.toThrow(/already returned to vm-a/);
+  expect(await findRemap(undone, "rb ", "abort")).toBe(back);
+  expect(await findRemap(undone, "10.0.1.1", "change")).toBe(back);
+  expect(await findRemap({ listRemaps: async () => [back, first] }, "10.0.1.1", "abort")).toBe(back);
+});
