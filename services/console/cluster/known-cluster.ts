@@ -36,6 +36,7 @@ const boardRows: { readonly [Name in Copied]: (row: ClusterRows[Name]) => Rows[N
 };
 
 const judged: readonly (keyof ClusterChange)[] = [
+  "isFirst",
   "instances",
   "gateways",
   "addresses",
@@ -57,6 +58,8 @@ export class KnownCluster {
   readonly #floating = new Map<string, FloatingAddressView>();
   /** Remaps that the leader no longer lists as open, and whose end the console has not seen. */
   readonly #missing = new Set<string>();
+  /** What a new leader has not sent yet. It holds the instances back while one of them is missing. */
+  #outdated: readonly (keyof ClusterChange)[] = [];
   #isAsking = false;
   #link: Link = {};
   #control: ControlStatus | undefined;
@@ -83,6 +86,8 @@ export class KnownCluster {
     if (counting) this.#board.note("counting", counting);
     this.#control = change.status ?? this.#control;
     this.#access = change.access ?? this.#access;
+    if (change.isFirst) this.#outdated = ["instances", "gateways", "status"];
+    this.#outdated = this.#outdated.filter((name) => !(name in change));
     for (const name of this.#unread) if (name in change) this.#unread.delete(name);
     this.#board.note("isLoaded", this.#unread.size === 0);
     if (judged.some((name) => name in change)) this.#judge();
@@ -156,7 +161,8 @@ export class KnownCluster {
     };
     const known = { control, nodes: this.isLost ? undefined : nodes, access: this.#access };
     const nowMs = this.#connection.clock.nowMs();
-    this.#board.note("status", judge({ ...known, nowMs, isPartial: false, natsUpgradeAdvice }));
+    const judgement = judge({ ...known, nowMs, isPartial: false, natsUpgradeAdvice });
+    this.#board.note("status", judgement.health === "healthy" && this.#outdated.length > 0 ? null : judgement);
   }
 }
 

@@ -85,7 +85,8 @@ export interface Notes {
   /** The words that may follow `baton` on the command line. */
   readonly commands: readonly string[];
   readonly link: Link;
-  readonly status: Judgement;
+  /** Null while only the facts of a former leader say that the cluster is healthy. */
+  readonly status: Judgement | null;
   /** Why NATS can't be read; empty if it can. */
   readonly eventsFault: string;
   /** Whether the table `connections` is exact. */

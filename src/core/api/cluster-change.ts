@@ -64,6 +64,8 @@ export interface ClusterAccess {
 
 /** What is absent has not changed. */
 export interface ClusterChange extends TableChanges {
+  /** The watch has begun anew, perhaps at another leader. What came before may be outdated until it comes again. */
+  readonly isFirst?: true;
   /** Whether the table `connections` is exact. */
   readonly counting?: (typeof countings)[number];
   readonly status?: ControlStatus;

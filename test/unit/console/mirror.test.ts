@@ -51,3 +51,28 @@ it("the console watches without polls, learns what it has missed between two lea
   await using _older = await serveCluster(endpoint);
   await soon(() => shown().slice(0, 2)).toEqual([true, expect.stringContaining("vm-a")]);
 });
+
+it("the console does not call a cluster healthy while a new leader holds the instances back", async () => {
+  using directory = socketDirectory();
+  const endpoint = directory.endpoint("leader");
+  await using mirror = new ConsoleMirror([endpoint]);
+  const service = { name: "c1", address: "10.77.0.21", state: "ready", version: "1" } as const;
+  const status = {
+    ...{ coordinator: "c1", leader: "c1", storeTrouble: "", authorityExpiresAtMs: 0 },
+    ...{ natsServers: [], shards: [{ shards: 1, assigned: ["c1"], serving: ["c1"] }] },
+    streams: [{ name: "store", wanted: 1, current: ["c1"], behind: [] }],
+    services: (["coordinator", "tracker"] as const).map((role) => ({ ...service, role })),
+  };
+  const common = { status, gateways: wholeTable([]), remaps: wholeTable([]) };
+  const instances = wholeTable([instance("x")]);
+  const shown = () => [mirror.shown.notes.counting, mirror.shown.notes.status?.health];
+  {
+    await using _first = await serveLeader(endpoint, { ...common, instances, counting: "complete" });
+    await soon(shown).toEqual(["complete", "healthy"]);
+  }
+  const state: ClusterChange = { ...common, counting: "incomplete" };
+  await using _second = await serveLeader(endpoint, state);
+  await soon(shown).toEqual(["incomplete", undefined]);
+  Object.assign(state, { instances });
+  await soon(shown).toEqual(["incomplete", "healthy"]);
+});

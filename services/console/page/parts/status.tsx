@@ -12,7 +12,7 @@ const severityTones: Readonly<Record<Severity, Tone>> = { failure: "bad", warnin
 
 export function HealthBadge(): JSX.Element | null {
   const { notes, stream, isLive } = useCluster();
-  if (notes.status === undefined || stream !== "open") return null;
+  if (!notes.status || stream !== "open") return null;
   if (notes.status.health === "healthy" && !isLive) return null;
   return <Badge tone={healthTones[notes.status.health]}>{notes.status.health}</Badge>;
 }

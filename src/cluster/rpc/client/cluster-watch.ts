@@ -29,10 +29,14 @@ export async function* watchCluster(calls: LeaderCalls, options?: CallOptions): 
 /** Drops a change whose stream breaks before its last message. */
 async function* joinedChanges(calls: LeaderCalls, options: CallOptions): Changes {
   const parts: Message[] = [];
+  let isFirst = false;
   const terms = { ...options, resumable: true, hasHeartbeats: true };
   for await (const message of calls.stream(WatchServiceClient, "watchCluster", {}, terms)) {
-    if (message.first) parts.length = 0;
+    if (message.first) [parts.length, isFirst] = [0, true];
     else if (parts.push(message) > partsMax) throw new Error(`a change has more than ${partsMax} messages`);
-    else if (!message.more) yield valid(changeFromProto(parts.splice(0)));
+    else if (!message.more) {
+      yield { ...valid(changeFromProto(parts.splice(0))), ...(isFirst && { isFirst }) };
+      isFirst = false;
+    }
   }
 }

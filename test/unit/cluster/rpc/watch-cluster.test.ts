@@ -66,11 +66,11 @@ describe("a watch of the cluster (E18)", () => {
   it("sends the state, then only what differs, and reads the cluster once for all and only while somebody watches", async () => {
     const calls = connect(await serve([leader()]));
     const [early, late] = [watchCluster(calls), watchCluster(calls)];
-    expect(await next(early)).toEqual({ gateways: wholeTable([gateway("a")]) });
+    expect(await next(early)).toMatchObject({ gateways: wholeTable([gateway("a")]) });
     due.push({ gateways: wholeTable([gateway("a"), gateway("b")]) }, { gateways: wholeTable([gateway("b")]) });
     expect(await next(early)).toEqual({ gateways: { isWhole: false, rows: [gateway("b")], removed: [] } });
     expect(await next(early)).toEqual({ gateways: { isWhole: false, rows: [], removed: ["a"] } });
-    expect(await next(late)).toEqual({ gateways: wholeTable([gateway("b")]) });
+    expect(await next(late)).toEqual({ isFirst: true, gateways: wholeTable([gateway("b")]) });
     await early.return();
     expect((await late.next()).value).toEqual({});
     await late.return();
@@ -112,7 +112,7 @@ describe("a watch of the cluster (E18)", () => {
       watchCluster(connect(await serve([[WatchServiceService, { watchCluster: resigning }]]))),
       ({ gateways }) => gateways,
     );
-    expect(copy.changes.flatMap(Object.keys)).toEqual(["gateways"]);
+    expect(copy.changes.flatMap(Object.keys).sort()).toEqual(["gateways", "isFirst"]);
   });
 
   it("finds the leader through a follower that lacks the call, and fails at a leader that does", async () => {
