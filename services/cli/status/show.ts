@@ -1,8 +1,9 @@
 /** `baton status`: finds the cluster, or else this host's floating addresses, and prints the judgement. */
+import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
 import type { Finding } from "../../../src/core/status/findings.ts";
 import { type Health, judge } from "../../../src/core/status/judge.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { explainFailure } from "../failure.ts";
+import { CommandFailed, explainFailure } from "../failure.ts";
 import { hostKind } from "../host-kind.ts";
 import { hostSettings } from "../host-settings.ts";
 import { actAsMember } from "../members/host-identity.ts";
@@ -39,7 +40,9 @@ export async function showStatus(shell: Shell, options: StatusOptions): Promise<
       return await (await import("./floating.ts")).showFloating(shell, options);
     const endpoints = fallback.length > 0 ? fallback : await usableEndpoints(shell, options);
     await using _learning = own.length > 0 ? await learnEndpoints(endpoints) : undefined;
-    const facts = await gatherFacts(shell, endpoints);
+    const facts = await gatherFacts(shell, endpoints).catch((error: unknown) => {
+      throw ofHost.length > 0 ? withUpgradeAdvice(error) : error;
+    });
     const judgement = judge(facts);
     if (options.json) terminal.json(statusJson(judgement, facts));
     else terminal.lines(statusLines(judgement, facts, terminal.style().width));
@@ -51,6 +54,19 @@ export async function showStatus(shell: Shell, options: StatusOptions): Promise<
     if (!signal.aborted) await showUnknown(shell, options, error);
     throw error;
   }
+}
+
+/** Coordinators of 0.3.0 refuse the roles of nodes. Only the message tells that from a revoked certificate. */
+function withUpgradeAdvice(error: unknown): unknown {
+  const isOfRole =
+    error instanceof CallFailed && error.code === "ACCESS_DENIED" && / has the role /.test(error.received.message);
+  if (!isOfRole) return error;
+  const message = "the coordinator's version shows the status only to people and control hosts";
+  return new CommandFailed(
+    exitCodes.refused,
+    message,
+    "run  baton status  on a control host, or upgrade the coordinators",
+  );
 }
 
 /** A monitor reads standard output also when nothing is known. */

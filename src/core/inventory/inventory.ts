@@ -180,7 +180,7 @@ function edgeFault(
   if (tunnel === true) return "the gateways find the right channel by themselves: omit --tunnel, or name another edge";
   if (publicPrefixes.some((prefix) => prefixContains(prefix, address))) return undefined;
   return publicPrefixes.length === 0
-    ? `this cluster has no public prefixes for gateways: name what brings the packets of ${address}, as in --edge lan`
+    ? `say how packets reach ${address}: add --edge lan on a LAN, --edge routed with BGP, or --edge with the name of a driver`
     : `address ${address} is in none of the public prefixes: use another address, or add its prefix to publicPrefixes of the coordinators and gateways. If it does not pass the gateways, name its edge, as in --edge lan`;
 }
 

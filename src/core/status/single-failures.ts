@@ -43,7 +43,7 @@ export function singleFailuresOf(facts: Facts, layout: Layout): readonly SingleF
 export function effectText({ stops, lostAddresses }: Pick<SingleFailure, "stops" | "lostAddresses">): string {
   if (stops === "packets") return "all packets stop";
   if (lostAddresses === undefined) return "remaps stop, and packets still flow";
-  return `remaps stop, and clients lose ${listed(lostAddresses)}, which no standby can take over without a leader`;
+  return `remaps stop, and clients lose ${listed(lostAddresses)}, which no standby is ready to take over by itself`;
 }
 
 function instancesOn(

@@ -1,7 +1,13 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { callAccess } from "../../../src/cluster/authority/call-access.ts";
+import { InventoryServiceService } from "../../../src/cluster/gen/baton/v1/inventory.ts";
+import { RemapServiceService } from "../../../src/cluster/gen/baton/v1/remap.ts";
+import { StatusServiceService } from "../../../src/cluster/gen/baton/v1/status.ts";
+import { type Service, serveGrpc } from "../../../src/cluster/rpc/server/server.ts";
+import { testAuthority, testIdentity } from "../../support/identities.ts";
 import { socketDirectory } from "../cluster/rpc/fake-remaps.ts";
 import { baton } from "./baton.ts";
 import { serveCluster } from "./fake-cluster.ts";
@@ -55,6 +61,30 @@ describe("a command that knows no coordinator", () => {
     });
     await using _cluster = await serveCluster(endpoint);
     expect((await baton(["status"], env)).out).toMatch(/agents +1 of 1/);
+  });
+
+  it("says what the host knows, and what to do, if a coordinator refuses an agent as 0.3.0 does", async () => {
+    const present = { ...callAccess };
+    onTestFinished(() => void Object.assign(callAccess, present));
+    for (const call of Object.keys(present).filter((name) => /(GetStatus|List(Remaps|Instances|Gateways))$/.test(name)))
+      Object.assign(callAccess, { [call]: present["baton.v1.RemapService/GetRemap"] });
+    const authority = await testAuthority();
+    await using server = await serveGrpc({
+      endpoints: ["127.0.0.1:0"],
+      services: [StatusServiceService, InventoryServiceService, RemapServiceService].map((one): Service => [one, {}]),
+      identity: await testIdentity(authority, { role: "coordinator", name: "c1" }),
+      signal: new AbortController().signal,
+    });
+    const [identity, coordinators] = [join(directory, "agent.json"), server.endpoints];
+    const { content } = await testIdentity(authority, { role: "agent", name: "vm-b" });
+    writeFileSync(identity, JSON.stringify({ ...content, coordinators }), { mode: 0o600 });
+    writeFileSync(join(directory, "agent.yaml"), JSON.stringify({ name: "vm-b", identity, coordinators }));
+    const { code, out, err } = await baton(["status", "--json"], { BATON_DIRECTORY: directory });
+    expect(err).toMatch(/^next: .*on a control host, or upgrade the coordinators$/m);
+    expect([code, JSON.parse(out)]).toMatchObject([
+      3,
+      { health: "unknown", host: { services: [{ role: "agent", name: "vm-b" }] } },
+    ]);
   });
 
   it.each([

@@ -116,6 +116,8 @@ export function wasNeverSent(error: ReceivedError): boolean {
 export function causeOf(error: ReceivedError): string {
   const name = /Name resolution failed for target (?:dns:)?(?:\/*)(.+?):\d+/.exec(error.message)?.[1];
   if (name !== undefined) return `the host name ${name} can't be resolved`;
+  const seconds = /^Deadline exceeded after ([\d.]+)s/.exec(error.message)?.[1];
+  if (seconds !== undefined) return `no answer within ${Number(Number(seconds).toPrecision(2))} s`;
   return /Last error: (?:Error: )?(.+?)\.? Resolution note:/.exec(error.message)?.[1] ?? error.message;
 }
 

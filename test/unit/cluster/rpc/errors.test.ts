@@ -56,6 +56,11 @@ describe("an error on the wire", () => {
     expect(isUnreachable(fromServiceError(plain(status.INTERNAL, "bug")))).toBe(false);
   });
 
+  it("of an expired deadline names only the time", () => {
+    const text = "Deadline exceeded after 6.002s,name resolution: 0.001s,Waiting for LB pick";
+    expect(causeOf(fromServiceError(plain(status.DEADLINE_EXCEEDED, text)))).toBe("no answer within 6 s");
+  });
+
   it("of a call that was never sent has the cause without the text of grpc-js", () => {
     const received = fromServiceError(
       plain(status.UNAVAILABLE, "No connection established. Last error: Error: connect ENOENT /x. Resolution note: "),
