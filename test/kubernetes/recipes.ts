@@ -15,13 +15,29 @@ function daemonSet(name: string, spec: object): object {
   };
 }
 
-/** Its pods only wait. speakers.ts acts for them. */
-export const kubeVip: object = daemonSet("kube-vip", {
-  ...parse(documented("nodeAffinity")),
+/** speakers.ts acts for such pods. */
+const idlePod = {
   hostNetwork: true,
   terminationGracePeriodSeconds: 1,
-  containers: [{ name: "kube-vip", image: "pause", imagePullPolicy: "Never" }],
+  containers: [{ name: "speaker", image: "pause", imagePullPolicy: "Never" }],
+};
+
+export const kubeVip: object = daemonSet("kube-vip", {
+  ...parse(documented("nodeAffinity")),
+  ...idlePod,
 });
+
+/** The pod of a speaker on n1, which waits for the agent. */
+export const waitingSpeaker: object = {
+  apiVersion: "v1",
+  kind: "Pod",
+  metadata: { name: "speaker", labels: { app: "speaker" } },
+  spec: {
+    ...parse(documented("initContainers").replace("IMAGE", "baton\n    imagePullPolicy: Never")),
+    ...idlePod,
+    nodeName: "n1",
+  },
+};
 
 /** A node with this label gets no pod of the ingress. */
 export const noIngressLabel = "no-ingress";

@@ -7,7 +7,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "baton keeps no connections on {{ $labels.node }}"
-          description: "The events of the Services name the cause."
+          description: "It needs kube-proxy in iptables or nftables mode."
       - alert: BatonApiUnreachable
         expr: baton_kubernetes_api_up == 0
         for: 10m
@@ -21,4 +21,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} gets no answer from {{ $labels.peer }}"
-          description: "A move of {{ $labels.address }} may break connections. Check that the firewalls allow the tunnel's UDP port."
+          description: "A move of {{ $labels.address }} may break connections. Check that the firewalls allow the tunnel's UDP port. If the node is gone for good, delete its Lease in baton's namespace."

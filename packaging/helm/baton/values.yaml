@@ -7,18 +7,21 @@ imagePullSecrets: []
 services: all
 # The devices at which outside clients arrive. By default the agent finds them.
 devices: []
-# UDP. The nodes' firewalls must allow it between nodes.
+# UDP. The nodes' firewalls must allow it between nodes. A change breaks the connections that nodes pass on at that time.
 tunnelPort: 7431
 # TCP, for probes and metrics.
 adminPort: 7432
 logLevel: info
 
-# Agents and guards must run on every node that may announce an address.
+# Agents and guards must run on every node that may announce an address. A node that no longer matches keeps its rules until it
+# reboots, so uninstall the chart before you narrow this.
 nodeSelector:
   kubernetes.io/os: linux
 
 agent:
   priorityClassName: system-node-critical
+  # Agents that an upgrade replaces at once. Those of dead nodes count.
+  maxUnavailable: 34%
   podAnnotations: {}
   tolerations:
     - operator: Exists
@@ -27,7 +30,7 @@ agent:
 
 # A guard makes `kubectl drain` wait for the connections of its node.
 guard:
-  # The number of nodes, or 0 for no guards.
+  # The number of nodes, or 0 for no guards. Uncordon all nodes before you return to 0, because guards remove the labels.
   replicas: 0
   drainTimeoutSeconds: 300
   # Also for the Job that uninstalls. Each needs a key, because a guard must stay off a cordoned node.

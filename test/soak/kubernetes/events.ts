@@ -11,7 +11,7 @@ import { type Flow, isUdp, lifeMs, Traffic } from "../../kubernetes/traffic.ts";
 
 export interface Outcome {
   readonly flows: readonly Flow[];
-  /** Whether nothing could keep the flow, as when its pod has ended. */
+  /** Whether baton does not promise to keep the flow, as when its pod has ended, or UDP in a rollout. */
   readonly isDoomed?: (flow: Flow) => boolean;
 }
 
@@ -60,9 +60,10 @@ export async function insideClients(site: Site, place: "pods" | "nodes"): Promis
   );
   await restartSpeakers(site, () => Promise.all(clients.map((traffic) => traffic.flow())));
   const byNode = await Promise.all(clients.map((traffic) => traffic.finish()));
-  // kube-vip's leader connects from the address that it then loses.
-  const ofLeader = place === "nodes" ? (byNode[0] ?? []) : [];
-  return { flows: byNode.flat(), isDoomed: (flow) => flow.service.announcer === "kube-vip" && ofLeader.includes(flow) };
+  // kube-vip's leader connects from the address that it then loses. The next leader's UDP flows change their source to it.
+  const isDoomed = (flow: Flow) =>
+    place === "nodes" && flow.service.announcer === "kube-vip" && (isUdp(flow) || byNode[0]?.includes(flow) === true);
+  return { flows: byNode.flat(), isDoomed };
 }
 
 async function untilWithdrawn(site: Site, pod: Pod): Promise<void> {
@@ -107,7 +108,7 @@ export async function rollout(site: Site): Promise<Outcome> {
   }
   await site.untilProxied(nodeNames.length);
   await traffic.flow();
-  return { flows: await traffic.finish(), isDoomed: (flow) => isUdp(flow) && old.includes(flow.pod) };
+  return { flows: await traffic.finish(), isDoomed: (flow) => isUdp(flow) && (flow.service.policy === "Local" || old.includes(flow.pod)) };
 }
 
 /** The pods stay ready until they end. Kubernetes would choose the order by chance, and the order decides how much breaks. */
@@ -127,7 +128,7 @@ export async function rolloutOfReadyPods(site: Site, order: readonly NodeName[])
   }
   await traffic.flow();
   const isDoomed = (flow: Flow) =>
-    ends.some(
+    isUdp(flow) || ends.some(
       ({ pod, fromMs, toMs }) => [pod, ""].includes(flow.pod) && flow.endedAtMs > fromMs && flow.openedAtMs < toMs,
     );
   return { flows: await traffic.finish(), isDoomed };

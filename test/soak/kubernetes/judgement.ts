@@ -7,7 +7,7 @@ const measures: Readonly<Record<string, readonly [(flow: Flow) => boolean, (flow
   tcp: [(flow) => !isUdp(flow) && flow.kind !== "new", isBroken],
   udp: [({ kind }) => kind === "udp", isBroken],
   new: [({ kind, pod }) => kind === "new" && pod !== "", isBroken],
-  "new udp": [({ kind }) => kind === "new udp", isBroken],
+  "new udp": [({ kind, pod }) => kind === "new udp" && pod !== "", isBroken],
   hung: [(flow) => !isUdp(flow), ({ failure = "" }) => /no FIN|did not answer/.test(failure)],
 };
 

@@ -5,12 +5,12 @@ import { expect, it } from "vitest";
 import { Client } from "../../../services/lab/traffic/driver.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { eventually } from "../../kubernetes/cluster.ts";
-import { documented } from "../../kubernetes/recipes.ts";
-import { named, type Service, withPolicy } from "../../kubernetes/services.ts";
+import { documented, waitingSpeaker } from "../../kubernetes/recipes.ts";
+import { named, type Service, services, withPolicy } from "../../kubernetes/services.ts";
 import type { Site } from "../../kubernetes/site.ts";
 import { excludeLabel } from "../../kubernetes/speakers.ts";
 import { failures, isBroken, Traffic } from "../../kubernetes/traffic.ts";
-import { drain } from "./events.ts";
+import { drain, killAgents } from "./events.ts";
 
 const drainTimeoutSeconds = 8;
 const [service, other] = [named("layer2-local"), named("kube-vip-local")];
@@ -21,7 +21,7 @@ function untilEvent({ view }: Site, wanted: string): Promise<void> {
 
 function untilTaken({ cluster }: Site, { addresses: [address] }: Service, isTaken: boolean): Promise<void> {
   return eventually(`the agents have ${isTaken ? "taken" : "left out"} ${address}`, async () => {
-    const tables = await cluster.onAll("nft list table ip baton_services || true");
+    const tables = await cluster.onAll("nft list set ip baton_services ports");
     return tables.every((table) => table.includes(`${address} . tcp`) === isTaken);
   });
 }
@@ -42,6 +42,24 @@ export function testOperations(site: () => Site, kernelsBefore: () => readonly s
       (await client.report()).kinds.every(({ bytes }, index) => bytes > (before[index]?.bytes ?? 0) + 400_000),
     );
     for (const group of service.addresses) expect(await client.close(group)).toMatchObject([{ states: { closed: 1 } }]);
+  });
+
+  it("a node that starts without rules breaks nothing if its speaker waits by the recipe", async () => {
+    const { cluster, speakers, view } = site();
+    await site().settle();
+    await speakers.runOn("n2");
+    await using traffic = new Traffic(cluster.networkOf("client"), services);
+    await traffic.open(2);
+    await site().untilClaimed(services);
+    await using _speaker = cluster.later("kubectl delete pod speaker --ignore-not-found");
+    await using stopped = new AsyncDisposableStack();
+    stopped.use(await killAgents(site()));
+    await cluster.on("n1", "for ip in ip ip6; do nft delete table $ip baton_services; done; ip link delete baton-services");
+    await cluster.apply([waitingSpeaker]);
+    const started = eventually("the speaker runs", () => view.readyPod("speaker", "n1") !== undefined);
+    await Promise.all([stopped.disposeAsync(), started.then(() => speakers.runOn("n1"))]);
+    await traffic.flow();
+    expect(failures(await traffic.finish())).toEqual([]);
   });
 
   it("an annotation leaves a Service out", async () => {
@@ -97,11 +115,15 @@ export function testOperations(site: () => Site, kernelsBefore: () => readonly s
   it("a new install takes only annotated Services if asked to, and changes no node without kube-proxy", async () => {
     const { cluster } = site();
     await cluster.on("n3", "kill -KILL $(cat /run/kube-proxy.pid); nft flush ruleset");
-    const [, , before] = await site().kernels();
+    // Any other proxy would lead to the API server, too.
+    await cluster.on("n3", "iptables -t nat -A OUTPUT -p tcp -d 10.96.0.1 -j DNAT --to 10.0.1.1:6443");
+    // kubelet creates the tables of iptables again.
+    const kernel = async () => (await site().kernels())[2]?.replaceAll(/\ntable ip6? (?:filter|mangle|nat)/g, "");
+    const before = await kernel();
     await cluster.sh(`kubectl annotate service ${service.name} baton/keep-connections=true`);
     await site().install("--set services=annotated");
     await untilEvent(site(), "UnsupportedProxy");
-    expect((await site().kernels())[2]).toBe(before);
+    expect(await kernel()).toBe(before);
     const table = await cluster.on("n1", "nft list table ip baton_services");
     expect([service, other].map(({ addresses: [address = ""] }) => table.includes(address))).toEqual([true, false]);
   });

@@ -4,7 +4,7 @@ import type { ProxyMode } from "../../kubernetes/cluster.ts";
 import { useSite } from "../../kubernetes/fixture.ts";
 import type { Service } from "../../kubernetes/services.ts";
 import type { Site } from "../../kubernetes/site.ts";
-import { failures, isBroken } from "../../kubernetes/traffic.ts";
+import { failures, isBroken, isUdp } from "../../kubernetes/traffic.ts";
 import * as events from "./events.ts";
 import { brokenNeedlessly, figures, worseThan } from "./judgement.ts";
 import { testOperations } from "./operations.ts";
@@ -18,7 +18,9 @@ interface Row {
 }
 
 const udpTimeout = "net.netfilter.nf_conntrack_udp_timeout";
+const reversed = "ready pods in reverse order";
 
+/** The last row kills the API server. Some parts of Kubernetes then take a minute to connect again. */
 const rows: Readonly<Record<string, Row>> = {
   "speakers restart": { run: events.speakersRestart, harms: () => true },
   "pods are the clients": { run: (site) => events.insideClients(site, "pods") },
@@ -27,6 +29,7 @@ const rows: Readonly<Record<string, Row>> = {
   "a pod is gone": { run: (site) => events.podLeaves(site, "gone") },
   "a rollout by the recipe": { run: events.rollout, harms: ({ policy }) => policy === "Local" },
   "a rollout of ready pods": { run: (site) => events.rolloutOfReadyPods(site, ["n1", "n2", "n3"]) },
+  [reversed]: { run: (site) => events.rolloutOfReadyPods(site, ["n3", "n2", "n1"]) },
   "a drain with the policy Cluster": {
     run: (site) => events.drainAndReboot(site, "Cluster"),
     harms: ({ announcer }) => announcer === "layer2",
@@ -76,17 +79,12 @@ export function testTrial(mode: ProxyMode): void {
       }
     });
 
-    it("a rollout of ready pods hits kube-vip's leader once or twice, depending on its order", async () => {
-      const hits = ({ flows }: events.Outcome) =>
-        new Set(
-          flows
-            .filter((flow) => flow.service.announcer === "kube-vip" && isBroken(flow))
-            .flatMap(({ pod }) => pod || []),
-        ).size;
-      const reversed = await measure("ready pods in reverse", (own) =>
-        events.rolloutOfReadyPods(own, ["n3", "n2", "n1"]),
-      );
-      expect([hits(reversed), hits(controlOf("a rollout of ready pods"))]).toEqual([1, 2]);
+    it("a rollout of ready pods hits kube-vip's leader once or twice, depending on its order", () => {
+      const hits = ({ flows }: events.Outcome) => {
+        const broken = flows.filter((flow) => flow.service.announcer === "kube-vip" && !isUdp(flow) && isBroken(flow));
+        return new Set(broken.flatMap(({ pod }) => pod || [])).size;
+      };
+      expect([hits(controlOf(reversed)), hits(controlOf("a rollout of ready pods"))]).toEqual([1, 2]);
     });
   });
 
@@ -97,7 +95,8 @@ export function testTrial(mode: ProxyMode): void {
       await site().install();
     });
 
-    it.each(Object.entries(rows))("%s: only doomed flows break, and no more than in the control", async (name, row) => {
+    const compared = Object.entries(rows).filter(([name]) => name !== reversed);
+    it.each(compared)("%s: only doomed flows break, and no more than in the control", async (name, row) => {
       const outcome = await measure(name, row.run);
       expect(failures(brokenNeedlessly(outcome))).toEqual([]);
       expect(worseThan(outcome, controlOf(row.control ?? name))).toEqual([]);

@@ -24,7 +24,7 @@ spec:
     matchLabels: {{- include "baton.selector" $agent | nindent 6 }}
   # A node has one agent at a time. Its kernel keeps the connections in between.
   updateStrategy:
-    rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
+    rollingUpdate: { maxSurge: 0, maxUnavailable: {{ .Values.agent.maxUnavailable }} }
   template:
     metadata:
       labels: {{- include "baton.selector" $agent | nindent 8 }}

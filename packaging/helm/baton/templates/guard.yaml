@@ -8,8 +8,9 @@ spec:
   replicas: {{ .Values.guard.replicas }}
   selector:
     matchLabels: {{- include "baton.selector" $guard | nindent 6 }}
-  # A rolling update would stall while a guard waits for a cordoned node.
-  strategy: { type: Recreate }
+  # No guard's update waits for the guard of a cordoned node.
+  strategy:
+    rollingUpdate: { maxSurge: 0, maxUnavailable: 100% }
   template:
     metadata:
       labels: {{- include "baton.selector" $guard | nindent 8 }}
