@@ -75,8 +75,9 @@ export class BalancedNode implements Disposable {
     const answered = this.tables.peerIds("beating", performance.now() - this.#beatMs + clockSlackMs);
     const { skipped } = this.heartbeats;
     const { died, back, next } = this.heartbeats.round((peer) => answered.has(idOf(peer)));
-    // The kernel would otherwise skip the peer for the first packet of the next move.
-    if (back.length > 0) this.tables.flush("unanswered", "missed");
+    // The kernel would otherwise skip the peer for the first packet of the next move. One may also have returned while no
+    // agent ran.
+    if (back.length > 0 || this.#beatMs === 0) this.tables.flush("unanswered", "missed");
     const isKeeping = this.tables.elements("keeping").length > 0;
     const hasVerdict = died.length + back.length > 0 || skipped.size !== this.heartbeats.skipped.size;
     if (hasVerdict || isKeeping !== this.#isKeeping || this.tables.isDamaged()) this.#isStale = true;
