@@ -1,22 +1,21 @@
 /** What the agent for floating addresses and its rules cost, beside the same hosts without baton. */
-import { readFileSync } from "node:fs";
 import { sleep } from "../../src/runtime/retry.ts";
 import { Actor } from "../system/kernel/actor.ts";
 import { type LoadName, loads } from "./cost/loads.ts";
+import { formatMemory, type Memory, memoryOf } from "./cost/memory.ts";
 import { Meter } from "./cost/meter.ts";
-import { processorNsOf } from "./cost/process-time.ts";
 import { type Cost, formatQuartiles } from "./cost/rounds.ts";
-import { Installation } from "./floating/installation.ts";
+import type { Installation } from "./floating/installation.ts";
 import type { ResetCalls } from "./floating/resets.script.ts";
 import { floatingAddress, Segment } from "./floating/segment.ts";
 import { type Spread, spread } from "./ratio.ts";
 
-export const floatingDefaults = { rounds: 301, seconds: 20, deaths: 3 } as const;
+export { type Memory, memoryOf };
+
+export const floatingDefaults = { rounds: 301, deaths: 3 } as const;
 
 interface FloatingOptions {
   readonly rounds: number;
-  /** How long the idle agent is watched. */
-  readonly seconds: number;
   readonly deaths: number;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
@@ -29,22 +28,17 @@ interface Row {
   readonly control: Cost;
 }
 
-export interface Memory {
-  readonly residentBytes: number;
-  /** The part that is not read from files, such as the program of Node.js. */
-  readonly anonymousBytes: number;
-  readonly peakBytes: number;
-}
-
-export interface FloatingResult {
-  readonly bench: "floating";
+export interface Packets {
   readonly atRest: readonly Row[];
   /** With `--keep planned`, and no drain. */
-  readonly planned: { readonly atRest: readonly Row[]; readonly processorShare: number };
+  readonly planned: readonly Row[];
   readonly handedOn: readonly Row[];
-  readonly idle: Memory & { readonly processorShare: number };
   /** The first host's agent after all loads, when it counts the flows that it has left. */
   readonly draining: Memory;
+}
+
+export interface FloatingResult extends Packets {
+  readonly bench: "floating";
   readonly resetMs: Spread;
 }
 
@@ -52,20 +46,17 @@ const handedLoads: readonly LoadName[] = ["udpIn", "tcpEcho", "tcpIn"];
 /** Connections of a host that dies. They open one after the other, so that their timers differ. */
 const dying = { connections: 20, apartMs: 50 } as const;
 
-export async function benchFloating(options: FloatingOptions): Promise<FloatingResult> {
-  options.say("compiling the package");
-  using installation = new Installation();
-  installation.build();
-  const costs = await measureCosts(installation, options);
+export async function benchFloating(installation: Installation, options: FloatingOptions): Promise<FloatingResult> {
+  const costs = await measurePackets(installation, options);
   const resetsMs: number[] = [];
   for (let death = 0; death < options.deaths; death++) resetsMs.push(...(await measureResets(installation, options)));
   return { bench: "floating", ...costs, resetMs: spread(resetsMs) };
 }
 
-async function measureCosts(
+export async function measurePackets(
   installation: Installation,
-  { rounds, seconds, say, signal }: FloatingOptions,
-): Promise<Omit<FloatingResult, "bench" | "resetMs">> {
+  { rounds, say, signal }: FloatingOptions,
+): Promise<Packets> {
   await using plain = new Segment("plain");
   await using control = new Segment("control");
   await using baton = new Segment("baton");
@@ -94,26 +85,15 @@ async function measureCosts(
   };
   const atRest = await measure(Object.keys(loads) as LoadName[], "at the holder");
 
-  say("the idle agent");
-  const pid = baton.agentPid("first");
-  const shareOf = async (agent: number): Promise<number> => {
-    const beforeNs = processorNsOf(agent);
-    await sleep(seconds * 1_000, signal);
-    return (processorNsOf(agent) - beforeNs) / (seconds * 1e9);
-  };
-  const [processorShare, plannedShare] = await Promise.all([shareOf(pid), shareOf(planned.agentPid("first"))]);
-  const idle = { ...memoryOf(pid), processorShare };
-
   baton.moveToSecond();
   for (const segment of [plain, control, planned]) segment.routeThroughSecond();
   await baton.untilPeerIs("busy", "second", installation, signal);
   const handedOn = await measure(handedLoads, "handed on");
   return {
     atRest,
-    planned: { atRest: atRest.map((row) => ({ ...row, baton: row.planned })), processorShare: plannedShare },
+    planned: atRest.map((row) => ({ ...row, baton: row.planned })),
     handedOn,
-    idle,
-    draining: memoryOf(pid),
+    draining: memoryOf(baton.agentPid("first")),
   };
 }
 
@@ -140,13 +120,7 @@ async function measureResets(installation: Installation, { say, signal }: Floati
   return (await client.call("resets")).map((atMs) => atMs - diedAtMs);
 }
 
-export function memoryOf(pid: number): Memory {
-  const status = readFileSync(`/proc/${pid}/status`, "utf8");
-  const bytes = (field: string): number => Number(new RegExp(`^${field}:\\s*(\\d+)`, "m").exec(status)?.[1]) * 1_024;
-  return { residentBytes: bytes("VmRSS"), anonymousBytes: bytes("RssAnon"), peakBytes: bytes("VmHWM") };
-}
-
-export function floatingTable({ atRest, planned, handedOn, idle, draining, resetMs }: FloatingResult): string {
+export function packetsTable({ atRest, planned, handedOn, draining }: Packets): string {
   const line = (title: string, ...cells: readonly string[]): string =>
     title.padEnd(40) + cells.map((cell) => cell.padStart(22)).join("");
   const costs = (title: string, rows: readonly Row[]): string[] => [
@@ -160,18 +134,18 @@ export function floatingTable({ atRest, planned, handedOn, idle, draining, reset
     ),
     "",
   ];
-  const memory = (title: string, { residentBytes, anonymousBytes, peakBytes }: Memory): string =>
-    line(title, ...[residentBytes, anonymousBytes, peakBytes].map((bytes) => `${(bytes / 1e6).toFixed(1)} MB`));
-  const inSeconds = (timeMs: number): string => `${(timeMs / 1_000).toFixed(1)} s`;
   return [
     ...costs("at the holder", atRest),
-    ...costs("at the holder, with --keep planned", planned.atRest),
+    ...costs("at the holder, with --keep planned", planned),
     ...costs("handed on, beside plain routing", handedOn),
-    line("memory of the agent", "resident", "of that anonymous", "peak"),
-    memory("  idle", idle),
-    memory("  draining", draining),
-    "",
-    `The idle agent uses ${(idle.processorShare * 100).toFixed(2)} % of a processor, and ${(planned.processorShare * 100).toFixed(2)} % with --keep planned.`,
+    `The draining agent takes ${formatMemory(draining.residentBytes)}.`,
+  ].join("\n");
+}
+
+export function floatingTable({ resetMs, ...packets }: FloatingResult): string {
+  const inSeconds = (timeMs: number): string => `${(timeMs / 1_000).toFixed(1)} s`;
+  return [
+    packetsTable(packets),
     `Clients of a dead peer get resets after ${inSeconds(resetMs.min)} to ${inSeconds(resetMs.max)}, median ${inSeconds(resetMs.median)}.`,
   ].join("\n");
 }

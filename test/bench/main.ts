@@ -1,17 +1,20 @@
 /** `npm run bench -- NAME [--json]`: benchmarks on this machine. */
 
 import { parseArgs } from "node:util";
+import { alternativesDefaults, alternativesTable, benchAlternatives } from "./alternatives.ts";
 import { armDefaults, armTable, benchArm } from "./arm.ts";
 import { atRestDefaults, atRestTable, benchAtRest } from "./at-rest.ts";
 import { benchCommands, commandsDefaults, commandsTable } from "./commands.ts";
 import { benchConsole, consoleDefaults, consoleTable } from "./console.ts";
 import { benchEvents, eventsDefaults, eventsTable } from "./events.ts";
 import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
+import { Installation } from "./floating/installation.ts";
 import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
 import { benchFollow, followDefaults, followParts, followTable } from "./follow.ts";
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
 import { benchKubernetes, kubernetesDefaults, kubernetesTable } from "./kubernetes.ts";
 import { benchPublish, publishDefaults, publishTable } from "./publish.ts";
+import { benchReadme, readmeTable } from "./readme.ts";
 import { benchScale, scaleDefaults, scaleMeasurements, scaleTable } from "./scale.ts";
 import { benchStore, storeDefaults, storeTable } from "./store.ts";
 import { benchSwitch, switchDefaults, switchTable } from "./switch.ts";
@@ -23,10 +26,13 @@ import { benchUdp, udpDefaults, udpTable } from "./udp.ts";
 const wrongUsage = 2;
 const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
 
+  readme   all figures of the README: alternatives, the packets of floating, and at-rest
+  alternatives  a planned move with keepalived alone, conntrackd, HAProxy and baton: broken connections, pause, cost at rest
+             --moves ${alternativesDefaults.moves}  --rounds ${alternativesDefaults.rounds}  --seconds ${alternativesDefaults.seconds} (of the idle processes)
   follow   processor time of packets at an idle instance and during a drain, compared with plain routing
              --rounds ${followDefaults.rounds}  --only ${followParts.join("|")}
-  floating floating addresses: processor time of packets, the agent's memory, resets after a peer's death
-             --rounds ${floatingDefaults.rounds}  --seconds ${floatingDefaults.seconds} (of the idle agent)  --deaths ${floatingDefaults.deaths}
+  floating floating addresses: processor time of packets, memory in a drain, resets after a peer's death
+             --rounds ${floatingDefaults.rounds}  --deaths ${floatingDefaults.deaths}
   kubernetes  a node among 100, with 1,000 Services: processor time of packets, the agent's memory and writes
              --rounds ${kubernetesDefaults.rounds}  --seconds ${kubernetesDefaults.seconds} (of the idle agent)
   at-rest  an agent without a remap: processor time of a short connection, memory and processor time while idle
@@ -79,6 +85,16 @@ type Values = Readonly<Record<string, string | undefined>>;
 const measurements: Readonly<
   Record<string, { readonly options: readonly string[]; readonly of: (values: Values) => Measurement }>
 > = {
+  readme: { options: [], of: () => installed(benchReadme, {}, readmeTable) },
+  alternatives: {
+    options: ["moves", "rounds", "seconds"],
+    of: (values) => {
+      const moves = Math.trunc(within(values["moves"] ?? alternativesDefaults.moves, 1, 25));
+      const rounds = Math.trunc(within(values["rounds"] ?? alternativesDefaults.rounds, 1, 100));
+      const seconds = within(values["seconds"] ?? alternativesDefaults.seconds, 1, 600);
+      return installed(benchAlternatives, { moves, rounds, seconds }, alternativesTable);
+    },
+  },
   follow: {
     options: ["rounds", "only"],
     of: (values) => {
@@ -89,15 +105,11 @@ const measurements: Readonly<
     },
   },
   floating: {
-    options: ["rounds", "seconds", "deaths"],
+    options: ["rounds", "deaths"],
     of: (values) => {
       const rounds = Math.trunc(within(values["rounds"] ?? floatingDefaults.rounds, 1, 1_000));
-      const seconds = within(values["seconds"] ?? floatingDefaults.seconds, 1, 60);
       const deaths = Math.trunc(within(values["deaths"] ?? floatingDefaults.deaths, 1, 100));
-      return async (surroundings) => {
-        const result = await benchFloating({ rounds, seconds, deaths, ...surroundings });
-        return { result, table: floatingTable(result) };
-      };
+      return installed(benchFloating, { rounds, deaths }, floatingTable);
     },
   },
   kubernetes: {
@@ -117,10 +129,7 @@ const measurements: Readonly<
       const rounds = Math.trunc(within(values["rounds"] ?? atRestDefaults.rounds, 1, 1_000));
       const rate = Math.trunc(within(values["rate"] ?? atRestDefaults.rate, 10, 20_000));
       const seconds = within(values["seconds"] ?? atRestDefaults.seconds, 1, 600);
-      return async (surroundings) => {
-        const result = await benchAtRest({ rounds, rate, seconds, ...surroundings });
-        return { result, table: atRestTable(result) };
-      };
+      return installed(benchAtRest, { rounds, rate, seconds }, atRestTable);
     },
   },
   failover: {
@@ -261,6 +270,7 @@ function readArguments(): { json: boolean; measure: Measurement } | undefined {
         json: { type: "boolean" },
         pairs: option,
         rounds: option,
+        moves: option,
         deaths: option,
         seconds: option,
         only: option,
@@ -292,6 +302,23 @@ function within(text: string | number, min: number, max: number): number {
   const value = Number(text);
   if (!(value >= min && value <= max)) throw new RangeError(`expected a number from ${min} to ${max}, found ${text}`);
   return value;
+}
+
+/** For a benchmark that runs baton as a package installs it. */
+function installed<Options, Result>(
+  bench: (installation: Installation, options: NoInfer<Options> & Surroundings) => Promise<Result>,
+  options: Options,
+  tableOf: (result: Result) => string,
+): Measurement {
+  return async (surroundings) => {
+    surroundings.say("compiling the package");
+    using installation = new Installation();
+    installation.build();
+    // A pair's agents inherit the environment of this process.
+    Object.assign(process.env, installation.env);
+    const result = await bench(installation, { ...options, ...surroundings });
+    return { result, table: tableOf(result) };
+  };
 }
 
 async function arm(options: Parameters<typeof benchArm>[0]): Promise<Output> {

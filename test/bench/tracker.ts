@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startNatsServer } from "../support/nats-server.ts";
+import { memoryOf } from "./cost/memory.ts";
 import { compare, spread } from "./ratio.ts";
 import { flowAt, messagesOf } from "./tracker/flows.ts";
 import { collectGarbage } from "./tracker/garbage.ts";
@@ -22,7 +23,7 @@ import {
 import { lookupsOfLevel, lookupsOfRedis, lookupsOfTable, lookupsOfTracker } from "./tracker/lookups.ts";
 import { RedisServer, redisVersion } from "./tracker/redis.ts";
 import { type Footprint, type Ingest, type Lookups, peers, type TrackerResult } from "./tracker/result.ts";
-import { memoryOf, publishAll, TrackerProcess } from "./tracker/tracker-process.ts";
+import { publishAll, TrackerProcess } from "./tracker/tracker-process.ts";
 
 export interface TrackerOptions {
   /** Number of open flows, for memory, look-ups and recovery. */
@@ -160,7 +161,7 @@ interface Measured {
   readonly footprint: Footprint;
 }
 
-type Memory = ReturnType<typeof memoryOf>;
+type Memory = Omit<ReturnType<typeof memoryOf>, "peakBytes">;
 
 function footprint(
   subject: string,

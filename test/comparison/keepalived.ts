@@ -1,12 +1,14 @@
 /** The files that an operator writes for keepalived. They know nothing of baton. Pure. */
 import { ports } from "./layout.ts";
 import type { Place, Texts, Trait } from "./trait.ts";
-import { type PairPlan, traits } from "./traits.ts";
+import { type PairPlan, traitsOf } from "./traits.ts";
 
 export const has = (scenario: PairPlan, property: keyof Trait): boolean =>
-  scenario.traits.some((name) => traits[name][property] !== undefined);
+  traitsOf(scenario).some((trait) => trait[property] !== undefined);
 export const textOf = (scenario: PairPlan, part: keyof Texts, place: Place): string =>
-  scenario.traits.flatMap((name) => traits[name][part]?.(place) ?? []).join("\n");
+  traitsOf(scenario)
+    .flatMap((trait) => trait[part]?.(place) ?? [])
+    .join("\n");
 
 export function keepalivedFiles(scenario: PairPlan, place: Place, priority: number): Readonly<Record<string, string>> {
   const { file, at, address, prefixLength, host } = place;

@@ -8,7 +8,7 @@ import { type Host, hosts, layoutOf, other, ports } from "./layout.ts";
 import { Machines } from "./machines.ts";
 import { isListening } from "./sockets.ts";
 import type { Place, Server } from "./trait.ts";
-import { type PairPlan, traits } from "./traits.ts";
+import { type PairPlan, traitsOf } from "./traits.ts";
 
 const serverScript = join(import.meta.dirname, "server.script.ts");
 const stateWithinMs = 20_000;
@@ -55,7 +55,7 @@ export class Pair implements AsyncDisposable {
     await machines.build();
     if (has(scenario, "atFar")) await machines.sh("far", textOf(scenario, "atFar", this.place("a")));
     await together([
-      this.#serve(scenario.traits.flatMap((name) => traits[name].otherServers?.(this.place("a")) ?? [])),
+      this.#serve(traitsOf(scenario).flatMap((trait) => trait.otherServers?.(this.place("a")) ?? [])),
       ...hosts.map((host) => this.#boot(host, true)),
     ]);
     await this.startKeepalived("a", "higher");
@@ -151,7 +151,7 @@ export class Pair implements AsyncDisposable {
     await machines.connect(host, true);
     await this.#serve([
       { machine: host, port: ports.server, command: place.server(host, place.address, ports.server) },
-      ...scenario.traits.flatMap((name) => traits[name].servers?.(place) ?? []),
+      ...traitsOf(scenario).flatMap((trait) => trait.servers?.(place) ?? []),
     ]);
   }
 

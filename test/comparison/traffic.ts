@@ -4,7 +4,7 @@ import { ports } from "./layout.ts";
 import type { Pair } from "./pair.ts";
 import { patienceMs } from "./sockets.ts";
 import type { ClientGroup } from "./trait.ts";
-import { traits } from "./traits.ts";
+import { traitsOf } from "./traits.ts";
 
 const common: readonly ClientGroup[] = (["tcp", "pooled", "udp", "new-tcp", "new-udp"] as const).map((kind) => ({
   name: kind,
@@ -22,7 +22,7 @@ export class Traffic implements Disposable {
   constructor(pair: Pair) {
     this.#pair = pair;
     const place = pair.place("a");
-    this.groups = [...common, ...pair.scenario.traits.flatMap((name) => traits[name].clients?.(place) ?? [])].map(
+    this.groups = [...common, ...traitsOf(pair.scenario).flatMap((trait) => trait.clients?.(place) ?? [])].map(
       (group) => {
         const { kind, from = "far", address = place.address, port = ports.server } = group;
         const sources =

@@ -34,7 +34,7 @@ const published = ({ ip, address, family }: Place, to: string): string =>
 function serverAt(place: Place, machine: Machine, address: string, name: string = machine): Server {
   return { machine, port: ports.behind, command: place.server(name, address, ports.behind) };
 }
-const backServer = (place: Place): Server => serverAt(place, "back", place.at("inner", "neighbour"));
+export const backServer = (place: Place): Server => serverAt(place, "back", place.at("inner", "neighbour"));
 
 const tcpAndUdp = (name: string, more: Partial<ClientGroup>): ClientGroup[] =>
   (["tcp", "udp"] as const).map((kind) => ({ name: `${name} ${kind}`, kind, ...more }));
@@ -234,5 +234,11 @@ export interface PairPlan {
   readonly keep?: "planned" | undefined;
   readonly family: Family;
   readonly traits: readonly TraitName[];
+  /** Traits that are not in the table, so that no seed draws them. */
+  readonly ownTraits?: readonly Trait[];
   readonly events: readonly string[];
+}
+
+export function traitsOf(plan: PairPlan): readonly Trait[] {
+  return [...plan.traits.map((name) => traits[name]), ...(plan.ownTraits ?? [])];
 }

@@ -1,7 +1,6 @@
 /** A tracker as in production: a separate process with a nats-server and a database on disk. */
 
 import { type ChildProcess, spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { connectBus } from "../../../src/cluster/bus/nats.ts";
@@ -12,6 +11,7 @@ import { waitFor } from "../../../src/runtime/retry.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { freePort } from "../../support/free-port.ts";
 import { killed } from "../../support/killed.ts";
+import { memoryOf } from "../cost/memory.ts";
 import { type Message, shards } from "./flows.ts";
 
 const startTimeoutMs = 120_000;
@@ -84,12 +84,6 @@ export class TrackerProcess implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.kill();
   }
-}
-
-export function memoryOf(pid: number): { readonly residentBytes: number; readonly anonymousBytes: number } {
-  const status = readFileSync(`/proc/${pid}/status`, "utf8");
-  const bytes = (field: string): number => 1_024 * Number(new RegExp(`^${field}:\\s*(\\d+) kB`, "m").exec(status)?.[1]);
-  return { residentBytes: bytes("VmRSS"), anonymousBytes: bytes("RssAnon") };
 }
 
 /** Publishes all messages, those of each instance one after another. Returns when the tracker has stored them. */
