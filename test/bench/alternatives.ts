@@ -81,7 +81,10 @@ export async function benchAlternatives(
   say("starting a pair for each set-up");
   await together(sites.map(({ setUp, pair }) => start(setUp, pair)));
   // Meanwhile the processes of the other set-ups finish their start.
-  await moveEach(sites.filter(({ setUp }) => setUp.pids === undefined), options);
+  await moveEach(
+    sites.filter(({ setUp }) => setUp.pids === undefined),
+    options,
+  );
   const paths = await Promise.all(
     sites.map(async ({ setUp, pair }) => {
       const { namespace: client, address } = targetOf(setUp, pair);
@@ -95,7 +98,10 @@ export async function benchAlternatives(
   );
   say("short connections");
   const times = await measureConnections(paths, { ...turn, rounds, signal });
-  await moveEach(sites.filter(({ setUp }) => setUp.pids !== undefined), options);
+  await moveEach(
+    sites.filter(({ setUp }) => setUp.pids !== undefined),
+    options,
+  );
   const rows = sites.map(({ setUp: { name, isBaseline = false }, moves }, index): Row => {
     const baseline = setUps.slice(0, index + 1).findLastIndex((setUp) => setUp.isBaseline);
     const connection = costOf(times[index]?.totalNs ?? [], times[baseline]?.totalNs ?? []);
