@@ -85,7 +85,9 @@ function troubleOf(
       ...(isResting ? ["check that baton's agent runs here, and may send TCP packets to port 9 of the address"] : []),
       `run  baton floating add ${address} --peer ${local}${options}${isResting ? " --keep planned" : ""}  there`,
       `both hosts need the same --channel${tunnel?.kind === "wireguard" ? " and key file" : ""}`,
-      ...(tunnel === undefined ? [] : [`let both firewalls accept ${tunnelTraffic(tunnel, familyOf(peer))}`, exemption]),
+      ...(tunnel === undefined
+        ? []
+        : [`let both firewalls accept ${tunnelTraffic(tunnel, familyOf(peer))}`, exemption]),
       "a firewall that drops outgoing packets needs  ct state untracked accept",
     ];
     return { found: `${peer} does not return test packets for ${address}`, next: steps.join("; ") };

@@ -62,7 +62,6 @@ import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
 import { nodesMax, remapsPerPageMax } from "../limits.ts";
 import type { TlsOptions } from "./client.ts";
-import { watchCluster } from "./cluster-watch.ts";
 import { CallFailed, Failover } from "./failover.ts";
 import {
   type CallOptions,
@@ -448,8 +447,10 @@ export class BatonClient implements Disposable {
    * tables come whole again from a new leader, and if the caller reads too slowly. Fails with `UNSUPPORTED` if the leader's
    * version lacks the call.
    */
-  watchCluster(options?: CallOptions): AsyncGenerator<ClusterChange, void, undefined> {
-    return watchCluster(this.#calls, options);
+  async *watchCluster(options?: CallOptions): AsyncGenerator<ClusterChange, void, undefined> {
+    // Most commands never watch, and start sooner without this code.
+    const { watchCluster } = await import("./cluster-watch.ts");
+    yield* watchCluster(this.#calls, options);
   }
 
   async listMembers(options?: CallOptions): Promise<MemberView[]> {
