@@ -74,8 +74,6 @@ export class Site implements AsyncDisposable {
       );
     });
     await this.untilProxied(nodes.length);
-    // After a test that took a node's pod away, that node would keep no UDP flows for up to a minute.
-    if (this.#hasChart) await cluster.onAll("for ip in ip ip6; do nft flush set $ip baton_services undelivered; done");
     // A guard would wait for the connections that an earlier test has broken.
     const forget = services.flatMap(({ addresses }) => addresses.map((to) => `conntrack --delete --dst ${to} || true`));
     if (this.podsOf("guard").length > 0) await cluster.on("n1", forget.join("; "));

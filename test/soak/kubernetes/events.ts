@@ -11,7 +11,7 @@ import { type Flow, isUdp, lifeMs, Traffic } from "../../kubernetes/traffic.ts";
 
 export interface Outcome {
   readonly flows: readonly Flow[];
-  /** Whether baton does not promise to keep the flow, as when its pod has ended, or UDP in a rollout. */
+  /** Whether nothing could keep the flow, as when its pod has ended. */
   readonly isDoomed?: (flow: Flow) => boolean;
 }
 
@@ -108,7 +108,7 @@ export async function rollout(site: Site): Promise<Outcome> {
   }
   await site.untilProxied(nodeNames.length);
   await traffic.flow();
-  return { flows: await traffic.finish(), isDoomed: (flow) => isUdp(flow) && (flow.service.policy === "Local" || old.includes(flow.pod)) };
+  return { flows: await traffic.finish(), isDoomed: (flow) => isUdp(flow) && old.includes(flow.pod) };
 }
 
 /** The pods stay ready until they end. Kubernetes would choose the order by chance, and the order decides how much breaks. */
@@ -128,8 +128,11 @@ export async function rolloutOfReadyPods(site: Site, order: readonly NodeName[])
   }
   await traffic.flow();
   const isDoomed = (flow: Flow) =>
-    isUdp(flow) || ends.some(
-      ({ pod, fromMs, toMs }) => [pod, ""].includes(flow.pod) && flow.endedAtMs > fromMs && flow.openedAtMs < toMs,
+    ends.some(
+      ({ pod, fromMs, toMs }) =>
+        ([pod, ""].includes(flow.pod) || flow.failure === "no answers") &&
+        flow.endedAtMs > fromMs &&
+        flow.openedAtMs < toMs,
     );
   return { flows: await traffic.finish(), isDoomed };
 }
@@ -163,17 +166,27 @@ export async function drainAndReboot(site: Site, policy: Service["policy"]): Pro
   return { flows: await traffic.finish(), isDoomed };
 }
 
-export async function nodeDies(site: Site, fault?: Fault): Promise<Outcome> {
+/** The speakers notice the death after `noticeMs`. */
+export async function nodeDies(site: Site, noticeMs: number, fault?: Fault): Promise<Outcome> {
   await site.settle();
   await using traffic = await outsideClients(site, local, "long");
   const pod = site.ingressOn("n1").metadata.name;
   await using _fault = await fault?.(site);
   await using _dead = await site.cluster.unplug("n1");
   const diedAtMs = monotonicMs();
+  await delay(noticeMs);
   await site.speakers.runOn("n2", "n3");
+  const movedAtMs = monotonicMs();
   await delay(lifeMs);
-  const isDoomed = (flow: Flow) => flow.pod === pod || (flow.pod === "" && flow.openedAtMs < diedAtMs);
-  return { flows: await traffic.finish(), isDoomed };
+  const isDoomed = (flow: Flow) =>
+    flow.pod === pod ||
+    (flow.pod === "" && flow.openedAtMs < diedAtMs) ||
+    (flow.failure === "no answers" && flow.openedAtMs < diedAtMs + noticeMs);
+  const flows = await traffic.finish();
+  // By then the agents know of the death, so they ask the dead node nothing.
+  if (noticeMs > 0)
+    expect(flows.filter((flow) => isUdp(flow) && flow.openedAtMs > movedAtMs && flow.waitedMs > 0)).toEqual([]);
+  return { flows, isDoomed };
 }
 
 /** The addresses leave n1. A fault lasts until all flows have ended. */

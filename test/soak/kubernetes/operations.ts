@@ -54,7 +54,10 @@ export function testOperations(site: () => Site, kernelsBefore: () => readonly s
     await using _speaker = cluster.later("kubectl delete pod speaker --ignore-not-found");
     await using stopped = new AsyncDisposableStack();
     stopped.use(await killAgents(site()));
-    await cluster.on("n1", "for ip in ip ip6; do nft delete table $ip baton_services; done; ip link delete baton-services");
+    await cluster.on(
+      "n1",
+      "for ip in ip ip6; do nft delete table $ip baton_services; done; ip link delete baton-services",
+    );
     await cluster.apply([waitingSpeaker]);
     const started = eventually("the speaker runs", () => view.readyPod("speaker", "n1") !== undefined);
     await Promise.all([stopped.disposeAsync(), started.then(() => speakers.runOn("n1"))]);

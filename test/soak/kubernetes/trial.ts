@@ -34,8 +34,12 @@ const rows: Readonly<Record<string, Row>> = {
     run: (site) => events.drainAndReboot(site, "Cluster"),
     harms: ({ announcer }) => announcer === "layer2",
   },
-  "a node dies": { run: events.nodeDies },
-  "a node dies after the agents": { run: (site) => events.nodeDies(site, events.killAgents), control: "a node dies" },
+  "a node dies": { run: (site) => events.nodeDies(site, 0) },
+  "a node dies, and the speakers need 5 s": { run: (site) => events.nodeDies(site, 5_000) },
+  "a node dies after the agents": {
+    run: (site) => events.nodeDies(site, 0, events.killAgents),
+    control: "a node dies",
+  },
   "an upgrade after a move": {
     run: (site) => events.move(site, { after: events.upgradeChart }),
     control: "a move without the API server",

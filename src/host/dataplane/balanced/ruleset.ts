@@ -221,6 +221,8 @@ function beginning({ words, sets, port }: Scope): Chain[] {
   // While the NAT's rules change, a first packet can pass untranslated. Its tracking entry would spoil every retry.
   const untranslated = ["iifname @uplinks", fromTunnel].map((from) => `${port} @ports ${from} drop`);
   return [
+    // Only a packet that the NAT has no server for gets here. Its loss says nothing about the tunnel.
+    { name: "first_untranslated", hook: "type nat hook prerouting priority 90", rules: [delivered] },
     { name: "first_forwarded", hook: "type nat hook postrouting priority 90", rules: [delivered, ...untranslated] },
     { name: "first_received", hook: "type nat hook input priority 90", rules: [delivered] },
   ];
