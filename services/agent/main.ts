@@ -10,10 +10,7 @@ export async function run(options: RunOptions): Promise<number> {
   return await main.run(options);
 }
 
-async function load({ configFile }: RunOptions): Promise<{ run: typeof run }> {
-  if (hasSetting(configFile, "kubernetes")) {
-    (await import("../../src/runtime/small-memory.ts")).preferSmallMemory();
-    return import("./kubernetes-main.ts");
-  }
+function load({ configFile }: RunOptions): Promise<{ run: typeof run }> {
+  if (hasSetting(configFile, "kubernetes")) return import("./kubernetes-main.ts");
   return isStandalone(configFile, process.env) ? import("./floating-main.ts") : import("./cluster-main.ts");
 }

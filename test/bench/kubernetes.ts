@@ -111,14 +111,13 @@ async function addCluster(site: Site, subject: IpAddress): Promise<void> {
 async function startAgent(site: Site, node: SiteNode, { directory, baton, env }: Installation): Promise<number> {
   const file = join(directory, "agent.yaml");
   const kubernetes = {
-    node: node.name,
     addresses: node.addresses,
     namespace: "baton",
     ...(await site.api.call("access")),
   };
   writeFileSync(file, JSON.stringify({ kubernetes, admin: { listen: "0.0.0.0:7432" } }));
   const agent = spawn("ip", ["netns", "exec", node.host.name, baton, "agent", "--config", file], {
-    env,
+    env: { ...env, BATON_KUBERNETES_NODE: node.name },
     stdio: ["ignore", "ignore", "inherit"],
   });
   site.resources.defer(() => killed(agent));

@@ -86,6 +86,17 @@ describe("the clients of a Service", () => {
     expect(await site.client.call("echo", "lost")).toEqual({ "udp ok": 2 });
   });
 
+  it("keep their UDP flows after the proxy has dropped a datagram for want of a pod", async () => {
+    await move(n1, n2);
+    {
+      using _ = filter(n2.host, "forward", "ct state new drop");
+      n2.host.exec("nft", "flush table ip kube-proxy; flush table ip6 kube-proxy");
+      await site.client.call("open", "lost", balanced, 1, { protocols: ["udp"], waitMs: 500 });
+      n2.host.exec("nft", proxyRules);
+    }
+    expect(await site.client.call("echo", "old")).toEqual(all(2));
+  });
+
   it("keep their connections after a saved ruleset was loaded, and after the rules were removed", async () => {
     await move(n1, n2);
     sh(n1.host, '(echo "flush ruleset"; nft -s list ruleset) | nft -f -');
