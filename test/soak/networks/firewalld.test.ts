@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { beforeAll, it } from "vitest";
-import { repositoryRoot } from "../../check/files.ts";
 import { debianWith, performOnHosts } from "../../walkthrough/hosts.ts";
 import { exits, on, retry, run, type Step, start } from "../../walkthrough/step.ts";
+import { builtDeb } from "../built-packages.ts";
 
 const timeout = 20 * 60_000;
 const execute = promisify(execFile);
@@ -15,7 +15,7 @@ let share: string;
 
 beforeAll(async () => {
   share = mkdtempSync(join(tmpdir(), "baton-hosts-"));
-  await execute("sh", [join(repositoryRoot, "packaging/deb/build"), share]);
+  await execute("cp", [await builtDeb(), share]);
   return () => rmSync(share, { recursive: true, force: true });
 }, timeout);
 
