@@ -63,7 +63,11 @@ export class Claims {
   }
 
   get claimed(): LanFacts["claimed"] {
-    return Array.from(this.#claims, ([address, { taken }]) => ({ address, isTaken: taken !== undefined }));
+    return Array.from(this.#claims, ([address, { taken, isFree }]) => ({
+      address,
+      isFree,
+      isTaken: taken !== undefined,
+    }));
   }
 
   /** Whether rounds are needed four times a second. */

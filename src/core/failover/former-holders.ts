@@ -26,10 +26,17 @@ export type Silences = ReadonlyMap<IpAddress, Silence>;
 /** A busy agent sends fewer requests, so the time decides. A host falls silent up to one round before the first request. */
 const deadMs = (deadRounds - 1) * 250;
 
+interface Claimed {
+  readonly address: IpAddress;
+  readonly isTaken: boolean;
+  /** No other machine answers for it. A holder that does is alive, even if its firewall drops echo requests. */
+  readonly isFree: boolean;
+}
+
 export interface LanFacts {
   readonly silences: Silences;
   /** The LAN addresses that this host holds, or for which it is a standby. */
-  readonly claimed: readonly { readonly address: IpAddress; readonly isTaken: boolean }[];
+  readonly claimed: readonly Claimed[];
 }
 
 export class FormerHolders {
@@ -53,12 +60,13 @@ export class FormerHolders {
       links.filter(({ ownerEnd }) => !ownerEnd),
       ({ localPrivate }) => localPrivate,
     );
-    const next = claimed.flatMap(({ address, isTaken }) => {
+    const next = claimed.flatMap(({ address, isTaken, isFree }) => {
       const before = this.#fates.get(address);
       // Until a leader adopts a takeover, no link names the former holder.
       const unnamed = isTaken ? (before ?? silences).keys() : [];
       const hosts = [...unnamed, ...(followed.get(address) ?? []).map(({ peerPrivate }) => peerPrivate)];
-      const fates = new Map(hosts.map((host) => [host, nextFate(before?.get(host), silences.get(host))]));
+      const first = isFree ? "silent" : "unaffected";
+      const fates = new Map(hosts.map((host) => [host, nextFate(before?.get(host) ?? first, silences.get(host))]));
       return fates.size === 0 ? [] : [[address, fates] as const];
     });
     this.#fates = new Map(next);
@@ -72,7 +80,7 @@ export class FormerHolders {
   }
 }
 
-function nextFate(fate: Fate | undefined, silence: Silence | undefined): Fate {
+function nextFate(fate: Fate, silence: Silence | undefined): Fate {
   if (fate === "unaffected" || fate === "returned") return fate;
   if (silence === undefined || silence.unanswered < questionsMin) return fate === "dead" ? "returned" : "unaffected";
   return silence.forMs < deadMs ? "silent" : "dead";

@@ -18,6 +18,9 @@ afterAll(() => cluster?.[Symbol.asyncDispose]());
 const openPushed = (group: string) =>
   cluster.client.open({ group, kind: "push", to: address, count: 20, intervalMs: 100 });
 
+const messagesOf = async (group: string) =>
+  (await cluster.client.report({ group, records: true })).records.reduce((sum, { messages }) => sum + messages, 0);
+
 /** The former holder's UDP flow would count for two minutes. Its connections must end by themselves, also those that were reset. */
 async function cutUdpFlow(host: string): Promise<void> {
   await expect.poll(() => pair.exec(host, "ss", "-Htn", "state", "established", "src", address), patiently).toBe("");
@@ -39,8 +42,11 @@ describe.each(["killed", "unplugged", "rebooted"] as const)("a machine that is %
         expect.soft(outages.baton[client], client).toBeLessThan(outages.keepalived[client] + 500);
       await openPushed(meanwhile);
       using _questions = pair.provoke();
+      const heardBefore = await messagesOf(old);
       await pair.mend(host, fault);
       await pair.adopted(other);
+      // An idle client that sends before the standby has heard the host again gets a reset (W10).
+      if (fault === "unplugged") await expect.poll(() => messagesOf(old), patiently).toBeGreaterThan(heardBefore);
       if (fault === "unplugged") await cluster.expectAlive(old, host);
       await cluster.client.close(old);
       if (fault === "unplugged") await cutUdpFlow(host);

@@ -27,6 +27,8 @@ async function expectFailover(lab: OperatedLab, client: Client, fail: () => Prom
   await lab.remapWhere(id, "drains", ({ phase }) => phase === "draining");
   const meanwhile = await lab.open(client, 5);
   await mend?.();
+  // On a LAN, a client that sends before the standby has heard the holder again may get a reset (W10).
+  await lab.remapWhere(id, "has the source's count", ({ busy }) => busy);
   expect((await client.ping(group))[0]).toMatchObject({ states: { open: 20 }, servers: { "vm-a": 20 } });
   expect((await client.ping(meanwhile.group))[0]).toMatchObject({ states: { open: 5 }, servers: { "vm-b": 5 } });
   expect((await lab.open(client, 5)).servers).toEqual({ "vm-b": 5 });

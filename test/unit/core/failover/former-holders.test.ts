@@ -7,12 +7,14 @@ const [address, host] = ["10.0.1.100", "10.0.1.11"] as [IpAddress, IpAddress];
 const link = { id: 1, localPrivate: address, peerPrivate: host, ownerEnd: false };
 
 /** Each step is the number of unanswered requests, and what the holder does. Returns who gets the old clients' packets. */
-function run(...steps: (readonly [number, "follows" | "has taken" | "rests"])[]): string[] {
+function run(
+  ...steps: (readonly [number, "follows" | "follows a host that answers ARP" | "has taken" | "rests"])[]
+): string[] {
   const former = new FormerHolders();
   return steps.map(([unanswered, role]) => {
-    const state = { links: role === "follows" ? [link] : [] } as unknown as AgentState;
+    const state = { links: role.startsWith("follows") ? [link] : [] } as unknown as AgentState;
     const silences = new Map([[host, { unanswered, forMs: (unanswered - 1) * 250 }]]);
-    const facts = { silences, claimed: [{ address, isTaken: role === "has taken" }] };
+    const facts = { silences, claimed: [{ address, isFree: !role.endsWith("ARP"), isTaken: role === "has taken" }] };
     const [result] = former.applyTo(state, facts).links;
     if (result?.ownerDead) expect(former.awaited).toEqual([host]);
     if (result === undefined || result.ownerDead) return "holder";
@@ -31,6 +33,7 @@ describe("the clients of a former LAN holder (W10)", () => {
 
   it("wait for a source that answered when the address moved", () => {
     expect(run([1, "follows"], [50, "follows"])).toEqual(["owner", "owner"]);
+    expect(run([50, "follows a host that answers ARP"], [60, "follows"])).toEqual(["owner", "owner"]);
   });
 
   it("keep their UDP flows at the new holder when a leader adopts the takeover, but not in a later remap", () => {
