@@ -8,7 +8,7 @@
 import { defaultUdpPolicy } from "../api/udp-policy.ts";
 import type { IpAddress } from "../flow/address.ts";
 import { questionsMin } from "../node/claim.ts";
-import type { AgentState, Link } from "../node/state.ts";
+import type { AgentAddress, AgentState, Link } from "../node/state.ts";
 import { deadRounds } from "./claim.ts";
 
 /** `unaffected`: the host answered when the address moved, or came back in time. */
@@ -52,7 +52,9 @@ export class FormerHolders {
   /** The state for the kernel. Call it for each state, and in each round of echo requests. */
   applyTo(state: AgentState, facts: LanFacts): AgentState {
     this.#note(state, facts);
-    return this.#fates.size === 0 ? state : { ...state, links: state.links.map((link) => this.#changed(link)) };
+    if (this.#fates.size === 0) return state;
+    const addresses = state.addresses.map((entry) => this.#resetting(entry));
+    return { ...state, addresses, links: state.links.map((link) => this.#changed(link)) };
   }
 
   #note({ links }: AgentState, { silences, claimed }: LanFacts): void {
@@ -70,6 +72,13 @@ export class FormerHolders {
       return fates.size === 0 ? [] : [[address, fates] as const];
     });
     this.#fates = new Map(next);
+  }
+
+  /** A claim counts rounds before it allows resets, and those take longer on a busy host. */
+  #resetting(entry: AgentAddress): AgentAddress {
+    const { quiet: _quiet, ...resetting } = entry;
+    const fates = [...(this.#fates.get(entry.address)?.values() ?? [])];
+    return entry.onHost?.announce && fates.length > 0 && fates.every((fate) => fate === "dead") ? resetting : entry;
   }
 
   #changed(link: Link): Link {

@@ -12,7 +12,7 @@ function run(
 ): string[] {
   const former = new FormerHolders();
   return steps.map(([unanswered, role]) => {
-    const state = { links: role.startsWith("follows") ? [link] : [] } as unknown as AgentState;
+    const state = { addresses: [], links: role.startsWith("follows") ? [link] : [] } as unknown as AgentState;
     const silences = new Map([[host, { unanswered, forMs: (unanswered - 1) * 250 }]]);
     const facts = { silences, claimed: [{ address, isFree: !role.endsWith("ARP"), isTaken: role === "has taken" }] };
     const [result] = former.applyTo(state, facts).links;
@@ -25,6 +25,21 @@ function run(
 describe("the clients of a former LAN holder (W10)", () => {
   it("reach the new holder after three seconds, until the former one is back", () => {
     expect(run([6, "follows"], [11, "follows"], [1, "follows"])).toEqual(["owner", "holder", "owner, without UDP"]);
+  });
+
+  it.each([
+    [2_400, true],
+    [2_500, undefined],
+  ])("get resets by the clock if a busy host has taken the address: %i ms", (forMs, quiet) => {
+    const state = {
+      addresses: [{ address, quiet: true, onHost: { announce: "lan" } }],
+      links: [],
+    } as unknown as AgentState;
+    const facts = {
+      silences: new Map([[host, { unanswered: 7, forMs }]]),
+      claimed: [{ address, isFree: true, isTaken: true }],
+    };
+    expect(new FormerHolders().applyTo(state, facts).addresses[0]?.quiet).toBe(quiet);
   });
 
   it("lose nothing in a shorter outage", () => {
