@@ -74,9 +74,9 @@ export class Site implements AsyncDisposable {
       );
     });
     await this.untilProxied(nodes.length);
-    // A guard would wait for the connections that an earlier test has broken.
-    const forget = services.flatMap(({ addresses }) => addresses.map((to) => `conntrack --delete --dst ${to} || true`));
-    if (this.podsOf("guard").length > 0) await cluster.on("n1", forget.join("; "));
+    // Connections that an earlier test has broken stay tracked for a day. A guard would wait for them, and a new connection from
+    // the same port would go to their pod, which may be gone.
+    await cluster.onAll("for client in 10.0.2.50 fd00:2::50; do conntrack --delete --src $client || true; done");
     await speakers.runOn("n1");
     await speakers.runOn(...nodeNames);
   }
