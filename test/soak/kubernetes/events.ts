@@ -86,6 +86,7 @@ export async function podLeaves(site: Site, until: "unready" | "gone"): Promise<
   const pod = site.ingressOn("n1");
   await site.cluster.sh(`kubectl delete pod ${pod.metadata.name} --wait=false`);
   await untilWithdrawn(site, pod);
+  await site.untilProxied(nodeNames.length - 1);
   await traffic.flow();
   if (until === "gone") await end(site, pod);
   // kube-proxy deletes the UDP flows of a pod that no longer serves.

@@ -33,7 +33,7 @@ describe.skipIf(!canRunCluster())("the Helm chart", () => {
     );
   });
 
-  it("keeps all connections in a move, counts them in an event, and leaves nothing after its uninstall", async () => {
+  it("keeps all connections in a move, counts them in an event, and leaves nothing after its uninstall (Q1, Q5)", async () => {
     const { cluster, speakers, view } = site();
     await site().settle();
     const kernels = await site().kernels();
