@@ -83,7 +83,9 @@ export class FloatingKernel implements Disposable {
     applyRouting(census.routes, followed, this.#replyPaths.choose(followed, roles, wanted.doubtedReplies));
     const isStale = isDamaged || JSON.stringify(layout) !== JSON.stringify(this.layout);
     if (isStale) {
-      const unguarded = isDamaged ? this.tables.restore(layout, roles.udpFlows) : this.tables.update(layout);
+      // An agent that has just started has heard no peer.
+      const heard = this.layout === undefined ? [] : this.busy;
+      const unguarded = isDamaged ? this.tables.restore(layout, roles.udpFlows, heard) : this.tables.update(layout);
       if (unguarded !== undefined)
         log.warn(
           { message: unguarded },

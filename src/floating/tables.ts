@@ -10,9 +10,18 @@ import {
   ofFamily,
   type Peer,
   partOf,
+  sharedWith,
 } from "../host/dataplane/floating/layout.ts";
 import { floatingRules } from "../host/dataplane/floating/ruleset.ts";
-import { clientsSet, restingSet, sharedDevicesSet, udpSet } from "../host/dataplane/floating/sets.ts";
+import {
+  clientsSet,
+  type PeerSet,
+  peerSet,
+  restingSet,
+  sharedDevicesSet,
+  timeoutOf,
+  udpSet,
+} from "../host/dataplane/floating/sets.ts";
 import { gateTableName, removeGate } from "../host/dataplane/nft/boot-gate.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../host/dataplane/nft/table-update.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
@@ -21,6 +30,7 @@ import { Guard } from "../host/kernel/nftables/guard.ts";
 import { listObjects } from "../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
+import type { BusyPeer } from "./busy-peers.ts";
 import type { Connections, UdpFlow } from "./census.ts";
 
 export function removeTable(family: AddressFamily): string {
@@ -65,7 +75,7 @@ export class FloatingTables implements Disposable {
    * a firewall that restarts may remove it again just before. Returns why the kernel has refused the guard, if it has.
    * @throws Error with nft's message
    */
-  restore(layout: FloatingLayout, flows: readonly UdpFlow[]): string | undefined {
+  restore(layout: FloatingLayout, flows: readonly UdpFlow[], busy: readonly BusyPeer[] = []): string | undefined {
     const unguarded = this.#setGuard(layout);
     const refill = familiesOf(layout.addresses).map((family) => {
       const own = flows.filter(({ address }) => familyOf(address) === family);
@@ -76,7 +86,7 @@ export class FloatingTables implements Disposable {
       );
     });
     this.#written.clear();
-    this.#write(layout, refill.join("") + (this.#opensGate ? removeGate : ""));
+    this.#write(layout, refill.join("") + rememberPeers(layout, busy) + (this.#opensGate ? removeGate : ""));
     // A packet that has arrived without the table may be refused when the table is back. So this is a later transaction.
     this.#commit(setRefusals(layout));
     this.#watch.accept();
@@ -164,6 +174,26 @@ export class FloatingTables implements Disposable {
 
 function addElements(family: AddressFamily, set: string, elements: readonly string[]): string {
   return elements.length === 0 ? "" : `add element ${floatingTable(family)} ${set} { ${elements.join(", ")} }\n`;
+}
+
+/** With empty sets, the rules would act as if no agent ran, and would not wait for a peer that is restoring its rules too. */
+function rememberPeers(layout: FloatingLayout, busy: readonly BusyPeer[]): string {
+  const { addresses, peers } = partOf(layout, "followed");
+  const add = (kind: PeerSet, peer: IpAddress, noted: readonly IpAddress[]): string =>
+    addElements(
+      familyOf(peer),
+      peerSet(kind, peer),
+      noted.map((address) => `${address} timeout ${timeoutOf(kind)}ms`),
+    );
+  const commands = peers.flatMap(({ address: peer }) => [
+    add("asking", peer, sharedWith(peer, addresses)),
+    add(
+      "known",
+      peer,
+      busy.flatMap((each) => (each.peer.address === peer ? each.address : [])),
+    ),
+  ]);
+  return commands.join("");
 }
 
 function setRefusals(layout: FloatingLayout): string {

@@ -327,6 +327,14 @@ describe("a floating address", { timeout: 180_000 }, () => {
       await until("the rules", withinMs, () => lan.sh("lb2", "nft list tables").includes("table ip baton_floating\n"));
       expect(lan.sh("near", "nft list table ip resets"), `after flush ${flushes}`).toContain("counter packets 0 ");
     }
+    // The old holder loses its source route while its agent writes the rules.
+    for (let delayMs = 0; delayMs < 100; delayMs += 10) {
+      lan.sh("lb1", `nft flush ruleset; sleep ${delayMs / 1_000}; ip link del baton-floating`);
+      const isWhole = () =>
+        /table ip baton_floating\n.*baton-floating/s.test(lan.sh("lb1", "nft list tables; ip link"));
+      await until("the rules and the device", withinMs, isWhole);
+      expect(lan.sh("near", "nft list table ip resets"), `after ${delayMs} ms`).toContain("counter packets 0 ");
+    }
     for (const kind of await client.ping("idle")) expectWhole(kind, "open", "lb1");
   });
 
