@@ -106,7 +106,7 @@ describe("when BGP moves an address", { timeout: 180_000 }, () => {
     const advice = async () => (await site.listed("lb1")).peers[0]?.next;
     await expect.poll(advice, { timeout: withinMs }).toMatch(/exempt the device baton-f-.* reverse-path/);
     site.sh("lb2", `nft insert rule inet t c iifname ${(await advice())?.match(/baton-f-\S+/)} accept`);
-    await site.untilHealthy("lb1");
+    for (const host of site.hosts) await site.untilHealthy(host);
     site.hold("lb2", true);
     site.hold("lb1", false);
     await site.untilRouted("lb2", "lb2");
