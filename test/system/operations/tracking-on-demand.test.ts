@@ -57,7 +57,9 @@ describe("tracking on demand (D42)", () => {
     await expect.poll(async () => (await client.collect("slow", { end: false })).servers, soon).toEqual({ "vm-a": 10 });
     expect(await entriesAt("vm-a")).toEqual([expect.stringContaining(`dport=${named}`)]);
 
-    expect(await lab.baton("remap", publicAddress, "--to", "vm-b", "--dry-run")).toMatchObject({
+    // The agent reports a new listener within two seconds.
+    const preview = () => lab.baton("remap", publicAddress, "--to", "vm-b", "--dry-run");
+    await expect.poll(preview, soon).toMatchObject({
       flows: 201,
       remarks: [
         `vm-a tracks udp/${named} all the time, so silent flows stay there`,
