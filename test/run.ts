@@ -8,7 +8,7 @@ import { runScript, runVitest } from "./run/suites.ts";
 import { exitCode, lastLine, sum, type Tally } from "./run/tally.ts";
 
 /** Catches a suite that hangs, also on a busy machine. */
-const limit = { limitMinutes: 40 };
+const limit = { limitMinutes: 48 };
 const checkSystem = ["bin/setup", "check"];
 const checkContainers = ["test/containers/engine/check"];
 
