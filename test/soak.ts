@@ -1,6 +1,6 @@
 /** `npm run soak`: see "The soak" in CONTRIBUTING.md. The exit code is 1 if a test has failed, or if none has passed. */
 import { hash } from "node:crypto";
-import { availableParallelism } from "node:os";
+import { availableParallelism, constants } from "node:os";
 import { join } from "node:path";
 import { Command } from "commander";
 import { exitCode } from "./run/tally.ts";
@@ -68,6 +68,10 @@ async function soak(jobs: readonly Job[], options: Options): Promise<number> {
   say(`\n${summaryOf(title, results)}`);
   return exitCode(tallyOfAll(results), false);
 }
+
+// Only an exit ends the running jobs.
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
+  process.once(signal, () => process.exit(128 + constants.signals[signal]));
 
 const options = command.parse().opts<Options>();
 if (!Number.isInteger(options.jobs) || options.jobs < 1) command.error("--jobs needs a whole number above 0");

@@ -1,5 +1,5 @@
 /** Runs a suite in a process of its own, prints its output, and counts its tests. */
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { mkdtempDisposable } from "node:fs/promises";
@@ -13,6 +13,11 @@ export interface SuiteOptions {
   readonly limitMinutes?: number;
   /** Gets both outputs of the suite. Without it, they are printed. */
   readonly write?: (output: Buffer | string) => void;
+  /**
+   * The suite gets a session of its own. Linux shares the processors among sessions, and each service of a lab has one. Suites
+   * in one session would together get as much time as one service.
+   */
+  readonly isOneOfMany?: boolean;
 }
 
 /** Time between SIGTERM and SIGKILL for a suite that takes too long. */
@@ -44,10 +49,20 @@ export async function runVitest(
   );
 }
 
+/** Ctrl-C does not reach another session. */
+function interruptAtExit(child: ChildProcess): Disposable {
+  const interrupt = (): void => {
+    if (child.pid !== undefined && child.exitCode === null && child.signalCode === null)
+      process.kill(-child.pid, "SIGINT");
+  };
+  process.on("exit", interrupt);
+  return { [Symbol.dispose]: () => void process.off("exit", interrupt) };
+}
+
 /** A program that fails without a failed test, or leaves no result, counts as one failure. */
 async function counted(
   [program = "", ...args]: readonly string[],
-  { environment, limitMinutes, write }: SuiteOptions,
+  { environment, limitMinutes, write, isOneOfMany = false }: SuiteOptions,
   read: (lastOutput: string) => Tally | undefined,
 ): Promise<Tally> {
   const env = { ...process.env, ...(process.stdout.isTTY && !write && { FORCE_COLOR: "1" }), ...environment };
@@ -55,7 +70,9 @@ async function counted(
     cwd: repositoryRoot,
     env,
     stdio: ["ignore", "pipe", "pipe"],
+    detached: isOneOfMany,
   });
+  using _interrupts = isOneOfMany ? interruptAtExit(child) : undefined;
   const print = write ?? ((output: Buffer | string): void => void process.stdout.write(output));
   child.stderr.on("data", write ?? ((piece: Buffer) => process.stderr.write(piece)));
   // A process that a test has left behind may keep the standard error open.

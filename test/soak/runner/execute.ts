@@ -9,7 +9,7 @@ export async function execute(
   write: (output: Buffer | string) => void,
 ): Promise<Tally> {
   const environment = { ...part.environment, SOAK_FULL: String(isFull) };
-  const options = { environment, write, limitMinutes: isFull ? 300 : 90 };
+  const options = { environment, write, isOneOfMany: true, limitMinutes: isFull ? 300 : 90 };
   try {
     return await (part.project === undefined ? runScript(path, options) : runVitest([part.project], [path], options));
   } catch (error) {
