@@ -1,7 +1,7 @@
 /** A Debian system in QEMU, with an emulated processor, so that it also runs where KVM is missing. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { CommandResult } from "../../../services/lab/command.ts";
@@ -11,6 +11,9 @@ import { GuestAgent } from "./guest-agent.ts";
 
 /** Limit of one step. Emulation is about twenty times slower than the host, which may be busy as well. */
 export const stepMs = 600_000;
+
+/** QEMU gets a whole processor. With a third of one, an emulated agent misses the keep-alives of its connections. */
+const nice = -19;
 
 const emulators = {
   amd64: { command: ["qemu-system-x86_64", "-cpu", "Westmere"], console: "ttyS0" },
@@ -61,6 +64,7 @@ export class Machine implements AsyncDisposable {
       ended.signal.throwIfAborted();
       return existsSync(socket) && existsSync(consoleFile);
     });
+    if (qemu.pid !== undefined) prioritiseSession(qemu.pid);
     const machine = new Machine(cleanUp.use(new GuestAgent(socket)), consoleFile, ended.signal);
     await machine.#untilBooted();
     machine.#cleanUp.use(cleanUp.move());
@@ -109,11 +113,17 @@ export class Machine implements AsyncDisposable {
   }
 }
 
+/** Where Linux shares the processors among sessions, the priority of a process counts only within its session. */
+function prioritiseSession(pid: number): void {
+  if (existsSync(`/proc/${pid}/autogroup`)) writeFileSync(`/proc/${pid}/autogroup`, String(nice));
+}
+
 function qemuCommand(plan: MachinePlan, socket: string, consoleFile: string): string[] {
   const { system, clock, network, architecture = "amd64" } = plan;
   const [emulator, disk] = [emulators[architecture], join(system, "disk.img")];
   const kernelOptions = `root=/dev/vda rw console=${emulator.console} quiet net.ifnames=0 mitigations=off cryptomgr.notests no_timer_check tsc=reliable init_on_alloc=0 norandmaps`;
   return [
+    ["nice", "-n", String(nice)],
     network === undefined ? [] : ["ip", "netns", "exec", network.namespace],
     [...emulator.command, "-nodefaults", "-display", "none", "-accel", "tcg", "-m", "3072"],
     // With two emulated processors, Node.js crashes while V8 recompiles WebAssembly.
