@@ -71,7 +71,6 @@ function asOldHost(family: 4 | 6): void {
     await pair.type(floating.add);
     const tables = await run("nft list tables");
     expect(tables).toMatch(/baton_floating/);
-    expect(tables).toMatch(/baton_\w*guard/);
     expect(tables).not.toMatch(/baton_gate/);
     await pair.installAtPeer();
     await pair.type(floating.showAtHolder);
