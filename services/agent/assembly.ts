@@ -114,13 +114,13 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const trackers = resources.use(new TrackerClient(liveEndpoints("trackers", config.trackers), endpoints));
   const flowEvents = openFlowEvents({ config, boot, listings, listed: floating.flows(listings), log }, resources);
   const { observer } = flowEvents;
-  const datagrams = resources.use(new DatagramFlows(kernel, observer));
+  const ipvsEntries = resources.use(new IpvsEntries(kernel, systemClock, log));
+  const datagrams = resources.use(new DatagramFlows(kernel, observer, ipvsEntries));
   const unknownPackets = new UnknownPackets({
     lookup: (keys, signal) => trackers.lookup(keys, [], { signal }),
     kernel,
     log,
   });
-  const followSets = followSetsOf(surroundings, trackers, () => agent.loaded());
   let client: NodeClient<"agent"> | undefined;
   const translatedResets = translatedResetsOf(surroundings, resources);
   const report = (): void => agent.report();
@@ -135,17 +135,17 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const agent: Agent = new Agent({
     ...watching,
     kernel,
+    ipvsEntries,
     edges,
     tracking,
     devices,
     health: healthOf(surroundings, flowEvents, tracking, watching.keeper),
     observer,
-    followSets: resources.use(followSets),
+    followSets: resources.use(followSetsOf(surroundings, trackers, () => agent.loaded())),
     relayClients: resources.use(relayClientsOf(surroundings, trackers, listings)),
     unknownPackets,
     barriers: resources.use(new Barriers({ publish: observer.mark.bind(observer), onPublished: report, log })),
     ...watchDrains(surroundings, sources, report, resources),
-    ipvsEntries: resources.use(new IpvsEntries(kernel, systemClock, log)),
     offlineHook: offlineHookOf(surroundings, report),
     hosting: surroundings.hosting,
     linkProbes: new LinkProbes({

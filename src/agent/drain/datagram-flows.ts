@@ -12,6 +12,7 @@ import type { FlowKey } from "../../core/flow/flow.ts";
 import { type ConntrackRecord, observeConntrack, reversed } from "../../core/flow/observe.ts";
 import { isSelected } from "../../core/flow/port.ts";
 import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../core/node/state.ts";
+import type { IpvsEntries } from "../../host/connections/ipvs-entries.ts";
 import { flowScopeOf } from "../../host/connections/served-address.ts";
 import { addServedPorts } from "../../host/dataplane/agent/elements.ts";
 import { cutFlows, type SetChange, sentFlows } from "../../host/dataplane/agent/flow-sets.ts";
@@ -63,6 +64,7 @@ interface Drain {
 export class DatagramFlows implements Disposable {
   readonly #kernel: DatagramKernel;
   readonly #observer: Pick<FlowObserver, "flowsOf" | "report">;
+  readonly #ipvsEntries: Pick<IpvsEntries, "compared">;
   readonly #resources = new DisposableStack();
   readonly #listing = this.#resources.use(openConntrack());
   readonly #changes = this.#resources.use(openConntrack());
@@ -72,9 +74,14 @@ export class DatagramFlows implements Disposable {
   /** By private address. */
   readonly #drains = new Map<IpAddress, Drain>();
 
-  constructor(kernel: DatagramKernel, observer: Pick<FlowObserver, "flowsOf" | "report">) {
+  constructor(
+    kernel: DatagramKernel,
+    observer: Pick<FlowObserver, "flowsOf" | "report">,
+    ipvsEntries: Pick<IpvsEntries, "compared">,
+  ) {
     this.#kernel = kernel;
     this.#observer = observer;
+    this.#ipvsEntries = ipvsEntries;
   }
 
   /**
@@ -86,6 +93,8 @@ export class DatagramFlows implements Disposable {
     state: AgentState,
     cut?: (keys: readonly FlowKey[]) => readonly FlowKey[],
   ): Promise<number> {
+    // The set is filled only once, and a flow with direct routing counts only after a comparison has given it an entry.
+    await this.#ipvsEntries.compared();
     const known = await this.#list(address, state);
     if (!hasSwitched(address.egress)) return known.size;
     const drain = this.#drainOf(address, address.egress.link, state);

@@ -69,7 +69,7 @@ export class IpvsEntries implements Disposable {
   readonly #cost = new WorkCost();
   /** By private address: when the UDP flows with direct routing expire in IPVS, as of the last comparison. */
   readonly #expiries = new Map<IpAddress, ReadonlyMap<string, number>>();
-  #running = false;
+  #running: Promise<void> | undefined;
   #last = { subject: "", startMs: 0, periodMs: 0, added: 0 };
 
   constructor(kernel: IpvsKernel, clock: Clock, log: Logger) {
@@ -85,9 +85,8 @@ export class IpvsEntries implements Disposable {
     const startMs = this.#clock.monotonicMs();
     // Each step of a remap gets a comparison, however long the last one has taken.
     const subject = `${addresses} ${key}`;
-    if (this.#running || (subject === this.#last.subject && !this.#isDue(isMoving, startMs))) return;
-    this.#running = true;
-    void this.#compareAll(addresses)
+    if (this.#running !== undefined || (subject === this.#last.subject && !this.#isDue(isMoving, startMs))) return;
+    this.#running = this.#compareAll(addresses)
       .catch((error: unknown) => {
         if (!this.#closed.signal.aborted) this.#log.error({ error }, "could not track the connections of IPVS");
         return 1;
@@ -95,8 +94,13 @@ export class IpvsEntries implements Disposable {
       .then((added) => {
         const periodMs = this.#cost.periodMs(this.#clock.monotonicMs() - startMs, comparingShare);
         this.#last = { subject, startMs, periodMs, added };
-        this.#running = false;
+        this.#running = undefined;
       });
+  }
+
+  /** Resolves when the running comparison has ended, if there is one. Disposing ends it. */
+  async compared(): Promise<void> {
+    await this.#running;
   }
 
   [Symbol.dispose](): void {
