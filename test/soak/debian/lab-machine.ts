@@ -127,12 +127,12 @@ systemctl enable --now server-${host} baton-agent-gate baton-${name}`);
     }
   }
 
-  /** Starts a remap, and returns when it drains. */
+  /** Starts a remap, and returns when it drains. Without connections it may have completed by then. */
   async remap(address: string, to: string, ...options: readonly string[]): Promise<RemapJson> {
     const result = await this.fixture.baton("remap", address, "--to", to, "--yes", "--linger", "1s", ...options);
     if (result.code !== 0) throw new Error(await this.fixture.explain(result));
     const { id } = result.json.at(-1) as RemapJson;
-    return await this.fixture.follow(id, ({ phase }) => phase === "draining", recoveryMs);
+    return await this.fixture.follow(id, ({ phase }) => phase === "draining" || phase === "completed", recoveryMs);
   }
 
   async completed({ id }: RemapJson): Promise<RemapJson> {
