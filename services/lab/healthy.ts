@@ -13,7 +13,7 @@ import { labAddresses } from "./foreign/addresses.ts";
 import { LabError } from "./lab-error.ts";
 import { hostsOf } from "./plan.ts";
 
-const pollMs = 50;
+const pollMs = 150;
 
 export async function untilHealthy(lab: OpenLab, timeoutMs: number, signal: AbortSignal): Promise<void> {
   using coordinators = new BatonClient(outsideEndpoints(lab.plan, lab.directory), { requestedBy: "lab", signal });

@@ -25,7 +25,8 @@ import { logExcerpt, raisePriority, readinessOf, serviceState, startService } fr
 
 /** Time from the start of a service until it must be ready. */
 const readyTimeoutMs = 120_000;
-const readyPollMs = 50;
+/** Each look starts a process, which takes processor time from the starting services. */
+const readyPollMs = 300;
 
 /**
  * Services can start in any order. In this order they need not retry their connections, and keepalived takes an address only

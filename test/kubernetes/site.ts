@@ -14,6 +14,8 @@ const listEndpoints: Readonly<Record<ProxyMode, string>> = {
   nftables: "nft list table ip kube-proxy && nft list table ip6 kube-proxy",
 };
 
+const addressesOf = ({ status }: Pod): string[] => (status.podIPs ?? []).map(({ ip }) => ip);
+
 export class Site implements AsyncDisposable {
   readonly cluster: Cluster;
   readonly view: View;
@@ -87,11 +89,17 @@ export class Site implements AsyncDisposable {
       await delay(listingsApartMs);
       const ready = this.view.pods.labelled("app", "ingress").filter(isReady);
       if (ready.length !== pods) return false;
-      const wanted = ready.flatMap(({ status }) => (status.podIPs ?? []).flatMap(({ ip }) => services.map(() => ip)));
-      return (await this.cluster.onAll(`${listEndpoints[this.#mode]} || true`)).every((rules) => {
-        const found = [...rules.matchAll(/(?:->|dnat to) \[?([\da-f.:]+)\]?:7000/g)].map(([, ip]) => ip);
-        return found.sort().join() === wanted.sort().join();
-      });
+      const wanted = ready.flatMap(addressesOf).flatMap((address) => services.map(() => address));
+      return (await this.#proxied()).every((found) => found.sort().join() === wanted.sort().join());
+    });
+  }
+
+  /** Waits until the kube-proxy of the pod's node has rules for it. */
+  untilProxiedLocally(pod: Pod): Promise<void> {
+    return eventually("kube-proxy knows its node's pod", async () => {
+      await delay(listingsApartMs);
+      const found = (await this.#proxied())[nodeNames.indexOf(pod.spec.nodeName as NodeName)] ?? [];
+      return addressesOf(pod).every((address) => found.filter((one) => one === address).length === services.length);
     });
   }
 
@@ -166,6 +174,13 @@ export class Site implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.#resources.disposeAsync();
+  }
+
+  /** For each node: the addresses of pods in its rules, once for each Service. */
+  async #proxied(): Promise<string[][]> {
+    return (await this.cluster.onAll(`${listEndpoints[this.#mode]} || true`)).map((rules) =>
+      [...rules.matchAll(/(?:->|dnat to) \[?([\da-f.:]+)\]?:7000/g)].map(([, address = ""]) => address),
+    );
   }
 
   async #deploy(command: string): Promise<void> {

@@ -29,6 +29,8 @@ export interface Flow extends Group {
 
 export const lifeMs = 4_000;
 const intervalMs = 500;
+/** A UDP flow has "no answers" if it loses several datagrams in this last part of its life. */
+export const judgedMs = 1_500;
 /** Of so many new flows, one is UDP. */
 const udpEvery = 6;
 
@@ -118,7 +120,7 @@ export class Traffic implements AsyncDisposable {
     const endedAtMs = monotonicMs();
     const { servers, lostAtMs } = await this.#client.collect(group, { end: true });
     const [pod = "", second] = Object.keys(servers).join().split(", ");
-    const isSilent = pod === "" || lostAtMs.filter((atMs) => atMs > endedAtMs - 3 * intervalMs).length > 1;
+    const isSilent = pod === "" || lostAtMs.filter((atMs) => atMs > endedAtMs - judgedMs).length > 1;
     const failure = second === undefined ? (isSilent ? "no answers" : undefined) : `went on at ${second}`;
     return [{ ...about, pod, openedAtMs, endedAtMs, waitedMs: lostAtMs.length * intervalMs, failure }];
   }

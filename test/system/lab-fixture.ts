@@ -31,7 +31,7 @@ export const addressesOf = {
 const startTimeoutMs = 240_000;
 const commandTimeoutMs = 60_000;
 const cleanUpTimeoutMs = 30_000;
-const pollMs = 50;
+const pollMs = { min: 50, max: 1_000 };
 
 export class LabFixture implements AsyncDisposable {
   readonly lab: OpenLab;
@@ -175,8 +175,11 @@ export async function until(
   condition: () => boolean | Promise<boolean>,
 ): Promise<void> {
   const endMs = performance.now() + withinMs;
-  while (!(await condition())) {
+  for (;;) {
+    const askedMs = performance.now();
+    if (await condition()) return;
     if (performance.now() > endMs) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await delay(pollMs);
+    // A condition that starts programs would otherwise keep a processor busy.
+    await delay(Math.min(pollMs.max, Math.max(pollMs.min, performance.now() - askedMs)));
   }
 }

@@ -81,7 +81,8 @@ export async function followPage(page: EdgePage): Promise<void> {
   }
   for (const { text, place } of commandsOf(pageAt(path))) {
     if (place !== "block" || /^baton (init|remap)/.test(text)) continue;
-    if (!text.startsWith("baton edges test")) await cluster.eventually("vm-a", wordsOf(text));
+    if (text.startsWith("baton addresses add")) await addAddress(cluster, wordsOf(text));
+    else if (!text.startsWith("baton edges test")) await cluster.eventually("vm-a", wordsOf(text));
     else expect(await cluster.run("vm-a", [...wordsOf(text), "--config", config])).toMatchObject({ code: 0 });
   }
   const greeting = () => shellAt(cluster, "client1", `timeout 3 bash -c 'head -n1 </dev/tcp/${reachedAt}/7440'`);
@@ -110,4 +111,15 @@ export async function followPage(page: EdgePage): Promise<void> {
   await cluster.client.close("old");
   expect(await remapped).toMatchObject({ outcome: "completed", flows: { cut: 0, lost: 0 } });
   await cluster.expectAlive("new", "vm-b");
+}
+
+/** With a slow driver the command says that its outcome is unknown. Only then may its repetition find the address. */
+async function addAddress(cluster: TypedCluster, words: readonly string[]): Promise<void> {
+  let said = "";
+  const attempt = async (): Promise<string> => {
+    const { code, stderr } = await cluster.run("vm-a", words);
+    said += stderr;
+    return code === 0 || /unknown whether.*ADDRESS_EXISTS/s.test(said) ? "added" : said;
+  };
+  await expect.poll(attempt, { timeout: waitMs, interval: 1_000 }).toBe("added");
 }

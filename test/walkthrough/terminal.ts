@@ -7,7 +7,7 @@ import { repositoryRoot } from "../check/files.ts";
 import { type Step, write } from "./step.ts";
 
 const repeatForMs = 90_000;
-const repeatEveryMs = 250;
+const repeatEveryMs = 1_000;
 
 export class Terminal implements AsyncDisposable {
   readonly #shell: ChildProcessWithoutNullStreams;

@@ -137,6 +137,8 @@ export interface KindSummary {
 export interface Visit {
   readonly atMs: number;
   readonly tookMs: number;
+  /** Absent if the visit has failed. */
+  readonly localPort?: number;
   readonly server?: string;
   readonly failure?: string;
 }

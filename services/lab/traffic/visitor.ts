@@ -41,9 +41,10 @@ export function visit(to: string): Promise<Visit> {
     const socket = connect({ host: to, port: ports.http, timeout: visitTimeoutMs });
     let server: string | undefined;
     const finish = (failure: string | undefined) => {
+      const { localPort = 0 } = socket;
       socket.destroy();
       const tookMs = monotonicMs() - atMs;
-      if (server !== undefined && failure === undefined) resolve({ atMs, tookMs, server });
+      if (server !== undefined && failure === undefined) resolve({ atMs, tookMs, localPort, server });
       else resolve({ atMs, tookMs, failure: failure ?? "ended without an answer" });
     };
     socket.on("connect", () => socket.write("GET /whoami HTTP/1.1\r\nHost: server\r\nConnection: close\r\n\r\n"));

@@ -1,6 +1,7 @@
 /** Each service is stopped, killed, paused and cut off while a remap drains. No connection may break. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { BatonCluster, type Machine, type StartedBatonCluster } from "../../../src/sdk/testing/testing.ts";
+import { isFull } from "../../soak/extent.ts";
 import { image, leftovers } from "../docker.ts";
 import { address, patient, Traffic } from "../traffic.ts";
 
@@ -31,6 +32,8 @@ const faults: Readonly<Record<string, Fault>> = {
     return () => cut.heal();
   },
 };
+
+const machines = ["nats-1", "tracker-1", "coordinator-1", "gateway-1", "vm-b"];
 
 describe("a draining remap in containers", () => {
   let cluster: StartedBatonCluster;
@@ -64,8 +67,10 @@ describe("a draining remap in containers", () => {
     expect(await leftovers()).toEqual([]);
   });
 
-  describe.each(["nats-1", "tracker-1", "coordinator-1", "gateway-1", "vm-b"])("while %s", (name) => {
-    it.each(Object.entries(faults))("is %s keeps old connections and takes new ones", async (how, begin) => {
+  describe.each(machines)("while %s", (name) => {
+    // The usual soak gives each machine one fault that ends its process, and one that does not.
+    const own = Object.entries(faults).filter((_, index) => isFull || (index + machines.indexOf(name)) % 2 === 0);
+    it.each(own)("is %s keeps old connections and takes new ones", async (how, begin) => {
       const machine = cluster.getMachine(name);
       const end = await begin(machine, cluster);
       try {

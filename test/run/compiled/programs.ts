@@ -10,6 +10,7 @@ export const programs: readonly string[] = [
   "src/coordinator/election/lease-worker.ts",
   "src/host/kernel/conntrack/listing-main.ts",
   "test/system/gossip-member.ts",
+  "test/system/secure/store.script.ts",
   "test/system/tracker.process.ts",
 ];
 

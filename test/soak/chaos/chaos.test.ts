@@ -26,22 +26,26 @@ const measuredRoundsMin = 3;
 /** Leaders remove old keys late, and NATS removes the consumers of dead processes late. */
 const tidying = { timeout: 90_000, interval: 5_000 };
 
-it.for(sites)(`$name: no connection breaks and nothing grows, with CHAOS_SEED=${seed}`, { timeout }, async (site) => {
-  say(`chaos in the lab "${site.name}": CHAOS_SEED=${seed} CHAOS_REMAPS=${remaps}`);
-  vi.stubEnv("NODE_OPTIONS", withHeapProbe);
-  onTestFinished(() => void vi.unstubAllEnvs());
-  await using fixture = await LabFixture.start("chaos", site.options);
-  // Addresses return to instances that still drain.
-  if (site.options.edge === "cloud") await provider(fixture, { windows: "ignored" });
-  try {
-    await runChaos(fixture, site);
-  } catch (error) {
-    const logs = mkdtempSync(join(tmpdir(), `baton-chaos-${seed}-`));
-    cpSync(dirname(fixture.lab.directory.log("any")), logs, { recursive: true });
-    say(`the run has failed: ${String(error)}\nthe logs of its services are in ${logs}`);
-    throw error;
-  }
-});
+it.for(isFull ? sites : sites.slice(0, 1))(
+  `$name: no connection breaks and nothing grows, with CHAOS_SEED=${seed}`,
+  { timeout },
+  async (site) => {
+    say(`chaos in the lab "${site.name}": CHAOS_SEED=${seed} CHAOS_REMAPS=${remaps}`);
+    vi.stubEnv("NODE_OPTIONS", withHeapProbe);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    await using fixture = await LabFixture.start("chaos", site.options);
+    // Addresses return to instances that still drain.
+    if (site.options.edge === "cloud") await provider(fixture, { windows: "ignored" });
+    try {
+      await runChaos(fixture, site);
+    } catch (error) {
+      const logs = mkdtempSync(join(tmpdir(), `baton-chaos-${seed}-`));
+      cpSync(dirname(fixture.lab.directory.log("any")), logs, { recursive: true });
+      say(`the run has failed: ${String(error)}\nthe logs of its services are in ${logs}`);
+      throw error;
+    }
+  },
+);
 
 async function runChaos(fixture: LabFixture, site: Site): Promise<void> {
   const remapsMin = (warmUpRounds + measuredRoundsMin) * site.addresses.length;

@@ -6,7 +6,7 @@ import type { Kind } from "../../../services/lab/traffic/protocol.ts";
 import { until } from "../../system/lab-fixture.ts";
 import { expectWhole } from "../../system/live-remap.ts";
 import { draining } from "../../walkthrough/floating.ts";
-import { inFull } from "../extent.ts";
+import { inFull, isFull } from "../extent.ts";
 import { type Application, FloatingPair } from "./floating-pair.ts";
 import { explainFailures } from "./journal.ts";
 import { stepMs } from "./machine.ts";
@@ -76,8 +76,9 @@ describe.each(["all", ...inFull("planned")])("with --keep %s", (keep) => {
   explainFailures(() => pair.machine);
 
   it("a reboot breaks no connection, and neither does the address's return (Z1)", reboot);
-  it("a drain by hand outlasts restarts of the services, and `off` leaves no file", byHand);
-  if (keep === "all") it("a shutdown cuts long connections gradually before its limit", cut);
+  // test/soak/floating/floating-handover.test.ts shows the next two without emulation.
+  if (isFull) it("a drain by hand outlasts restarts of the services, and `off` leaves no file", byHand);
+  if (isFull && keep === "all") it("a shutdown cuts long connections gradually before its limit", cut);
 });
 
 async function reboot(): Promise<void> {

@@ -216,25 +216,27 @@ function atBothEnds(): void {
     expect(await devices()).not.toContain("baton");
   });
 
-  it("keeps a client's WireGuard tunnel at the source, and gives a new tunnel to the target", async () => {
-    const greeting = async (tunnel: number) =>
-      await lab.machine.run(
-        `ip netns exec client2 curl --silent --max-time 60 http://192.168.${tunnel}.1:${ports.http}/whoami`,
-      );
-    const [source, target] = await endsOf(publicAddress);
-    await lab.machine.run(wireguardScript);
-    expect(await greeting(1)).toContain(source);
-    const handshake = "ip netns exec client2 wg show wg1 latest-handshakes";
-    const session = await lab.machine.run(handshake);
-    await lab.machine.run("systemd-run --unit ping ip netns exec client2 ping -i 0.5 -s 1300 192.168.1.1");
-    const remap = await lab.remap(publicAddress, target, "--udp-idle", "15s");
-    expect(await greeting(1)).toContain(source);
-    expect(await lab.machine.run(handshake)).toBe(session);
-    expect(await greeting(2)).toContain(target);
-    expect(await greeting(1)).toContain(source);
-    await lab.machine.run("systemctl stop ping; ip -n client2 link del wg1");
-    expect(await lab.completed(remap)).toMatchObject({ outcome: "completed" });
-  });
+  // test/soak/remaps/alone/remap-programs.test.ts keeps a tunnel of OpenVPN.
+  if (isFull)
+    it("keeps a client's WireGuard tunnel at the source, and gives a new tunnel to the target", async () => {
+      const greeting = async (tunnel: number) =>
+        await lab.machine.run(
+          `ip netns exec client2 curl --silent --max-time 60 http://192.168.${tunnel}.1:${ports.http}/whoami`,
+        );
+      const [source, target] = await endsOf(publicAddress);
+      await lab.machine.run(wireguardScript);
+      expect(await greeting(1)).toContain(source);
+      const handshake = "ip netns exec client2 wg show wg1 latest-handshakes";
+      const session = await lab.machine.run(handshake);
+      await lab.machine.run("systemd-run --unit ping ip netns exec client2 ping -i 0.5 -s 1300 192.168.1.1");
+      const remap = await lab.remap(publicAddress, target, "--udp-idle", "15s");
+      expect(await greeting(1)).toContain(source);
+      expect(await lab.machine.run(handshake)).toBe(session);
+      expect(await greeting(2)).toContain(target);
+      expect(await greeting(1)).toContain(source);
+      await lab.machine.run("systemctl stop ping; ip -n client2 link del wg1");
+      expect(await lab.completed(remap)).toMatchObject({ outcome: "completed" });
+    });
 
   describe("that share no network", sharingNoNetwork);
 }
@@ -252,7 +254,7 @@ function sharingNoNetwork(): void {
       );
   });
 
-  describe.each(families)("with tunnel addresses of %s", (outer) => {
+  describe.each(["ipv4", ...inFull("ipv6")] as const)("with tunnel addresses of %s", (outer) => {
     beforeAll(async () => {
       for (const host of instances) await lab.restartAgent(host, { tunnelAddress: tunnelAddressOf(host, outer) });
     });

@@ -11,17 +11,27 @@ import { performOnHosts } from "../../walkthrough/hosts.ts";
 import { installing } from "../../walkthrough/installing.ts";
 import { operating } from "../../walkthrough/operating.ts";
 import { performInSandbox } from "../../walkthrough/sandbox.ts";
+import type { Step } from "../../walkthrough/step.ts";
 import { builtDeb } from "../built-packages.ts";
+import { isFull } from "../extent.ts";
 
 const timeout = 30 * 60_000;
 const execute = promisify(execFile);
+
+/** The compression of a release takes minutes. */
+const quickly = (step: Step): Step => ({
+  ...step,
+  command: step.command.replace(/^npm run package -- /, "$&--quick "),
+});
 
 describe("documented commands in a checkout", { timeout }, () => {
   it.each(Object.entries(operating))("%s", (_name, steps) => performInSandbox("checkout", steps));
 });
 
 describe("documented commands in a fresh clone", { timeout }, () => {
-  it.each(Object.entries(building))("%s", (_name, steps) => performInSandbox("overlay", steps));
+  it.each(Object.entries(building))("%s", (_name, steps) =>
+    performInSandbox("overlay", isFull ? steps : steps.map(quickly)),
+  );
 });
 
 describe("documented commands on fresh Debian hosts", { timeout }, () => {

@@ -7,7 +7,7 @@ import { OperatedLab } from "../../system/operated-lab.ts";
 import { inFull } from "../extent.ts";
 
 const connections = 10_000;
-/** With so many, chance alone moves a share of 50 % by more than 3 points once in a million runs. */
+/** With so many, chance alone moves a share of 50 % by more than 3 points less than once in 10,000 runs. */
 const sampled = 7_000;
 
 it("a ramp from 0 to 100 % and back breaks no connection, and keeps the ordered share (D40)", {
@@ -27,6 +27,8 @@ it("a ramp from 0 to 100 % and back breaks no connection, and keeps the ordered 
   const visits = async () => (await visitor.report({ group: "none" })).visits;
   const shareOf = (some: readonly Visit[]) =>
     (100 * some.filter(({ server }) => server === "vm-b").length) / some.length;
+  /** The target never learns the end of connections that close while an agent is down. Their ports may lead to the source. */
+  const unreported = new Set<number | undefined>();
   const expectShare = async (percent: number, count: number) => {
     await lab.calls.setShare(id, percent);
     // The order is in the kernel when the counts that follow it have come back.
@@ -37,14 +39,19 @@ it("a ramp from 0 to 100 % and back breaks no connection, and keeps the ordered 
     await expect
       .poll(async () => (await visits()).length, { timeout: 300_000, interval: 2_000 })
       .toBeGreaterThan(first + count);
-    const measured = shareOf((await visits()).slice(first));
-    console.log(`ordered ${percent} %, measured ${measured.toFixed(1)} %`);
+    const sample = (await visits()).slice(first);
+    const measured = shareOf(sample.filter(({ localPort }) => !unreported.has(localPort)));
+    console.log(
+      `ordered ${percent} %, measured ${measured.toFixed(1)} %; of all ports ${shareOf(sample).toFixed(1)} %`,
+    );
     expect(Math.abs(measured - percent)).toBeLessThanOrEqual(3);
   };
   const killAll = async (steps: readonly ((percent: number) => boolean)[]) => {
     for (const [index, host] of ["leader", "vm-a", "vm-b"].entries()) {
       await untilShare(`the share at which ${host} is killed`, steps[index] ?? (() => true));
+      const first = (await visits()).length;
       await lab.restart(host === "leader" ? await lab.leader() : host);
+      if (host !== "leader") for (const { localPort } of (await visits()).slice(first)) unreported.add(localPort);
       groups.push((await lab.open(holder, 100)).group);
     }
   };
@@ -76,11 +83,10 @@ it("a ramp from 0 to 100 % and back breaks no connection, and keeps the ordered 
 });
 
 it.each([
-  ...inFull({ edge: "lan", family: "ipv4" }),
+  ...inFull({ edge: "lan", family: "ipv4" }, { edge: "gateways", family: "ipv6" }),
   { edge: "lan", family: "ipv6" },
   { edge: "bgp", family: "ipv4" },
   { edge: "cloud", family: "ipv4" },
-  { edge: "gateways", family: "ipv6" },
 ] as const)("a share works with edge $edge and $family (D40)", { timeout: 300_000 }, async (options) => {
   await using lab = await OperatedLab.start("share-edge", options);
   const client = lab.fixture.client();

@@ -4,10 +4,11 @@ import { expect } from "vitest";
 import { monotonicMs } from "../../../services/lab/traffic/clock.ts";
 import { eventually, type NodeName, nodeNames } from "../../kubernetes/cluster.ts";
 import type { Pod } from "../../kubernetes/mirror.ts";
+import { noIngressLabel } from "../../kubernetes/recipes.ts";
 import { type Service, services, withPolicy } from "../../kubernetes/services.ts";
 import type { Site } from "../../kubernetes/site.ts";
 import { excludeLabel } from "../../kubernetes/speakers.ts";
-import { type Flow, isUdp, lifeMs, Traffic } from "../../kubernetes/traffic.ts";
+import { type Flow, isUdp, judgedMs, lifeMs, Traffic } from "../../kubernetes/traffic.ts";
 
 export interface Outcome {
   readonly flows: readonly Flow[];
@@ -94,22 +95,68 @@ export async function podLeaves(site: Site, until: "unready" | "gone"): Promise<
   return { flows: await traffic.finish(), isDoomed };
 }
 
+/**
+ * A speaker announces as soon as its node's pod serves. The node drops new flows until its kube-proxy knows that pod.
+ * The result says whether a flow has spent its life in that time.
+ */
+async function untilNewPodServes(
+  site: Site,
+  node: NodeName,
+  meanwhile?: () => Promise<unknown>,
+): Promise<(flow: Flow) => boolean> {
+  let fromMs = monotonicMs();
+  await eventually(`${node} has a new pod`, () => {
+    if (local.every((service) => !site.view.endpoints(service, "serving").includes(node))) fromMs = monotonicMs();
+    return site.view.readyPod("ingress", node) !== undefined;
+  });
+  await meanwhile?.();
+  await site.untilProxiedLocally(site.ingressOn(node));
+  const toMs = monotonicMs();
+  return ({ service, failure, pod, openedAtMs, endedAtMs }) =>
+    local.includes(service) &&
+    (failure === "no answers" || pod === "") &&
+    openedAtMs > fromMs &&
+    endedAtMs - judgedMs < toMs;
+}
+
+/** n1 gets a pod while its kube-proxy pauses. */
+export async function proxyLags(site: Site): Promise<Outcome> {
+  await site.settle(["n2", "n3"]);
+  await using traffic = await outsideClients(site, local, "short");
+  await using paused = new AsyncDisposableStack();
+  const signal = async (name: string) => void (await site.cluster.on("n1", `kill -${name} $(cat /run/kube-proxy.pid)`));
+  await signal("STOP");
+  paused.defer(() => signal("CONT"));
+  await site.cluster.sh(`kubectl label node n1 ${noIngressLabel}-`);
+  const isDoomed = await untilNewPodServes(site, "n1", async () => {
+    await eventually("n1 announces", () => local.some((service) => site.speakers.announcing(service).includes("n1")));
+    await delay(lifeMs + judgedMs);
+    await paused.disposeAsync();
+  });
+  await traffic.flow();
+  const flows = await traffic.finish();
+  expect(flows.filter(isUdp).filter(isDoomed)).not.toEqual([]);
+  return { flows, isDoomed };
+}
+
 /** The documented recipe: each pod turns unready, and outlasts its connections. */
 export async function rollout(site: Site): Promise<Outcome> {
   await site.settle();
   await using traffic = await outsideClients(site, services, "short");
   const old = nodeNames.map((node) => site.ingressOn(node).metadata.name);
   await site.cluster.sh("kubectl rollout restart daemonset/ingress");
+  const dooms = [(flow: Flow) => isUdp(flow) && old.includes(flow.pod)];
   for (const _ of old) {
     await eventually("the next pod terminates", () => site.leavingPods().length > 0);
     const [pod = expect.unreachable()] = site.leavingPods();
     await untilWithdrawn(site, pod);
     await traffic.untilNoneAt(pod.metadata.name);
     await end(site, pod);
+    dooms.push(await untilNewPodServes(site, pod.spec.nodeName as NodeName));
   }
   await site.untilProxied(nodeNames.length);
   await traffic.flow();
-  return { flows: await traffic.finish(), isDoomed: (flow) => isUdp(flow) && old.includes(flow.pod) };
+  return { flows: await traffic.finish(), isDoomed: (flow) => dooms.some((hits) => hits(flow)) };
 }
 
 /** The pods stay ready until they end. Kubernetes would choose the order by chance, and the order decides how much breaks. */

@@ -27,6 +27,7 @@ const rows: Readonly<Record<string, Row>> = {
   "nodes are the clients": { run: (site) => events.insideClients(site, "nodes") },
   "a pod terminates": { run: (site) => events.podLeaves(site, "unready"), harms: () => true },
   "a pod is gone": { run: (site) => events.podLeaves(site, "gone") },
+  "kube-proxy learns late of a new pod": { run: events.proxyLags },
   "a rollout by the recipe": { run: events.rollout, harms: ({ policy }) => policy === "Local" },
   "a rollout of ready pods": { run: (site) => events.rolloutOfReadyPods(site, ["n1", "n2", "n3"]) },
   [reversed]: { run: (site) => events.rolloutOfReadyPods(site, ["n3", "n2", "n1"]) },

@@ -2,6 +2,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import type { RemapJson } from "../../../services/lab/demo/baton.ts";
 import { serviceOf, untilReady } from "../../../services/lab/lab.ts";
 import { batonProgram } from "../../../services/lab/program-kind.ts";
 import { killService, startService } from "../../../services/lab/services.ts";
@@ -91,9 +92,7 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
   });
 
   it.each([
-    ...inFull(["gap", "drop"], ["split", "drop"], ["clean", "alias"]),
-    ["in-first", "drop"],
-    ["out-first", "drop"],
+    ...inFull(["gap", "drop"], ["split", "drop"], ["clean", "alias"], ["in-first", "drop"], ["out-first", "drop"]),
     ["flap", "drop"],
     ["split", "alias"],
     ["clean", "snat"],
@@ -132,6 +131,9 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
     await prepare();
     const before = (await provider(fixture, { move: elastic, to: "10.77.0.113" })).requests.length;
     await expect.poll(() => stored(), waiting).toMatchObject({ instance: "vm-c", private: "10.77.0.113" });
+    // The store names vm-c before the driver has confirmed the move.
+    const [adoption] = (await fixture.baton("remaps", "--open")).json.flat() as RemapJson[];
+    await traffic.follow(adoption?.id ?? "", "draining");
     await traffic.expectVisitsAt("vm-c");
     await traffic.expectAlive({ udp: false });
 

@@ -8,6 +8,7 @@ import { beforeAll, it } from "vitest";
 import { debianWith, performOnHosts } from "../../walkthrough/hosts.ts";
 import { exits, on, retry, run, type Step, start } from "../../walkthrough/step.ts";
 import { builtDeb } from "../built-packages.ts";
+import { inFull } from "../extent.ts";
 
 const timeout = 20 * 60_000;
 const execute = promisify(execFile);
@@ -77,7 +78,7 @@ const steps: readonly Step[] = [
   ...echoes("tunnelled"),
 ];
 
-it.each(["trixie", "bookworm"])(
+it.each(["trixie", ...inFull("bookworm")])(
   "the advised commands let a gateway and a target forward on %s",
   { timeout },
   async (suite) =>

@@ -23,8 +23,9 @@ import {
   singleSegments,
 } from "../../system/link-changes.ts";
 import { expectWhole } from "../../system/live-remap.ts";
+import { inFull } from "../extent.ts";
 
-const ways = ["--channel direct", "--return direct", "--channel vxlan", "--channel ssh", "--steer source"];
+const ways = ["--channel direct", "--channel vxlan", "--steer source", ...inFull("--return direct", "--channel ssh")];
 
 describe.each(ways)("a remap with %s", { timeout: 120_000 }, (way) => {
   const isRelay = way === "--steer source";

@@ -150,29 +150,33 @@ describe("a restore", { timeout: 900_000 }, () => {
     expect(await cluster.done("vm-b", ["remaps"])).toMatchObject([{ outcome: "completed", flows: { lost: 0 } }]);
   });
 
-  it("of a first host that is a gateway too lets the connections continue, also those of a later remap", async () => {
-    await using cluster = await TypedCluster.create({ name, controlHosts: 0, instances: 3 });
-    await startSecure(cluster, "gw1");
-    await remap(cluster, "gw1", "vm-b");
-    await cluster.connect("second", publicAddress);
-    const file = await backUp(cluster, "gw1");
-    await cluster.replace("gw1");
-    expect((await restore(cluster, "gw1", file)).toStart).toHaveLength(4);
-    await untilConnected(cluster, "gw1", ["vm-a", "vm-b"]);
-    await cluster.expectAlive("first", "vm-a");
-    await endDrain(cluster, "gw1", "first");
-    expect(await cluster.done("gw1", ["remaps"])).toMatchObject([{ outcome: "completed", flows: { lost: 0, cut: 0 } }]);
+  // The test before restores a first host that has another role, too.
+  if (isFull)
+    it("of a first host that is a gateway too lets the connections continue, also those of a later remap", async () => {
+      await using cluster = await TypedCluster.create({ name, controlHosts: 0, instances: 3 });
+      await startSecure(cluster, "gw1");
+      await remap(cluster, "gw1", "vm-b");
+      await cluster.connect("second", publicAddress);
+      const file = await backUp(cluster, "gw1");
+      await cluster.replace("gw1");
+      expect((await restore(cluster, "gw1", file)).toStart).toHaveLength(4);
+      await untilConnected(cluster, "gw1", ["vm-a", "vm-b"]);
+      await cluster.expectAlive("first", "vm-a");
+      await endDrain(cluster, "gw1", "first");
+      expect(await cluster.done("gw1", ["remaps"])).toMatchObject([
+        { outcome: "completed", flows: { lost: 0, cut: 0 } },
+      ]);
 
-    await remap(cluster, "gw1", "vm-a");
-    await cluster.connect("third", publicAddress);
-    await cluster.replace("gw1");
-    await restore(cluster, "gw1", file);
-    await untilConnected(cluster, "gw1", ["vm-a", "vm-b"]);
-    await cluster.expectAlive("second", "vm-b");
-    await cluster.expectAlive("third", "vm-a");
-    await endDrain(cluster, "gw1", "second");
-    await expectWorking(cluster, "gw1", "third");
-  });
+      await remap(cluster, "gw1", "vm-a");
+      await cluster.connect("third", publicAddress);
+      await cluster.replace("gw1");
+      await restore(cluster, "gw1", file);
+      await untilConnected(cluster, "gw1", ["vm-a", "vm-b"]);
+      await cluster.expectAlive("second", "vm-b");
+      await cluster.expectAlive("third", "vm-a");
+      await endDrain(cluster, "gw1", "second");
+      await expectWorking(cluster, "gw1", "third");
+    });
 
   it("of a backup that is older than all its certificates admits the members with their present ones", async () => {
     await using cluster = await TypedCluster.create({ name, instances: 3 });

@@ -16,6 +16,7 @@ import {
   streamsAt,
 } from "../../system/secure/grown-cluster.ts";
 import { TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
+import { isFull } from "../extent.ts";
 
 const services = ["nats", "tracker", "coordinator"];
 
@@ -155,24 +156,26 @@ describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
     await endDrain(cluster, "c2", "at-a");
   });
 
-  it("move a store of 26 MiB although nats-server crashes when it closes (C2)", async () => {
-    await using cluster = await TypedCluster.create({ name: "baton-t-grown", controlHosts: 3 });
-    await beginCluster(cluster);
-    const [program, ...prefix] = cluster.inside("c1");
-    const script = [process.execPath, join(import.meta.dirname, "../../system/secure/history.script.ts")];
-    const identity = cluster.at("c1", "state/identity/coordinator.json");
-    const history = (mebibytes: number): Promise<string> =>
-      runCommand(program, [...prefix, ...script, `${cluster.address("c1")}:4222`, `${mebibytes}`, identity]);
-    const last = await history(26);
-    for (const host of ["c2", "c3"]) await cluster.add("c1", host, "control");
-    await logged(cluster, "c1", "moving the store");
-    await cluster.kill("c1", "nats");
-    await logged(cluster, "c1", "moved the store");
-    expect(cluster.log("c1", "coordinator")).not.toContain("could not move the store");
-    await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
-    expect(await history(0)).toBe(last);
-    await cluster.expectAlive("at-a", "vm-a");
-  });
+  // The test before interrupts the move, too.
+  if (isFull)
+    it("move a store of 26 MiB although nats-server crashes when it closes (C2)", async () => {
+      await using cluster = await TypedCluster.create({ name: "baton-t-grown", controlHosts: 3 });
+      await beginCluster(cluster);
+      const [program, ...prefix] = cluster.inside("c1");
+      const script = [process.execPath, join(import.meta.dirname, "../../system/secure/history.script.ts")];
+      const identity = cluster.at("c1", "state/identity/coordinator.json");
+      const history = (mebibytes: number): Promise<string> =>
+        runCommand(program, [...prefix, ...script, `${cluster.address("c1")}:4222`, `${mebibytes}`, identity]);
+      const last = await history(26);
+      for (const host of ["c2", "c3"]) await cluster.add("c1", host, "control");
+      await logged(cluster, "c1", "moving the store");
+      await cluster.kill("c1", "nats");
+      await logged(cluster, "c1", "moved the store");
+      expect(cluster.log("c1", "coordinator")).not.toContain("could not move the store");
+      await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
+      expect(await history(0)).toBe(last);
+      await cluster.expectAlive("at-a", "vm-a");
+    });
 
   it("leave the store on one server if a new host dies during the move, and move it when another has joined", async () => {
     await using cluster = await TypedCluster.create({ name: "baton-t-grown", controlHosts: 4 });

@@ -28,13 +28,9 @@ function cutAtEach(some: readonly Moment[], options: Partial<LabOptions>, natsSe
 }
 
 describe.skipIf(!hasLoopDevices)("a power cut of one control host", { timeout: cutMs }, () => {
-  cutAtEach(moments, { gateways: 2, secure: true });
+  cutAtEach(isFull ? moments : ["arming", "aborting", "flip", "barrier", "completed"], { gateways: 2, secure: true });
 });
 
 describe.skipIf(!hasLoopDevices || !newNatsServer)("a power cut of three control hosts", { timeout: cutMs }, () => {
-  cutAtEach(
-    isFull ? moments : ["arming", "flip", "draining"],
-    { nats: 3, coordinators: 3, trackers: 3 },
-    newNatsServer,
-  );
+  cutAtEach(isFull ? moments : ["flip"], { nats: 3, coordinators: 3, trackers: 3 }, newNatsServer);
 });

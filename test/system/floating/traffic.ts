@@ -51,10 +51,15 @@ export class Traffic {
       for (const [group, server] of this.#groups) {
         const report = () => client.report({ group, records: true });
         const before = await report();
+        let stalled = before.records;
         await until(`the connections of ${group} to continue`, withinMs, async () => {
           const { kinds, records } = await report();
           for (const kind of kinds) expectWhole(kind, "open", server);
-          return records.every(({ bytes }, index) => bytes > (before.records[index]?.bytes ?? 0));
+          stalled = records.filter(({ bytes }, index) => bytes <= (before.records[index]?.bytes ?? 0));
+          return stalled.length === 0;
+        }).catch((error: Error) => {
+          error.message += `; stalled at ${this.#ends.to}: ${JSON.stringify(stalled.slice(0, 3))}`;
+          throw error;
         });
       }
   }

@@ -47,7 +47,7 @@ export async function expectCopies(cluster: TypedCluster, host: string, holders:
     Object.entries(await streamsAt(cluster, host)).map(([name, stream]) => [name, stream.replicas, stream.holders]);
   const wanted = streamNames.map((name) => [name, Math.max(1, holders.length), holders]);
   await expect
-    .poll(copies, { timeout: 2 * waitMs, interval: 1_000 })
+    .poll(copies, { timeout: 2 * waitMs, interval: 2_000 })
     .toEqual(wanted)
     .catch((error: unknown) => {
       throw new Error(cluster.logEnds(), { cause: error });
@@ -94,7 +94,7 @@ export async function remap(cluster: TypedCluster, host: string, target: string)
 export async function endDrain(cluster: TypedCluster, host: string, group: string): Promise<void> {
   await cluster.client.close(group);
   await expect
-    .poll(() => cluster.eventually(host, ["remaps", "--open"]), { timeout: waitMs })
+    .poll(() => cluster.eventually(host, ["remaps", "--open"]), { timeout: waitMs, interval: 1_000 })
     .toEqual([])
     .catch((error: unknown) => {
       throw new Error(cluster.logEnds(), { cause: error });

@@ -25,7 +25,7 @@ import { none } from "../../support/none.ts";
 
 /** The longest wait for one command or one condition. */
 export const waitMs = 120_000;
-const retryMs = 500;
+const retryMs = 1_000;
 const shownLinesMax = 15;
 /** Lines that come once for each shard, and the fields that all lines of a log share. */
 const unimportant = /^.*"level":"info".*"shard":.*\n|"service":"\w+","name":"[^"]*","pid":\d+,/gm;
@@ -205,7 +205,11 @@ export class TypedCluster implements AsyncDisposable {
       if (this.isRunning(host, service)) throw new Error(`the ${service} of ${host} runs already`);
       const [program, ...prefix] = this.inside(host, launch);
       const words = [...prefix, first === "baton" ? this.#baton(launch) : first, ...args];
-      const child = spawn(program, words, { stdio: ["ignore", "pipe", "pipe"] });
+      // Linux shares the processors among sessions. In one session, all hosts together would get the time of one service.
+      const child = spawn("setpriv", ["--pdeathsig", "KILL", program, ...words], {
+        stdio: ["ignore", "pipe", "pipe"],
+        detached: true,
+      });
       const log = this.lab.directory.log(`${host}-${service}`);
       for (const stream of [child.stdout, child.stderr])
         stream.on("data", (text: Buffer) => existsSync(log) && appendFileSync(log, text));

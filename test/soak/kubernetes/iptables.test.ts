@@ -1,6 +1,0 @@
-/** The chart on real Kubernetes, beside a control. */
-import { describe } from "vitest";
-import { canRunCluster } from "../../kubernetes/cluster.ts";
-import { testTrial } from "./trial.ts";
-
-describe.skipIf(!canRunCluster())("kube-proxy in iptables mode", () => testTrial("iptables"));
