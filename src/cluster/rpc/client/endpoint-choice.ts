@@ -8,6 +8,9 @@
  * to the leader is followed without delay, but only a few times in a row: two coordinators that name each other would
  * otherwise keep a node switching between them.
  *
+ * With many nodes, a coordinator that does not answer is more often busy than off. So they wait longer for a connection, and
+ * leave that coordinator out of fewer turns.
+ *
  * After the loss of a leader with few nodes the limit stays low for a while, so that they find the next one within two
  * seconds even if two coordinators refuse their connections first.
  *
@@ -17,8 +20,10 @@
 
 import { currentEndpoints, type EndpointList } from "../../../runtime/endpoint.ts";
 
-/** Tries of other coordinators after which one that did not answer is tried again. */
+/** Tries of other coordinators after which one that did not answer is tried again, in a small cluster. */
 const restTries = 20;
+/** Time limit for a connection. A host that is down does not answer at all. */
+const connectMs = { min: 3_000, max: 15_000 };
 /** Hints that are followed in a row without delay. */
 const hintsMax = 3;
 /** Delay before a follower that has named a silent leader is asked again. */
@@ -70,6 +75,10 @@ export class EndpointChoice {
     this.#index = Math.floor(random() * length);
   }
 
+  get connectTimeoutMs(): number {
+    return Math.min(connectMs.max, Math.max(connectMs.min, this.#spreadMs));
+  }
+
   first(): EndpointTry {
     return { endpoint: this.#current(), waitMs: 0 };
   }
@@ -116,7 +125,8 @@ export class EndpointChoice {
       if (tries > 1 && endpoint !== this.#last) this.#resting.set(endpoint, tries - 1);
       else this.#resting.delete(endpoint);
     }
-    if (end.kind === "timeout") this.#resting.set(this.#last, restTries);
+    const tries = Math.ceil((restTries * searchBoundMs) / Math.max(searchBoundMs, this.#spreadMs));
+    if (end.kind === "timeout") this.#resting.set(this.#last, tries);
   }
 
   #current(): string {

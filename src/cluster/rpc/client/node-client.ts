@@ -57,9 +57,6 @@ export type NodeClientEvent =
   | { readonly kind: "lost"; readonly endpoint: string; readonly message: string }
   | { readonly kind: "unreadable-state"; readonly endpoint: string; readonly message: string };
 
-/** Time limit for a connection. A host that is down does not answer at all. */
-const connectTimeoutMs = 3_000;
-
 class ConnectTimeout extends Error {}
 class Silence extends Error {}
 
@@ -148,7 +145,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
   async #session(endpoint: string, signal: AbortSignal): Promise<SessionEnd> {
     const client = dial(NodeServiceClient, endpoint);
     try {
-      const failure = await connected(client, signal);
+      const failure = await connected(client, this.#choice.connectTimeoutMs, signal);
       if (failure === undefined) return await this.#converse(client.connect(), endpoint, signal);
       const lost = this.#lost(endpoint, await explain(failure, endpoint), false);
       return { end: failure instanceof ConnectTimeout ? { kind: "timeout" } : lost, reconnectWithinMs: 0 };
@@ -318,15 +315,19 @@ async function explain({ message }: Error, endpoint: string): Promise<string> {
 }
 
 /** Returns undefined once there is a connection, or the reason if there is none. */
-async function connected(client: NodeServiceClient, signal: AbortSignal): Promise<Error | undefined> {
+async function connected(
+  client: NodeServiceClient,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<Error | undefined> {
   const channel = client.getChannel();
-  const deadlineMs = Date.now() + connectTimeoutMs;
+  const deadlineMs = Date.now() + timeoutMs;
   for (;;) {
     const state = channel.getConnectivityState(true);
     if (state === connectivityState.READY) return undefined;
     if (state === connectivityState.TRANSIENT_FAILURE) return new Error("can't connect");
     if (signal.aborted || !(await stateChanged(channel, state, deadlineMs, signal)))
-      return new ConnectTimeout(`no connection within ${connectTimeoutMs} ms`);
+      return new ConnectTimeout(`no connection within ${timeoutMs} ms`);
   }
 }
 

@@ -92,3 +92,16 @@ test("a hint to a leader that fell silent before another one led is followed at 
   choice.after({ kind: "lost", served: true });
   expect(choice.after(hint)).toEqual({ endpoint: "c1:1", waitMs: 0 });
 });
+
+test.each([
+  { nodes: 20, timeoutMs: 3_000, tries: 20 },
+  { nodes: 10_000, timeoutMs: 15_000, tries: 1 },
+])("one of $nodes nodes waits $timeoutMs ms for a coordinator, and asks it again after $tries other tries", (row) => {
+  const choice = new EndpointChoice(["dead:1", "busy:1"], () => 0);
+  choice.first();
+  expect(choice.after({ kind: "lost", served: true }, 2 * row.nodes).endpoint).toBe("busy:1");
+  expect(choice.connectTimeoutMs).toBe(row.timeoutMs);
+  const later = [choice.after({ kind: "timeout" })];
+  while (later.length < 30) later.push(choice.after({ kind: "lost", served: false }));
+  expect(later.findIndex(({ endpoint }) => endpoint === "busy:1")).toBe(row.tries);
+});
