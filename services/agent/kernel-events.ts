@@ -11,6 +11,7 @@ import { Tracking } from "../../src/agent/flows/tracking.ts";
 import { type UnknownPackets, unknownPacketLog } from "../../src/agent/follow/unknown-packets.ts";
 import { hostedPorts, planHosting } from "../../src/agent/hosting/config.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
+import { readingPauseMs } from "../../src/core/flow/reading-pause.ts";
 import { withoutSuperseded } from "../../src/core/flow/superseded.ts";
 import type { TranslatedResets } from "../../src/host/connections/translated-resets.ts";
 import { logGroups } from "../../src/host/dataplane/nft/names.ts";
@@ -33,14 +34,10 @@ interface TrackingSources {
   fail(error: Error): void;
 }
 
-/** Time between two readings of connection events while they keep coming, in a remap and otherwise. */
-const gatherMs = { moving: 5, atRest: 50 } as const;
-
 export function trackingOf(sources: TrackingSources): Tracking {
   const { config, kernel, observer, listings, listeners, log, fail } = sources;
   const { ports, watchMs, eventBufferBytes } = config.conntrack;
   const hosted = config.hosting.enabled ? hostedPorts(planHosting(config)).map(({ port }) => port) : [];
-  const atRestMs = Math.max(gatherMs.moving, Math.min(gatherMs.atRest, config.events.windowMinMs));
   return new Tracking({
     kind: config.tracking,
     ports,
@@ -50,12 +47,13 @@ export function trackingOf(sources: TrackingSources): Tracking {
     subscribe: (onEvents) =>
       subscribeConntrack({
         handle(rows) {
-          observer.onConnections(kernel.isAtRest && config.events.windowMaxMs > 0 ? withoutSuperseded(rows) : rows);
+          const batch = kernel.isAtRest && config.events.windowMaxMs > 0 ? withoutSuperseded(rows) : undefined;
+          observer.onConnections(batch?.records ?? rows, batch?.brief);
           onEvents();
         },
         overflow: () => observer.onOverflow(),
         fail,
-        gatherMs: () => (kernel.isAtRest ? atRestMs : gatherMs.moving),
+        gatherMs: (events) => readingPauseMs(config.events, kernel.isAtRest, events),
         receiveBufferBytes: eventBufferBytes,
       }),
     catchUp: (reason) => observer.publishAll(reason),

@@ -178,7 +178,8 @@ export class FlowObserver {
     return sum;
   }
 
-  onConnections(records: Iterable<ConntrackRecord>): void {
+  /** `brief`: ends of connections whose beginning is not among the records. */
+  onConnections(records: Iterable<ConntrackRecord>, brief?: ReadonlySet<ConntrackRecord>): void {
     const nowMs = this.#parts.clock.monotonicMs();
     for (const record of records) {
       const change = observeConntrack(record, this.#flowScope);
@@ -187,7 +188,7 @@ export class FlowObserver {
       else if (change.forgotten) this.#relistings.certain(change.key.address, nowMs);
       else {
         this.#relistings.settle(change.key);
-        this.#apply(change);
+        this.#apply(change, brief?.has(record));
       }
     }
   }
@@ -336,20 +337,22 @@ export class FlowObserver {
     }
   }
 
-  #apply(change: ObservedChange): void {
-    const { address } = change.key;
-    const before = this.#table.countOf(address);
-    const applied = this.#table.apply(change, this.#parts.clock.nowMs());
+  #apply(change: ObservedChange, isBrief = false): void {
+    const { key, state, generation } = change;
+    const { address } = key;
+    const [before, nowMs] = [this.#table.countOf(address), this.#parts.clock.nowMs()];
+    const applied = this.#table.apply(change, nowMs);
     if (applied.kind === "full") this.#parts.log.error({ address }, "the flow table is full: a flow is not tracked");
-    if (applied.kind !== "event") return;
-    const opens = this.#table.countOf(address) > before;
+    if (applied.kind !== "event" && !isBrief) return;
+    const flow = applied.kind === "event" ? applied.flow : { key, state, generation, openedAtMs: nowMs };
+    const opens = applied.kind !== "event" || this.#table.countOf(address) > before;
     if (opens) {
       this.#openedEver++;
       this.#opened.set(address, this.opened(address) + 1);
     }
     // The holder has learnt a flow of a draining source from its packets, and forgets it only if its end is published.
     const mayBeOnlyCounted = opens && !this.#drained.has(address);
-    this.#parts.sink.change(mayBeOnlyCounted ? { ...applied.flow, opens } : applied.flow);
+    this.#parts.sink.change(mayBeOnlyCounted ? { ...flow, opens } : flow);
   }
 
   /** Makes the table equal to the kernel's connections, by a listing that starts after this call. */

@@ -126,14 +126,14 @@ export function ipAddressToBytes(address: IpAddress): Uint8Array {
 
 /** Reads an address from 4 or 16 bytes. An IPv4-mapped address becomes IPv4 again. */
 export function ipAddressFromBytes(bytes: Uint8Array): IpAddress {
-  if (bytes.length === 4) return dotted(bytes, 0);
+  if (bytes.length === 4) return ipv4At(bytes, 0);
   if (bytes.length !== mappedBytes) throw new RangeError(`an IP address has 4 or 16 bytes, not ${bytes.length}`);
-  if (mappedPrefix.every((byte, index) => bytes[index] === byte)) return dotted(bytes, 12);
+  if (mappedPrefix.every((byte, index) => bytes[index] === byte)) return ipv4At(bytes, 12);
   for (let i = 0; i < 8; i++) groups[i] = ((bytes[2 * i] ?? 0) << 8) | (bytes[2 * i + 1] ?? 0);
   return groupsText();
 }
 
-function dotted(bytes: Uint8Array, at: number): IpAddress {
+export function ipv4At(bytes: Uint8Array, at: number): IpAddress {
   return `${bytes[at]}.${bytes[at + 1]}.${bytes[at + 2]}.${bytes[at + 3]}` as IpAddress;
 }
 

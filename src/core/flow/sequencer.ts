@@ -29,7 +29,7 @@ export interface SequencerOptions {
 }
 
 export interface FlowChange extends FlowRow {
-  /** True if the flow is new. If it also closes within the same window, it is only counted. */
+  /** True if the flow is new. If it is closed, or closes within the same window, it is only counted. */
   readonly opens?: boolean;
 }
 
@@ -272,6 +272,10 @@ export class FlowSequencer {
   }
 
   #merge(shard: Shard, change: FlowChange): void {
+    if (change.opens === true && change.state === "closed" && this.#options.coalesce !== false) {
+      countBrief(shard, change);
+      return;
+    }
     const [opens, row] = [change.opens === true, change.opens === undefined ? change : withoutOpens(change)];
     if (this.#options.coalesce === false) {
       this.#buffered++;
@@ -288,7 +292,7 @@ export class FlowSequencer {
       this.#buffered--;
       shard.rows[known.index] = undefined;
       shard.latest.delete(text);
-      shard.coalesced.set(row.key.address, (shard.coalesced.get(row.key.address) ?? 0) + 1);
+      countBrief(shard, row);
     } else {
       shard.rows[known.index] = row;
     }
@@ -349,6 +353,10 @@ export class FlowSequencer {
     }
     return shard;
   }
+}
+
+function countBrief({ coalesced }: Shard, { key: { address } }: FlowRow): void {
+  coalesced.set(address, (coalesced.get(address) ?? 0) + 1);
 }
 
 function hasWindow(shard: Shard): boolean {

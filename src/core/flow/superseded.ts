@@ -1,25 +1,44 @@
-/** Leaves out connection events that a later event of the same batch makes unnecessary. That halves the work for a short connection. */
-import type { ConntrackRecord } from "./observe.ts";
+/** Leaves out connection events that a later event of the same batch makes unnecessary. Of a short connection's four, one stays. */
+import { type ConntrackRecord, isEndedConnection } from "./observe.ts";
 
-/** The first and the last event of a connection stay, so it is counted and ends as with all events. */
-export function withoutSuperseded(records: Iterable<ConntrackRecord>): readonly ConntrackRecord[] {
-  const kept: ConntrackRecord[] = [];
-  /** By the id of an entry: the place of its last event. */
-  const places = new Map<number, number>();
-  for (const record of records) {
-    const place = places.get(record.id) ?? kept.length;
-    const earlier = kept[place];
-    if (earlier !== undefined && supersedes(record, earlier)) kept[place] = record;
-    else places.set(record.id, kept.push(record) - 1);
-  }
-  return kept;
+export interface EventBatch {
+  readonly records: readonly ConntrackRecord[];
+  /** Those records that end a connection whose beginning was left out. */
+  readonly brief: ReadonlySet<ConntrackRecord>;
 }
 
-function supersedes(later: ConntrackRecord, earlier: ConntrackRecord): boolean {
+export function withoutSuperseded(records: Iterable<ConntrackRecord>): EventBatch {
+  const kept: (ConntrackRecord | undefined)[] = [];
+  const brief = new Set<ConntrackRecord>();
+  /** By the id of an entry: the place of its last event. */
+  const places = new Map<number, number>();
+  /** For each place: that of the entry's event before. */
+  const before: (number | undefined)[] = [];
+  for (const record of records) {
+    const last = places.get(record.id);
+    const place = last !== undefined && supersedes(record, kept[last]) ? last : before.push(last) - 1;
+    kept[place] = record;
+    places.set(record.id, place);
+    const first = before[place];
+    if (first === undefined || !ends(record, kept[first])) continue;
+    kept[first] = undefined;
+    brief.add(record);
+  }
+  return { records: kept.filter((record) => record !== undefined), brief };
+}
+
+function ends(later: ConntrackRecord, first: ConntrackRecord | undefined): boolean {
+  return isEndedConnection(later) && first?.event === "new" && first.tcpState === "SYN_SENT" && continues(later, first);
+}
+
+function supersedes(later: ConntrackRecord, earlier: ConntrackRecord | undefined): boolean {
+  const isOpen = earlier?.tcpState === "ESTABLISHED" || earlier?.tcpState === "FIN_WAIT";
+  return isOpen && earlier.event === "update" && continues(later, earlier);
+}
+
+function continues(later: ConntrackRecord, earlier: ConntrackRecord): boolean {
   return (
-    earlier.event === "update" &&
     later.event === "update" &&
-    (earlier.tcpState === "ESTABLISHED" || earlier.tcpState === "FIN_WAIT") &&
     later.tcpState !== undefined &&
     later.mark === earlier.mark &&
     // An id is a hash, so two entries may have the same one.

@@ -16,7 +16,7 @@ interface Turns {
 
 const warmUpRounds = 3;
 /** Time in which a process handles the events of the last connections. */
-const settleMs = 150;
+const settleMs = 400;
 
 /** For each path, the processor time of one connection in each round. */
 export async function measureConnections(

@@ -131,6 +131,15 @@ describe("the agent's flow observer", () => {
     rig = new Rig();
   });
 
+  test("counts a brief connection, and ends one that a listing has found (E8)", async () => {
+    rig.sockets = [socket(1)];
+    await rig.start();
+    const ends = [record(1, "TIME_WAIT"), record(2, "TIME_WAIT")];
+    rig.observer.onConnections([...ends, record(3, "TIME_WAIT")], new Set(ends));
+    expect(rig.published).toEqual(["1 open", "1 closed", "2 closed"]);
+    expect([rig.observer.size, rig.observer.openedEver]).toEqual([0, 1]);
+  });
+
   test("has listed flows in the first snapshot of their shard, and publishes what changes between listings", async () => {
     rig.listedAddresses.push(publicAddress);
     rig.listedPorts = [1];

@@ -3,7 +3,7 @@
  *
  * This file defines the layout of a row. An address is formatted only when it is read.
  */
-import { type IpAddress, ipAddressFromBytes, mappedBytes } from "../../../core/flow/address.ts";
+import { type IpAddress, ipAddressFromBytes, ipv4At, mappedBytes } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
 import type { ConntrackRecord, ConntrackTcpState, Tuple } from "../../../core/flow/observe.ts";
 import { viewOf } from "../netlink/attributes.ts";
@@ -172,6 +172,9 @@ class RowTuple implements Tuple {
 
   #address(field: number): IpAddress {
     const start = this.#start + field;
+    const view = this.#view;
+    if (view.getUint32(start + 8) === 0xffff && (view.getUint32(start) | view.getUint32(start + 4)) === 0)
+      return ipv4At(this.#bytes, start + 12);
     return ipAddressFromBytes(this.#bytes.subarray(start, start + mappedBytes));
   }
 }

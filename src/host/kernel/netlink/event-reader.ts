@@ -24,7 +24,7 @@ export interface EventHandlers<Records> {
   /** Called when the subscription has ended unexpectedly. No other call follows. */
   readonly fail: (error: Error) => void;
   /** Time between two readings while events keep coming, because waking up for each costs more than reading it. */
-  readonly gatherMs?: () => number;
+  readonly gatherMs?: (lastDatagrams: number) => number;
 }
 
 /** Maximum number of datagrams per batch, so that a batch does not occupy the thread for long. */
@@ -60,7 +60,8 @@ export class EventReader<Records> implements Disposable {
     const { gatherMs } = this.#handlers;
     for (;;) {
       await this.#source.socket.readable(signal);
-      while ((await this.#readAll(signal)) > 0 && gatherMs !== undefined) await sleep(gatherMs(), signal);
+      for (let read = await this.#readAll(signal); read > 0 && gatherMs; read = await this.#readAll(signal))
+        await sleep(gatherMs(read), signal);
     }
   }
 

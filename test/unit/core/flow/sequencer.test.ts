@@ -60,8 +60,9 @@ describe("FlowSequencer", () => {
     it.change(shard, { ...rowOf(1, "half-open"), opens: true });
     it.change(shard, rowOf(1, "open"));
     it.change(shard, rowOf(1, "closed"));
+    it.change(shard, { ...rowOf(2, "closed"), opens: true });
     it.seal(shard);
-    expect(bodies(it)).toEqual([{ kind: "changes", rows: [], coalesced: [{ address: publicAddress, flows: 1 }] }]);
+    expect(bodies(it)).toEqual([{ kind: "changes", rows: [], coalesced: [{ address: publicAddress, flows: 2 }] }]);
     expect(it.buffered).toBe(0);
   });
 

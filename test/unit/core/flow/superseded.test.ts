@@ -4,12 +4,21 @@ import { withoutSuperseded } from "../../../../src/core/flow/superseded.ts";
 
 const event = (tcpState: string | undefined, more = {}) =>
   ({ event: "update", id: 1, mark: 0, original: { sourcePort: 1 }, tcpState, ...more }) as ConntrackRecord;
-const states = (...records: ConntrackRecord[]) => withoutSuperseded(records).map(({ tcpState }) => tcpState);
+const states = (...records: ConntrackRecord[]) => withoutSuperseded(records).records.map(({ tcpState }) => tcpState);
 
 describe("a batch of connection events", () => {
-  it("keeps the first and the last event of a short connection", () => {
+  it("keeps the end of a short connection, and names it as brief", () => {
     const events = [event("SYN_SENT", { event: "new" }), event("ESTABLISHED"), event("FIN_WAIT"), event("TIME_WAIT")];
-    expect(states(...events)).toEqual(["SYN_SENT", "TIME_WAIT"]);
+    expect(withoutSuperseded(events)).toEqual({ records: [events[3]], brief: new Set([events[3]]) });
+  });
+
+  it.each([
+    ["is still open", "SYN_SENT", event("FIN_WAIT")],
+    ["was picked up", "ESTABLISHED", event("CLOSE")],
+    ["has the id of one that ends", "SYN_SENT", event("CLOSE", { original: { sourcePort: 2 } })],
+  ])("keeps the beginning of a connection that %s", (_what, state, later) => {
+    const records = [event(state, { event: "new" }), later];
+    expect(withoutSuperseded(records)).toEqual({ records, brief: new Set() });
   });
 
   it("keeps an end before the same entry opens again", () => {

@@ -1,0 +1,14 @@
+import { expect, it } from "vitest";
+import { defaultFlushLimits } from "../../../../src/core/flow/flush-window.ts";
+import { readingPauseMs } from "../../../../src/core/flow/reading-pause.ts";
+
+it.each([
+  ["during a remap", 5, {}, false, 1_000],
+  ["on a quiet host", 50, {}, true, 10],
+  ["on a busy host", 250, {}, true, 1_000],
+  ["in a flood", 50, {}, true, 20_000],
+  ["with a short least window", 10, { windowMinMs: 10 }, true, 1_000],
+  ["with a short longest window", 100, { windowMaxMs: 100 }, true, 1_000],
+])("%s, an agent reads connection events after %i ms (E15)", (_when, pauseMs, limits, isAtRest, events) => {
+  expect(readingPauseMs({ ...defaultFlushLimits, ...limits }, isAtRest, events)).toBe(pauseMs);
+});
