@@ -1,5 +1,9 @@
-/** Keys with which members prove to NATS who they are. */
-import { nkeys } from "nats";
+/**
+ * Keys with which members prove to NATS who they are. Node.js computes with them, because the library does that in JavaScript.
+ * A service that NATS refuses would then keep a processor busy with its attempts.
+ */
+import { createPrivateKey, createPublicKey, type KeyObject, randomBytes, sign } from "node:crypto";
+import { type Authenticator, nkeys } from "nats";
 
 export interface NatsKey {
   /** Secret. */
@@ -7,20 +11,40 @@ export interface NatsKey {
   readonly publicKey: string;
 }
 
+const keyBytes = 32;
+/** The first bytes of a user's seed, and of a user's public key. */
+const [seedPrefix, publicPrefix] = [[0x95, 0x00], [0xa0]];
+/** What precedes the secret in an Ed25519 key (RFC 8410). */
+const pkcs8Prefix = Buffer.from("302e020100300506032b657004220420", "hex");
+
 export function createNatsKey(): NatsKey {
-  const pair = nkeys.createUser();
-  return { seed: Buffer.from(pair.getSeed()).toString(), publicKey: pair.getPublicKey() };
+  return natsKeyOf(randomBytes(keyBytes));
 }
 
-/** The first two bytes of a user's seed. */
-const seedPrefix = [0x95, 0x00];
-
-/** The key that follows from 32 secret bytes. The library only makes random ones. */
+/** The key that follows from 32 secret bytes. */
 export function natsKeyOf(secret: Uint8Array): NatsKey {
-  const body = [...seedPrefix, ...secret];
+  return { seed: encode([...seedPrefix, ...secret]), publicKey: publicKeyOf(privateKeyOf(secret)) };
+}
+
+/** The result throws if the seed is invalid. */
+export function authenticatorOf(seed: string): Authenticator {
+  return (nonce) => {
+    const key = privateKeyOf(nkeys.fromSeed(Buffer.from(seed)).getRawSeed());
+    return { nkey: publicKeyOf(key), sig: nonce ? sign(null, Buffer.from(nonce), key).toString("base64") : "" };
+  };
+}
+
+function privateKeyOf(secret: Uint8Array): KeyObject {
+  return createPrivateKey({ key: Buffer.concat([pkcs8Prefix, secret]), format: "der", type: "pkcs8" });
+}
+
+function publicKeyOf(key: KeyObject): string {
+  return encode([...publicPrefix, ...createPublicKey(key).export({ format: "der", type: "spki" }).subarray(-keyBytes)]);
+}
+
+function encode(body: readonly number[]): string {
   const checksum = crc16(body);
-  const seed = base32([...body, checksum & 0xff, checksum >> 8]);
-  return { seed, publicKey: nkeys.fromSeed(Buffer.from(seed)).getPublicKey() };
+  return base32([...body, checksum & 0xff, checksum >> 8]);
 }
 
 /** The variant of XMODEM. */

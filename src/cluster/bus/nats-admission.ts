@@ -1,6 +1,7 @@
 /** Finds the NATS servers that have not loaded a change: they refuse a key, or have a certificate of another authority. */
-import { connect, ErrorCode, NatsError, nkeyAuthenticator } from "nats";
+import { connect, ErrorCode, NatsError } from "nats";
 import type { Identity } from "../authority/identity.ts";
+import { authenticatorOf } from "../authority/nats-key.ts";
 import { credentialsOf, tlsOf } from "./nats-credentials.ts";
 import { plainServers } from "./nats-fault.ts";
 
@@ -13,7 +14,7 @@ export async function serversRefusing(
   identity: Identity,
   timeout: number = timeoutMs,
 ): Promise<string[]> {
-  const options = { authenticator: nkeyAuthenticator(Buffer.from(seed)), reconnect: false, timeout };
+  const options = { authenticator: authenticatorOf(seed), reconnect: false, timeout };
   const refusing = servers.map(async (server) => {
     try {
       await (await connect({ ...options, ...tlsOf(identity), servers: server, name: "reload check" })).close();

@@ -1,6 +1,7 @@
 /** How the client for NATS proves who it is, and when it uses TLS. */
-import { type ConnectionOptions, nkeyAuthenticator } from "nats";
+import type { ConnectionOptions } from "nats";
 import type { Identity } from "../authority/identity.ts";
+import { authenticatorOf } from "../authority/nats-key.ts";
 import { inboxOf } from "../authority/nats-permissions.ts";
 
 /**
@@ -13,7 +14,7 @@ export function credentialsOf(
 ): Partial<ConnectionOptions> {
   const natsSeed = identity?.content.natsSeed;
   if (identity === undefined || natsSeed === undefined) return {};
-  const sign = nkeyAuthenticator(Buffer.from(natsSeed));
+  const sign = authenticatorOf(natsSeed);
   return {
     authenticator: (nonce) => {
       // A server sends a nonce only if it knows keys. The client forgets it when a server reports its peers.

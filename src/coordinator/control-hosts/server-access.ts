@@ -1,7 +1,7 @@
 /** Connections of a control host to NATS with its own keys, which work while the store is closed. */
-import { connect, type NatsConnection, nkeyAuthenticator } from "nats";
+import { connect, type NatsConnection } from "nats";
 import type { Identity } from "../../cluster/authority/identity.ts";
-import type { NatsKey } from "../../cluster/authority/nats-key.ts";
+import { authenticatorOf, type NatsKey } from "../../cluster/authority/nats-key.ts";
 import { BusError } from "../../cluster/bus/bus.ts";
 import { tlsOf } from "../../cluster/bus/nats-credentials.ts";
 import { connectFault } from "../../cluster/bus/nats-fault.ts";
@@ -23,7 +23,7 @@ export async function atServer<T>(
   const connection = await connect({
     servers: host.endpoints.nats,
     name: `control host of ${identity.subject.name}`,
-    authenticator: nkeyAuthenticator(Buffer.from(key.seed)),
+    authenticator: authenticatorOf(key.seed),
     reconnect: false,
     timeout: connectTimeoutMs,
     ...tlsOf(identity),
