@@ -6,6 +6,7 @@ import { mkdtempDisposable } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { repositoryRoot } from "../check/files.ts";
+import { prioritiseSession } from "./session-priority.ts";
 import { oneFailure, readLastLine, sum, type Tally, tallyOf } from "./tally.ts";
 
 export interface SuiteOptions {
@@ -18,6 +19,8 @@ export interface SuiteOptions {
    * in one session would together get as much time as one service.
    */
   readonly isOneOfMany?: boolean;
+  /** The priority of that session. A negative one needs root. */
+  readonly nice?: number;
 }
 
 /** Time between SIGTERM and SIGKILL for a suite that takes too long. */
@@ -62,7 +65,7 @@ function interruptAtExit(child: ChildProcess): Disposable {
 /** A program that fails without a failed test, or leaves no result, counts as one failure. */
 async function counted(
   [program = "", ...args]: readonly string[],
-  { environment, limitMinutes, write, isOneOfMany = false }: SuiteOptions,
+  { environment, limitMinutes, write, isOneOfMany = false, nice = 0 }: SuiteOptions,
   read: (lastOutput: string) => Tally | undefined,
 ): Promise<Tally> {
   const env = { ...process.env, ...(process.stdout.isTTY && !write && { FORCE_COLOR: "1" }), ...environment };
@@ -72,6 +75,7 @@ async function counted(
     stdio: ["ignore", "pipe", "pipe"],
     detached: isOneOfMany,
   });
+  if (isOneOfMany && child.pid !== undefined && nice !== 0) prioritiseSession(child.pid, nice);
   using _interrupts = isOneOfMany ? interruptAtExit(child) : undefined;
   const print = write ?? ((output: Buffer | string): void => void process.stdout.write(output));
   child.stderr.on("data", write ?? ((piece: Buffer) => process.stderr.write(piece)));

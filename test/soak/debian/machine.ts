@@ -1,11 +1,12 @@
 /** A Debian system in QEMU, with an emulated processor, so that it also runs where KVM is missing. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { CommandResult } from "../../../services/lab/command.ts";
 import type { Cable } from "../../../services/lab/plan.ts";
+import { prioritiseSession } from "../../run/session-priority.ts";
 import { until } from "../../system/lab-fixture.ts";
 import { GuestAgent } from "./guest-agent.ts";
 
@@ -64,7 +65,7 @@ export class Machine implements AsyncDisposable {
       ended.signal.throwIfAborted();
       return existsSync(socket) && existsSync(consoleFile);
     });
-    if (qemu.pid !== undefined) prioritiseSession(qemu.pid);
+    if (qemu.pid !== undefined) prioritiseSession(qemu.pid, nice);
     const machine = new Machine(cleanUp.use(new GuestAgent(socket)), consoleFile, ended.signal);
     await machine.#untilBooted();
     machine.#cleanUp.use(cleanUp.move());
@@ -111,11 +112,6 @@ export class Machine implements AsyncDisposable {
     setTimeout(() => timeout.abort(new Error(`not within ${timeMs} ms`)), timeMs).unref();
     return AbortSignal.any([this.#ended, timeout.signal]);
   }
-}
-
-/** Where Linux shares the processors among sessions, the priority of a process counts only within its session. */
-function prioritiseSession(pid: number): void {
-  if (existsSync(`/proc/${pid}/autogroup`)) writeFileSync(`/proc/${pid}/autogroup`, String(nice));
 }
 
 function qemuCommand(plan: MachinePlan, socket: string, consoleFile: string): string[] {

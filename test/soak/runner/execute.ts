@@ -3,13 +3,22 @@ import { runScript, runVitest } from "../../run/suites.ts";
 import { oneFailure, type Tally } from "../../run/tally.ts";
 import type { Job } from "./jobs.ts";
 
+/** As much processor time as nine services of other labs get. */
+const heavyNice = -10;
+
 export async function execute(
   { part, path }: Job,
   isFull: boolean,
   write: (output: Buffer | string) => void,
 ): Promise<Tally> {
   const environment = { ...part.environment, SOAK_FULL: String(isFull) };
-  const options = { environment, write, isOneOfMany: true, limitMinutes: isFull ? 300 : 90 };
+  const options = {
+    environment,
+    write,
+    isOneOfMany: true,
+    nice: part.isHeavy ? heavyNice : 0,
+    limitMinutes: isFull ? 300 : 90,
+  };
   try {
     return await (part.project === undefined ? runScript(path, options) : runVitest([part.project], [path], options));
   } catch (error) {

@@ -22,7 +22,11 @@ function conflicts(one: Job, other: Job): boolean {
 }
 
 /** The first waiting job that can run beside the running ones. Jobs that run alone come last. */
-export function nextJob(waiting: readonly Job[], running: readonly Job[]): Job | undefined {
+export function nextJob(waiting: readonly Job[], running: readonly Job[], processors = Infinity): Job | undefined {
   const possible = waiting.filter((job) => !running.some((other) => conflicts(job, other)));
-  return possible.find((job) => !isAlone(job)) ?? possible[0];
+  const next = possible.find((job) => !isAlone(job)) ?? possible[0];
+  if (next === undefined || running.length === 0) return next;
+  return [next, ...running].reduce((sum, { part }) => sum + (part.isHeavy ? 1 : 0.5), 0) <= processors
+    ? next
+    : undefined;
 }

@@ -12,6 +12,8 @@ export interface Part {
   readonly environment?: Readonly<Record<string, string>>;
   /** Jobs with the same lock run one after another. */
   readonly lock?: string;
+  /** Each job keeps a whole processor busy, and fails with less. Other jobs count as half a processor. */
+  readonly isHeavy?: true;
   /** It runs only if it is named, and in the full soak. */
   readonly isOptional?: true;
 }
@@ -31,7 +33,7 @@ const packetsAndRemaps = {
 };
 
 export const parts: readonly Part[] = [
-  { ...folder("debian", "the kernel and systemd of Debian 12, in QEMU"), lock: "qemu" },
+  { ...folder("debian", "the kernel and systemd of Debian 12, in QEMU"), lock: "qemu", isHeavy: true },
   {
     name: "debian-13",
     about: "floating and LAN addresses on Debian 13; only by name, or with --full",
@@ -40,9 +42,10 @@ export const parts: readonly Part[] = [
     fullPaths: ["test/soak/debian/{debian,debian-bonds,debian-ipvs,full/debian-table}.test.ts"],
     environment: { DEBIAN_VERSION: "13" },
     lock: "qemu",
+    isHeavy: true,
     isOptional: true,
   },
-  { ...folder("kubernetes", "the Helm chart on real Kubernetes, beside a control"), lock: "kubernetes" },
+  { ...folder("kubernetes", "the Helm chart on real Kubernetes, beside a control"), lock: "kubernetes", isHeavy: true },
   folder("docs", "documented commands and the console's demo"),
   folder("store", "backups, power cuts and control hosts"),
   folder("security", "certificates and their replacement"),

@@ -51,6 +51,13 @@ describe("the jobs of the soak", () => {
     expect(nextJob([plain], [alone])).toBeUndefined();
   });
 
+  it("leave a processor to each heavy one", () => {
+    const heavy = (path: string): Job => ({ path, part: { ...jobOf("a", path).part, isHeavy: true } });
+    const plain = jobOf("a", "3");
+    expect(nextJob([plain], [heavy("1"), heavy("2")], 2)).toBeUndefined();
+    expect(nextJob([plain], [heavy("1"), jobOf("a", "4")], 2)).toBe(plain);
+  });
+
   it.each([1, 2])("run at most %i at a time", async (jobsMax) => {
     let [running, most] = [0, 0];
     const jobs = ["1", "2", "3", "4"].map((path) => jobOf("a", path));
