@@ -105,6 +105,7 @@ export class Traffic implements AsyncDisposable {
   async #endTcp(group: string, about: Group): Promise<Flow[]> {
     await Promise.all([about.kind === "idle" && this.#client.ping(group), this.#client.close(group)]);
     const { records, nowMs } = await this.#client.report({ group, records: true });
+    await this.#client.forget(group);
     return records.map(({ server, localPort, openedAtMs, endedAtMs = nowMs, longestSilenceMs, failure }) => ({
       ...about,
       pod: server,

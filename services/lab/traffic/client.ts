@@ -18,7 +18,8 @@ import { Visitor } from "./visitor.ts";
 const openBurst = 64;
 const mostConnections = 65_536;
 
-const connections: Connection[] = [];
+let connections: Connection[] = [];
+let nextId = 0;
 const datagrams = new Datagrams();
 const ownDelay = new OwnDelay();
 let visitor: Visitor | undefined;
@@ -28,7 +29,7 @@ async function open(command: OpenCommand): Promise<void> {
   const burst = command.eager === true ? command.count : openBurst;
   for (let index = 0; index < command.count; index += burst) {
     const size = Math.min(burst, command.count - index);
-    const opened = Array.from({ length: size }, (_, i) => new Connection(connections.length + i, command, index + i));
+    const opened = Array.from({ length: size }, (_, i) => new Connection(nextId++, command, index + i));
     connections.push(...opened);
     if (command.eager !== true) await Promise.all(opened.map((one) => one.until(() => one.settled)));
   }
@@ -65,6 +66,9 @@ async function execute(command: Command): Promise<unknown> {
     case "reset":
       for (const connection of inGroup(command.group)) connection.reset();
       return report(command.group, false).kinds;
+    case "forget":
+      connections = connections.filter(({ group }) => group !== command.group);
+      return {};
     case "mark":
       for (const connection of connections) connection.mark();
       ownDelay.mark();

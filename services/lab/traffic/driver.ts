@@ -96,6 +96,10 @@ export class Client implements AsyncDisposable {
     await this.#ask({ do: "mark" });
   }
 
+  async forget(group: string): Promise<void> {
+    await this.#ask({ do: "forget", group });
+  }
+
   async visit(to: string, everyMs: number): Promise<void> {
     await this.#ask({ do: "visit", to, everyMs });
   }

@@ -80,6 +80,8 @@ export interface DatagramSummary {
 export type Command =
   | OpenCommand
   | DatagramsCommand
+  /** Drops the records of a closed group. The time for each command grows with the number of records. */
+  | { readonly do: "forget"; readonly group: string }
   /** Reports on a group of UDP flows. `end`: ends them first, and waits for the last answers. */
   | { readonly do: "collect"; readonly group: string; readonly end: boolean }
   /** Exchanges one message on each idle echo connection. Answers when all are done or have failed. */
