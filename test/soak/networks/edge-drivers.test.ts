@@ -6,7 +6,7 @@ import type { RemapJson } from "../../../services/lab/demo/baton.ts";
 import { serviceOf, untilReady } from "../../../services/lab/lab.ts";
 import { batonProgram } from "../../../services/lab/program-kind.ts";
 import { killService, startService } from "../../../services/lab/services.ts";
-import { LiveTraffic, runLiveSuite } from "../../system/edges/live-suite.ts";
+import { expectProgress, LiveTraffic, runLiveSuite } from "../../system/edges/live-suite.ts";
 import { holderAt, provider, usualKnobs } from "../../system/edges/provider.ts";
 import { rehearsed } from "../../system/edges/rehearsed.ts";
 import { LabFixture, until } from "../../system/lab-fixture.ts";
@@ -14,6 +14,11 @@ import { inFull } from "../extent.ts";
 
 const [elastic, floating, secondary] = ["203.0.113.10", "203.0.113.11", "10.77.0.100"];
 const waiting = { timeout: 120_000, interval: 1_000 };
+
+/** As if two minutes had passed. "a return after the drain" shows what these entries do to a client that reuses a port. */
+async function forgetEnded(fixture: LabFixture): Promise<void> {
+  await fixture.exec("router1", "sh", "-c", "conntrack --delete --proto tcp --state TIME_WAIT || true");
+}
 
 describe("an edge with a driver", { timeout: 900_000 }, () => {
   let fixture: LabFixture;
@@ -25,6 +30,7 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
   afterAll(() => fixture?.[Symbol.asyncDispose]());
   beforeEach(async () => {
     await provider(fixture, usualKnobs);
+    await forgetEnded(fixture);
     traffic = new LiveTraffic(fixture);
   });
 
@@ -165,6 +171,28 @@ describe("a return to an instance that still drains", { timeout: 900_000 }, () =
   });
 });
 
+describe("a return after the drain", { timeout: 900_000 }, () => {
+  it("delays a connection only while the provider's firewall remembers an ended one with its ports", async () => {
+    await using fixture = await LabFixture.start("edge-reuse", { edge: "cloud", hosts: "real" });
+    const [traffic, client] = [new LiveTraffic(fixture, { address: floating }), fixture.client()];
+    await client.visit(floating, 100);
+    await expect.poll(async () => (await client.report()).visits.at(-1)?.server, waiting).toBe("vm-b");
+    const fromPort = (await client.rest()).at(-1)?.localPort ?? 0;
+    await traffic.follow(await traffic.begin("vm-a"), "completed");
+    const download = { kind: "download", to: floating, count: 1, bytesPerSecond: 200_000 } as const;
+    await client.open({ ...download, group: "reused", fromPort });
+    await client.open({ ...download, group: "control", fromPort: 20_000 });
+    await traffic.follow(await traffic.begin("vm-b"), "draining");
+    await expectProgress(client, "control");
+    const received = async () => (await client.report({ group: "reused" })).kinds[0]?.bytes;
+    const before = await received();
+    for (let round = 0; round < 10; round++) await expectProgress(client, "control");
+    expect(await received()).toBe(before);
+    await forgetEnded(fixture);
+    await expectProgress(client, "reused");
+  });
+});
+
 describe("a leader that is killed", { timeout: 900_000 }, () => {
   it("before, during and after a driver's call leaves the address where the store says (X5)", async () => {
     await using fixture = await LabFixture.start("edge-leader", { edge: "cloud" });
@@ -173,6 +201,7 @@ describe("a leader that is killed", { timeout: 900_000 }, () => {
     const calls = async () => (await provider(fixture)).requests.length;
     let [source, target] = ["vm-a", "vm-b"];
     for (const moment of ["before", "during", "after"] as const) {
+      await forgetEnded(fixture);
       await traffic.open(source);
       const answers = { before: ["throttle"], during: ["hang"], after: [] } as const;
       const { requests } = await provider(fixture, { answers: [...answers[moment]], confirmMs: 3_000 });
