@@ -16,6 +16,7 @@ import { dupTo, type FeatureRules, flowKey, fromPeer, type RuledPeer, type Scope
 
 /** Stands for the address of a tunnel's receiving end. No host has an address of this prefix (RFC 6666). */
 const otherEnd = "100::1";
+const directCopiesPerSecond = 1_000;
 
 const tunnelled = ({ peers }: Scope): RuledPeer[] => peers.filter(({ tunnel }) => tunnel !== undefined);
 const devicesOf = (peers: readonly RuledPeer[]): string => oneOf(peers.map(({ device }) => `"${device}"`));
@@ -125,6 +126,9 @@ function detour(scope: Scope): Chain[] {
   const through = (peer: RuledPeer): string => `through_${peer.index}`;
   const mayHold = (peer: RuledPeer): string => `${peer.sets.released.by(saddr).lacks} jump ${through(peer)}`;
   const neighbours = scope.peers.filter(({ tunnel }) => tunnel === undefined);
+  const holds = `${scope.sets.away.by(saddr).lacks} fib saddr type local`;
+  const limit = `limit rate ${directCopiesPerSecond}/second burst ${directCopiesPerSecond} packets`;
+  const copyDirectly = `${limit} ${setMark(marks, relayedReplyMark(marks))} dup to ${words.daddr}`;
   const choose = [
     ...peers.map(
       (peer) =>
@@ -134,7 +138,7 @@ function detour(scope: Scope): Chain[] {
       (peer) =>
         `${peer.sets.routed.by(saddr).has} ${peer.sets.heard.by(saddr).lacks} ${peer.sets.asking.by(saddr).has} ${mayHold(peer)}`,
     ),
-    `${scope.sets.away.by(saddr).lacks} fib saddr type local return`,
+    `${holds} return`,
     // The router takes the address from this host's segment.
     ...neighbours.map((peer) => `${peer.sets.holding.by(saddr).has} return`),
     ...peers.map((peer) => `${peer.sets.holding.by(saddr).has} jump ${through(peer)}`),
@@ -154,6 +158,8 @@ function detour(scope: Scope): Chain[] {
       rules: [
         `${isDead(saddr, peer)} return`,
         `${peer.sets.heard.by(saddr).has} ${peer.sets.routed.by(saddr).lacks} return`,
+        // Without the agent's source tests, only the client's answer to a copy shows that the route has returned to this host.
+        `${peer.sets.asking.by(saddr).lacks} ${holds} meta l4proto tcp ${copyDirectly}`,
         `${setMark(marks, detourMark(marks, peer.index))} accept`,
       ],
     })),
