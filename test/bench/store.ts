@@ -1,5 +1,5 @@
 /**
- * Finds out whether the nats-server on the PATH keeps three copies of the store equal. Keys are created, renewed and removed
+ * Finds out whether a nats-server keeps three copies of the store equal. Keys are created, renewed and removed
  * as coordinators do it, while one server after the other is killed or paused.
  */
 import { type ChildProcess, spawn } from "node:child_process";
@@ -15,6 +15,8 @@ import { type NatsServerPlan, planNatsServers } from "./scale/nats-servers.ts";
 
 export interface StoreOptions {
   readonly faults: number;
+  /** Default: the nats-server on the PATH. */
+  readonly program?: string | undefined;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
 }
@@ -40,13 +42,13 @@ const writePauseMs = 20;
 const reads = 9;
 const timeoutMs = 60_000;
 
-export async function benchStore({ faults, say, signal }: StoreOptions): Promise<StoreResult> {
+export async function benchStore({ faults, program, say, signal }: StoreOptions): Promise<StoreResult> {
   await using cleanUp = new AsyncDisposableStack();
   const directory = await mkdtemp(join(tmpdir(), "baton-store-"));
   cleanUp.defer(() => rm(directory, { recursive: true, force: true }));
   const plans = await planNatsServers(replicas, directory);
   const start = (index: number): ChildProcess =>
-    cleanUp.adopt(spawn("nats-server", plans[index]?.args ?? [], { stdio: "ignore" }), killed);
+    cleanUp.adopt(spawn(program ?? "nats-server", plans[index]?.args ?? [], { stdio: "ignore" }), killed);
   const servers = plans.map((_, index) => start(index));
   const bus = cleanUp.use(connectBus({ servers: plans.map(({ endpoint }) => endpoint), name: "store" }));
   const connection = await bus.connection(signal);
