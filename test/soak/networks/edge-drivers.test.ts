@@ -15,9 +15,9 @@ import { inFull } from "../extent.ts";
 const [elastic, floating, secondary] = ["203.0.113.10", "203.0.113.11", "10.77.0.100"];
 const waiting = { timeout: 120_000, interval: 1_000 };
 
-/** As if two minutes had passed. "a return after the drain" shows what these entries do to a client that reuses a port. */
-async function forgetEnded(fixture: LabFixture): Promise<void> {
-  await fixture.exec("router1", "sh", "-c", "conntrack --delete --proto tcp --state TIME_WAIT || true");
+/** "a return after the drain" shows what old entries do to a client that reuses a port. */
+async function emptyFirewalls(fixture: LabFixture): Promise<void> {
+  await fixture.exec("router1", "sh", "-c", "conntrack --delete --proto tcp || true");
 }
 
 describe("an edge with a driver", { timeout: 900_000 }, () => {
@@ -30,7 +30,7 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
   afterAll(() => fixture?.[Symbol.asyncDispose]());
   beforeEach(async () => {
     await provider(fixture, usualKnobs);
-    await forgetEnded(fixture);
+    await emptyFirewalls(fixture);
     traffic = new LiveTraffic(fixture);
   });
 
@@ -172,15 +172,21 @@ describe("a return to an instance that still drains", { timeout: 900_000 }, () =
 });
 
 describe("a return after the drain", { timeout: 900_000 }, () => {
-  it("delays a connection only while the provider's firewall remembers an ended one with its ports", async () => {
+  it("stalls a connection only while the provider's firewall remembers an earlier one with its ports", async () => {
     await using fixture = await LabFixture.start("edge-reuse", { edge: "cloud", hosts: "real" });
     const [traffic, client] = [new LiveTraffic(fixture, { address: floating }), fixture.client()];
     await client.visit(floating, 100);
     await expect.poll(async () => (await client.report()).visits.at(-1)?.server, waiting).toBe("vm-b");
-    const fromPort = (await client.rest()).at(-1)?.localPort ?? 0;
-    await traffic.follow(await traffic.begin("vm-a"), "completed");
+    // One connection ends before the move. The other ends in the drain, so vm-b's firewall never sees its end.
+    const [endedPort, drainedPort] = [(await client.rest()).at(-1)?.localPort ?? 0, 21_000];
     const download = { kind: "download", to: floating, count: 1, bytesPerSecond: 200_000 } as const;
-    await client.open({ ...download, group: "reused", fromPort });
+    await client.open({ ...download, group: "drained", fromPort: drainedPort });
+    const id = await traffic.begin("vm-a");
+    await traffic.follow(id, "draining");
+    await client.close("drained");
+    await traffic.follow(id, "completed");
+    await expect.poll(() => fixture.exec("client1", "ss", "-Htan", `sport = ${drainedPort}`), waiting).toBe("");
+    for (const fromPort of [endedPort, drainedPort]) await client.open({ ...download, group: "reused", fromPort });
     await client.open({ ...download, group: "control", fromPort: 20_000 });
     await traffic.follow(await traffic.begin("vm-b"), "draining");
     await expectProgress(client, "control");
@@ -188,7 +194,7 @@ describe("a return after the drain", { timeout: 900_000 }, () => {
     const before = await received();
     for (let round = 0; round < 10; round++) await expectProgress(client, "control");
     expect(await received()).toBe(before);
-    await forgetEnded(fixture);
+    await emptyFirewalls(fixture);
     await expectProgress(client, "reused");
   });
 });
@@ -201,7 +207,7 @@ describe("a leader that is killed", { timeout: 900_000 }, () => {
     const calls = async () => (await provider(fixture)).requests.length;
     let [source, target] = ["vm-a", "vm-b"];
     for (const moment of ["before", "during", "after"] as const) {
-      await forgetEnded(fixture);
+      await emptyFirewalls(fixture);
       await traffic.open(source);
       const answers = { before: ["throttle"], during: ["hang"], after: [] } as const;
       const { requests } = await provider(fixture, { answers: [...answers[moment]], confirmMs: 3_000 });
