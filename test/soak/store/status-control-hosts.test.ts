@@ -41,9 +41,10 @@ it.skipIf(process.getuid?.() !== 0 || !newNatsServer)(
     ] as const;
     await Promise.all(services.map(([host, service]) => cluster.restart(host, service)));
     await expect.poll(summary, patiently).toMatch(/^degraded services-down store-copies (shard-copies )?\/ c2 c3 gw1$/);
-    expect((await cluster.run("vm-a", ["status"], typing)).stdout).toContain(
-      "On c1, the coordinator, tracker and NATS server do not answer",
-    );
+    // The summary is the same while a restarted coordinator is still missing.
+    await expect
+      .poll(async () => (await cluster.run("vm-a", ["status"], typing)).stdout, patiently)
+      .toContain("On c1, the coordinator, tracker and NATS server do not answer");
     const saved = JSON.parse(readFileSync(cluster.at("vm-a", "state/identity/agent.json.endpoints"), "utf8"));
     expect(saved.nats.toSorted()).toEqual(["c1", "c2", "c3"].map((host) => `${cluster.address(host)}:4222`));
 
