@@ -8,6 +8,8 @@ import { type Step, write } from "./step.ts";
 
 const repeatForMs = 90_000;
 const repeatEveryMs = 1_000;
+/** Shorter than a test's limit, whose message names neither the command nor its output. */
+const commandLimitMs = 15 * 60_000;
 
 export class Terminal implements AsyncDisposable {
   readonly #shell: ChildProcessWithoutNullStreams;
@@ -50,8 +52,11 @@ export class Terminal implements AsyncDisposable {
     const prompt = randomUUID();
     this.#shell.stdin.write(`{ ${command}\n} </dev/null 2>&1; printf '\\n${prompt}%s\\n' $?\n`);
     const lines: string[] = [];
+    const late = delay(commandLimitMs, undefined, { ref: false });
     for (;;) {
-      const { done, value } = await this.#lines.next();
+      const next = await Promise.race([this.#lines.next(), late]);
+      if (next === undefined) throw new Error(`not within ${commandLimitMs} ms: ${command}\n${lines.join("\n")}`);
+      const { done, value } = next;
       if (done) throw new Error(`the shell has ended during: ${command}\n${lines.join("\n")}`);
       if (value.startsWith(prompt))
         return { code: Number(value.slice(prompt.length)), output: lines.join("\n").trim() };
