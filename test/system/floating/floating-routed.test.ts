@@ -29,19 +29,22 @@ describe.each([4, 6] as const)("when BGP moves an IPv%i address", { timeout: 180
     for (const kind of await silent.close("down")) expectWhole(kind, "closed", "lb1");
   });
 
-  it("clients that only receive keep their connections if the address returns while no agent runs (Z1, Z8)", async () => {
-    await using site = new Routed(family);
-    const traffic = await site.begin({ checksSources: true });
-    site.hold("lb2", true);
-    site.hold("lb1", false);
-    await site.untilRouted("lb2", "lb2");
-    await traffic.expectProgress();
-    for (const host of site.hosts) await site.kill(`agent-${host}`, "SIGKILL");
-    site.hold("lb1", true);
-    site.hold("lb2", false);
-    await site.untilRouted("lb1", "lb1");
-    await traffic.close("old");
-  });
+  it.each([[["lb2"]], [["lb1", "lb2"]]])(
+    "clients that only receive survive a return without the agents of %j (Z1, Z8)",
+    async (hosts) => {
+      await using site = new Routed(family);
+      const traffic = await site.begin({ checksSources: true });
+      site.hold("lb2", true);
+      site.hold("lb1", false);
+      await site.untilRouted("lb2", "lb2");
+      await traffic.expectProgress();
+      for (const host of hosts) await site.kill(`agent-${host}`, "SIGKILL");
+      site.hold("lb1", true);
+      site.hold("lb2", false);
+      await site.untilRouted("lb1", "lb1");
+      await traffic.close("old");
+    },
+  );
 
   it("connections from before baton's start survive, although their segments exceed the tunnel's room (Z1)", async () => {
     await using site = new Routed(family);
