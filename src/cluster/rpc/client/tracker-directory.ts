@@ -209,13 +209,17 @@ export class TrackerDirectory implements Disposable {
   }
 
   async #untilAnswered<T>(shard: number, bounds: Bounds, call: EndpointCall<T>, judge: Judge<T>): Promise<T> {
+    let previous: unknown;
     for (;;) {
       try {
         return await this.#askOnce(shard, bounds, call, judge);
       } catch (error) {
         bounds.signal.throwIfAborted();
         const received = fromServiceError(error);
-        if (!isRetryable(received) || leftMs(bounds) < retryMs) throw error;
+        if (!isRetryable(received)) throw error;
+        // The last attempt may have had almost no time, so its timeout does not name the cause.
+        if (leftMs(bounds) < retryMs) throw received.code === "NODE_TIMEOUT" ? (previous ?? error) : error;
+        previous = error;
       }
       await sleep(retryMs, bounds.signal);
     }

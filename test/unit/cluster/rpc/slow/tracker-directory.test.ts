@@ -198,4 +198,17 @@ describe("a client of the trackers", () => {
     expect(error?.code).toBe("SHARD_MOVED");
     expect(t1.barriers + t2.barriers).toBeLessThan(10);
   });
+
+  test("throws the refusal also if the time ends during a retry", async () => {
+    const [t1] = all();
+    t1.refusals = 1;
+    known = new TrackerDirectory([t1.endpoint]);
+    const bounds = { signal: new AbortController().signal, endMs: performance.now() + 2_000 };
+    const call = known.ask(0, bounds, (client, signal, deadlineMs) => {
+      t1.isSilent = t1.barriers > 0;
+      return unary(client, "barrier", { positions: [] }, { signal, deadlineMs });
+    });
+    expect(await call.catch(fromServiceError)).toMatchObject({ code: "SHARD_MOVED" });
+    expect(t1.isSilent).toBe(true);
+  });
 });
