@@ -34,4 +34,27 @@ describe("a holder without its agent", { timeout: 180_000 }, () => {
     await until("lb1 to hear from lb2", withinMs, () => unanswered()?.includes(lan.address) === false);
     expect(await returning.ping("idle")).toMatchObject([{ states: { open: 10 }, servers: { lb2: 10 } }]);
   });
+
+  it.each([4, 6] as const)(
+    "asks an IPv%i peer again if the last probe before a pause was lost (Z4)",
+    async (family) => {
+      await using lan = new Lan(family);
+      lan.move("lb2");
+      await Promise.all([lan.install(), lan.serve("lb2", { bound: true })]);
+      const client = lan.client("near");
+      await client.open({ group: "idle", kind: "echo", to: lan.address, count: 10 });
+      const has = (set: string) => new RegExp(`set ${set}_[^}]*elements`).test(lan.sh("lb1", "nft list sets"));
+      for (const host of lan.hosts) await lan.kill(`agent-${host}`, "SIGKILL");
+      await until("the last reports to expire", withinMs, () => !has("(asking|answering|idle)"));
+      lan.move("lb1");
+
+      lan.sh(
+        "lb2",
+        "nft 'table inet t { chain c { type filter hook prerouting priority raw; udp dport 5999 drop; }; }'",
+      );
+      lan.sh("near", `bash -c 'echo >/dev/udp/${lan.address}/5999'`);
+      await until("the wait for the answer to end", withinMs, () => has("unanswered") && !has("awaited"));
+      expect(await client.ping("idle")).toMatchObject([{ states: { open: 10 }, servers: { lb2: 10 } }]);
+    },
+  );
 });

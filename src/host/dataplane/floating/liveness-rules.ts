@@ -42,14 +42,23 @@ export function isDead(floatingEnd: string, { sets }: RuledPeer): string {
 /** Notes for the agent that this host has let go of a flow. */
 export const noteLoss = ({ sets }: RuledPeer): string => `${sets.losing.note} ${sets.lost.note}`;
 
+/** Gives a silent peer further time to answer. It gets that time once, until it is heard again. */
+const waitOnceMore = (peer: RuledPeer): string =>
+  `${isSilent(peer)} ${peer.sets.missed.lacks} ${peer.sets.missed.note} ${peer.sets.just_missed.note}`;
+
+/** Without regular reports, the only unanswered question may be an old one that was lost. */
+const afterPause = (peer: RuledPeer): string =>
+  `${peer.sets.asking.lacks} ${peer.sets.known.has} ${peer.sets.survived.lacks} ${waitOnceMore(peer)}`;
+
 /** Returns from the chain if the peer is dead. */
 export function skipDead({ words }: Scope, peer: RuledPeer): string[] {
   const { sets } = peer;
   const dead = isDead(words.daddr, peer);
   return [
-    `${sets.asking.lacks} ${sets.probed.lacks} ${sets.probed.note} jump ${chainOf("probe", peer)}`,
+    `${sets.asking.lacks} ${sets.probed.lacks} jump ${chainOf("probe", peer)}`,
+    afterPause(peer),
     // Only a client's packet shows that this host's own link works.
-    `${isSilent(peer)} ${sets.survived.has} ${sets.missed.lacks} ${sets.missed.note} ${sets.just_missed.note}`,
+    `${sets.survived.has} ${waitOnceMore(peer)}`,
     `${dead} ${sets.survived.has} ${withinConnection} ${noteLoss(peer)}`,
     `${dead} ${sets.kept.has} ${sets.kept.forget} ${noteLoss(peer)}`,
     `${dead} return`,
@@ -73,8 +82,9 @@ export function livenessRules(scope: Scope): FeatureRules {
       (peer) => `${isOwnReport(scope, peer)} tcp sport ${sourcePortOf(peer.index)} goto ${chainOf("report_to", peer)}`,
     ),
     chains: peers.flatMap((peer) => {
-      const { unanswered, reported, lossy, asking } = peer.sets;
+      const { unanswered, reported, lossy, asking, probed } = peer.sets;
       const report = [
+        afterPause(peer),
         `${unanswered.has} ${reported.lacks} ${lossy.note}`,
         `${reported.note} ${asking.note}`,
         ...noteQuestion(scope, peer),
@@ -83,7 +93,7 @@ export function livenessRules(scope: Scope): FeatureRules {
         { name: chainOf("report_to", peer), rules: report },
         {
           name: chainOf("probe", peer),
-          rules: [`${isFin} return`, ...noteQuestion(scope, peer), copyTo(scope, peer, hops.probe)],
+          rules: [`${isFin} return`, probed.note, ...noteQuestion(scope, peer), copyTo(scope, peer, hops.probe)],
         },
       ];
     }),
@@ -134,6 +144,6 @@ export function noteReport(scope: Scope, peer: RuledPeer): string[] {
     `${flag("drains")} != 0 ${isHolder} ${survived(scope, peer)}`,
     `tcp sequence != ${draining} ${flag("drains")} == 0 ${sets.survived.forget} ${sets.pausing.forget}`,
     // Without this host's agent, nothing else shows that a peer has come back.
-    `${sets.asking.lacks} ${sets.unanswered.forget}`,
+    `${sets.asking.lacks} ${sets.unanswered.forget} ${sets.missed.forget}`,
   ];
 }

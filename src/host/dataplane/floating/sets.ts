@@ -101,7 +101,7 @@ const peerSets = {
   prompt: ["address", 100],
   awaited: ["address", 1_500],
   pausing: ["address", 0],
-  /** A client's packet has arrived since the peer was last heard; the first one has arrived just now. */
+  /** The silent peer has got further time to answer; that time still runs. */
   missed: ["address", dayMs],
   just_missed: ["address", 1_200],
   /** A report was lost. */
