@@ -68,6 +68,9 @@ export class Machine implements AsyncDisposable {
     if (qemu.pid !== undefined) prioritiseSession(qemu.pid, nice);
     const machine = new Machine(cleanUp.use(new GuestAgent(socket)), consoleFile, ended.signal);
     await machine.#untilBooted();
+    // The guest agent may answer before udev has loaded the network driver.
+    const devices = plan.network?.cables.length ?? 0;
+    if (devices > 0) await machine.run(`until [ -e /sys/class/net/eth${devices - 1} ]; do sleep 1; done`);
     machine.#cleanUp.use(cleanUp.move());
     return machine;
   }
