@@ -37,14 +37,14 @@ export class CoveringPair {
   /** vm-a is the only control host, and holds both addresses. */
   async start(): Promise<void> {
     const { cluster } = this;
-    this.#startKeepalived("vm-a");
+    await this.#startKeepalived("vm-a");
     const init = ["init", "--agent", "--agents", "vm-b", "--directory", cluster.at("vm-a")];
     const first = await cluster.done<Initialized>("vm-a", init);
     cluster.start("vm-a", first);
     await cluster.join("vm-b", first.joins[0]?.command ?? "");
     await cluster.eventually("vm-a", ["addresses", "add", address, "--instance", "vm-a", "--edge", "lan"]);
     await vi.waitUntil(() => this.has("vm-a", controlAddress), patiently);
-    this.#startKeepalived("vm-b");
+    await this.#startKeepalived("vm-b");
   }
 
   async guard(): Promise<void> {
@@ -95,7 +95,7 @@ export class CoveringPair {
     await this.cluster.powerOn(host);
     await this.exec(host, "nft", "-f", join(repositoryRoot, "packaging/systemd/agent-gate.nft"));
     for (const service of servicesOf(host)) await this.cluster.restart(host, service);
-    this.#startKeepalived(host);
+    await this.#startKeepalived(host);
   }
 
   /** Fails the holder. A host that shuts down keeps its connections until they end, so only new ones count there. */
@@ -161,7 +161,7 @@ export class CoveringPair {
   }
 
   /** It ends with its host's namespace. */
-  #startKeepalived(host: Machine): void {
+  async #startKeepalived(host: Machine): Promise<void> {
     const file = (ending: string): string => join(this.cluster.directory, `keepalived-${host}.${ending}`);
     const settings = [
       "interface eth0",
@@ -176,5 +176,6 @@ export class CoveringPair {
     const [program, ...prefix] = this.cluster.inside(host);
     const files = ["-f", file("conf"), "-p", file("pid"), "-r", file("vrrp")];
     spawn(program, [...prefix, "keepalived", "--dont-fork", "--vrrp", "--no-syslog", ...files], { stdio: "ignore" });
+    await vi.waitFor(() => readFileSync(file("vrrp")), patiently);
   }
 }
