@@ -6,7 +6,6 @@
  * that; it imports nothing from baton. The lab is removed at the end, also after an error or Ctrl-C.
  */
 
-import { availableParallelism } from "node:os";
 import { sleep, waitFor } from "../../../src/runtime/retry.ts";
 import { fabricPrefixes, firstPublicAddresses } from "../addresses.ts";
 import type { OpenLab } from "../directory.ts";
@@ -18,7 +17,7 @@ import { Http3, hasHttp3Programs, http3Packages } from "../traffic/http3.ts";
 import { type RemapJson, runBaton } from "./baton.ts";
 import { Clients } from "./clients.ts";
 import { reserveLabs } from "./labs.ts";
-import { bytesPerSecondAt, intervalMsFor, measureRoundTripMs, overflowedDatagrams } from "./pace.ts";
+import { bytesPerSecondAt, countIdleProcessors, intervalMsFor, measureRoundTripMs, overflowedDatagrams } from "./pace.ts";
 import type { Screen } from "./screen.ts";
 import {
   clientHost,
@@ -166,7 +165,7 @@ export async function runRemapDemo(screen: Screen, signal: AbortSignal): Promise
   const inside = (host: string) => ["ip", "netns", "exec", hostOf(lab, host).namespace];
   for (const server of [oldServer, newServer]) cleanUp.use(await startServer(inside(server), server));
   const roundTripMs = await measureRoundTripMs(inside(clientHost), firstPublicAddresses[0].ipv4);
-  const intervalMs = intervalMsFor(roundTripMs, availableParallelism());
+  const intervalMs = intervalMsFor(roundTripMs, await countIdleProcessors(signal));
   screen.say(
     `  A round trip costs ${roundTripMs.toFixed(2)} ms here. Each busy connection carries a message every ${intervalMs} ms, or ${bytesPerSecondAt(intervalMs) / 1e3} kB a second.`,
   );

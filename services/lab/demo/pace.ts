@@ -1,7 +1,9 @@
 /**
  * How much traffic the demo makes. One machine runs both ends of all connections and every host between them. If its
- * processors are overloaded, datagrams are lost with or without a remap, so a slow machine gets less traffic.
+ * processors are overloaded, datagrams are lost with or without a remap, so a slow or busy machine gets less traffic.
  */
+import { availableParallelism, cpus } from "node:os";
+import { sleep } from "../../../src/runtime/retry.ts";
 import { runCommand } from "../command.ts";
 import { Client } from "../traffic/driver.ts";
 
@@ -13,14 +15,25 @@ const intervalsMs = [20, 50, 100, 200, 500] as const;
  */
 const roundTripsPerInterval = 400;
 const processorsMax = 2;
+/** The demo gets a share of a processor that other programs keep busy. */
+const processorsMin = 0.5;
+const idleSampleMs = 500;
 /** A single connection would mostly measure how long a sleeping processor takes to wake up. */
 const connections = 50;
 const samples = 50;
 const measuringMsMax = 2_000;
 
-export function intervalMsFor(roundTripMs: number, processors: number): number {
-  const neededMs = (roundTripMs * roundTripsPerInterval) / Math.min(processors, processorsMax);
+export function intervalMsFor(roundTripMs: number, idleProcessors: number): number {
+  const processors = Math.max(processorsMin, Math.min(idleProcessors, processorsMax));
+  const neededMs = (roundTripMs * roundTripsPerInterval) / processors;
   return intervalsMs.find((intervalMs) => intervalMs >= neededMs) ?? Math.max(...intervalsMs);
+}
+
+export async function countIdleProcessors(signal: AbortSignal): Promise<number> {
+  const idleMs = (): number => cpus().reduce((sum, { times }) => sum + times.idle, 0);
+  const beforeMs = idleMs();
+  await sleep(idleSampleMs, signal);
+  return Math.min(Math.round((idleMs() - beforeMs) / idleSampleMs), availableParallelism());
 }
 
 /** The rate of each download and upload. */

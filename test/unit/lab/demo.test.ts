@@ -146,7 +146,8 @@ it.each([
   [0.09, 1, 50],
   [0.4, 1, 200],
   [0.4, 64, 100],
+  [0.2, 0, 200],
   [60, 2, 500],
-])("with round trips of %d ms on %d processors, the demo sends every %d ms", (roundTripMs, processors, intervalMs) => {
+])("with round trips of %d ms on %d idle processors, the demo sends every %d ms", (roundTripMs, processors, intervalMs) => {
   expect(intervalMsFor(roundTripMs, processors)).toBe(intervalMs);
 });
