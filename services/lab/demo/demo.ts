@@ -17,7 +17,13 @@ import { Http3, hasHttp3Programs, http3Packages } from "../traffic/http3.ts";
 import { type RemapJson, runBaton } from "./baton.ts";
 import { Clients } from "./clients.ts";
 import { reserveLabs } from "./labs.ts";
-import { bytesPerSecondAt, countIdleProcessors, intervalMsFor, measureRoundTripMs, overflowedDatagrams } from "./pace.ts";
+import {
+  bytesPerSecondAt,
+  countIdleProcessors,
+  intervalMsFor,
+  measureRoundTripMs,
+  overflowedDatagrams,
+} from "./pace.ts";
 import type { Screen } from "./screen.ts";
 import {
   clientHost,

@@ -148,6 +148,9 @@ it.each([
   [0.4, 64, 100],
   [0.2, 0, 200],
   [60, 2, 500],
-])("with round trips of %d ms on %d idle processors, the demo sends every %d ms", (roundTripMs, processors, intervalMs) => {
-  expect(intervalMsFor(roundTripMs, processors)).toBe(intervalMs);
-});
+])(
+  "with round trips of %d ms on %d idle processors, the demo sends every %d ms",
+  (roundTripMs, processors, intervalMs) => {
+    expect(intervalMsFor(roundTripMs, processors)).toBe(intervalMs);
+  },
+);
