@@ -31,7 +31,7 @@ async function expectFailover(lab: OperatedLab, client: Client, fail: () => Prom
   await lab.remapWhere(id, "has the source's count", ({ busy }) => busy);
   expect((await client.ping(group))[0]).toMatchObject({ states: { open: 20 }, servers: { "vm-a": 20 } });
   expect((await client.ping(meanwhile.group))[0]).toMatchObject({ states: { open: 5 }, servers: { "vm-b": 5 } });
-  // A router may still send to the returned holder until BGP has withdrawn its route (X3).
+  // A router may still send to the returned holder until BGP has withdrawn its route.
   if (lab.fixture.lab.plan.options.edge === "bgp") {
     const route = () => lab.fixture.exec("router1", "ip", "route", "show", lab.address);
     await expect.poll(route, { timeout: withinMs }).toMatch(/^\S+ via \S+\.12 /);
