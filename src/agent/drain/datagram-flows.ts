@@ -9,7 +9,7 @@
 import { defaultUdpPolicy, staysWithOwner, type UdpPolicy } from "../../core/api/udp-policy.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
-import { type ConntrackRecord, observeConntrack, reversed } from "../../core/flow/observe.ts";
+import { type ConntrackRecord, observeConntrack, reversed, type Tuple } from "../../core/flow/observe.ts";
 import { isSelected } from "../../core/flow/port.ts";
 import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../core/node/state.ts";
 import type { IpvsEntries } from "../../host/connections/ipvs-entries.ts";
@@ -127,10 +127,12 @@ export class DatagramFlows implements Disposable {
 
   /** Takes the header of an ICMP error that refuses a datagram. Its flow ends at once. */
   onRefusal(header: Uint8Array, state: AgentState | undefined): void {
-    const original = parseRefusal(header);
-    if (original === undefined) return;
-    if (deleteConntrack(this.#changes, { protocol: "udp", original }) === "absent")
-      deleteConntrack(this.#changes, { protocol: "udp", original: reversed(original) });
+    const refusal = parseRefusal(header);
+    if (refusal === undefined) return;
+    const { cause, datagram: original } = refusal;
+    const forget = (ends: Tuple) => deleteConntrack(this.#changes, { protocol: "udp", original: ends });
+    // A repetition may have another port already. Its entry differs from the refused one only in the ends of the answer.
+    if (cause === "port in use" || forget(original) === "absent") forget(reversed(original));
     const now = state?.addresses.find(({ private: own }) => own === original.destination);
     if (state === undefined || now === undefined || !hasSwitched(now.egress)) return;
     const { source: peer, sourcePort: peerPort, destinationPort: port } = original;

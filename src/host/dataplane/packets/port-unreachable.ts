@@ -15,13 +15,20 @@ const versions = {
   4: { icmp: 1, type: 3, codes: [3, 13], protocolAt: 9, addressesAt: 12, addressBytes: 4, headerBytesMin: 20 },
   6: { icmp: 58, type: 1, codes: [4, 1], protocolAt: 6, addressesAt: 8, addressBytes: 16, headerBytesMin: 40 },
 } as const;
+/** In the order of the codes. */
+const causes = ["no socket", "port in use"] as const;
 
-/** Returns the ends of the refused datagram; undefined for any other packet. */
-export function parseRefusal(bytes: Uint8Array): Tuple | undefined {
+export interface Refusal {
+  readonly cause: (typeof causes)[number];
+  readonly datagram: Tuple;
+}
+
+/** Returns undefined for any other packet. */
+export function parseRefusal(bytes: Uint8Array): Refusal | undefined {
   const outer = headerOf(bytes);
   if (outer === undefined || bytes[outer.protocolAt] !== outer.icmp) return undefined;
-  if (bytes[outer.headerBytes] !== outer.type || !outer.codes.some((code) => code === bytes[outer.headerBytes + 1]))
-    return undefined;
+  const cause = causes.find((_, index) => outer.codes[index] === bytes[outer.headerBytes + 1]);
+  if (bytes[outer.headerBytes] !== outer.type || cause === undefined) return undefined;
   const quoted = bytes.subarray(outer.headerBytes + icmpHeaderBytes);
   const inner = headerOf(quoted);
   if (inner === undefined || quoted[inner.protocolAt] !== udpProtocol) return undefined;
@@ -29,12 +36,13 @@ export function parseRefusal(bytes: Uint8Array): Tuple | undefined {
   const view = new DataView(quoted.buffer, quoted.byteOffset, quoted.byteLength);
   const { addressesAt: source, addressBytes } = inner;
   const destination = source + addressBytes;
-  return {
+  const datagram = {
     source: ipAddressFromBytes(quoted.subarray(source, destination)),
     destination: ipAddressFromBytes(quoted.subarray(destination, destination + addressBytes)),
     sourcePort: view.getUint16(inner.headerBytes),
     destinationPort: view.getUint16(inner.headerBytes + 2),
   };
+  return { cause, datagram };
 }
 
 function headerOf(bytes: Uint8Array) {

@@ -12,11 +12,10 @@ const refusal = Buffer.from(
 describe("a refused datagram", () => {
   it("is identified by the quoted packet", () => {
     expect(parseRefusal(refusal)).toEqual({
-      source: "198.51.100.2",
-      sourcePort: 40_000,
-      destination: "10.77.0.11",
-      destinationPort: 5_060,
+      cause: "no socket",
+      datagram: { source: "198.51.100.2", sourcePort: 40_000, destination: "10.77.0.11", destinationPort: 5_060 },
     });
+    expect(parseRefusal(Uint8Array.from(refusal).with(21, 13))?.cause).toBe("port in use");
   });
 
   it("is not found in truncated packets, other ICMP errors, or errors about TCP", () => {

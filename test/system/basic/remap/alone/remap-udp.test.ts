@@ -1,6 +1,8 @@
 /** UDP flows of both families during and after a remap. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { serviceOf } from "../../../../../services/lab/lab.ts";
+import { pauseService, readinessOf, resumeService } from "../../../../../services/lab/services.ts";
 import type { Client } from "../../../../../services/lab/traffic/driver.ts";
 import { type DatagramsCommand, ports } from "../../../../../services/lab/traffic/protocol.ts";
 import { ip } from "../../../../support/flows.ts";
@@ -173,25 +175,48 @@ describe("UDP flows", () => {
         expect(await end(family, "untracked")).toMatchObject({ lostAtMs: [], servers: { "vm-a": 1 } });
       });
 
-      it("give the source another port if the target has a flow with the same ends (D28)", async () => {
-        const [port, peerPort] = family === "ipv4" ? [45_004, 9_104] : [45_006, 9_106];
+      /** The target gets a flow. Then the source gets a socket with the same ends. */
+      async function clash(port: number, peerPort: number) {
         const { client1: peer, "vm-a": source, "vm-b": target } = lab.peers;
+        const seenPort = () => peer.call("lastPort", peerPort);
         await target.call("serve", port, "vm-b");
         await peer.call("serve", peerPort);
-        const flows = () => target.call("received", port, clientAddress);
         await peer.call("tell", peerPort, [publicAddress, port], "hello");
-        await eventually(() => peer.call("lastPort", peerPort), port);
+        await eventually(seenPort, port);
         const socket = await source.call("associate", [privateOf["vm-a"], port], [clientAddress, peerPort]);
-        await expect
-          .poll(async () => {
-            await source.call("send", socket, "question");
-            return await peer.call("lastPort", peerPort);
-          }, soon)
-          .toBeLessThan(32_768);
-        await peer.call("tell", peerPort, [publicAddress, await peer.call("lastPort", peerPort)], "answer");
-        await eventually(() => source.call("receive", socket), "answer");
-        await peer.call("tell", peerPort, [publicAddress, port], "again");
-        await eventually(flows, 2);
+        const ask = async () => {
+          await source.call("send", socket, "question");
+          return await seenPort();
+        };
+        const expectAnswers = async () => {
+          await peer.call("tell", peerPort, [publicAddress, await seenPort()], "answer");
+          await eventually(() => source.call("receive", socket), "answer");
+          await peer.call("tell", peerPort, [publicAddress, port], "again");
+          await eventually(() => target.call("received", port, clientAddress), 2);
+        };
+        return { ask, expectAnswers };
+      }
+
+      it("give the source another port if the target has a flow with the same ends (D28)", async () => {
+        const { ask, expectAnswers } = await (family === "ipv4" ? clash(45_004, 9_104) : clash(45_006, 9_106));
+        await expect.poll(ask, soon).toBeLessThan(32_768);
+        await expectAnswers();
+      });
+
+      it("keep that port if the source's agent reads a refusal late (D28)", async () => {
+        const { ask, expectAnswers } = await (family === "ipv4" ? clash(45_014, 9_114) : clash(45_016, 9_116));
+        const [{ lab: open }, agent] = [lab.fixture, serviceOf(lab.fixture.lab, "agent-vm-a")];
+        {
+          await pauseService(open, agent, AbortSignal.timeout(soon.timeout));
+          using _paused = { [Symbol.dispose]: () => resumeService(open, agent) };
+          await ask();
+          // The agent does this for the refusal of an earlier datagram.
+          await lab.fixture.exec("vm-a", process.execPath, forget, privateOf["vm-a"], "udp");
+          await expect.poll(ask, soon).toBeLessThan(32_768);
+        }
+        // The agent reads the waiting refusal before it answers.
+        await readinessOf(open, agent);
+        await expectAnswers();
       });
 
       it("stay at the source without losing a datagram, also those of another instance (U1, G6)", async () => {
