@@ -1,6 +1,6 @@
 /** Sends reports and source tests to the peers. The network may refuse a packet, which the missing answer shows. */
 
-import type { IpAddress } from "../core/flow/address.ts";
+import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import { type FloatingLayout, type Peer, sharedWith } from "../host/dataplane/floating/layout.ts";
 import { buildReport, buildSourceTest, type Report } from "../host/dataplane/floating/reports.ts";
 import { detourMark, relayedReplyMark } from "../host/dataplane/nft/mark.ts";
@@ -48,7 +48,7 @@ export class Reporter implements Disposable {
         (address) => this.#roles.of(address) === "holder" && !layout.resting?.includes(address),
       );
       // This mark keeps a packet out of the tunnel.
-      for (const address of this.#heldByBoth(peer, held))
+      for (const address of this.#inDoubt(peer, held))
         this.#socket.send(buildSourceTest(address, peer), peer.address, relayedReplyMark(layout.marks));
     }
   }
@@ -108,10 +108,15 @@ export class Reporter implements Disposable {
     return packet;
   }
 
-  /** Only for such addresses can a host not tell from its role whether the routers take its replies. */
-  #heldByBoth({ address: peer, returnPath }: Peer, held: readonly IpAddress[]): IpAddress[] {
+  /**
+   * The addresses for which the roles don't tell whether the routers take this host's replies. The peer holds them too, or it
+   * has handed on flows and reports no role.
+   */
+  #inDoubt({ address: peer, returnPath }: Peer, held: readonly IpAddress[]): IpAddress[] {
     if (returnPath !== "channel" || held.length === 0) return [];
     const holding = this.#census.ofPeer("holding", peer);
-    return held.filter((address) => holding?.has(address));
+    const detoured = this.#census.addressesIn(familyOf(peer), "detoured");
+    const released = detoured?.size ? this.#census.ofPeer("released", peer) : undefined;
+    return held.filter((address) => holding?.has(address) || (detoured?.has(address) && !released?.has(address)));
   }
 }

@@ -1,5 +1,7 @@
 /** BIRD moves a floating address between hosts on different networks, under live connections. */
 import { describe, expect, it } from "vitest";
+import { Actor } from "../kernel/actor.ts";
+import type { PeerCalls } from "../kernel/peer.script.ts";
 import { until } from "../lab-fixture.ts";
 import { expectWhole } from "../live-remap.ts";
 import { Routed } from "./routed.ts";
@@ -45,6 +47,39 @@ describe.each([4, 6] as const)("when BGP moves an IPv%i address", { timeout: 180
       await traffic.close("old");
     },
   );
+
+  it("a one-way UDP stream survives a return from a peer without its agent (Z1, Z8)", async () => {
+    await using site = new Routed(family);
+    await site.begin({ checksSources: true });
+    const start = (name: string) => Actor.start<PeerCalls>({ name: site.inside(name).at(-1) ?? "" }, "peer.script.ts");
+    await using server = await start("lb1");
+    await using client = await start("far");
+    const ends = { server: [site.address, 5_004], client: [site.at(22, 2), 5_006] } as const;
+    const sending = await server.call("associate", ends.server, ends.client);
+    const receiving = await client.call("associate", ends.client, ends.server);
+    const arrives = (text: string) =>
+      until(`the datagram "${text}"`, withinMs, async () => {
+        await server.call("send", sending, text);
+        return (await client.call("receive", receiving)) === text;
+      });
+    await arrives("before");
+    site.hold("lb2", true);
+    site.hold("lb1", false);
+    await site.untilRouted("lb2", "lb2");
+    await client.call("send", receiving, "keep-alive");
+    await expect.poll(() => server.call("receive", sending), { timeout: withinMs }).toBe("keep-alive");
+    await arrives("moved");
+    await site.kill("agent-lb2", "SIGKILL");
+    await until(
+      "lb1 to miss the reports",
+      withinMs,
+      () => !site.sh("lb1", "nft list sets").match(/holding_\S+ \{[^}]*expires/),
+    );
+    site.hold("lb1", true);
+    site.hold("lb2", false);
+    await site.untilRouted("lb1", "lb1");
+    await arrives("returned");
+  });
 
   it("connections from before baton's start survive, although their segments exceed the tunnel's room (Z1)", async () => {
     await using site = new Routed(family);

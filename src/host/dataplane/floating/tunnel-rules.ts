@@ -158,7 +158,7 @@ function detour(scope: Scope): Chain[] {
       rules: [
         `${isDead(saddr, peer)} return`,
         `${peer.sets.heard.by(saddr).has} ${peer.sets.routed.by(saddr).lacks} return`,
-        // Source tests need both agents. Without them, only the client's answer to a copy shows that the route has returned.
+        // Without an agent, or if a firewall drops source tests, only the client's answer to a copy shows that the route has returned.
         `${peer.sets.routed.by(saddr).lacks} ${holds} meta l4proto tcp ${copyDirectly}`,
         `${setMark(marks, detourMark(marks, peer.index))} accept`,
       ],
