@@ -2,7 +2,8 @@
  * How much traffic the demo makes. One machine runs both ends of all connections and every host between them. If its
  * processors are overloaded, datagrams are lost with or without a remap, so a slow or busy machine gets less traffic.
  */
-import { availableParallelism, cpus } from "node:os";
+import { availableParallelism } from "node:os";
+import { idleProcessors, processorTimes } from "../../../src/runtime/processor-times.ts";
 import { sleep } from "../../../src/runtime/retry.ts";
 import { runCommand } from "../command.ts";
 import { Client } from "../traffic/driver.ts";
@@ -30,10 +31,9 @@ export function intervalMsFor(roundTripMs: number, idleProcessors: number): numb
 }
 
 export async function countIdleProcessors(signal: AbortSignal): Promise<number> {
-  const idleMs = (): number => cpus().reduce((sum, { times }) => sum + times.idle, 0);
-  const beforeMs = idleMs();
+  const before = processorTimes();
   await sleep(idleSampleMs, signal);
-  return Math.min(Math.round((idleMs() - beforeMs) / idleSampleMs), availableParallelism());
+  return Math.min(Math.round(idleProcessors(before, processorTimes(), idleSampleMs)), availableParallelism());
 }
 
 /** The rate of each download and upload. */

@@ -8,8 +8,8 @@
  * - `delay`: how long new work waits for the event loop, relative to {@link delayFullMs}. A loop that is stopped from
  *   outside (stolen time, swapping) is not busy, but can't serve either.
  */
-import { cpus } from "node:os";
 import { type EventLoopUtilization, type IntervalHistogram, monitorEventLoopDelay, performance } from "node:perf_hooks";
+import { busyShare, processorTimes } from "../../runtime/processor-times.ts";
 
 export const loadSources = ["loop", "host", "delay"] as const;
 export type LoadSource = (typeof loadSources)[number];
@@ -54,11 +54,9 @@ export class LoadMeter implements Disposable {
     this.#loop = performance.eventLoopUtilization();
     const before = this.#host;
     this.#host = processorTimes();
-    const total = this.#host.total - before.total;
-    const busy = this.#host.busy - before.busy;
     const delayMs = waitMs(this.#delays);
     this.#delays.reset();
-    return { loop: utilization, host: total > 0 ? busy / total : 0, delayMs };
+    return { loop: utilization, host: busyShare(before, this.#host), delayMs };
   }
 
   [Symbol.dispose](): void {
@@ -75,14 +73,4 @@ export class LoadMeter implements Disposable {
 function waitMs({ count, mean, stddev }: IntervalHistogram): number {
   if (count === 0) return 0;
   return (mean ** 2 + stddev ** 2) / (2 * mean) / nsPerMs - resolutionMs / 2;
-}
-
-function processorTimes(): { readonly busy: number; readonly total: number } {
-  let [busy, total] = [0, 0];
-  for (const { times } of cpus()) {
-    const used = times.user + times.nice + times.sys + times.irq;
-    busy += used;
-    total += used + times.idle;
-  }
-  return { busy, total };
 }
