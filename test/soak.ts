@@ -6,7 +6,7 @@ import { Command } from "commander";
 import { exitCode } from "./run/tally.ts";
 import { revision } from "./soak/revision.ts";
 import { execute } from "./soak/runner/execute.ts";
-import { type Job, jobsOf } from "./soak/runner/jobs.ts";
+import { type Job, jobsOf, jobsPerProcessor } from "./soak/runner/jobs.ts";
 import { failuresIn, Journal } from "./soak/runner/journal.ts";
 import { parts } from "./soak/runner/parts.ts";
 import { runPool } from "./soak/runner/pool.ts";
@@ -28,7 +28,7 @@ const command: Command = new Command("npm run soak --")
   .argument("[names...]", "parts, or paths of files")
   .option("--full", "run the large counts, all variants and every kernel", false)
   .option("--again", "also run files that have a result; their failures still count", false)
-  .option("--jobs <n>", "run at most so many files at once", Number, 2 * availableParallelism())
+  .option("--jobs <n>", "run at most so many files at once", Number, jobsPerProcessor * availableParallelism())
   .option("--results <directory>", "where the results of all commits are", "/var/tmp/baton-soak")
   .option("--list", "print the parts", false)
   .exitOverride((error) => process.exit(error.exitCode === 0 ? 0 : wrongUsage));

@@ -13,6 +13,9 @@ export function jobsOf(part: Part, isFull: boolean): Job[] {
   return [...new Set(globSync(patterns, { cwd: repositoryRoot }))].sort().map((path) => ({ part, path }));
 }
 
+/** Most jobs wait for most of their time. A heavy one has a processor to itself. */
+export const jobsPerProcessor = 3;
+
 const isAlone = ({ path }: Job): boolean => path.includes("/alone/");
 
 /** Two runs of one file would give their labs the same name. */
@@ -26,7 +29,6 @@ export function nextJob(waiting: readonly Job[], running: readonly Job[], proces
   const possible = waiting.filter((job) => !running.some((other) => conflicts(job, other)));
   const next = possible.find((job) => !isAlone(job)) ?? possible[0];
   if (next === undefined || running.length === 0) return next;
-  return [next, ...running].reduce((sum, { part }) => sum + (part.isHeavy ? 1 : 0.5), 0) <= processors
-    ? next
-    : undefined;
+  const places = [next, ...running].reduce((sum, { part }) => sum + (part.isHeavy ? jobsPerProcessor : 1), 0);
+  return places <= processors * jobsPerProcessor ? next : undefined;
 }

@@ -12,7 +12,7 @@ export interface Part {
   readonly environment?: Readonly<Record<string, string>>;
   /** Jobs with the same lock run one after another. */
   readonly lock?: string;
-  /** Each job keeps a whole processor busy, and fails with less. Other jobs count as half a processor. */
+  /** Each job keeps a whole processor busy, and fails with less. */
   readonly isHeavy?: true;
   /** It runs only if it is named, and in the full soak. */
   readonly isOptional?: true;

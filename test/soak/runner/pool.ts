@@ -1,10 +1,11 @@
 /** Runs jobs side by side. Most tests wait for most of their time, so a further job starts while the processors have room. */
-import { availableParallelism, cpus } from "node:os";
+import { availableParallelism } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
+import { idleProcessors, processorTimes } from "../../../src/runtime/processor-times.ts";
 import { type Job, nextJob } from "./jobs.ts";
 
 const lookMs = 8_000;
-const idleShareMin = 0.15;
+const idleProcessorsMin = 0.3;
 
 /** If `run` rejects, no further job starts, and the result rejects when the others have ended. */
 export async function runPool(jobs: readonly Job[], jobsMax: number, run: (job: Job) => Promise<void>): Promise<void> {
@@ -30,8 +31,7 @@ export async function runPool(jobs: readonly Job[], jobsMax: number, run: (job: 
 
 /** Reports whether the processors had room for some seconds. Returns false at once when `change` comes first. */
 async function staysIdle(change: Promise<unknown>): Promise<boolean> {
-  const idleMs = (): number => cpus().reduce((total, { times }, _, all) => total + times.idle / all.length, 0);
-  const beforeMs = idleMs();
+  const before = processorTimes();
   const hasLasted = await Promise.race([delay(lookMs, true, { ref: false }), change.then(() => false)]);
-  return hasLasted && idleMs() - beforeMs > idleShareMin * lookMs;
+  return hasLasted && idleProcessors(before, processorTimes(), lookMs) > idleProcessorsMin;
 }
