@@ -128,7 +128,9 @@ function through({ direction, after }: Section, from: Reading, to: Reading): { e
 /** Bytes that one host has reported as passed before the other one has reported them as entered. */
 function passedEarly(section: Section, from: Reading, to: Reading): number {
   const { entered, passed } = through(section, from, to);
-  return Math.max(0, passed - entered);
+  // If the first host always reports later, its late bytes of the reading before hide the difference. The totals show it.
+  const [firstTotal = 0, , secondTotal = 0] = isWithinHost(section) ? [] : (to.way?.[section.direction].bytes ?? []);
+  return Math.max(0, passed - entered, Math.min(passed, secondTotal - firstTotal));
 }
 
 function followLeak(
@@ -211,7 +213,9 @@ function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Readin
   if (isUnserved) return "behind-source";
   if (now.way === undefined) return "unlocated";
   const [arrive, leave] = directions.map((direction) => grownPackets(direction, jam.first, now) > 0);
-  if (!leave) return arrive || ageMs >= retransmitsWithinMs ? "back-in-source" : undefined;
+  // Only the source's own count of the questions is from the same moment as that of its answers.
+  const [, , askedBytes = 0] = grown("on", jam.first, now);
+  if (!leave) return (arrive && askedBytes > 0) || ageMs >= retransmitsWithinMs ? "back-in-source" : undefined;
   // The holder may report a packet later than the source reports its answer.
   const isHeard = unheard < stalled * (1 - passingShare);
   if (isHeard && !arrive && grownPackets("back", jam.first, last) === 0) return undefined;

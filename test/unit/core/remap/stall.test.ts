@@ -80,6 +80,34 @@ describe("the judgement of a drain (R20)", () => {
     expect(changes(verdicts(all))).toEqual([undefined, "back-in-source"]);
   });
 
+  it("names the way to the clients, whenever in a second each host reads its figures", () => {
+    // Answers are lost after the target from time 0 on. Twelve connections retransmit together, at both ends.
+    const retransmissionsMs = [250, 700, 1_550, 3_250, 6_600];
+    const sent = (atMs: number, each: number) =>
+      (Math.min(atMs, 0) + 20_000) / 4 + retransmissionsMs.filter((ms) => ms <= atMs).length * 12 * each;
+    const counts = (firstMs: number, secondMs: number, each: number): WayCounts => {
+      const [first, second] = [sent(firstMs, each) * packetBytes, sent(secondMs, each) * packetBytes];
+      return { packets: sent(firstMs, each), bytes: [first, first, second, second] };
+    };
+    const firstVerdict = (phaseMs: number, sourceAgeMs: number, targetAgeMs: number, sampleAgeMs: number) => {
+      let state = noStall;
+      for (let atMs = phaseMs - 10_000; atMs < 12_000 && state.place === undefined; atMs += 1_000) {
+        const [sourceMs, targetMs] = [atMs - sourceAgeMs, atMs - targetAgeMs];
+        const way = { on: counts(targetMs, sourceMs, 1), back: counts(sourceMs, targetMs, 2) };
+        const stalled = atMs - sampleAgeMs > 1_550 ? 12 : 0;
+        const progress = { sampled: 12, working: 12 - stalled, stalled, unheard: 0, unserved: 0 };
+        state = judge(state, { atMs, atSwitch: 12, open: 12, progress, way, answersDirectly: false });
+      }
+      return state.place;
+    };
+    const found = new Set<string | undefined>();
+    const steps = [0, 200, 400, 600, 800, 950];
+    for (const phase of steps)
+      for (const source of steps)
+        for (const target of steps) for (const sample of steps) found.add(firstVerdict(phase, source, target, sample));
+    expect([...found]).toEqual(["back-to-clients"]);
+  });
+
   it("waits for a newer sample if packets arrive that no socket has heard", () => {
     const all = [20, 20, 20, 20, 10].map((unheard) => ({ on: passing, back: passing, stalled: 20, unheard }));
     expect(changes(verdicts(all))).toEqual([undefined, "back-to-clients"]);
