@@ -204,12 +204,16 @@ describe("UDP flows", () => {
       });
 
       it("keep that port if the source's agent reads a refusal late (D28)", async () => {
-        const { ask, expectAnswers } = await (family === "ipv4" ? clash(45_014, 9_114) : clash(45_016, 9_116));
+        const [port, peerPort] = family === "ipv4" ? [45_014, 9_114] : [45_016, 9_116];
+        const { ask, expectAnswers } = await clash(port, peerPort);
         const [{ lab: open }, agent] = [lab.fixture, serviceOf(lab.fixture.lab, "agent-vm-a")];
         {
           await pauseService(open, agent, AbortSignal.timeout(soon.timeout));
           using _paused = { [Symbol.dispose]: () => resumeService(open, agent) };
-          await ask();
+          // The target's kernel limits the rate of its refusals.
+          await expect
+            .poll(() => ask().then(() => lab.fixture.nft("vm-a", "list sets inet")), soon)
+            .toMatch(new RegExp(`set clashing[^}]* ${port} `));
           // The agent does this for the refusal of an earlier datagram.
           await lab.fixture.exec("vm-a", process.execPath, forget, privateOf["vm-a"], "udp");
           await expect.poll(ask, soon).toBeLessThan(32_768);
