@@ -93,8 +93,7 @@ it(
       const { json } = await fixture.baton("flows", publicAddress);
       return json.flat().length >= 2 * count;
     });
-    const { id } = await fixture.remap("vm-b", "no", "--unknown", "reset");
-    await openUntilSwitched(fixture, client, id, patientMs);
+    const { id } = await remapWhileOpening(fixture, client, patientMs, "--unknown", "reset");
     await expectAllAt(client, "early", ["vm-a", "vm-b"]);
     const settled = await fixture.follow(id, ({ phase }) => phase === "draining");
     await expectAllAt(client, "late", ["vm-a", "vm-b"]);
@@ -114,8 +113,7 @@ it(
     await client.open({ group: "old", kind: "push", to: publicAddress, count, intervalMs: 20 });
     await client.open({ group: "old", kind: "echo", to: publicAddress, count });
     await startCardWatch(fixture.namespace("client1"), "10.77.0.0/24");
-    const { id } = await fixture.remap("vm-b", "no");
-    await openUntilSwitched(fixture, client, id);
+    const { id } = await remapWhileOpening(fixture, client, actMs);
     await expectAllAt(client, "early", ["vm-a", "vm-b"]);
     await fixture.follow(id, ({ phase }) => phase === "draining");
     await expectAllAt(client, "late", ["vm-a", "vm-b"]);
@@ -130,25 +128,32 @@ it(
   caseMs,
 );
 
-/** Opens connections of the groups "early" and "late" until just after the switch. */
-async function openUntilSwitched(fixture: LabFixture, client: Client, id: string, withinMs = actMs): Promise<void> {
-  const switched = fixture.follow(id, ({ phaseAt }) => phaseAt["switching"] !== undefined, withinMs);
-  let over = false;
-  void switched.then(
-    () => {
-      over = true;
-    },
-    () => {
-      over = true;
-    },
-  );
-  for await (const _ of setInterval(wavePaceMs)) {
-    if (over) break;
+/** Opens connections of the groups "early" and "late" from before the remap until just after its switch. */
+async function remapWhileOpening(
+  fixture: LabFixture,
+  client: Client,
+  withinMs: number,
+  ...options: readonly string[]
+): Promise<RemapJson> {
+  const openWave = async (): Promise<void> => {
     for (const group of ["early", "late"])
       await client.open({ group, kind: "echo", to: publicAddress, count: perWave });
+  };
+  await openWave();
+  const switched = fixture
+    .remap("vm-b", "no", ...options)
+    .then(({ id }) => fixture.follow(id, ({ phaseAt }) => phaseAt["switching"] !== undefined, withinMs));
+  let over = false;
+  void Promise.allSettled([switched]).then(() => {
+    over = true;
+  });
+  for await (const _ of setInterval(wavePaceMs)) {
+    if (over) break;
+    await openWave();
   }
-  await switched;
-  for (const group of ["early", "late"]) await client.open({ group, kind: "echo", to: publicAddress, count: perWave });
+  const remap = await switched;
+  await openWave();
+  return remap;
 }
 
 /** Checks that every connection still works, and that these instances serve them. */

@@ -126,6 +126,7 @@ describe("an agent that may host a tracker", () => {
     const pid = hosting.tracker.pid as number;
     process.kill(pid, "SIGKILL");
     await until(async () => hosting.tracker.pid !== pid && (await serves(shards)), "it to be back after its death");
+    await until(() => hosting.tracker.report !== undefined, "its first report to the agent");
     expect(hosting.troubles()).toEqual([]);
 
     hosting.vacate(true, false);

@@ -51,7 +51,7 @@ async function askAlone(
     const { answers } = await unary(client, "lookupFlows", request, { signal, deadlineMs: askDeadlineMs });
     return answers.map(({ answer }) => answer?.$case ?? "unknown");
   } catch (error) {
-    expect(["SHARD_MOVED", "DEADLINE_EXCEEDED"]).toContain(fromServiceError(error).code);
+    expect(["SHARD_MOVED", "NODE_TIMEOUT"]).toContain(fromServiceError(error).code);
     return keys.map(() => "unknown");
   } finally {
     client.close();
