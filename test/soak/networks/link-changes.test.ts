@@ -62,7 +62,8 @@ describe.each(ways)("a remap with %s", { timeout: 120_000 }, (way) => {
     await streams.expectProgress();
   });
 
-  it.runIf(way === "--channel vxlan").each(instances)("follows an MTU that falls at %s alone (D38)", async (host) => {
+  const tunnelEnds = way === "--channel vxlan" ? instances : [];
+  it.each(tunnelEnds)("follows an MTU that falls at %s alone (D38)", async (host) => {
     const limits = () =>
       Promise.all(instances.map((each) => at(each, "ip route show table all | grep -c mtu || true")));
     await at(host, `ip link set eth0 mtu ${host === "vm-a" ? 1520 : 1500}`);
