@@ -4,7 +4,7 @@ import { oneFailure, type Tally } from "../../run/tally.ts";
 import type { Job } from "./jobs.ts";
 
 /** As much processor time as nine services of other labs get. */
-const heavyNice = -10;
+const priorityNice = -10;
 
 export async function execute(
   { part, path }: Job,
@@ -16,7 +16,7 @@ export async function execute(
     environment,
     write,
     isOneOfMany: true,
-    nice: part.isHeavy ? heavyNice : 0,
+    nice: part.processors === undefined ? 0 : priorityNice,
     limitMinutes: isFull ? 300 : 90,
   };
   try {

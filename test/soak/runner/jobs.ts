@@ -13,8 +13,10 @@ export function jobsOf(part: Part, isFull: boolean): Job[] {
   return [...new Set(globSync(patterns, { cwd: repositoryRoot }))].sort().map((path) => ({ part, path }));
 }
 
-/** Most jobs wait for most of their time. A heavy one has a processor to itself. */
+/** Most jobs wait for most of their time. */
 export const jobsPerProcessor = 3;
+
+const placesOf = ({ part }: Job): number => (part.processors === undefined ? 1 : part.processors * jobsPerProcessor);
 
 const isAlone = ({ path }: Job): boolean => path.includes("/alone/");
 
@@ -29,6 +31,6 @@ export function nextJob(waiting: readonly Job[], running: readonly Job[], proces
   const possible = waiting.filter((job) => !running.some((other) => conflicts(job, other)));
   const next = possible.find((job) => !isAlone(job)) ?? possible[0];
   if (next === undefined || running.length === 0) return next;
-  const places = [next, ...running].reduce((sum, { part }) => sum + (part.isHeavy ? jobsPerProcessor : 1), 0);
+  const places = [next, ...running].reduce((sum, job) => sum + placesOf(job), 0);
   return places <= processors * jobsPerProcessor ? next : undefined;
 }

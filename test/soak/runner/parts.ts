@@ -12,8 +12,8 @@ export interface Part {
   readonly environment?: Readonly<Record<string, string>>;
   /** Jobs with the same lock run one after another. */
   readonly lock?: string;
-  /** Each job keeps a whole processor busy, and fails with less. */
-  readonly isHeavy?: true;
+  /** Each job keeps so many processors busy, and fails with less. It has priority over the other jobs. */
+  readonly processors?: number;
   /** It runs only if it is named, and in the full soak. */
   readonly isOptional?: true;
 }
@@ -33,7 +33,7 @@ const packetsAndRemaps = {
 };
 
 export const parts: readonly Part[] = [
-  { ...folder("debian", "the kernel and systemd of Debian 12, in QEMU"), lock: "qemu", isHeavy: true },
+  { ...folder("debian", "the kernel and systemd of Debian 12, in QEMU"), lock: "qemu", processors: 1 },
   {
     name: "debian-13",
     about: "floating and LAN addresses on Debian 13; only by name, or with --full",
@@ -42,10 +42,14 @@ export const parts: readonly Part[] = [
     fullPaths: ["test/soak/debian/{debian,debian-bonds,debian-ipvs,full/debian-table}.test.ts"],
     environment: { DEBIAN_VERSION: "13" },
     lock: "qemu",
-    isHeavy: true,
+    processors: 1,
     isOptional: true,
   },
-  { ...folder("kubernetes", "the Helm chart on real Kubernetes, beside a control"), lock: "kubernetes", isHeavy: true },
+  {
+    ...folder("kubernetes", "the Helm chart on real Kubernetes, beside a control"),
+    lock: "kubernetes",
+    processors: 0.6,
+  },
   folder("docs", "documented commands and the console's demo"),
   folder("store", "backups, power cuts and control hosts"),
   folder("security", "certificates and their replacement"),

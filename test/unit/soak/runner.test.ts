@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { availableParallelism, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -51,11 +51,13 @@ describe("the jobs of the soak", () => {
     expect(nextJob([plain], [alone])).toBeUndefined();
   });
 
-  it("leave a processor to each heavy one", () => {
-    const heavy = (path: string): Job => ({ path, part: { ...jobOf("a", path).part, isHeavy: true } });
+  it("leave to each one the processors that its part needs", () => {
+    const heavy = (path: string, processors = 1): Job => ({ path, part: { ...jobOf("a", path).part, processors } });
     const plain = jobOf("a", "3");
     expect(nextJob([plain], [heavy("1"), heavy("2")], 2)).toBeUndefined();
     expect(nextJob([plain], [heavy("1"), jobOf("a", "4")], 2)).toBe(plain);
+    expect(nextJob([plain], [heavy("1"), heavy("2", 0.6)], 2)).toBe(plain);
+    expect(nextJob([plain], [heavy("1"), heavy("2", 0.6), jobOf("a", "4")], 2)).toBeUndefined();
   });
 
   it.each([1, 2])("run at most %i at a time", async (jobsMax) => {
@@ -66,7 +68,7 @@ describe("the jobs of the soak", () => {
       await setImmediate();
       running--;
     });
-    expect([running, most]).toEqual([0, Math.min(jobsMax, availableParallelism())]);
+    expect([running, most]).toEqual([0, jobsMax]);
   });
 
   it.each([

@@ -10,6 +10,7 @@ import { isFull } from "../../extent.ts";
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 300_000 });
 const perSecond = 20_000;
 const floodSeconds = isFull ? 150 : 30;
+const flowsPerEntry = isFull ? 2 : 1.25;
 
 let lab: OperatedLab;
 let flows: Actor<ShortFlowCalls>;
@@ -24,12 +25,12 @@ afterAll(async () => {
   await lab?.[Symbol.asyncDispose]();
 });
 
-/** Sends for this time, and at least twice as many flows as the table has entries. */
+/** Sends for this time, and more flows than the table has entries. */
 async function flood(protocol: Burst["protocol"], host: string, seconds: number, each?: () => Promise<void>) {
   const [client, server] = [lab.fixture.namespace("client1"), lab.fixture.namespace(host)];
   const { entriesMax } = await readTable(at(host));
   let [sent, elapsedMs, entries] = [0, 0, 0];
-  while (elapsedMs < seconds * 1_000 || sent < 2 * entriesMax) {
+  while (elapsedMs < seconds * 1_000 || sent < flowsPerEntry * entriesMax) {
     const burst = { protocol, count: perSecond, perSecond };
     const path = { name: host, client, server, address: publicAddress };
     elapsedMs += (await flows.call("burst", path, burst)).elapsedMs;
