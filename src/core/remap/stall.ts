@@ -39,9 +39,9 @@ interface Leak {
 }
 
 interface Jam {
-  /** The first reading of the jam, or the last one with a proven leak; and the one before that. */
+  /** The first reading of the jam, or the last one with a proven leak. */
   readonly first: Reading;
-  readonly before: Reading;
+  readonly untilFirst: readonly Reading[];
   readonly stalledMax: number;
   /** Readings in a row whose counters suggest another place than the verdict. */
   readonly doubts: number;
@@ -85,12 +85,12 @@ export function judge(state: StallState, now: Reading): StallState {
   const readings = [...state.readings, now].slice(-readingsMax);
   const leaks: Partial<Record<Place, Leak>> = {};
   for (const section of sectionsOf(now)) {
-    const leak = followLeak(state.leaks[section.place], section, state.readings.at(-2) ?? last, last, now);
+    const leak = followLeak(state.leaks[section.place], section, passedEarly(section, state.readings), last, now);
     if (leak !== undefined) leaks[section.place] = leak;
   }
   const proven = sections.find(({ place }) => leaks[place]?.isProven)?.place;
   const stalledMax = Math.max(state.jam?.stalledMax ?? 0, now.progress.stalled);
-  const begun = { first: now, before: last, stalledMax, doubts: 0 };
+  const begun = { first: now, untilFirst: readings, stalledMax, doubts: 0 };
   if (proven !== undefined) return { readings, leaks, jam: begun, place: proven };
   if (state.jam === undefined) return { readings, leaks, ...(beginsJam(readings, now) && { jam: begun }) };
   // A sample may show a stalled connection as working, just after its retransmission.
@@ -125,24 +125,32 @@ function through({ direction, after }: Section, from: Reading, to: Reading): { e
   return { entered: Math.min(...bytes.slice(0, after + 1)), passed: Math.max(...bytes.slice(after + 1)) };
 }
 
-/** Bytes that one host has reported as passed before the other one has reported them as entered. */
-function passedEarly(section: Section, from: Reading, to: Reading): number {
+/** Bytes that one host has reported as passed in the last of the readings, before the other one has reported them as entered. */
+function passedEarly(section: Section, readings: readonly Reading[]): number {
+  const [from, to] = readings.slice(-2);
+  if (from === undefined || to === undefined) return 0;
   const { entered, passed } = through(section, from, to);
   // If the first host always reports later, its late bytes of the reading before hide the difference. The totals show it.
-  const [firstTotal = 0, , secondTotal = 0] = isWithinHost(section) ? [] : (to.way?.[section.direction].bytes ?? []);
-  return Math.max(0, passed - entered, Math.min(passed, secondTotal - firstTotal));
+  // Earlier losses have lowered the second total, so the lowest lead counts as none.
+  const lead = ({ way }: Reading): number => {
+    const [firstTotal = 0, , secondTotal = 0] = isWithinHost(section) ? [] : (way?.[section.direction].bytes ?? []);
+    return secondTotal - firstTotal;
+  };
+  return Math.max(0, passed - entered, Math.min(passed, lead(to) - Math.min(0, ...readings.map(lead))));
 }
 
+/** @param earlyBytes see {@link passedEarly} */
 function followLeak(
   leak: Leak | undefined,
   section: Section,
-  before: Reading,
+  earlyBytes: number,
   last: Reading,
   now: Reading,
 ): Leak | undefined {
   const { entered, passed } = through(section, last, now);
-  if (passed > entered * passingShare) return undefined;
-  const isNew = entered > passedEarly(section, before, last);
+  const due = Math.max(0, entered - earlyBytes);
+  if (passed > due * passingShare) return undefined;
+  const isNew = due > 0;
   const lastMs = isNew ? now.atMs : leak?.lastMs;
   if (lastMs === undefined || now.atMs - lastMs > leakQuietMs) return undefined;
   const sinceMs = leak?.sinceMs ?? last.atMs;
@@ -236,11 +244,11 @@ function mayLose(section: Section, { first }: Jam, now: Reading): boolean {
 }
 
 /** Finds a loss while other packets pass, such as the small ones. */
-function losesSome(section: Section, { first, before }: Jam, last: Reading, now: Reading): boolean {
+function losesSome(section: Section, { first, untilFirst }: Jam, last: Reading, now: Reading): boolean {
   if (isWithinHost(section)) {
     const [entered = 0, passed = 0] = grown(section.direction, first, now).slice(section.after);
     return entered - passed >= suspectBytes * now.progress.stalled;
   }
   const { entered } = through(section, first, last);
-  return entered - through(section, first, now).passed - passedEarly(section, before, first) > entered * suspectShare;
+  return entered - through(section, first, now).passed - passedEarly(section, untilFirst) > entered * suspectShare;
 }

@@ -80,6 +80,16 @@ describe("the judgement of a drain (R20)", () => {
     expect(changes(verdicts(all))).toEqual([undefined, "back-in-source"]);
   });
 
+  it.each<[string, readonly Second[]]>([
+    ["nearly all of them", [{ on: [0, 0, 11, 11] }, { on: [12, 12, 1, 1] }]],
+    ["some of them, twice", [{ on: [0, 0, 2, 2] }, { on: [7, 7, 10, 10] }, { on: [5, 5, 0, 0] }]],
+  ])("keeps its verdict after retransmissions if the source has reported %s early", (_name, burst) => {
+    const earlierLoss: Second[] = [{ ...healthy, on: [50, 50, 20, 20] }, ...times(12, healthy)];
+    const jam = [...times(5, { on: passing, back: passing }), {}, ...burst, ...times(6, {})];
+    const all = [...earlierLoss, ...jam.map((second) => ({ ...second, stalled: 20 }))];
+    expect(changes(verdicts(all))).toEqual([undefined, "back-to-clients"]);
+  });
+
   it("names the way to the clients, whenever in a second each host reads its figures", () => {
     // Answers are lost after the target from time 0 on. Twelve connections retransmit together, at both ends.
     const retransmissionsMs = [250, 700, 1_550, 3_250, 6_600];
