@@ -21,6 +21,8 @@ export async function createStream(
   config: StreamConfig,
   existing: ExistingStream,
 ): Promise<void> {
+  // A connection names its cluster only while it is connected. So the server must answer before the copies are counted.
+  const manager = await managerOf(connection);
   const wanted = {
     name: config.name,
     subjects: [...config.subjects],
@@ -33,7 +35,6 @@ export async function createStream(
     duplicate_window: nanos(Math.min(config.duplicateWindowMs, config.maxAgeMs)),
     num_replicas: replicasAt(connection, config.replicas),
   };
-  const manager = await managerOf(connection);
   if ((await hasStream(manager, wanted)) || existing === "keep") return;
   if (config.keepsMaxBytes !== true) return void (await manager.streams.update(config.name, wanted));
   const { max_bytes } = (await manager.streams.info(config.name)).config;
