@@ -21,7 +21,7 @@ export async function createStream(
   config: StreamConfig,
   existing: ExistingStream,
 ): Promise<void> {
-  // A connection names its cluster only while it is connected. So the server must answer before the copies are counted.
+  // The number of copies depends on the cluster's name, which a reconnecting client lacks. This call waits for the server.
   const manager = await managerOf(connection);
   const wanted = {
     name: config.name,

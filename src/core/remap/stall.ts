@@ -41,6 +41,7 @@ interface Leak {
 interface Jam {
   /** The first reading of the jam, or the last one with a proven leak. */
   readonly first: Reading;
+  /** The newest readings at that time, including `first`. */
   readonly untilFirst: readonly Reading[];
   readonly stalledMax: number;
   /** Readings in a row whose counters suggest another place than the verdict. */
@@ -131,7 +132,7 @@ function passedEarly(section: Section, readings: readonly Reading[]): number {
   if (from === undefined || to === undefined) return 0;
   const { entered, passed } = through(section, from, to);
   // If the first host always reports later, its late bytes of the reading before hide the difference. The totals show it.
-  // Earlier losses have lowered the second total, so the lowest lead counts as none.
+  // An earlier loss lowers the second total for good. So the difference counts from its lowest value in these readings.
   const lead = ({ way }: Reading): number => {
     const [firstTotal = 0, , secondTotal = 0] = isWithinHost(section) ? [] : (way?.[section.direction].bytes ?? []);
     return secondTotal - firstTotal;
