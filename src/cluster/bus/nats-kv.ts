@@ -45,7 +45,7 @@ export class NatsKvBucket implements KvBucket {
   /** Creates the bucket if it does not exist, and gives it at least this many replicas. Throws BusError. */
   static async open(connection: NatsConnection, replicas: number, name: string = bucketName): Promise<NatsKvBucket> {
     const jetstream = connection.jetstream({ timeout: requestTimeoutMs });
-    const copies = replicasAt(connection, replicas);
+    const copies = await replicasAt(connection, replicas);
     const opened = jetstream.views.kv(name, { history: 1, replicas: copies });
     const bucket = new NatsKvBucket(await translated("open the key-value bucket", opened), connection, name);
     await raiseReplicas(connection, bucket.#stream, copies);

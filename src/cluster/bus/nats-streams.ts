@@ -21,7 +21,6 @@ export async function createStream(
   config: StreamConfig,
   existing: ExistingStream,
 ): Promise<void> {
-  // The number of copies depends on the cluster's name, which a reconnecting client lacks. This call waits for the server.
   const manager = await managerOf(connection);
   const wanted = {
     name: config.name,
@@ -33,7 +32,7 @@ export async function createStream(
     max_bytes: config.maxBytes,
     // JetStream accepts no window that is longer than the age of the oldest message.
     duplicate_window: nanos(Math.min(config.duplicateWindowMs, config.maxAgeMs)),
-    num_replicas: replicasAt(connection, config.replicas),
+    num_replicas: await replicasAt(connection, config.replicas),
   };
   if ((await hasStream(manager, wanted)) || existing === "keep") return;
   if (config.keepsMaxBytes !== true) return void (await manager.streams.update(config.name, wanted));

@@ -7,6 +7,7 @@ import { type ConnectionOptions, connect, type NatsConnection } from "nats";
 import { isLoopback, natsEndpoint, parseEndpoint } from "../../runtime/endpoint.ts";
 import type { Identity } from "../authority/identity.ts";
 import { type KnownEndpoints, knownEndpoints } from "../rpc/known-endpoints.ts";
+import "./nats-attempts.ts";
 import { ServerChoice } from "./server-choice.ts";
 
 /** With other servers to go to, a silent one is left after three times this. */

@@ -15,8 +15,11 @@ export function managedClusterName(generation: number): string {
   return managedPrefix + generation;
 }
 
-/** In a cluster of control hosts every stream has three copies, whatever a service's configuration says. */
-export function replicasAt(connection: NatsConnection, configured: number): number {
+/** In a cluster of control hosts every stream has three copies, whatever a service's configuration says. Throws BusError. */
+export async function replicasAt(connection: NatsConnection, configured: number): Promise<number> {
+  // A reconnecting client knows no cluster. This call waits for the server.
+  if (connection.info === undefined)
+    await translated("reach JetStream", connection.jetstreamManager({ timeout: requestTimeoutMs }));
   return connection.info?.cluster?.startsWith(managedPrefix) ? clusterCopies : configured;
 }
 
