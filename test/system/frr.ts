@@ -2,6 +2,9 @@
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 
+/** A killed daemon leaves files in /var/tmp. So it gets an empty one, and keeps its directory even if that is below it. */
+const ownVarTmp = 'cd "$0" && mount -t tmpfs frr /var/tmp && mkdir -p "$0" && mount -c --bind . "$0" && exec "$@"';
+
 /** Writes the files, and returns each daemon's name and command. */
 export function frrCommands(directory: string, bgpd: string): (readonly [daemon: string, command: string[]])[] {
   mkdirSync(directory);
@@ -12,6 +15,7 @@ export function frrCommands(directory: string, bgpd: string): (readonly [daemon:
     const base = `${directory}/${daemon}`;
     writeFileSync(`${base}.conf`, configuration);
     const files = ["-f", `${base}.conf`, "-i", `${base}.pid`, "-z", `${directory}/zserv`, "--vty_socket", directory];
-    return [daemon, [`/usr/lib/frr/${daemon}`, ...files, "-P", "0", "--log", "stdout"]];
+    const isolated = ["unshare", "--mount", "sh", "-c", ownVarTmp, directory];
+    return [daemon, [...isolated, `/usr/lib/frr/${daemon}`, ...files, "-P", "0", "--log", "stdout"]];
   });
 }

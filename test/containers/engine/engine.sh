@@ -23,8 +23,9 @@ start_engine() {
 
   unset DOCKER_CONTEXT DOCKER_TLS_VERIFY DOCKER_CERT_PATH
   export DOCKER_HOST=unix:///run/engine.sock
-  dockerd --host "$DOCKER_HOST" --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/$ENGINE_CGROUP" "$@" \
-    >/run/engine.log 2>&1 &
+  # Without this variable, an interrupted engine leaves the sockets of terminals in /tmp.
+  XDG_RUNTIME_DIR=/run dockerd --host "$DOCKER_HOST" --exec-opt native.cgroupdriver=cgroupfs \
+    --cgroup-parent "/$ENGINE_CGROUP" "$@" >/run/engine.log 2>&1 &
   engine=$!
   for _ in $(seq $engine_wait_tenths); do
     docker version >/dev/null 2>&1 && return

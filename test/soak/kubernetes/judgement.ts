@@ -39,7 +39,9 @@ export function figures(outcome: Outcome): string[] {
       return about.length === 0 ? [] : [`${measure} ${about.filter(counts).length}/${about.length}`];
     });
     const longest = (some: Flow[]) => Math.round(Math.max(0, ...some.map(({ waitedMs }) => waitedMs)));
-    const waits = `TCP ${longest(flows.filter((flow) => !isUdp(flow)))}, UDP ${longest(flows.filter(isUdp))}`;
+    const tcp = flows.filter((flow) => !isUdp(flow));
+    const [slowest] = tcp.toSorted((a, b) => b.waitedMs - a.waitedMs);
+    const waits = `TCP ${longest(tcp)} (${slowest?.failure ?? "not broken"}), UDP ${longest(flows.filter(isUdp))}`;
     const unopened = flows.filter(({ pod }) => pod === "").length;
     return `${service.padEnd(16)} ${shares.join(", ")}, unopened ${unopened}; longest wait in ms: ${waits}`;
   });
