@@ -3,10 +3,10 @@
  * place its shards at the same time.
  */
 import { expect, test } from "vitest";
-import { compareWithTrackers, Traffic } from "../../support/flow-traffic.ts";
-import { ip } from "../../support/flows.ts";
-import { Inquirer } from "../../support/inquirer.ts";
-import { TrackerCluster } from "../../support/tracker-cluster.ts";
+import { compareWithTrackers, Traffic } from "../../../support/flow-traffic.ts";
+import { ip } from "../../../support/flows.ts";
+import { Inquirer } from "../../../support/inquirer.ts";
+import { TrackerCluster } from "../../../support/tracker-cluster.ts";
 
 const shards = 8;
 const addresses = Array.from({ length: 8 }, (_, n) => ip(`203.0.113.${10 + n}`)) as [ReturnType<typeof ip>];
