@@ -1,19 +1,28 @@
 import type { NatsConnection } from "nats";
 import { expect, it, vi } from "vitest";
 import { createStream } from "../../../../src/cluster/bus/nats-streams.ts";
-import { clusterCopies, managedClusterName } from "../../../../src/cluster/bus/stream-copies.ts";
+import { clusterCopies, managedClusterName, replicasAt } from "../../../../src/cluster/bus/stream-copies.ts";
 
-it("asks for three copies of a stream if the connection reaches the control hosts only during the call", async () => {
-  const add = vi.fn();
-  // The client knows nothing about its server while it connects, and sends waiting requests afterwards.
+/** The client knows nothing about its server while it connects, and sends waiting requests afterwards. */
+function reconnecting(add = vi.fn()) {
   const connection = {
     info: undefined as object | undefined,
     async jetstreamManager() {
+      await Promise.resolve();
       this.info = { cluster: managedClusterName(1) };
       return { streams: { add } };
     },
   };
+  return connection as unknown as NatsConnection;
+}
+
+it("asks for three copies of a stream if the connection reaches the control hosts only during the call", async () => {
+  const add = vi.fn();
   const config = { name: "S", subjects: ["s"], maxAgeMs: 1_000, maxBytes: 1_000, duplicateWindowMs: 0, replicas: 1 };
-  await createStream(connection as unknown as NatsConnection, config, "set");
+  await createStream(reconnecting(add), config, "set");
   expect(add).toHaveBeenCalledWith(expect.objectContaining({ num_replicas: clusterCopies }));
+});
+
+it("waits for the server before it decides the number of copies", async () => {
+  expect(await replicasAt(reconnecting(), 1)).toBe(clusterCopies);
 });
