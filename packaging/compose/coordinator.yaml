@@ -9,6 +9,7 @@ fabric: ["10.0.0.0/24"]
 publicPrefixes: ["203.0.113.0/24"]
 # Source address of the packets that test channels. No host may use it.
 probeSource: 198.18.0.1
+connectionEvents: true
 gossip:
   listen: "0.0.0.0:7420"
   advertise: "192.0.2.10:7420"

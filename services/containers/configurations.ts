@@ -72,6 +72,7 @@ const settingsOf: Readonly<Record<NodeRole, (plan: ClusterPlan, machine: Planned
     nats: { servers: endpointsOf(plan, "nats") },
     fabric: [formatPrefix(plan.fabric)],
     publicPrefixes: plan.publicPrefixes,
+    connectionEvents: true,
     probeSource: "198.18.0.1",
     addresses: plan.spec.addresses,
     // The machine also runs the tests, and may hold a process up for seconds.

@@ -120,6 +120,7 @@ function coordinatorConfig(plan: LabPlan, directory: LabDirectory, host: Host): 
     nats: natsClient(plan),
     fabric: prefixesOf(plan, fabricPrefixes),
     ...(hasGateways(plan) && { publicPrefixes: prefixesOf(plan, publicPrefixes) }),
+    connectionEvents: true,
     probeSource,
     addresses: hasGateways(plan) ? labAddresses(plan).map(({ address, instance }) => ({ address, instance })) : [],
     ...(plan.options.edge === "cloud" && { edges: shippedDrivers.map(driver) }),

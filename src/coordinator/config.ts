@@ -2,6 +2,7 @@
 
 import { z } from "zod";
 import { serverNameOf } from "../cluster/authority/server-names.ts";
+import { newStreamBytesMax } from "../cluster/bus/stream-sizes.ts";
 import { gossipField } from "../cluster/membership/config.ts";
 import { defaultBrake } from "../core/failover/brake.ts";
 import { shardsMax } from "../core/flow/events.ts";
@@ -70,6 +71,15 @@ export const coordinatorConfigSchema = z.strictObject({
     .prefault({}),
   /** A leader that has not renewed its lease for this long is replaced. */
   leaseMs: z.int().min(500).max(60_000).default(3_000),
+  /** Creates or deletes the stream of connection events, which agents publish while it exists. Default: no change. */
+  connectionEvents: z.boolean().optional(),
+  /** The stream drops its oldest events at either limit. Only a coordinator with `connectionEvents: true` applies them. */
+  connectionRetention: z
+    .strictObject({
+      maxAgeMs: z.int().min(1_000).max(315_360_000_000).default(604_800_000),
+      maxBytes: z.int().min(1_048_576).default(newStreamBytesMax.connections),
+    })
+    .prefault({}),
   store: z
     .strictObject({
       /** Number of JetStream replicas of the bucket and of the streams. */

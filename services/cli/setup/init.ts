@@ -150,8 +150,13 @@ function planNew({ files, publicPrefixes, address, fabric: named, gateway, agent
   ] as const;
   const services = roles.map((role) => {
     const draft = draftedText(role, known, { publicPrefixes, fabric });
-    const listen = role === "coordinator" && { listen: [endpoint, `unix:${join(files.run, "coordinator.sock")}`] };
-    return { role, name: nameIn(draft), draft, settings: { ...listen } };
+    const listen = [endpoint, `unix:${join(files.run, "coordinator.sock")}`];
+    return {
+      role,
+      name: nameIn(draft),
+      draft,
+      settings: role === "coordinator" ? { listen, connectionEvents: true } : {},
+    };
   });
   return { endpoint, fabric, natsAddress: own.address, natsDraft: draftedText("nats", known, {}), services };
 }

@@ -29,13 +29,14 @@ interface Link {
 }
 
 const resyncSubjects = ["baton.resync.*", "baton.resync-all"];
-const storedSubjects = ["baton.remaps.*", "baton.audit.*", "baton.cluster.*", "baton.flows.*"];
+const storedSubjects = ["baton.remaps.*", "baton.audit.*", "baton.cluster.*", "baton.flows.*", "baton.connections.*.>"];
 
 function linksOf(role: Role): readonly Link[] {
   const ends = { exporter: storeAccount, importer: accountOf(role) };
   const requests = natsAccess[role].publish.filter((subject) => !resyncSubjects.includes(subject));
   return [
-    ...requests.map((subject): Link => ({ kind: "service", subject, ...ends })),
+    // The permissions of each user check the name.
+    ...requests.map((subject): Link => ({ kind: "service", subject: subject.replace(/NAME$/, ">"), ...ends })),
     // Push consumers deliver here.
     { kind: "stream", subject: `_INBOX.${role}.>`, ...ends },
   ];

@@ -2,6 +2,7 @@
  * What each role may publish and subscribe to in NATS. `NAME` stands for the node's own name. nats-server enforces it, the
  * documentation and a test for each cell are generated from it.
  */
+import { nameInSubject } from "../../core/api/name.ts";
 import type { Role, Subject } from "./role.ts";
 
 export interface NatsAccess {
@@ -33,6 +34,7 @@ function readsOf(stream: string): readonly string[] {
 }
 
 const flowStream = "BATON_FLOWS";
+const connectionStream = "BATON_CONNECTIONS";
 const store = "KV_baton";
 const common = ["$JS.API.INFO", "$JS.API.STREAM.NAMES"];
 
@@ -45,7 +47,10 @@ function subscriber(role: Role): NatsAccess {
     `$JS.ACK.${domainAndAccount}.${stream}.*.*.*.*.*.>`,
   ];
   return {
-    publish: [...common, ...[flowStream, "BATON_REMAPS", "BATON_AUDIT", "BATON_CLUSTER"].flatMap(reads)],
+    publish: [
+      ...common,
+      ...[flowStream, connectionStream, "BATON_REMAPS", "BATON_AUDIT", "BATON_CLUSTER"].flatMap(reads),
+    ],
     subscribe: [`_INBOX.${role}.NAME.>`, "baton.>"],
   };
 }
@@ -74,6 +79,10 @@ export const natsAccess: Readonly<Record<Role, NatsAccess>> = {
       ...readsOf(store),
       "baton.flow-stream.keep",
       "baton.flows.*",
+      "baton.connections.*.NAME",
+      // A restarted agent reads its last events. It has no right to consumers, so it can't disturb a durable one.
+      `$JS.API.STREAM.INFO.${connectionStream}`,
+      `$JS.API.STREAM.MSG.GET.${connectionStream}`,
       "baton.resync.*",
       "baton.resync-all",
       "baton.cluster.*",
@@ -89,12 +98,7 @@ export const natsAccess: Readonly<Record<Role, NatsAccess>> = {
 
 /** Where a member gets answers. Nobody else can read them. */
 export function inboxOf({ role, name }: Subject): string {
-  return `_INBOX.${role}.${inSubject(name)}`;
-}
-
-/** A subject has no empty part between dots, and nats-server refuses a configuration with one. No name contains "~". */
-function inSubject(name: string): string {
-  return name.replace(/\.(?=\.|$)/g, "~");
+  return `_INBOX.${role}.${nameInSubject(name)}`;
 }
 
 export interface NatsUser {
@@ -105,7 +109,7 @@ export interface NatsUser {
 }
 
 export function accessOf({ role, name }: Pick<NatsUser, "role" | "name">): NatsAccess {
-  const own = (subject: string): string => subject.replace(/(?<=\.)NAME(?=\.|$)/, inSubject(name));
+  const own = (subject: string): string => subject.replace(/(?<=\.)NAME(?=\.|$)/, nameInSubject(name));
   const { publish, subscribe } = natsAccess[role];
   return { publish: publish.map(own), subscribe: subscribe.map(own) };
 }

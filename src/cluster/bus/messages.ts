@@ -3,6 +3,7 @@
  * cluster events, which subscribers skip.
  */
 import { z } from "zod";
+import { connectionBatch } from "../../core/api/connection-events.ts";
 import { jsonCount as count, jsonTime as time } from "../../core/api/json.ts";
 import { remapMessage } from "../../core/api/remap-json.ts";
 
@@ -97,6 +98,7 @@ export const publishedSchemas = {
   remap: remapMessage,
   audit: auditMessage,
   cluster: clusterMessage,
+  connections: connectionBatch,
 } as const;
 
 /** JSON Schema (draft 2020-12) of one of them. It accepts fields that it does not name. */

@@ -41,6 +41,15 @@ export async function createStream(
   if (!(await hasStream(manager, same))) await manager.streams.update(config.name, same);
 }
 
+export async function deleteStream(connection: NatsConnection, stream: string): Promise<void> {
+  if (await isStreamListed(connection, stream)) await (await managerOf(connection)).streams.delete(stream);
+}
+
+export async function isStreamListed(connection: NatsConnection, stream: string): Promise<boolean> {
+  for await (const name of (await managerOf(connection)).streams.names()) if (name === stream) return true;
+  return false;
+}
+
 export async function readRange(connection: NatsConnection, stream: string): Promise<StreamRange> {
   const { state, created } = await (await managerOf(connection)).streams.info(stream);
   const last = BigInt(state.last_seq);

@@ -21,7 +21,14 @@ import { apiCode, apiCodes, connectFault, plainServers, streamMissing, translate
 import { batchesOf, isFlowSubject, publishMessage, subscribeInOrder } from "./nats-messages.ts";
 import { NatsRefusals } from "./nats-refusals.ts";
 import "./nats-requests.ts";
-import { createStream, readMessage, readRange, requestTimeoutMs } from "./nats-streams.ts";
+import {
+  createStream,
+  deleteStream,
+  isStreamListed,
+  readMessage,
+  readRange,
+  requestTimeoutMs,
+} from "./nats-streams.ts";
 import { ServerPool } from "./server-pool.ts";
 import { StreamGuard, type StreamSighting } from "./stream-guard.ts";
 
@@ -130,6 +137,16 @@ export class NatsBus implements Bus {
   async ensureStream(config: StreamConfig, signal: AbortSignal, existing: ExistingStream = "set"): Promise<void> {
     await this.#ask(`create the stream ${config.name}`, signal, (to) => createStream(to, config, existing));
     await this.#ask(`configure the stream ${config.name}`, signal, (to) => raiseConsumerLimit(to, config.name));
+  }
+
+  /** Does nothing if the stream does not exist. */
+  async deleteStream(stream: string, signal: AbortSignal): Promise<void> {
+    await this.#ask(`delete the stream ${stream}`, signal, (to) => deleteStream(to, stream));
+  }
+
+  /** Every member may ask this, whatever it may read. */
+  async hasStream(stream: string, signal: AbortSignal): Promise<boolean> {
+    return await this.#ask("list the streams", signal, (to) => isStreamListed(to, stream));
   }
 
   async streamRange(stream: string, signal: AbortSignal): Promise<StreamRange> {

@@ -6,6 +6,7 @@ const mebibyte = 1_048_576;
 
 export const newStreamBytesMax = {
   flows: 256 * mebibyte,
+  connections: 256 * mebibyte,
   remaps: 64 * mebibyte,
   audit: 64 * mebibyte,
   cluster: 64 * mebibyte,

@@ -11,6 +11,7 @@ import { Outbox } from "../../cluster/bus/outbox.ts";
 import { newStreamBytesMax } from "../../cluster/bus/stream-sizes.ts";
 import { clusterStream } from "../../cluster/membership/events.ts";
 import { encodeFlowEventBatch } from "../../cluster/rpc/codec/flow-event-codec.ts";
+import { connectionStreamName, connectionSubjects } from "../../core/api/connection-events.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { flowSubject } from "../../core/flow/events.ts";
@@ -94,7 +95,11 @@ export class Publishing {
     try {
       await this.#ensureStreams("set", signal);
       const publishers = [this.#outbox, ...others].map((each) => each.run(signal));
-      const keepers = [this.#restoreStreams(signal), keepConsumerLimits(bus, log, signal)];
+      const keepers = [
+        this.#afterReconnects(() => this.#ensureStreams("keep", signal), signal),
+        this.#keepConnectionStream(signal),
+        keepConsumerLimits(bus, log, signal),
+      ];
       await Promise.all([...keepers, serveFlowStream(bus, signal), ...publishers]);
     } catch (error) {
       if (!isAbort(error, signal)) throw error;
@@ -102,26 +107,44 @@ export class Publishing {
   }
 
   async #ensureStreams(existing: ExistingStream, signal: AbortSignal): Promise<void> {
-    const { bus, clock, random, log } = this.#options;
     for (const stream of this.#streams())
-      await retry(() => bus.ensureStream(stream, signal, existing), {
-        signal,
-        initialMs: retryInitialMs,
-        maxMs: retryMaxMs,
-        clock,
-        random,
-        onError: (error) => log.warn({ error, stream: stream.name }, "could not create a stream; retrying"),
-      });
+      await this.#configure(stream.name, () => this.#options.bus.ensureStream(stream, signal, existing), signal);
+  }
+
+  /** Apart from the other streams, so that they work even if NATS has no room for this one. */
+  async #keepConnectionStream(signal: AbortSignal): Promise<void> {
+    const { bus, config } = this.#options;
+    const name = connectionStreamName;
+    if (config.connectionEvents === undefined) return;
+    if (!config.connectionEvents) return await this.#configure(name, () => bus.deleteStream(name, signal), signal);
+    const limits = { ...config.connectionRetention, duplicateWindowMs, replicas: config.store.replicas };
+    const stream = { name, subjects: [connectionSubjects], ...limits };
+    const ensure = (existing: ExistingStream): Promise<void> =>
+      this.#configure(name, () => bus.ensureStream(stream, signal, existing), signal);
+    await ensure("set");
+    await this.#afterReconnects(() => ensure("keep"), signal);
+  }
+
+  async #configure(stream: string, attempt: () => Promise<void>, signal: AbortSignal): Promise<void> {
+    const { clock, random, log } = this.#options;
+    await retry(attempt, {
+      signal,
+      initialMs: retryInitialMs,
+      maxMs: retryMaxMs,
+      clock,
+      random,
+      onError: (error) => log.warn({ error, stream }, "could not create a stream; retrying"),
+    });
   }
 
   /** Creates missing streams after each new connection, because NATS may come back without its data. */
-  async #restoreStreams(signal: AbortSignal): Promise<never> {
+  async #afterReconnects(restore: () => Promise<void>, signal: AbortSignal): Promise<never> {
     let reconnected = Promise.withResolvers<void>();
     using _status = this.#options.bus.onStatus((connected) => connected && reconnected.resolve());
     for (;;) {
       await abortable(reconnected.promise, signal);
       reconnected = Promise.withResolvers();
-      await this.#ensureStreams("keep", signal);
+      await restore();
     }
   }
 

@@ -32,3 +32,8 @@ export function nameFault(text: string, use: NameUse): string | undefined {
   const { unsuitable, expected } = uses[use];
   return form.test(text) && !unsuitable?.test(text) ? undefined : expected;
 }
+
+/** A subject has no empty part between dots, and nats-server refuses a configuration with one. No name contains "~". */
+export function nameInSubject(name: string): string {
+  return name.replace(/\.(?=\.|$)/g, "~");
+}

@@ -8,6 +8,7 @@ export const address = "203.0.113.10";
 export const streamNames = [
   "BATON_AUDIT",
   "BATON_CLUSTER",
+  "BATON_CONNECTIONS",
   "BATON_FLOWS",
   "BATON_REMAPS",
   "KV_baton",
