@@ -21,6 +21,7 @@ import { facesClients, ReplyPaths } from "./reply-paths.ts";
 import type { Roles } from "./roles.ts";
 import { applyRouting, floatingSysctls } from "./routing.ts";
 import { FloatingTables } from "./tables.ts";
+import { openTunnels } from "./tunnels.ts";
 
 export interface KernelSettings
   extends Pick<FloatingConfig, "stateDirectory" | "udpIdleMs" | "peerTimeoutMs" | "markMask"> {
@@ -97,6 +98,7 @@ export class FloatingKernel implements Disposable {
       }
       this.layout = layout;
     }
+    openTunnels(census, layout);
     this.#setFastPath(followed);
     return isStale;
   }

@@ -9,6 +9,7 @@ import { removeVrrpTable } from "../host/dataplane/floating/vrrp-rules.ts";
 import { removeGate } from "../host/dataplane/nft/boot-gate.ts";
 import { defaultMarks } from "../host/dataplane/nft/mark.ts";
 import { listDevices } from "../host/kernel/devices/device.ts";
+import { removeTunnelFilter } from "../host/kernel/devices/tunnel-filter.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { SavedSysctls } from "../host/kernel/sysctl.ts";
@@ -44,6 +45,7 @@ export function removeFloating(
   applyRouting(routes, { addresses: [], peers: [], served: [], marks: defaultMarks });
   removeLeftKeepAlives();
   removeTunnels(routes, listDevices(routes), []);
+  removeTunnelFilter(routes, "floating");
   new SavedSysctls(sysctlFile(config), onSysctlsLost).restore();
   for (const file of [
     historyPath(config),

@@ -1,18 +1,27 @@
 /** Keeps the tunnels to the peers of floating addresses in the kernel. */
 import { createHmac } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { familyOf, type IpAddress } from "../core/flow/address.ts";
-import { type PeerPath, tunnelTable } from "../host/dataplane/floating/layout.ts";
+import { type AddressFamily, familyOf, type IpAddress } from "../core/flow/address.ts";
+import {
+  type FloatingLayout,
+  type PeerPath,
+  partOf,
+  sharedWith,
+  tunnelTable,
+} from "../host/dataplane/floating/layout.ts";
 import { isTunnelDevice, type Tunnel, tunnelLinkAddress } from "../host/dataplane/floating/tunnel.ts";
+import type { FilteredTunnel } from "../host/dataplane/nft/tunnel-filter.ts";
 import { deleteDevice, type NetworkDevice } from "../host/kernel/devices/device.ts";
 import { ensureHostAddress } from "../host/kernel/devices/device-address.ts";
 import { hasTunnel } from "../host/kernel/devices/tunnel.ts";
+import { type FilterSockets, keepTunnelFilter } from "../host/kernel/devices/tunnel-filter.ts";
 import { setUpTunnel, tunnelTypeOf } from "../host/kernel/devices/tunnel-kinds.ts";
 import { Wireguard, type WireguardKeys, wireguardKeysOf } from "../host/kernel/devices/wireguard.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { hasNeighbour, replaceNeighbour } from "../host/kernel/routing/neighbour.ts";
 import { missingRoutes, type Route, replaceRoute } from "../host/kernel/routing/route.ts";
 import { bindingUdpPort } from "../host/kernel/sockets/taken-port.ts";
+import { deviceSysctlPath, readSysctl, writeSysctl } from "../host/kernel/sysctl.ts";
 import { tunnelAddress } from "./peer-numbers.ts";
 
 type TunnelPath = PeerPath & { readonly tunnel: Tunnel };
@@ -43,6 +52,7 @@ export function keepTunnel(
     vni: tunnel.id,
     key: tunnel.id,
     name: device,
+    isFiltered: true,
     mtu,
     ...(isEthernet && { linkAddress: tunnelLinkAddress(path) }),
   };
@@ -67,7 +77,30 @@ export function keepTunnel(
     replaceRoute(socket, { ...common, table: mainTable, destination: `${tunnel.nextHop}/${family === 4 ? 32 : 128}` });
     replaceRoute(socket, route);
   }
+  restrictIpv6(device, family);
   if (tunnel.kind === "wireguard") bindingUdpPort(tunnel.port, () => keepKeys(path, keyFile));
+}
+
+/** Opens the tunnels to their peers. Call it when the other rules exist. @throws KernelError, or Error with nft's message */
+export function openTunnels(sockets: FilterSockets, layout: FloatingLayout): void {
+  const followed = partOf(layout, "followed").peers.map(({ address }) => address);
+  const tunnels = layout.peers.flatMap(({ device, local, address, tunnel }): FilteredTunnel[] => {
+    if (tunnel === undefined) return [];
+    const { kind, port } = tunnel;
+    const outer = kind === "wireguard" ? undefined : { kind, port, local, peers: [address] };
+    // The rules for resting addresses drop nothing.
+    const destinations = followed.includes(address) ? undefined : sharedWith(address, layout.addresses);
+    return [{ device, families: [familyOf(address)], destinations, outer }];
+  });
+  keepTunnelFilter(sockets, "floating", tunnels);
+}
+
+/** The settings go with the device, so nothing restores them. */
+function restrictIpv6(device: string, family: AddressFamily): void {
+  for (const [name, value] of Object.entries({ accept_ra: "0", ...(family === 4 && { disable_ipv6: "1" }) })) {
+    const path = deviceSysctlPath(6, device, name);
+    if ((readSysctl(path) ?? value) !== value) writeSysctl(path, value);
+  }
 }
 
 /** Their routes and neighbours go with them. */

@@ -2,16 +2,13 @@
 import { attribute, concatBytes, nestedAttribute, textAttribute, u8Attribute } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
 import type { Device } from "./device.ts";
+import { aboutFilter, aboutQdisc, tcField, tcMessage, words } from "./traffic-control.ts";
 import { ensureTunnel, type TunnelType } from "./tunnel.ts";
 
 /** Too small for IPv6, so the device sends no packets of its own. */
 export const redirectMtu = 1_000;
 
-const message = { createQdisc: 36, removeQdisc: 37, createFilter: 44 } as const;
-const field = { kind: 1, options: 2, selector: 5, actions: 7, mirred: 2, snooping: 23 } as const;
-const clsact = { handle: 0xffff0000, parent: 0xfffffff1, egress: 0xfffffff3 } as const;
-/** Priority 1, and ETH_P_ALL in network order. */
-const everyProtocol = 0x1_0300;
+const field = { ...tcField, selector: 5, actions: 7, mirred: 2, snooping: 23 } as const;
 /** TC_U32_TERMINAL, TC_ACT_STOLEN and TCA_INGRESS_REDIR */
 const [terminal, stolen, toIngress] = [1, 4, 3];
 
@@ -25,13 +22,9 @@ const silentBridge: TunnelType = { kind: "bridge", data: [u8Attribute(field.snoo
 export function ensureRedirect(socket: NetlinkSocket, name: string, targetIndex: number): Device {
   const device = ensureTunnel(socket, { name, mtu: redirectMtu }, silentBridge);
   const flags = messageFlags.create | messageFlags.exclusive;
-  // Both requests begin with struct tcmsg.
-  const qdisc = concatBytes([
-    words(0, device.index, clsact.handle, clsact.parent, 0),
-    textAttribute(field.kind, "clsact"),
-  ]);
-  socket.tryRequest(message.removeQdisc, 0, qdisc, `remove the filters of ${name}`);
-  socket.request(message.createQdisc, flags, qdisc, `add a queueing discipline to ${name}`);
+  const qdisc = aboutQdisc(device.index);
+  socket.tryRequest(tcMessage.removeQdisc, 0, qdisc, `remove the filters of ${name}`);
+  socket.request(tcMessage.createQdisc, flags, qdisc, `add a queueing discipline to ${name}`);
   const redirect = nestedAttribute(
     1,
     textAttribute(field.kind, "mirred"),
@@ -40,14 +33,9 @@ export function ensureRedirect(socket: NetlinkSocket, name: string, targetIndex:
   // A selector without keys matches every packet.
   const selector = attribute(field.selector, words(terminal, 0, 0, 0));
   const filter = concatBytes([
-    words(0, device.index, 0, clsact.egress, everyProtocol),
-    textAttribute(field.kind, "u32"),
+    aboutFilter(device.index, "egress", "u32"),
     nestedAttribute(field.options, selector, nestedAttribute(field.actions, redirect)),
   ]);
-  socket.request(message.createFilter, flags, filter, `redirect the packets of ${name}`);
+  socket.request(tcMessage.createFilter, flags, filter, `redirect the packets of ${name}`);
   return device;
-}
-
-function words(...values: readonly number[]): Uint8Array {
-  return new Uint8Array(Uint32Array.from(values).buffer);
 }

@@ -24,6 +24,7 @@ import {
   inspectDevice,
   requireDevice,
 } from "./device.ts";
+import { requirePeerMark } from "./peer-mark.ts";
 
 /** What a tunnel has whatever its kind. MTU and link-layer address are changed in place. */
 export interface Tunnel {
@@ -32,6 +33,8 @@ export interface Tunnel {
   readonly mtu?: number;
   /** "aa:bb:cc:dd:ee:ff"; random by default. Tunnels of IP packets have none. */
   readonly linkAddress?: string;
+  /** A new VXLAN device takes no packet until `keepTunnelFilter` has named its peers. */
+  readonly isFiltered?: boolean;
 }
 
 export interface TunnelType {
@@ -62,7 +65,8 @@ export function ensureTunnel(socket: NetlinkSocket, wanted: Tunnel, type: Tunnel
   const same = found !== undefined && type.matches(found.data ?? noData);
   if (found !== undefined && !same) deleteDevice(socket, wanted.name);
   if (same) adjust(socket, found.link, wanted);
-  else create(socket, wanted, type);
+  else if (wanted.isFiltered === true && type.kind === "vxlan") createFiltered(socket, wanted, type);
+  else create(socket, wanted, type, true);
   return requireDevice(socket, wanted.name);
 }
 
@@ -77,9 +81,19 @@ export function adjustTunnel(socket: NetlinkSocket, wanted: Tunnel): void {
   adjust(socket, requireDevice(socket, wanted.name), wanted);
 }
 
-function create(socket: NetlinkSocket, wanted: Tunnel, { kind, data }: TunnelType): void {
+function createFiltered(socket: NetlinkSocket, wanted: Tunnel, type: TunnelType): void {
+  create(socket, wanted, type, false);
+  try {
+    adjustTunnel(socket, wanted);
+  } catch (error) {
+    deleteDevice(socket, wanted.name);
+    throw error;
+  }
+}
+
+function create(socket: NetlinkSocket, wanted: Tunnel, { kind, data }: TunnelType, up: boolean): void {
   const payload = concatBytes([
-    deviceHeader(0, true),
+    deviceHeader(0, up),
     textAttribute(deviceField.name, wanted.name),
     ...changeable(wanted),
     nestedAttribute(
@@ -94,6 +108,7 @@ function create(socket: NetlinkSocket, wanted: Tunnel, { kind, data }: TunnelTyp
 
 function adjust(socket: NetlinkSocket, found: Device, wanted: Tunnel): void {
   if (fits(found, wanted)) return;
+  if (wanted.isFiltered === true && found.kind === "vxlan" && !found.up) requirePeerMark(socket, found);
   const payload = concatBytes([deviceHeader(found.index, true), ...changeable(wanted)]);
   socket.request(deviceMessage.set, 0, payload, `change ${found.kind} ${wanted.name}`);
 }

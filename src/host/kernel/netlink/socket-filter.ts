@@ -1,12 +1,12 @@
 /**
- * Assembles classic BPF programs (linux/filter.h) for netlink sockets. They drop irrelevant events in the kernel, so that
- * these don't wake up the process.
+ * Assembles classic BPF programs (linux/filter.h) for sockets and tc. At netlink sockets they drop irrelevant events in the
+ * kernel, so that these don't wake up the process.
  */
 
-export const load = { byteAt: 0x30, byteAtIndex: 0x50, immediate: 0x00, indexImmediate: 0x01 } as const;
+export const load = { wordAt: 0x20, byteAt: 0x30, byteAtIndex: 0x50, immediate: 0x00, indexImmediate: 0x01 } as const;
 export const jump = { equal: 0x15, set: 0x45 } as const;
 export const copyToIndex = 0x07;
-const returns = 0x06;
+export const returns = 0x06;
 
 /** Instructions at the end of a program. */
 export const accept = { code: returns, value: 0xffff_ffff } as const;
