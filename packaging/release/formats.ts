@@ -98,6 +98,9 @@ ${embedded("prerm")}
 %postun
 ${ifRemoved}
 ${embedded("postrm")}
+%posttrans
+# rpm removes the earlier version's files only after postinst.
+if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 %files
 %defattr(-,root,root,-)
 %dir /etc/baton

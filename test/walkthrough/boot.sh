@@ -1,6 +1,7 @@
 #!/bin/sh
 # Boots Debian in a container, until standard input ends:  boot.sh ROOT SHARE NETWORK_NAMESPACE HOST_NAME
 # Prints the id of its first process. Needs a mount namespace of its own. ROOT does not change; SHARE appears as /share.
+# A ROOT without programs gets this machine's /usr.
 set -eu
 touch "$2/$4.net"
 mount --bind "/run/netns/$3" "$2/$4.net"
@@ -8,6 +9,7 @@ mount -t tmpfs tmpfs /run
 mkdir /run/upper /run/work /run/root
 mount -t overlay overlay -o "lowerdir=$1,upperdir=/run/upper,workdir=/run/work" /run/root
 echo "$4" >/run/root/etc/hostname
+[ -d "$1/usr/bin" ] || mount --bind -o ro /usr /run/root/usr
 
 # Each systemd needs a control group of its own.
 groups=$(awk -v name="$3" '$3 == "cgroup2" || $4 ~ /name=systemd/ { print $2 "/" name }' /proc/mounts)
@@ -27,6 +29,7 @@ until init=$(pgrep --parent $container --exact systemd); do
 done
 echo "$init"
 cat >/dev/null
-kill -KILL "$init"
+# A test may have shut the container down.
+if pgrep --parent $container | grep -qx "$init"; then kill -KILL "$init"; fi
 wait $container || true
 for group in $groups; do find "$group" -depth -type d -delete; done

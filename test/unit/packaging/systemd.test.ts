@@ -12,18 +12,23 @@ const text = (name: string): string => readFileSync(join(folder, name), "utf8");
 const hasAnalyze = spawnSync("systemd-analyze", ["--version"]).status === 0;
 
 describe("the systemd units", () => {
-  it("are one for each service, a boot gate for agents and gateways, and two for the drain at shutdown", () => {
+  it("are one for each service, a boot gate for agents and gateways, and three for a shutdown", () => {
     expect(units).toEqual([
       "baton-agent-gate.service",
       "baton-agent.service",
       "baton-coordinator.service",
       "baton-gateway-gate.service",
       "baton-gateway.service",
+      "baton-keep-rules.service",
       "baton-nats.service",
       "baton-resume.service",
       "baton-shutdown.service",
       "baton-tracker.service",
     ]);
+  });
+
+  it("include no drop-in, which would change another program before baton is set up", () => {
+    expect(readdirSync(folder).filter((name) => !/^baton-.*\.service$|\.(?:nft|sh)$/.test(name))).toEqual([]);
   });
 
   it.each(["agent", "gateway"])(
@@ -43,6 +48,7 @@ describe("the systemd units", () => {
     (kind) => {
       const service = text(`baton-${kind}.service`);
       expect(service).toMatch(new RegExp(`^After=.*baton-${kind}-gate\\.service$`, "m"));
+      expect(service).toMatch(/^Wants=.* baton-keep-rules\.service$/m);
       expect(service).toContain("Restart=always\n");
       expect(service).toContain("RestartPreventExitStatus=2\n");
     },
