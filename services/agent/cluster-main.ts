@@ -26,6 +26,7 @@ import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.
 import { findMarkConflict } from "../../src/host/kernel/marks-in-use.ts";
 import { Nftables } from "../../src/host/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../../src/host/kernel/routing/rtnetlink.ts";
+import { isTakenByUser, openOptionalPort } from "../../src/host/kernel/sockets/optional-port.ts";
 import { notifyReady } from "../../src/host/kernel/systemd-notify.ts";
 import { answerRehearsals } from "../../src/host/rehearsal/responder.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
@@ -142,11 +143,12 @@ async function serve(
   // First come the steps that can fail without having changed the host.
   const registry = new Registry();
   let reasons = (): string[] => ["the agent is starting"];
-  if (config.admin !== undefined)
-    resources.use(await serveAdmin({ listen: config.admin.listen, ready: () => reasons(), registry }));
+  const { name, rehearsalPort } = config;
+  const admin = config.admin && { ...config.admin, ready: () => reasons(), registry };
+  if (admin !== undefined) resources.use(await openOptionalPort(admin.listen.port, log, () => serveAdmin(admin)));
   let drain = (): void => log.warn("this agent hosts no tracker: there is nothing to drain");
   onDrainSignal(log, () => drain());
-  const { hosting, fault } = await openMember(config, log, resources);
+  const { hosting, fault, troubles = [] } = await openMember(config, log, resources);
   kernel.begin();
   const floating = resources.use(new ClusterFloating(config, log));
   warnOfMarkConflict(config, log);
@@ -160,7 +162,8 @@ async function serve(
   await resume(parts.agent, kernel, agentStateFile(config), log);
   // Fail only now: if the gossip port is taken or the identity can't be used, followed connections must still be forwarded (SPEC H14).
   if (fault !== undefined) throw fault;
-  if (config.rehearsalPort !== undefined) resources.use(await answerRehearsals(config.name, config.rehearsalPort));
+  if (rehearsalPort !== undefined)
+    resources.use(await openOptionalPort(rehearsalPort, log, () => answerRehearsals(name, rehearsalPort)));
   const client = parts.connect();
   flowEventMetrics(registry, parts.flowEvents);
   agentMetrics(registry, { ...parts, connected: () => client.endpoint !== undefined });
@@ -170,7 +173,7 @@ async function serve(
     hosting.begin(fail);
     drain = () => hosting.drain();
   }
-  reasons = () => [...notReady(parts.agent, client), ...parts.agent.troubles, ...(hosting?.troubles() ?? [])];
+  reasons = () => [...notReady(parts.agent, client), ...parts.agent.troubles, ...(hosting?.troubles() ?? troubles)];
   log.info({ privateAddresses: config.privateAddresses }, "agent started");
 
   const work = [
@@ -200,6 +203,8 @@ function warnOfMarkConflict(config: AgentConfig, log: Logger): void {
 interface OpenedHosting {
   readonly hosting?: Hosting;
   readonly fault?: ServiceError;
+  /** Why the agent runs without hosting. */
+  readonly troubles?: readonly string[];
 }
 
 /** A fault keeps the agent from the cluster, but not from applying its last state. */
@@ -210,7 +215,11 @@ async function openMember(config: AgentConfig, log: Logger, resources: AsyncDisp
     return { hosting: resources.use(await Hosting.open(planHosting(config), log)) };
   } catch (error) {
     if (!(error instanceof ServiceError)) throw error;
-    return { fault: error };
+    if (!config.hosting.enabled || !isTakenByUser(error, planHosting(config).gossip.listen.port))
+      return { fault: error };
+    const trouble = `this agent hosts no tracker until it restarts: ${error.message}`;
+    log.error(trouble);
+    return { troubles: [trouble] };
   }
 }
 

@@ -50,7 +50,7 @@ async function serve(
 ): Promise<number> {
   using agent = new FloatingAgent(config, sysctls, log);
   await using _admin =
-    config.admin && (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, agent));
+    config.admin && (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, agent, log));
   log.info({ floating: config.floating.map(({ address }) => address) }, "agent started");
   const tick = (): Promise<void> => agent.tick(signal);
   const keepTicking = async (): Promise<never> => {

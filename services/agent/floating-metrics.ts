@@ -6,11 +6,18 @@ import { surveyPeers } from "../../src/floating/survey.ts";
 import { fastTable } from "../../src/host/dataplane/floating/fast-path.ts";
 import { familiesOf, floatingTable } from "../../src/host/dataplane/floating/layout.ts";
 import { readCounters } from "../../src/host/kernel/nftables/nft-objects.ts";
-import { type AdminOptions, type AdminServer, serveAdmin } from "../../src/runtime/admin.ts";
+import { openOptionalPort } from "../../src/host/kernel/sockets/optional-port.ts";
+import { type AdminOptions, serveAdmin } from "../../src/runtime/admin.ts";
+import type { Logger } from "../../src/runtime/log.ts";
 import { peerMetrics, readMetrics, type Sample } from "./peer-metrics.ts";
 
-export function serveFloatingAdmin(listen: AdminOptions["listen"], agent: FloatingAgent): Promise<AdminServer> {
-  return serveAdmin({ listen, ready: () => agent.troubles(), registry: floatingMetrics(agent) });
+export function serveFloatingAdmin(
+  listen: AdminOptions["listen"],
+  agent: FloatingAgent,
+  log: Logger,
+): Promise<Disposable | AsyncDisposable> {
+  const registry = floatingMetrics(agent);
+  return openOptionalPort(listen.port, log, () => serveAdmin({ listen, ready: () => agent.troubles(), registry }));
 }
 
 export function floatingMetrics(agent: FloatingAgent, registry: Registry = new Registry()): Registry {

@@ -4,6 +4,7 @@ import { addressesInUse } from "../../src/balanced/outside.ts";
 import { BalancedTables } from "../../src/balanced/tables.ts";
 import { requireNetworkCapabilities } from "../../src/host/kernel/capabilities.ts";
 import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
+import { openOptionalPort } from "../../src/host/kernel/sockets/optional-port.ts";
 import { Api, serverOf } from "../../src/kubernetes/api.ts";
 import { type KubernetesConfig, kubernetesConfigSchema, type Settings } from "../../src/kubernetes/config.ts";
 import { Guard, type GuardParts } from "../../src/kubernetes/guard.ts";
@@ -36,8 +37,8 @@ const roles: Readonly<Record<Settings["role"], Role>> = {
     }
     using api = apiOf(settings);
     const agent = new NodeAgent(settings, api, kernel, log);
-    await using _admin =
-      admin && (await serveAdmin({ ...admin, ready: () => agent.troubles(), registry: kubernetesMetrics(agent) }));
+    const served = admin && { ...admin, ready: () => agent.troubles(), registry: kubernetesMetrics(agent) };
+    await using _admin = served && (await openOptionalPort(served.listen.port, log, () => serveAdmin(served)));
     log.info("agent started");
     await agent.run(signal);
   },

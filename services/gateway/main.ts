@@ -31,6 +31,7 @@ import { Nftables } from "../../src/host/kernel/nftables/nftables.ts";
 import { OwnedTables } from "../../src/host/kernel/nftables/owned-tables.ts";
 import { Removals } from "../../src/host/kernel/removals.ts";
 import { EchoSocket } from "../../src/host/kernel/sockets/echo-socket.ts";
+import { openOptionalPort } from "../../src/host/kernel/sockets/optional-port.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
 import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { HostWatch } from "../../src/host/proof/host-watch.ts";
@@ -119,7 +120,7 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
     onError: (error) => log.error({ error }, notOnDisk),
   });
   let connected = (): boolean => false;
-  await using _admin = await adminOf(config, {
+  await using _admin = await adminOf(config, log, {
     ready: () => [
       ...identityTroubles(),
       ...gateway.notReady(),
@@ -276,10 +277,11 @@ function helloOf(config: GatewayConfig, gateway: Gateway, route: NetlinkSocket):
 }
 
 async function adminOf(
-  config: GatewayConfig,
+  { admin }: GatewayConfig,
+  log: Logger,
   options: Omit<Parameters<typeof serveAdmin>[0], "listen">,
-): Promise<AsyncDisposable | undefined> {
-  return config.admin === undefined ? undefined : await serveAdmin({ ...options, listen: config.admin.listen });
+): Promise<Disposable | AsyncDisposable | undefined> {
+  return admin && (await openOptionalPort(admin.listen.port, log, () => serveAdmin({ ...options, ...admin })));
 }
 
 async function cleanUp(config: GatewayConfig, log: Logger): Promise<number> {

@@ -14,3 +14,8 @@ export function listenFault(what: string, address: string, error: Error): string
     ? `${what} ${address}: can't listen there: ${error.message}`
     : `${what} ${address}: ${cause} (${code})`;
 }
+
+/** For an error whose message comes from {@link listenFault}. */
+export function isPortInUse(error: unknown): boolean {
+  return error instanceof Error && error.message.endsWith("(EADDRINUSE)");
+}

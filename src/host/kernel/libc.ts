@@ -37,6 +37,7 @@ export const socketOption = {
   sendBuffer: 7,
   receiveBuffer: 8,
   attachFilter: 26,
+  peerCredentials: 17,
   receiveTimeout: 20,
   sendBufferForce: 32,
   receiveBufferForce: 33,
@@ -151,6 +152,16 @@ export class KernelSocket implements Disposable {
   #error(verb: string): KernelError {
     return new KernelError(`${verb} ${this.#what}`, errnoName(koffi.errno()));
   }
+}
+
+/** Of the process at the other end of a unix socket. `pid` is 0 if it is outside this PID namespace. */
+export function peerCredentials(file: number): { readonly pid: number; readonly uid: number } {
+  // struct ucred
+  const value = new Uint32Array(3);
+  if (cGetOption(file, optionLevel.socket, socketOption.peerCredentials, value, Uint32Array.of(value.byteLength)) < 0)
+    throw new KernelError("get the peer of a unix socket", errnoName(koffi.errno()));
+  const [pid = 0, uid = 0] = value;
+  return { pid, uid };
 }
 
 /** Sends a request to the driver of an open device. Returns the errno if it fails. */

@@ -1,6 +1,7 @@
 /** What /proc tells about other processes. Any of them may end meanwhile. Only {@link socketInodesOf} needs privileges. */
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { type IpAddress, ipAddressFromBytes, parseIpAddress } from "../../core/flow/address.ts";
+import { missingCapabilities } from "./capabilities.ts";
 import { addressFromRaw } from "./routing/rtnetlink.ts";
 import type { TcpListener } from "./sockets/sock-diag.ts";
 
@@ -33,6 +34,12 @@ export function uidOf(pid: number): number {
   return Number(/^Uid:.*\t(\d+)$/m.exec(read(pid, "status"))?.[1]);
 }
 
+/** Capabilities in another user namespace don't count, because any user can create one. */
+export function mayConfigureNetwork(pid: number): boolean {
+  const hasCapability = !missingCapabilities(read(pid, "status")).includes("CAP_NET_ADMIN");
+  return hasCapability && read(pid, "uid_map") === read("self", "uid_map");
+}
+
 /** The id of its cgroup of version 2. */
 export function cgroupOf(pid: number): bigint | undefined {
   const path = /^0::(.*)$/m.exec(read(pid, "cgroup"))?.[1];
@@ -55,7 +62,7 @@ export function socketInodesOf(pid: number): ReadonlySet<number> | undefined {
 }
 
 /** The listeners in the process's network namespace. /proc does not say whether one on "::" refuses IPv4. */
-export function listenersBeside(pid: number): TcpListener[] {
+export function listenersBeside(pid: number | "self"): TcpListener[] {
   return (read(pid, "net/tcp") + read(pid, "net/tcp6"))
     .split("\n")
     .filter((line) => line.includes(` ${listenState} `))
@@ -81,7 +88,7 @@ export function addressesBeside(pid: number): IpAddress[] {
   ].filter((address) => address !== "::1" && !address.startsWith("127."));
 }
 
-function read(pid: number, file: string): string {
+function read(pid: number | "self", file: string): string {
   return orUndefined(() => readFileSync(`/proc/${pid}/${file}`, "utf8")) ?? "";
 }
 

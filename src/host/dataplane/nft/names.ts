@@ -9,6 +9,8 @@ export const tableName = "inet baton";
 
 /** nflog groups. */
 export const logGroups = {
+  /** No rule logs to it: see src/host/kernel/host-lock.ts. */
+  hostLock: 7700,
   unknown: 7701,
   proofAtOwner: 7702,
   proofAtGateway: 7703,

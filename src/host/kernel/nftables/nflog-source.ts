@@ -45,6 +45,7 @@ export interface LoggedPacket {
   readonly sequence: number;
 }
 
+const noopType = 1;
 const subsystem = 4;
 const packetType = (subsystem << 8) | 0;
 const configureType = (subsystem << 8) | 1;
@@ -105,34 +106,44 @@ export function decodeLoggedPackets(datagram: Uint8Array): readonly LoggedPacket
 }
 
 function subscribe(socket: NetlinkSocket, group: number, options: NflogOptions): void {
-  const operation = `subscribe to nflog group ${group}`;
-  const order = (...attributes: readonly Uint8Array[]): void => {
-    const header = Uint8Array.of(0, 0, group >> 8, group & 0xff);
-    const outcome = socket.tryRequest(configureType, 0, concatBytes([header, ...attributes]), operation);
-    if (outcome.ok) return;
-    throw outcome.error.errno === "EPERM" && isBound(group) ? new KernelError(operation, "EBUSY") : outcome.error;
-  };
-  order(u8Attribute(configure.command, command.bind));
-  order(
-    attribute(configure.mode, copyMode(options.snapBytes)),
-    be32Attribute(configure.bufferBytes, gatherBytes),
-    be32Attribute(configure.timeout, Math.ceil(options.gatherMs / 10)),
-    be32Attribute(configure.threshold, options.gatherPackets),
-    be16Attribute(configure.flags, sequenceFlag),
-  );
+  const refusal =
+    bindGroup(socket, group) ??
+    configureGroup(socket, group, [
+      attribute(configure.mode, copyMode(options.snapBytes)),
+      be32Attribute(configure.bufferBytes, gatherBytes),
+      be32Attribute(configure.timeout, Math.ceil(options.gatherMs / 10)),
+      be32Attribute(configure.threshold, options.gatherPackets),
+      be16Attribute(configure.flags, sequenceFlag),
+    ]);
+  if (refusal !== undefined) throw refusal;
 }
 
-/**
- * Returns whether another socket has bound the group, for which the kernel also returns EPERM. Each line of the file
- * starts with a group.
- */
-function isBound(group: number): boolean {
+/** Binds the group until the socket closes. Returns the refusal: EBUSY if another socket has the group. */
+export function bindGroup(socket: NetlinkSocket, group: number): KernelError | undefined {
+  return configureGroup(socket, group, [u8Attribute(configure.command, command.bind)]);
+}
+
+function configureGroup(
+  socket: NetlinkSocket,
+  group: number,
+  attributes: readonly Uint8Array[],
+): KernelError | undefined {
+  const operation = `subscribe to nflog group ${group}`;
+  const header = Uint8Array.of(0, 0, group >> 8, group & 0xff);
+  const outcome = socket.tryRequest(configureType, 0, concatBytes([header, ...attributes]), operation);
+  if (outcome.ok) return undefined;
+  // EPERM has two causes. Without the privilege, the kernel also refuses a message that does nothing.
+  const isBusy = outcome.error.errno === "EPERM" && socket.tryRequest(noopType, 0, header, operation).ok;
+  return isBusy ? new KernelError(operation, "EBUSY") : outcome.error;
+}
+
+/** The netlink port of each group's socket. Only root sees any. */
+export function boundGroups(): ReadonlyMap<number, number> {
   try {
-    return readFileSync(boundGroupsPath, "utf8")
-      .split("\n")
-      .some((line) => Number(line.trim().split(/\s+/)[0]) === group);
+    const rows = readFileSync(boundGroupsPath, "utf8").matchAll(/^ *(\d+) +(-?\d+)/gm);
+    return new Map(Array.from(rows, ([, group, port]) => [Number(group), Number(port)]));
   } catch {
-    return false;
+    return new Map();
   }
 }
 
