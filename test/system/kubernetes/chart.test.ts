@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { canRunCluster, eventually } from "../../kubernetes/cluster.ts";
 import { useSite } from "../../kubernetes/fixture.ts";
 import { documented } from "../../kubernetes/recipes.ts";
+import { testRights } from "../../kubernetes/rights.ts";
 import { named, services } from "../../kubernetes/services.ts";
 import { failures, Traffic } from "../../kubernetes/traffic.ts";
 
@@ -57,6 +58,8 @@ describe.skipIf(!canRunCluster())("the Helm chart", () => {
     await site().settle();
     expect(await site().kernels()).toEqual(kernels);
   }, 600_000);
+
+  testRights(() => site().cluster);
 
   it("was tested on a cluster that has no route out, and has changed no host-wide sysctl", async () => {
     expect(await site().cluster.sh("ip route show default; ip -6 route show default")).toBe("");

@@ -34,12 +34,15 @@ log:
   level: {{ .Values.logLevel }}
 {{- end }}
 
-{{/* A role's account. `cluster` has its verbs for each core resource, and `leases` those for the Leases of the namespace. */}}
+{{/*
+A role's account. `cluster` has its verbs for each core resource, and `leases` those for the Leases of the namespace.
+`releaseLease` has further verbs for the Lease of the release.
+*/}}
 {{- define "baton.account" -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "baton.metadata" . | nindent 2 }}
-{{- range $kind := list "ClusterRole" "Role" }}
+{{- range $kind := ternary (list "Role") (list "ClusterRole" "Role") (empty .cluster) }}
 {{- $clusterWide := eq $kind "ClusterRole" }}
 {{- $metadata := include "baton.metadata" (set (omit $ "clusterWide") "clusterWide" $clusterWide) }}
 ---
@@ -51,6 +54,12 @@ rules:
   - apiGroups: [{{ ternary "" "coordination.k8s.io" $clusterWide | quote }}]
     resources: [{{ $resource }}]
     verbs: [{{ $verbs }}]
+  {{- end }}
+  {{- if and $.releaseLease (not $clusterWide) }}
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [{{ $.root.Release.Name | quote }}]
+    verbs: [{{ $.releaseLease }}]
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -10,6 +10,7 @@
 ---
 # This account exists only during `helm uninstall`.
 {{ include "baton.account" (dict "root" $ "role" "uninstall"
-  "cluster" (dict "nodes" "get, patch")
-  "leases" "list, patch"
+  "cluster" (ternary (dict) (dict "nodes" "get, patch") (empty .Values.guard.replicas))
+  "leases" "list"
+  "releaseLease" "patch"
   "annotations" (dict "helm.sh/hook" "pre-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded")) }}
