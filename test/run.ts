@@ -6,9 +6,10 @@ import { spawnSync } from "node:child_process";
 import { repositoryRoot } from "./check/files.ts";
 import { runScript, runVitest } from "./run/suites.ts";
 import { exitCode, lastLine, sum, type Tally } from "./run/tally.ts";
+import { printTime } from "./run/times.ts";
 
 /** Catches a suite that hangs, also on a busy machine. */
-const limit = { limitMinutes: 48 };
+const limit = { limitMinutes: 60 };
 const checkSystem = ["bin/setup", "check"];
 const checkContainers = ["test/containers/engine/check"];
 
@@ -23,7 +24,10 @@ async function runIfSupported(project: string, check: readonly string[]): Promis
 /** Runs suites at the same time: one that mostly waits, and one that uses the processors meanwhile. */
 async function stage(title: string, ...suites: readonly (() => Promise<Tally>)[]): Promise<Tally> {
   process.stdout.write(`\n== ${title}\n`);
-  return sum(await Promise.all(suites.map((suite) => suite())));
+  const startMs = performance.now();
+  const tallies = await Promise.all(suites.map((suite) => suite()));
+  printTime("stage", title, performance.now() - startMs);
+  return sum(tallies);
 }
 
 /** Nothing here waits for real time, so a lab that takes the processors changes no result. */

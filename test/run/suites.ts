@@ -25,7 +25,7 @@ export interface SuiteOptions {
 
 /** Time between SIGTERM and SIGKILL for a suite that takes too long. */
 const killGraceMs = 10_000;
-const reporters = ["default", "json", "./test/run/failure-reporter.ts"];
+const reporters = ["default", "json", "./test/run/failure-reporter.ts", "./test/run/times.ts"];
 
 /** For a script whose last line is "N passed, N failed". */
 export async function runScript(path: string, options: SuiteOptions = {}): Promise<Tally> {
