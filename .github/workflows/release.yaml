@@ -17,7 +17,7 @@ jobs:
         with: { persist-credentials: false }
       - name: The tag names the version in package.json
         run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
-      - run: .ci/in-debian npm run package
+      - run: .ci/in-debian env BATON_PINNED_ONLY=true npm run package
       - run: |
           awk -v version="${GITHUB_REF_NAME#v}" '/^## / { shown = $2 == version; next } shown' CHANGELOG.md |
             gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file - release/*

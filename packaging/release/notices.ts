@@ -54,12 +54,31 @@ export function notices(components: readonly Component[]): string {
     .join("\n");
 }
 
+type Entry = Readonly<Record<"type" | "name" | "version" | "purl", string>> & { readonly cpe?: string };
+
+/** Advisories name these programs as their makers do, not as the packages that baton takes them from. */
+const programs = [
+  { from: /^node-linux-/, name: "node", purl: "pkg:generic/node@", product: "nodejs:node.js" },
+  {
+    from: /^nats-server$/,
+    name: "github.com/nats-io/nats-server/v2",
+    purl: "pkg:golang/github.com/nats-io/nats-server/v2@v",
+    product: "linuxfoundation:nats-server",
+  },
+] as const;
+
+function entriesOf({ name, version, origin }: Component): Entry[] {
+  const packaged = { type: "library", name, version, purl: `${origin}@${encodeURIComponent(version)}` };
+  const program = programs.find(({ from }) => from.test(name));
+  if (program === undefined) return [packaged];
+  const upstream = version.replace(/^\d+:|[-+~].*/g, "");
+  const cpe = `cpe:2.3:a:${program.product}:${upstream}:*:*:*:*:*:*:*`;
+  return [packaged, { type: "application", name: program.name, version: upstream, purl: program.purl + upstream, cpe }];
+}
+
 /** In the format CycloneDX, which scanners for vulnerabilities read. */
 export function componentList(components: readonly Component[]): string {
-  const entries = components.map(({ name, version, origin }) => {
-    const purl = `${origin}@${encodeURIComponent(version)}`;
-    return [purl, { type: "library", name, version, purl }] as const;
-  });
+  const entries = components.flatMap(entriesOf).map((entry) => [entry.purl, entry] as const);
   const metadata = { component: { type: "application", name: "baton", version: manifest.version } };
   const list = { bomFormat: "CycloneDX", specVersion: "1.5", metadata, components: [...new Map(entries).values()] };
   return `${JSON.stringify(list, undefined, 2)}\n`;

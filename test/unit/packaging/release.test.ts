@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { dependenciesOf } from "../../../packaging/release/libraries.ts";
 import { allCommands, manualPages } from "../../../packaging/release/manual.ts";
-import { npmComponent } from "../../../packaging/release/notices.ts";
+import { componentList, npmComponent } from "../../../packaging/release/notices.ts";
 import { repositoryRoot } from "../../check/files.ts";
 
 const program = (symbolVersions: string[], libraries = ["libc.so.6"]) => ({
@@ -31,6 +31,17 @@ describe("a package", () => {
     ["connection-parse", /Permission is hereby granted/],
   ])("has the notices of %s", (name, notice) => {
     expect(npmComponent(`${repositoryRoot}/node_modules/${name}`).notice).toMatch(notice);
+  });
+
+  it("lists Node.js and nats-server under the names of their advisories", () => {
+    const node = npmComponent(`${repositoryRoot}/node_modules/node-linux-${process.arch}`);
+    const nats = { name: "nats-server", version: "2.15.1-1+b1", origin: "pkg:deb/debian/nats-server", notice: "" };
+    expect(JSON.parse(componentList([node, nats])).components).toMatchObject([
+      { name: node.name },
+      { purl: `pkg:generic/node@${node.version}`, cpe: `cpe:2.3:a:nodejs:node.js:${node.version}:*:*:*:*:*:*:*` },
+      { name: nats.name },
+      { purl: "pkg:golang/github.com/nats-io/nats-server/v2@v2.15.1" },
+    ]);
   });
 
   it("has a manual page for each command, with its options and examples", async () => {
