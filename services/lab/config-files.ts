@@ -12,6 +12,8 @@ import { type ClusterKind, fabricEndpoint, type Host, hostsOf, type LabPlan, typ
 import type { HealthPort } from "./readiness.ts";
 
 const natsMonitorPort = 8222;
+/** The person of a secure lab whose identity `lab env` names. */
+export const subscriberName = "subscriber";
 
 /** The port that reports whether the service is ready, on loopback in the host's namespace. */
 export function healthPortOf(kind: ClusterKind): HealthPort {
@@ -157,7 +159,7 @@ function gossip(plan: LabPlan, host: Host): object {
   };
 }
 
-function natsClient(plan: LabPlan): { servers: string[] } {
+export function natsClient(plan: LabPlan): { servers: string[] } {
   return { servers: endpointsOf(plan, "nats", ports.nats) };
 }
 

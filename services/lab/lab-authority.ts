@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { writeSecretFile } from "../../src/cluster/authority/identity.ts";
 import type { Role } from "../../src/cluster/authority/role.ts";
 import { Enrolment } from "../../src/coordinator/authority/enrolment.ts";
-import { coordinatorEndpoints, natsAccessOf } from "./config-files.ts";
+import { coordinatorEndpoints, natsAccessOf, outsideEndpoints, subscriberName } from "./config-files.ts";
 import type { OpenLab } from "./directory.ts";
 import { fabricAddress, hostNamed, hostsOf, type ServiceKind } from "./plan.ts";
 
@@ -27,8 +27,12 @@ export async function secureLab({ plan, directory }: OpenLab, nowMs: number): Pr
     const identity = await enrolment.enrol({ role, name: host }, server === undefined ? [] : [fabricAddress(server)]);
     writeSecretFile(directory.identity(name), JSON.stringify(identity));
   }
+  const subscriber = await enrolment.enrol({ role: "view", name: subscriberName });
+  const outside = { ...subscriber, coordinators: outsideEndpoints(plan, directory) };
+  // Clients save no servers beside a read-only identity. Those of the fabric are unreachable from outside.
+  writeFileSync(directory.identity(subscriberName), JSON.stringify(outside), { mode: 0o400 });
   const access = natsAccessOf(directory);
-  const { certificate, key } = await enrolment.natsServer(hostsOf(plan, "nats").map(fabricAddress));
+  const { certificate, key } = await enrolment.natsServer([...hostsOf(plan, "nats").map(fabricAddress), "127.0.0.1"]);
   mkdirSync(dirname(access.file), { recursive: true });
   writeFileSync(access.tls.certificateFile, certificate);
   writeSecretFile(access.tls.keyFile, key);

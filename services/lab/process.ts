@@ -4,7 +4,7 @@
  * The kernel reuses pids, so a service is identified by its pid and start time. Any other process belongs to the lab if
  * it runs in one of the lab's namespaces.
  */
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import {
   closeSync,
   existsSync,
@@ -50,15 +50,19 @@ export function launch(options: Launch): ProcessIdentity {
     });
     child.on("error", () => child.unref());
     child.unref();
-    const stat = child.pid === undefined ? undefined : readStat(child.pid);
-    if (child.pid === undefined || stat === undefined)
-      throw new LabError(`${options.command.join(" ")} did not start: see ${options.logFile}`);
-    const identity = { pid: child.pid, startTicks: stat.startTicks };
+    const identity = identify(child, `${options.command.join(" ")} did not start: see ${options.logFile}`);
     writeFileSync(options.processFile, `${JSON.stringify(identity)}\n`);
     return identity;
   } finally {
     closeSync(log);
   }
+}
+
+/** Throws `failure` if the process does not exist. */
+export function identify({ pid }: ChildProcess, failure: string): ProcessIdentity {
+  const stat = pid === undefined ? undefined : readStat(pid);
+  if (pid === undefined || stat === undefined) throw new LabError(failure);
+  return { pid, startTicks: stat.startTicks };
 }
 
 /** Returns undefined if the service was never started, or was stopped by a command. */

@@ -13,6 +13,7 @@ import { checkOptions, defaultOptions, flagOf, type LabOptions, labEdges, labFam
 import { batonProgram } from "./program-kind.ts";
 import { isHealthy, statusOf, statusText } from "./report.ts";
 import { killService, pauseService, resumeService, startService, stopService } from "./services.ts";
+import { subscriberEnvironment, withoutRelays } from "./subscriber.ts";
 
 const wrongUsage = 2;
 const interrupted = 130;
@@ -78,18 +79,16 @@ function addLifeCommands(program: Command, signal: AbortSignal): void {
       say(json ? JSON.stringify(status) : statusText(status));
       if (!isHealthy(status)) process.exitCode = 1;
     });
-  labCommand(
-    program,
-    "env",
-    "print the shell command that sets BATON_ENDPOINT to the lab's coordinators",
-    "env",
-  ).action(({ name }: Named) => {
-    const lab = openLab(name);
-    const endpoints = outsideEndpoints(lab.plan, lab.directory);
-    if (endpoints.length === 0)
-      throw new LabError(`lab ${name} has no coordinator: run commands on its hosts with  ${launcher} exec`);
-    say(`export BATON_ENDPOINT=${endpoints.join(",")}`);
-  });
+  labCommand(program, "env", "print the shell commands that point clients and subscribers to the lab", "env").action(
+    async ({ name }: Named) => {
+      const lab = openLab(name);
+      const endpoints = outsideEndpoints(lab.plan, lab.directory);
+      if (endpoints.length === 0)
+        throw new LabError(`lab ${name} has no coordinator: run commands on its hosts with  ${launcher} exec`);
+      const variables = { BATON_ENDPOINT: endpoints.join(","), ...(await subscriberEnvironment(lab, signal)) };
+      for (const [variable, value] of Object.entries(variables)) say(`export ${variable}=${value}`);
+    },
+  );
 }
 
 function addServiceCommands(program: Command, signal: AbortSignal): void {
@@ -139,7 +138,7 @@ function addHostCommands(program: Command, signal: AbortSignal): void {
     const lab = openLab(name);
     const at = hostOf(lab, host);
     const PATH = [process.env["PATH"] ?? [], dirname(batonProgram)].flat().join(":");
-    const env = { ...process.env, PATH, ...edges[lab.plan.options.edge].environment(lab, at) };
+    const env = { ...withoutRelays(lab, process.env), PATH, ...edges[lab.plan.options.edge].environment(lab, at) };
     await runHere("ip", ["netns", "exec", at.namespace, ...command], env);
   });
   labCommand(

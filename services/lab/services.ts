@@ -133,6 +133,7 @@ function serviceEnv(): NodeJS.ProcessEnv {
     NODE_COMPILE_CACHE: join(installationDirectory, "node_modules/.cache/baton"),
     ...process.env,
   };
-  delete env["BATON_ENDPOINT"];
+  // `lab env` sets these for programs outside. A service would take them for its settings.
+  for (const name of ["BATON_ENDPOINT", "BATON_NATS_SERVERS", "BATON_IDENTITY"]) delete env[name];
   return env;
 }
