@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, type NatsConnection } from "nats";
-import { Identity } from "../../src/cluster/authority/identity.ts";
+import { Identity, writeSecretFile } from "../../src/cluster/authority/identity.ts";
 import type { NatsTls } from "../../src/cluster/authority/nats-configuration.ts";
 import type { NatsUser } from "../../src/cluster/authority/nats-permissions.ts";
 import { nodeRoles, type Role, userRoles } from "../../src/cluster/authority/role.ts";
@@ -29,6 +29,7 @@ export interface SecureNats extends AsyncDisposable {
   readonly users: readonly NatsUser[];
   /** The same connection at every call. */
   connection(role: Role): Promise<NatsConnection>;
+  identityFile(role: Role): string;
   /** The caller disposes of it. */
   bus(role: Role, log?: Logger): NatsBus;
 }
@@ -65,6 +66,11 @@ export async function startSecureNats(
       const connection = connections.get(role) ?? connect({ servers, ...credentialsOf(identities.get(role)) });
       connections.set(role, connection);
       return connection;
+    },
+    identityFile: (role) => {
+      const file = join(directory, `${role}.json`);
+      writeSecretFile(file, JSON.stringify(identities.get(role)?.content));
+      return file;
     },
     bus: (role, log) => connectBus({ servers, name: role, identity: identities.get(role), ...(log && { log }) }),
     [Symbol.asyncDispose]: async () => {

@@ -9,6 +9,7 @@ export const apiCodes = {
   /** A stream of this name exists with another configuration. */
   streamNameInUse: 10058,
   streamNotFound: 10059,
+  consumerNotFound: 10014,
   messageNotFound: 10037,
   wrongLastSequence: 10071,
 } as const;

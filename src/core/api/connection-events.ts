@@ -26,6 +26,7 @@ export const gapCauses = [
   "host-lost",
   "stream-lost",
   "expired",
+  "unreadable",
 ] as const;
 export type GapCause = (typeof gapCauses)[number];
 

@@ -1,28 +1,17 @@
 /** Typed subscriptions to what baton publishes on NATS. */
-import {
-  type ConnectionOptions,
-  type ConsumerMessages,
-  connect,
-  DeliverPolicy,
-  type JsMsg,
-  type NatsConnection,
-  type OrderedConsumerOptions,
-} from "nats";
-import type { z } from "zod";
+import { type ConnectionOptions, connect, type JetStreamManager, type NatsConnection } from "nats";
 import { Identity } from "../../cluster/authority/identity.ts";
-import {
-  type AuditMessage,
-  auditMessage,
-  type ClusterMessage,
-  clusterMessage,
-  isKnownClusterEvent,
-} from "../../cluster/bus/messages.ts";
+import type { AuditMessage, ClusterMessage } from "../../cluster/bus/messages.ts";
 import { credentialsOf } from "../../cluster/bus/nats-credentials.ts";
 import { ServerPool } from "../../cluster/bus/server-pool.ts";
-import { decodeFlowEventBatch } from "../../cluster/rpc/codec/flow-event-codec.ts";
-import { type RemapMessage, remapMessage } from "../../core/api/remap-json.ts";
-import { type FlowEventBatch, flowStreamName, flowSubject, flowSubjects } from "../../core/flow/events.ts";
-import type { FlowRow } from "../../core/flow/flow.ts";
+import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
+import type { ConnectionEvent } from "../../core/api/connection-events.ts";
+import type { RemapMessage } from "../../core/api/remap-json.ts";
+import { Bookmark, removeBookmark } from "./bookmark.ts";
+import { connectionTopic } from "./connection-topic.ts";
+import { deliver, type Received, streamNames } from "./delivery.ts";
+import type { Start } from "./position.ts";
+import { auditTopic, clusterTopic, type FlowMessage, flowTopic, remapTopic, type Topic } from "./topics.ts";
 
 export interface EventsOptions extends Omit<ConnectionOptions, "servers"> {
   /** File with the identity that `baton users add` prints, for a secure cluster. */
@@ -35,43 +24,27 @@ export interface SubscribeOptions {
    * the oldest one that NATS still has (`all`). To continue after an interruption, pass the sequence of the last message
    * that was handled as `after`. `last` begins that many messages before the end of the stream.
    */
-  readonly from?: "new" | "latest" | "all" | { readonly after: number } | { readonly since: Date } | Last;
+  readonly from?: Start;
+  /**
+   * NATS keeps the position under this name, and the next subscription with it continues there. `from` applies only to
+   * the first, and its default is `all`. A message counts as handled when the loop asks for the next one.
+   */
+  readonly durable?: string | undefined;
+  /** `false` ends the subscription after the messages that are stored already. */
+  readonly follow?: boolean;
   /** Ends the subscription. The iterator then throws the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
-interface Last {
-  readonly last: number;
-}
-
-type Start = NonNullable<SubscribeOptions["from"]>;
-
-export interface Received<T> {
-  readonly message: T;
-  /** Position in the stream. */
-  readonly sequence: number;
-  readonly subject: string;
-  /** When NATS stored it: milliseconds since the Unix epoch. */
-  readonly atMs: number;
-}
-
-/** Rows can be iterated once more: they are decoded on each pass. */
-export type FlowMessage = FlowEventBatch<Iterable<FlowRow>>;
-
-/** NATS error: the stream does not exist. */
-const streamNotFound = 404;
-
 /** A connection to the NATS servers of a cluster. Release it with `await using` or `close()`. */
 export class BatonEvents implements AsyncDisposable {
   readonly #connection: NatsConnection;
-  readonly #subscriptions = new Set<ConsumerMessages>();
+  readonly #bookmarks = new Set<Bookmark>();
+  readonly #closed = new AbortController();
 
   private constructor(connection: NatsConnection) {
     this.#connection = connection;
-    // The library leaves a consumer waiting if the connection ends during an attempt to restore it.
-    void connection.closed().then(() => {
-      for (const messages of this.#subscriptions) messages.stop();
-    });
+    void connection.closed().then(() => this.#closed.abort());
   }
 
   /**
@@ -88,7 +61,12 @@ export class BatonEvents implements AsyncDisposable {
     if (identity === undefined) return new BatonEvents(await connect({ ...defaults, ...options, servers: list }));
     const person = Identity.follow(identity);
     const { PersonEndpoints } = await import("../../cluster/rpc/client/person-endpoints.ts");
-    const learning = new PersonEndpoints(person);
+    const learning = new PersonEndpoints(person, () =>
+      knownEndpoints(person)
+        .all("coordinators")
+        // A coordinator behind a Unix socket may be in another network, as in a lab.
+        .filter((endpoint) => !endpoint.startsWith("unix:")),
+    );
     const learnt = learning.begin();
     const pool = new ServerPool(
       list.filter((server) => server !== ""),
@@ -107,6 +85,7 @@ export class BatonEvents implements AsyncDisposable {
   }
 
   async close(): Promise<void> {
+    await Promise.all([...this.#bookmarks].map((bookmark) => bookmark.flush()));
     await this.#connection.close();
   }
 
@@ -114,88 +93,63 @@ export class BatonEvents implements AsyncDisposable {
     await this.close();
   }
 
+  /** An event for each connection that opens or closes, at one address or at all, and a `gap` where some may be missing. */
+  connections(
+    options: SubscribeOptions & { readonly address?: string | undefined } = {},
+  ): AsyncGenerator<Received<ConnectionEvent>, void> {
+    return this.#read(connectionTopic(options.address), options);
+  }
+
   /** Changes of remaps, or of the one with this id. */
   remaps(options: SubscribeOptions & { readonly id?: string } = {}): AsyncGenerator<Received<RemapMessage>, void> {
-    return this.#read("BATON_REMAPS", `baton.remaps.${options.id ?? "*"}`, options, json(remapMessage));
+    return this.#read(remapTopic(options.id), options);
   }
 
   /** Operators' actions that took effect, and refused calls. */
   audit(options: SubscribeOptions = {}): AsyncGenerator<Received<AuditMessage>, void> {
-    return this.#read("BATON_AUDIT", "baton.audit.*", options, (received) => {
-      const message = json(auditMessage)(received);
-      // Trackers may publish refusals, and no other action.
-      return received.subject === `baton.audit.${message.action}` ? message : undefined;
-    });
+    return this.#read(auditTopic, options);
   }
 
   /** Changes of members and shards, and moves of floating addresses. Skips events that this version does not know. */
   cluster(options: SubscribeOptions = {}): AsyncGenerator<Received<ClusterMessage>, void> {
-    const read = json(clusterMessage);
-    return this.#read("BATON_CLUSTER", "baton.cluster.*", options, (message) =>
-      isKnownClusterEvent(message.subject.slice("baton.cluster.".length)) ? read(message) : undefined,
-    );
+    return this.#read(clusterTopic, options);
   }
 
-  /** Changes of connections in all shards, or in one. flow.proto says how to build the table of open connections. */
+  /** The trackers' log, of all shards or of one. flow.proto says how to build the table of open connections. */
   flows(options: SubscribeOptions & { readonly shard?: number } = {}): AsyncGenerator<Received<FlowMessage>, void> {
-    const subject = options.shard === undefined ? flowSubjects : flowSubject(options.shard);
-    return this.#read(flowStreamName, subject, options, ({ data }) => {
-      const batch = decodeFlowEventBatch(data);
-      if (!batch.ok) throw new Error(batch.error);
-      return batch.value;
-    });
+    return this.#read(flowTopic(options.shard), options);
   }
 
-  /** `read` returns undefined for messages to skip, and throws if a message is not valid. */
-  async *#read<T>(
-    stream: string,
-    subject: string,
-    { from = "new", signal }: SubscribeOptions,
-    read: (message: JsMsg) => T | undefined,
-  ): AsyncGenerator<Received<T>, void> {
-    signal?.throwIfAborted();
-    const messages = await this.#consume(stream, subject, from);
-    const stop = (): void => void messages.close();
-    signal?.addEventListener("abort", stop, { once: true });
-    this.#subscriptions.add(messages);
+  /** Removes the positions of this durable name in all streams. Returns false if there was none. */
+  async forget(durable: string): Promise<boolean> {
+    const manager = await this.#manager();
+    const topics = [connectionTopic(), remapTopic(), auditTopic, clusterTopic, flowTopic()];
+    const streams = (await streamNames(manager)).filter((name) => topics.some(({ stream }) => stream === name));
+    return (await Promise.all(streams.map((stream) => removeBookmark(manager, stream, durable)))).includes(true);
+  }
+
+  async *#read<T>(topic: Topic<T>, options: SubscribeOptions): AsyncGenerator<Received<T>, void> {
+    const { durable, from = durable === undefined ? "new" : "all", follow = true } = options;
+    options.signal?.throwIfAborted();
+    if (this.#connection.isClosed()) throw new Error("the connection to NATS is closed");
+    const signal = AbortSignal.any([this.#closed.signal, ...(options.signal ? [options.signal] : [])]);
+    const manager = await this.#manager();
+    const bookmark = durable === undefined ? undefined : new Bookmark(manager, topic.stream, topic.subject, durable);
+    if (bookmark) this.#bookmarks.add(bookmark);
     try {
-      signal?.throwIfAborted();
-      for await (const received of messages) {
-        signal?.throwIfAborted();
-        const message = valid(stream, received, read);
-        const atMs = Math.round(received.info.timestampNanos / 1e6);
-        if (message !== undefined) yield { message, sequence: received.seq, subject: received.subject, atMs };
-      }
-      signal?.throwIfAborted();
-      const failure = this.#connection.isClosed() ? await this.#connection.closed() : undefined;
-      if (failure instanceof Error) throw failure;
-    } finally {
-      signal?.removeEventListener("abort", stop);
-      this.#subscriptions.delete(messages);
-      messages.stop();
-    }
-  }
-
-  async #lastSequence(stream: string): Promise<number> {
-    const manager = await this.#connection.jetstreamManager();
-    return (await manager.streams.info(stream)).state.last_seq;
-  }
-
-  async #consume(stream: string, subject: string, from: Start): Promise<ConsumerMessages> {
-    try {
-      // A sequence, not the policy `new`: that would skip what is published while the connection is lost.
-      const wanted = from === "new" ? { last: 0 } : from;
-      const isCounted = typeof wanted === "object" && "last" in wanted;
-      const start = isCounted ? { after: Math.max(0, (await this.#lastSequence(stream)) - wanted.last) } : wanted;
-      const options = { filterSubjects: subject, ...startOptions(start) };
-      const consumer = await this.#connection.jetstream().consumers.get(stream, options);
-      return await consumer.consume();
+      yield* deliver(topic, { manager, bookmark, from, follow, signal });
     } catch (error) {
-      if (Number((error as { readonly code?: unknown }).code) !== streamNotFound) throw error;
-      throw new Error(`NATS has no stream ${stream}: start a coordinator, which creates it, or check the servers`, {
-        cause: error,
-      });
+      options.signal?.throwIfAborted();
+      const failure = this.#connection.isClosed() ? await this.#connection.closed() : error;
+      if (failure) throw failure;
+    } finally {
+      await bookmark?.flush();
+      if (bookmark) this.#bookmarks.delete(bookmark);
     }
+  }
+
+  #manager(): Promise<JetStreamManager> {
+    return this.#connection.jetstreamManager({ checkAPI: false });
   }
 }
 
@@ -215,26 +169,5 @@ async function connectToAny(
     await learnt;
     if (pool.servers.every((server) => tried.includes(server))) throw error;
     return await pool.connect(options);
-  }
-}
-
-function startOptions(from: Exclude<Start, "new" | Last>): Partial<OrderedConsumerOptions> {
-  if (from === "latest") return { deliver_policy: DeliverPolicy.LastPerSubject };
-  // The client's default. It adds a start sequence, which servers refuse together with the policy `all`.
-  if (from === "all") return {};
-  if ("after" in from) return { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: from.after + 1 };
-  return { deliver_policy: DeliverPolicy.StartTime, opt_start_time: from.since.toISOString() };
-}
-
-function json<T>(schema: z.ZodType<T>): (message: JsMsg) => T {
-  return (message) => schema.parse(message.json());
-}
-
-function valid<T>(stream: string, message: JsMsg, read: (message: JsMsg) => T): T {
-  try {
-    return read(message);
-  } catch (error) {
-    const cause = error instanceof Error ? error.message : String(error);
-    throw new Error(`message ${message.seq} of ${stream} is not valid: ${cause}`, { cause: error });
   }
 }
