@@ -21,7 +21,7 @@ export const catalogue = {
   rehearse: { summary: "hold connections through a remap of a spare address, and say whether the network keeps them" },
   floating: { summary: "keep the connections of an address that keepalived or other software moves" },
   "drain-at-shutdown": { summary: "let this host move its addresses away before each shutdown" },
-  flows: { summary: "list the open connections of a public or floating address and the instances that own them" },
+  flows: { summary: "list open connections and the instances that own them, or follow their events" },
   cluster: { summary: "show cluster members and manage the shards of the flow table" },
   init: { summary: "make this host the first of a secure cluster, with a coordinator, a tracker and NATS" },
   join: { summary: "add this host to a secure cluster" },

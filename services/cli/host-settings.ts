@@ -10,6 +10,10 @@ const settingsSchema = z.object({
   stateDirectory: z.string().optional(),
   coordinators: z.array(z.string()).optional(),
   listen: z.array(z.string()).optional(),
+  nats: z
+    .object({ servers: z.array(z.string()) })
+    .optional()
+    .catch(undefined),
   floating: z.array(z.object({ address: z.string() }).catch({ address: "" })).optional(),
   edges: z
     .array(z.object({ name: z.string() }))

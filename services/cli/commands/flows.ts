@@ -1,26 +1,19 @@
-/** `baton flows`: lists the open connections of a public address and their owners. */
+/** `baton flows`: the open connections and their owners, or the events of connections. */
 import type { Command } from "commander";
-import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
-import type { FlowFilter } from "../../../src/core/api/requests.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import type { Flow } from "../../../src/core/flow/flow.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addressArgument, type Host, integerArgument } from "../command.ts";
-import { exitCodes } from "../exit-code.ts";
-import { flowJson, flowTable, limitNote } from "../render/flows.ts";
-import { type CommonOptions, hasOnlyFloating, type Shell, withCoordinators } from "../shell.ts";
+import { listFlows } from "../flows/list.ts";
+import { type FlowsOptions, sinceArgument } from "../flows/selection.ts";
+import { hasOnlyFloating } from "../shell.ts";
 
-interface FlowsOptions extends CommonOptions {
-  readonly owner?: string;
-  readonly peer?: IpAddress;
-  readonly limit?: number;
-}
-
+const portMax = 65_535;
 const limitMax = 10_000_000;
 /** Default of --limit for a table. JSON output has no default limit. */
 const tableRowsDefault = 1_000;
 
 export function registerFlows(program: Command, host: Host): void {
+  const { shell } = host;
   addCommand(program, {
     usage: "flows",
     summary: catalogue.flows.summary,
@@ -31,86 +24,35 @@ export function registerFlows(program: Command, host: Host): void {
       { command: "baton flows 203.0.113.10", what: `list the first ${tableRowsDefault}` },
       { command: "baton flows 203.0.113.10 --owner vm-a --limit 20", what: "list 20 connections that vm-a owns" },
       { command: "baton flows 203.0.113.10 --json", what: "print all connections as JSON" },
+      { command: "baton flows --follow --port 443", what: "watch connections open and close" },
+      { command: "baton flows --since 1h --peer 198.51.100.7", what: "see what happened to a client" },
     ],
   })
-    .argument("<address>", "public or floating address", addressArgument)
+    .argument("[address]", "public or floating address (default: all)", addressArgument)
     .option("--owner <instance>", "only connections that this instance owns")
     .option("--peer <address>", "only connections of this client", addressArgument)
+    .option("--port <number>", "only connections to this port of the address", integerArgument(portMax))
+    .option("-f, --follow", "print a line for each connection that opens or closes, until Ctrl-C")
+    .option("--since <time>", "print the events since then: 1h, or 2026-01-31T12:00", (text) =>
+      sinceArgument(text, shell.clock.nowMs()),
+    )
+    .option(
+      "--nats <list>",
+      "comma-separated NATS servers, for events (default: $BATON_NATS_SERVERS, else the known ones)",
+    )
     .option(
       "--limit <number>",
-      `maximum number of connections, 0 for all (default: ${tableRowsDefault}, with --json all)`,
+      `maximum number of connections or events, 0 for all (default: ${tableRowsDefault} in a table, else all)`,
       integerArgument(limitMax),
     )
     .action(
-      action(host, async (address: IpAddress, options: FlowsOptions) => {
-        const limit = options.limit ?? (options.json ? 0 : tableRowsDefault);
-        const filter: FlowFilter = {
-          address,
-          limit,
-          ...(options.owner !== undefined && { owner: options.owner }),
-          ...(options.peer !== undefined && { peer: options.peer }),
-        };
-        if (await hasOnlyFloating(host.shell, options))
-          return (await import("../floating/flows.ts")).listFlows(host.shell, { ...filter, address }, options);
-        return withCoordinators(host.shell, options, async (coordinators) => {
-          const unknown = await unknownInstances(coordinators, address, options.owner);
-          const pages = coordinators.listFlows(filter);
-          const count = await (options.json
-            ? printJson(host.shell, pages)
-            : printTable(host.shell, pages, limit, unknown.length > 0));
-          for (const reason of unknown) host.shell.terminal.note(reason);
-          return count === 0 && unknown.length > 0 ? exitCodes.failed : exitCodes.done;
-        });
+      action(host, async (address: IpAddress | undefined, options: FlowsOptions) => {
+        if (options.follow || options.since)
+          return (await import("../flows/events.ts")).printEvents(shell, address, options);
+        const limited = { ...options, limit: options.limit ?? (options.json ? 0 : tableRowsDefault) };
+        if (await hasOnlyFloating(shell, options))
+          return (await import("../floating/flows.ts")).listFlows(shell, address, limited);
+        return listFlows(shell, address, limited);
       }),
     );
-}
-
-/**
- * Says for each instance with connections of the address why trackers may not know all of them.
- */
-async function unknownInstances(
-  coordinators: BatonClient,
-  address: IpAddress,
-  owner: string | undefined,
-): Promise<readonly string[]> {
-  const [instances, remaps, floating] = await Promise.all([
-    coordinators.listInstances(),
-    coordinators.listRemaps({ address, openOnly: true }),
-    coordinators.listFloatingAddresses(),
-  ]);
-  const hosts = floating.find((view) => view.address === address)?.hosts ?? [];
-  const others = new Set([
-    ...remaps.flatMap(({ source, target }) => [source, target]),
-    ...hosts.map((host) => host.instance),
-  ]);
-  return instances
-    .filter(({ name, addresses }) => (addresses.includes(address) || others.has(name)) && (owner ?? name) === name)
-    .filter(({ flowsUnknown }) => flowsUnknown === true)
-    .map(({ name, connected, troubles = [] }) => {
-      const reason = connected ? (troubles[0] ?? "its agent can't publish them") : "its agent is not connected";
-      return `The newest connections of ${name} may be missing: ${reason}`;
-    });
-}
-
-/** Writes one JSON list page by page, so that a million flows need not fit into memory. Returns their number. */
-async function printJson({ terminal }: Shell, pages: AsyncIterable<readonly Flow[]>): Promise<number> {
-  let count = 0;
-  for await (const page of pages)
-    for (const flow of page) terminal.write(`${count++ === 0 ? "[" : ","}${JSON.stringify(flowJson(flow))}`);
-  terminal.write(count === 0 ? "[]\n" : "]\n");
-  return count;
-}
-
-async function printTable(
-  { terminal, clock }: Shell,
-  pages: AsyncIterable<readonly Flow[]>,
-  limit: number,
-  isIncomplete: boolean,
-): Promise<number> {
-  const flows: Flow[] = [];
-  for await (const page of pages) flows.push(...page);
-  if (flows.length > 0 || !isIncomplete) terminal.lines(flowTable(flows, clock.nowMs()));
-  else terminal.lines([["The open connections are not known."]]);
-  if (limit > 0 && flows.length >= limit) terminal.note(limitNote(limit));
-  return flows.length;
 }

@@ -1,24 +1,19 @@
 /** Connects the console to the cluster as the person who runs it. */
 
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import type { Identity } from "../../../src/cluster/authority/identity.ts";
 import { ownIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
-import { BatonEvents } from "../../../src/sdk/events/subscription.ts";
 import type { Board } from "../../console/board.ts";
 import type { Connection } from "../../console/cluster/connection.ts";
 import { clusterSource } from "../../console/cluster/source.ts";
 import type { Source } from "../../console/source.ts";
 import { addressArgument } from "../command.ts";
-import { hostFiles } from "../setup/host-files.ts";
-import { type CommonOptions, type Shell, usableEndpoints } from "../shell.ts";
+import { eventsConnector, type NatsOptions } from "../event-access.ts";
+import { type Shell, usableEndpoints } from "../shell.ts";
 import { faultOf, parsePolicy } from "./command-line.ts";
 
-export interface ClusterOptions extends CommonOptions {
-  readonly nats?: string;
-}
+export type ClusterOptions = NatsOptions;
 
 export async function openCluster(
   shell: Shell,
@@ -31,7 +26,7 @@ export async function openCluster(
   const isLocal = endpoints.every((endpoint) => endpoint.startsWith("unix:"));
   const person = isLocal ? undefined : ownIdentity();
   const client = resources.use(new BatonClient(endpoints, { signal, ...(person?.file && { identity: person.file }) }));
-  const connectEvents = eventsConnector(shell, options, endpoints, person);
+  const connectEvents = eventsConnector(shell, options, endpoints, "baton console");
   const connection: Connection = {
     client,
     clock,
@@ -48,19 +43,4 @@ function currentEndpoints(first: readonly string[], person: Identity | undefined
   const known = person && knownEndpoints(person);
   known?.reload();
   return [...new Set([...first, ...(known?.all("coordinators") ?? [])])];
-}
-
-/** Root on a control host needs no identity of its own, and reads NATS with that of the host's coordinator. */
-function eventsConnector(
-  { env }: Shell,
-  { nats }: ClusterOptions,
-  endpoints: readonly string[],
-  person: Identity | undefined,
-): Connection["connectEvents"] {
-  const { state, run } = hostFiles(env["BATON_DIRECTORY"]);
-  const ofHost = join(state, "identity", "coordinator.json");
-  const isOwnHost = endpoints.includes(`unix:${join(run, "coordinator.sock")}`) && existsSync(ofHost);
-  const identity = person?.file ?? (isOwnHost ? ofHost : nats && ownIdentity()?.file);
-  if (identity === undefined && nats === undefined) return undefined;
-  return () => BatonEvents.connect(nats ?? [], { identity, name: "baton console" });
 }

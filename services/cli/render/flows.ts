@@ -24,12 +24,13 @@ export function flowJson(flow: Flow): Json {
   };
 }
 
-export function flowTable(flows: readonly Flow[], nowMs: number): Line[] {
+export function flowTable(flows: readonly Flow[], nowMs: number, showsAddress = false): Line[] {
   if (flows.length === 0) return [["No open connections."]];
   const rows = flows.map((flow) => [
     flow.key.protocol,
     flow.key.peer,
     String(flow.key.peerPort),
+    ...(showsAddress ? [flow.key.address] : []),
     String(flow.key.port),
     flow.owner,
     flow.via ?? "",
@@ -37,7 +38,18 @@ export function flowTable(flows: readonly Flow[], nowMs: number): Line[] {
     formatDuration(Math.max(0, nowMs - flow.openedAtMs)),
     String(flow.generation),
   ]);
-  const header = ["PROTO", "PEER", "PEER PORT", "PORT", "OWNER", "VIA", "STATE", "AGE", "GENERATION"];
+  const header = [
+    "PROTO",
+    "PEER",
+    "PEER PORT",
+    ...(showsAddress ? ["ADDRESS"] : []),
+    "PORT",
+    "OWNER",
+    "VIA",
+    "STATE",
+    "AGE",
+    "GENERATION",
+  ];
   return table(header, rows, ["PEER PORT", "PORT", "AGE", "GENERATION"]);
 }
 
