@@ -66,6 +66,7 @@ import type { Logger } from "../../src/runtime/log.ts";
 import { writeStateFile } from "../../src/runtime/state-file.ts";
 import { version } from "../../src/runtime/version.ts";
 import type { ClusterFloating } from "./cluster-floating.ts";
+import { connectionHost } from "./connection-host.ts";
 import { trackingOf } from "./kernel-events.ts";
 import { serviceParts } from "./service-parts.ts";
 
@@ -112,8 +113,10 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const listings = resources.use(new HostListings());
   const endpoints = liveEndpoints("coordinators", config.coordinators);
   const trackers = resources.use(new TrackerClient(liveEndpoints("trackers", config.trackers), endpoints));
-  const flowEvents = openFlowEvents({ config, boot, listings, listed: floating.flows(listings), log }, resources);
-  const { observer } = flowEvents;
+  const flowSources = { listings, listed: floating.flows(listings), trackers };
+  const host = connectionHost(surroundings, () => tracking, resources);
+  const flowEvents = openFlowEvents({ ...flowSources, config, boot, host, log }, resources);
+  const { observer, connections } = flowEvents;
   const ipvsEntries = resources.use(new IpvsEntries(kernel, systemClock, log));
   const datagrams = resources.use(new DatagramFlows(kernel, observer, ipvsEntries));
   const unknownPackets = new UnknownPackets({
@@ -129,7 +132,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const edgeParts = { instance: config.name, kernel, onProven: report, fail: surroundings.fail };
   const edges: EdgeTasks = resources.use(new EdgeTasks({ ...edgeParts, clock: systemClock, log }));
   const listeners = resources.use(new Listeners());
-  const tracking = resources.use(trackingOf({ ...surroundings, ...sources, listeners }));
+  const tracking: Tracking = resources.use(trackingOf({ ...surroundings, ...sources, connections, listeners }));
   const pace = new Pace();
   const watching = serviceParts({ ...surroundings, ...sources, listeners }, report, resources);
   const agent: Agent = new Agent({
@@ -148,12 +151,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     ...watchDrains(surroundings, sources, report, resources),
     offlineHook: offlineHookOf(surroundings, report),
     hosting: surroundings.hosting,
-    linkProbes: new LinkProbes({
-      marks: kernel.marks,
-      socket: resources.use(new RawIpSocket()),
-      clock: systemClock,
-      log,
-    }),
+    linkProbes: linkProbesOf(surroundings, resources),
     sshTunnels,
     removals: new Removals({ clock: systemClock, log }),
     channels,
@@ -189,6 +187,10 @@ function clientHandlers({ agent, edges, pace, log }: Pick<Parts, "agent" | "pace
       pace.wake();
     },
   };
+}
+
+function linkProbesOf({ kernel: { marks }, log }: Surroundings, resources: AsyncDisposableStack): LinkProbes {
+ return new LinkProbes({ marks, socket: resources.use(new RawIpSocket()), clock: systemClock, log });
 }
 
 function openSshTunnels({ config, log }: Surroundings, resources: AsyncDisposableStack): SshTunnels | undefined {
@@ -332,7 +334,10 @@ function watchDrains(
     timeouts: { eachEntry: (own, visit) => eachEntry(own, visit, closed.signal), entryTimeouts },
     opened: (address) => observer.opened(address),
     mute: (link, sockets) => kernel.changeSets([muteSockets(link, sockets)]),
-    destroy: (socket) => listings.destroy(socket),
+    destroy: (socket) => {
+ observer.expectCut(socket);
+ return listings.destroy(socket);
+},
     silences: (own) => listTcpActivity(diag, own),
     translatedResets,
     resets,

@@ -7,6 +7,7 @@ import type { Agent } from "../../src/agent/agent.ts";
 import { removeSshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import { claimDirectoryIn } from "../../src/agent/claims/claim-file.ts";
 import { type AgentConfig, agentConfigSchema, agentStateFile } from "../../src/agent/config.ts";
+import { runFileIn } from "../../src/agent/connections/run-file.ts";
 import { flowEventMetrics } from "../../src/agent/flows/flow-events.ts";
 import { hostedPlaces, hostedPorts, planHosting } from "../../src/agent/hosting/config.ts";
 import { Hosting } from "../../src/agent/hosting/hosting.ts";
@@ -91,6 +92,7 @@ async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): P
   const files = [
     agentStateFile(config),
     receiptFileIn(config.stateDirectory),
+    runFileIn(config.stateDirectory),
     sysctlFile(config),
     wireguardFile(config),
     lowMarksFile(config),
@@ -176,7 +178,9 @@ async function serve(
   reasons = () => [...notReady(parts.agent, client), ...parts.agent.troubles, ...(hosting?.troubles() ?? troubles)];
   log.info({ privateAddresses: config.privateAddresses }, "agent started");
 
+  const connectionEvents = parts.flowEvents.connections.run(ended);
   const work = [
+    connectionEvents,
     take(parts, client, ended),
     parts.pace.run(parts.agent, ended),
     parts.unknownPackets.run(ended),
@@ -188,6 +192,7 @@ async function serve(
   await Promise.all(work).catch((error: unknown) => {
     if (!isAbort(error, ended)) throw error;
   });
+  await connectionEvents;
   if (failed.signal.aborted) throw failed.signal.reason;
   log.info("agent stops; its rules stay in the kernel and keep forwarding");
 }

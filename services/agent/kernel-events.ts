@@ -4,6 +4,7 @@ import { resendFirstPackets } from "../../src/agent/channels/first-packets.ts";
 import { answerProof } from "../../src/agent/channels/proof-echo.ts";
 import type { Listeners } from "../../src/agent/checks/listeners.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
+import type { ConnectionEvents } from "../../src/agent/connections/connection-events.ts";
 import type { DatagramFlows } from "../../src/agent/drain/datagram-flows.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import type { HostListings } from "../../src/agent/flows/host-listings.ts";
@@ -28,6 +29,7 @@ interface TrackingSources {
   readonly config: AgentConfig;
   readonly kernel: KernelState;
   readonly observer: FlowObserver;
+  readonly connections: Pick<ConnectionEvents, "miss">;
   readonly listings: HostListings;
   readonly listeners: Listeners;
   readonly log: Logger;
@@ -56,6 +58,7 @@ export function trackingOf(sources: TrackingSources): Tracking {
         gatherMs: (events) => readingPauseMs(config.events, kernel.isAtRest, events),
         receiveBufferBytes: eventBufferBytes,
       }),
+    onStop: () => sources.connections.miss("tracking-paused"),
     catchUp: (reason) => observer.publishAll(reason),
     enterOpen: (state) => listings.enterOpen(state),
     forgetOpen: () => listings.forgetOpen(),

@@ -25,6 +25,7 @@ import { driverSettings } from "../../src/coordinator/edges/config.ts";
 import { driverProgram } from "../../src/coordinator/edges/driver-program.ts";
 import { renewShare, stopShare } from "../../src/coordinator/election/election.ts";
 import { LeaseThread } from "../../src/coordinator/election/lease-thread.ts";
+import { LostConnections } from "../../src/coordinator/events/lost-connections.ts";
 import { Publishing } from "../../src/coordinator/events/publishing.ts";
 import { ClusterCalls } from "../../src/coordinator/requests/cluster-calls.ts";
 import { controlStatus } from "../../src/coordinator/requests/control-status.ts";
@@ -134,7 +135,9 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   await using _admin = config.admin && (await serveAdmin({ ...config.admin, ready, registry: metrics.registry }));
   log.info({ version, endpoint }, "started");
   const term = (): bigint | undefined => coordinator.leader?.term;
-  const published = publishing.run([new ClusterEvents({ membership, term, bus, clock, log })]);
+  const cluster = () => coordinator.leader?.cluster;
+  const lost = new LostConnections({ ...parts, cluster, silentMs: config.bounds.failoverLostMs });
+  const published = publishing.run([new ClusterEvents({ membership, term, bus, clock, log }), lost]);
   const places = [endpoint, ...config.listen, ...(config.authority?.names ?? [])];
   const following = [
     epochs.run(signal),

@@ -342,7 +342,7 @@ export class Agent {
       followSets.refill(state.addresses, state.links);
     }
     // Without the tracking rules, connection events were lost.
-    observer.onOverflow();
+    observer.onOverflow("tracking-paused");
     this.report();
   }
 

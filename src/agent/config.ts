@@ -60,6 +60,8 @@ const settings = z.strictObject({
        * Changes that are buffered while NATS is unreachable. Further changes are dropped and replaced by a snapshot.
        */
       waitingMax: z.int().min(1).max(10_000_000).default(defaultBufferedMax),
+      /** Connection events that wait for NATS. Further ones are dropped, and reported as a gap. */
+      connectionBufferBytes: z.int().min(65_536).max(1_073_741_824).default(67_108_864),
     })
     .prefault({})
     .refine(({ windowMinMs, windowMaxMs }) => windowMinMs <= windowMaxMs, {

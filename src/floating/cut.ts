@@ -4,10 +4,12 @@ import { isBalanced } from "../core/flow/observe.ts";
 import { type CutContext, type CutOutcome, cutTcp } from "../host/connections/cut.ts";
 import { floatingTable } from "../host/dataplane/floating/layout.ts";
 import { udpSet } from "../host/dataplane/floating/sets.ts";
+import { conntrackUsage, openConntrack, setConntrackMark } from "../host/kernel/conntrack/conntrack.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
 import { eachInSlices } from "../runtime/slices.ts";
-import { Census, type Connections } from "./census.ts";
+import { Census, type Connections, type UdpFlow } from "./census.ts";
+import { udpKey } from "./drain/flows.ts";
 import { disown } from "./ipvs/takeover.ts";
 import { udpElement } from "./tables.ts";
 
@@ -38,9 +40,26 @@ function disownBalanced(chosen: ReadonlyMap<IpAddress, Connections>): void {
 }
 
 async function endFlows(chosen: ReadonlyMap<IpAddress, Connections>, { signal }: CutContext): Promise<void> {
+  await announceCut(chosen, signal);
   using nftables = new Nftables();
   const apply = (commands: string): void => void TableWatch.own(() => nftables.apply(commands));
   await eachInSlices(transactions(chosen), apply, { sliceMs: 4, signal });
+}
+
+/** Updates the flows' tracking entries without changing them. The kernel's events tell a cluster's agent why they end. */
+async function announceCut(chosen: ReadonlyMap<IpAddress, Connections>, signal: AbortSignal): Promise<void> {
+  if (!conntrackUsage()?.count) return;
+  using conntrack = openConntrack();
+  const touch = (flow: UdpFlow): void => {
+    const { peer: source, peerPort: sourcePort, address: destination, port: destinationPort } = udpKey(flow);
+    setConntrackMark(
+      conntrack,
+      { protocol: "udp", original: { source, sourcePort, destination, destinationPort } },
+      0,
+      0,
+    );
+  };
+  for (const { udp } of chosen.values()) await eachInSlices(udp, touch, { sliceMs: 4, signal });
 }
 
 function* transactions(chosen: ReadonlyMap<IpAddress, Connections>): Generator<string> {

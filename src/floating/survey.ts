@@ -16,6 +16,8 @@ export interface PeerView {
   readonly channel?: string;
   /** Absent if packets reach the peer and come back. */
   readonly trouble?: Trouble;
+  /** Its kernel returns no test packet. */
+  readonly isSilent?: true;
 }
 
 const surveyed = ["asking", "answering", "full_size", "holding", "idle", "sample_4", "rests", "released"] as const;
@@ -47,10 +49,16 @@ export function surveyPeers(census: Census, addresses: readonly FloatingAddress[
           keepTroubleOf(entry, peer, sets, isResting))
         : path.error;
       const role = sets.holding?.has(address) ? "holder" : sets.idle?.has(address) ? "idle" : "busy";
-      views.get(address)?.push({ address: peer, role, ...channel, ...(trouble && { trouble }) });
+      views
+        .get(address)
+        ?.push({ address: peer, role, ...channel, ...silenceOf(address, sets), ...(trouble && { trouble }) });
     }
   }
   return views;
+}
+
+function silenceOf(address: IpAddress, { answering }: PeerSets): Pick<PeerView, "isSilent"> {
+  return answering?.has(address) === false ? { isSilent: true } : {};
 }
 
 function troubleOf(

@@ -21,6 +21,7 @@ export const folderOrder = [
   "src/core/placement",
   "src/core/api",
   "src/core/node",
+  "src/core/connections",
   "src/core/inventory",
   "src/core/remap",
   "src/core/evacuation",

@@ -9,6 +9,7 @@
 import { defaultUdpPolicy, staysWithOwner, type UdpPolicy } from "../../core/api/udp-policy.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
+import type { FlowEnd } from "../../core/flow/lifecycle.ts";
 import { type ConntrackRecord, observeConntrack, reversed, type Tuple } from "../../core/flow/observe.ts";
 import { isSelected } from "../../core/flow/port.ts";
 import { type AgentAddress, type AgentState, hasSwitched, type LinkId } from "../../core/node/state.ts";
@@ -108,7 +109,8 @@ export class DatagramFlows implements Disposable {
     // A listing of a set may miss an element, and a question may still get its answer. So a flow ends at the second count.
     const judge = ([id, flow]: [string, KnownFlow]): void => {
       if (sent.has(id)) return;
-      if (drain.missed.has(id) || isMoved(flow.key, policy)) this.#end(flow);
+      if (drain.missed.has(id) || isMoved(flow.key, policy))
+        this.#end(flow, isMoved(flow.key, policy) ? "cut" : "timed-out");
       else missed.add(id);
     };
     await eachInSlices(known, judge, this.#slices);
@@ -117,11 +119,11 @@ export class DatagramFlows implements Disposable {
     const end = (key: FlowKey): void => {
       this.#change(cutFlows(drain.link, [key]));
       this.#change(sentFlows("remove", drain.link, [key]));
-      this.#end(known.get(idOf(key)) ?? { key });
+      this.#end(known.get(idOf(key)) ?? { key }, "cut");
     };
     await eachInSlices(chosen, end, this.#slices);
     // Their tracking entries would count in a later drain.
-    if (address.cut) await eachInSlices(known.values(), (flow) => this.#end(flow), this.#slices);
+    if (address.cut) await eachInSlices(known.values(), (flow) => this.#end(flow, "cut"), this.#slices);
     return sent.size - chosen.length;
   }
 
@@ -138,7 +140,7 @@ export class DatagramFlows implements Disposable {
     const { source: peer, sourcePort: peerPort, destinationPort: port } = original;
     const key: FlowKey = { address: now.address, protocol: "udp", peer, peerPort, port };
     this.#drainOf(now, now.egress.link, state).socketPorts.add(port);
-    if (this.#observer.report(key, "closed")) this.#change(sentFlows("remove", now.egress.link, [key]));
+    if (this.#observer.report(key, "closed", "closed")) this.#change(sentFlows("remove", now.egress.link, [key]));
   }
 
   [Symbol.dispose](): void {
@@ -231,7 +233,7 @@ export class DatagramFlows implements Disposable {
     const ended = [...sent.values()].filter((key) => closed.has(key.port) && isOfSocket(known.get(idOf(key))?.record));
     const end = (key: FlowKey): void => {
       this.#change(sentFlows("remove", drain.link, [key]));
-      this.#end(known.get(idOf(key)) ?? { key });
+      this.#end(known.get(idOf(key)) ?? { key }, "closed");
       for (const flows of [sent, known]) flows.delete(idOf(key));
     };
     await eachInSlices(ended, end, this.#slices);
@@ -244,9 +246,9 @@ export class DatagramFlows implements Disposable {
     for (const port of added) served.add(port);
   }
 
-  #end({ key, record }: KnownFlow): void {
+  #end({ key, record }: KnownFlow, end: FlowEnd): void {
     if (record !== undefined) deleteConntrack(this.#changes, record);
-    this.#observer.report(key, "closed");
+    this.#observer.report(key, "closed", end);
   }
 
   /** Flows for which the set has no room end, unless this host sends in them after others have ended. */

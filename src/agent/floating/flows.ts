@@ -4,7 +4,16 @@
  */
 
 import type { IpAddress } from "../../core/flow/address.ts";
-import { createFlowScope, isTranslated, ListingObserver, type ObservedChange } from "../../core/flow/observe.ts";
+import { endOf } from "../../core/flow/lifecycle.ts";
+import {
+  type ConntrackRecord,
+  createFlowScope,
+  type FlowScope,
+  isTranslated,
+  ListingObserver,
+  type ObservedChange,
+  observeConntrack,
+} from "../../core/flow/observe.ts";
 import type { Census, UdpFlow } from "../../floating/census.ts";
 import { udpKey } from "../../floating/drain/flows.ts";
 import { recordOf } from "../../floating/ipvs/connections.ts";
@@ -38,17 +47,35 @@ export class FloatingFlows implements ListedFlows {
     return this.#floating().map(({ address }) => address);
   }
 
+  /** A TCP connection may begin and end between two listings. A UDP flow stays in its set for longer. */
+  observer(): ((record: ConntrackRecord) => ObservedChange | undefined) | undefined {
+    if (this.#floating().length === 0) return undefined;
+    const scope = this.#scope();
+    return (record) => {
+      if (record.protocol === "tcp") return observeConntrack(record, scope);
+      // A command is about to cut the flow. The next listing shows whether it has ended.
+      const cut = endOf(record) === "cut" ? observeConntrack(record, scope) : undefined;
+      return cut && { ...cut, state: "closed", forgotten: true };
+    };
+  }
+
+  #scope(): FlowScope {
+    return createFlowScope(new Map(this.addresses.map((address) => [address, { address, generation }])), []);
+  }
+
   async list(note: (flow: ObservedChange) => void): Promise<void> {
     const families = familiesOf(this.#floating());
     if (families.length === 0) return;
-    const owned = new Map(this.addresses.map((address) => [address, { address, generation }]));
-    const observer = new ListingObserver(createFlowScope(owned, []));
+    const observer = new ListingObserver(this.#scope());
     const take = (flow: ObservedChange | undefined): void => flow && note(flow);
+    // Outside a drain, these addresses have no set of UDP flows.
+    const planned = new Set(this.#floating().flatMap(({ address, keep }) => (keep === "planned" ? [address] : [])));
     const balanced = [...listBalanced(this.#census, this.addresses).values()].flat();
     await eachInSlices(balanced, (entry) => take(observer.connection(recordOf(entry))), slices);
     await this.#listings.walk(this.addresses.length === 1 ? this.addresses[0] : undefined, {
       connection(record) {
-        if (record.protocol === "tcp" && isTranslated(record)) take(observer.connection(record));
+        const counts = record.protocol === "tcp" ? isTranslated(record) : planned.has(record.original.destination);
+        if (counts) take(observer.connection(record));
       },
       socket: (socket) => take(observer.socket(socket)),
     });

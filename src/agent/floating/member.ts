@@ -40,6 +40,7 @@ export class FloatingMember {
   readonly #parts: MemberParts;
   readonly #moves = new Moves();
   #reports: readonly FloatingReport[] = [];
+  #views: ReadonlyMap<IpAddress, readonly PeerView[]> = new Map();
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   /** The agent's number of writes when the hints were last reset. */
   #writes = 0;
@@ -63,6 +64,7 @@ export class FloatingMember {
       holds: agent.roles.of(address) === "holder",
       connectionsLeft: agent.roles.left(address),
       peers,
+      ...this.#silenceAt(address),
     }));
     if (
       reports.length !== this.#reports.length ||
@@ -81,9 +83,15 @@ export class FloatingMember {
     }
   }
 
+  #silenceAt(address: IpAddress): Pick<FloatingReport, "silentPeers"> {
+    const silentPeers = this.#views.get(address)?.flatMap((peer) => (peer.isSilent ? [peer.address] : [])) ?? [];
+    return silentPeers.length === 0 ? {} : { silentPeers };
+  }
+
   #look(): void {
     const { agent, names, hints, survey } = this.#parts;
     const views = survey();
+    this.#views = views;
     this.#moves.keepOnly(views);
     for (const { address, holds } of this.#reports) {
       const holders = (views.get(address) ?? []).filter(({ role }) => role === "holder");
@@ -121,6 +129,7 @@ function isSame(report: FloatingReport, before: FloatingReport | undefined): boo
   return (
     report.address === before?.address &&
     report.peers === before.peers &&
+    report.silentPeers?.join() === before.silentPeers?.join() &&
     report.holds === before.holds &&
     report.connectionsLeft === before.connectionsLeft
   );

@@ -2,12 +2,15 @@
 import { Gauge, type Registry } from "prom-client";
 import { FlowPublisher } from "../../cluster/bus/flow-publisher.ts";
 import { connectBus, type NatsBus } from "../../cluster/bus/nats.ts";
+import type { TrackerClient } from "../../cluster/rpc/client/tracker-client.ts";
 import { Layouts } from "../../core/flow/layouts.ts";
 import { markLayout } from "../../host/dataplane/nft/mark.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { AgentConfig } from "../config.ts";
-import { registerCount } from "../counts.ts";
+import { ConnectionEvents, type ConnectionHost } from "../connections/connection-events.ts";
+import { RunFile } from "../connections/run-file.ts";
+import { registerCount, registerCounter } from "../counts.ts";
 import { visitSent } from "../follow/set-entries.ts";
 import { FlowObserver } from "./flow-observer.ts";
 import type { HostListings } from "./host-listings.ts";
@@ -17,6 +20,7 @@ export interface FlowEvents {
   readonly bus: Pick<NatsBus, "trouble" | "publish">;
   readonly observer: FlowObserver;
   readonly publisher: FlowPublisher;
+  readonly connections: ConnectionEvents;
 }
 
 export interface FlowEventsParts {
@@ -24,6 +28,8 @@ export interface FlowEventsParts {
   readonly boot: Uint8Array;
   readonly listings: HostListings;
   readonly listed: ListedFlows | undefined;
+  readonly trackers: TrackerClient;
+  readonly host: ConnectionHost;
   readonly log: Logger;
 }
 
@@ -34,6 +40,17 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
   );
   const { name: instance, shards } = config;
   const layouts = new Layouts(shards);
+  const connections: ConnectionEvents = new ConnectionEvents({
+    instance,
+    bus,
+    trackers: parts.trackers,
+    host: parts.host,
+    bufferBytes: config.events.connectionBufferBytes,
+    file: new RunFile(config.stateDirectory),
+    observer: () => observer,
+    clock: systemClock,
+    log,
+  });
   const publisher = resources.use(
     new FlowPublisher({
       bus,
@@ -41,6 +58,7 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
       shards,
       layouts,
       boot,
+      hold: () => connections.lastRun.hold,
       flush: config.events,
       bufferedMax: config.events.waitingMax,
       digestOf: (shard) => observer.digestOf(shard),
@@ -59,13 +77,14 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
     listed,
     visitSent,
     sink: publisher,
+    connections,
     clock: systemClock,
     log,
   });
-  return { bus, observer, publisher };
+  return { bus, observer, publisher, connections };
 }
 
-export function flowEventMetrics(registry: Registry, { observer, publisher }: FlowEvents): void {
+export function flowEventMetrics(registry: Registry, { observer, publisher, connections }: FlowEvents): void {
   const gauge = (name: string, help: string, read: () => number): void => {
     new Gauge({
       name: `baton_agent_${name}`,
@@ -77,6 +96,16 @@ export function flowEventMetrics(registry: Registry, { observer, publisher }: Fl
     });
   };
   const count = (name: string, help: string, read: () => number): void => registerCount(registry, name, help, read);
+  const { queue, sender } = connections;
+  registerCounter(registry, "connection_events", "Connection events that NATS has stored.", () => sender.stored);
+  registerCounter(
+    registry,
+    "connection_events_dropped",
+    "Connection events dropped at a full buffer.",
+    () => queue.counts.dropped,
+  );
+  registerCounter(registry, "connection_gaps", "Gaps reported in the connection events.", () => queue.counts.gaps);
+  gauge("connection_events_waiting", "Connection events that wait for NATS.", () => queue.waiting);
   count("flows_opened", "Connections opened since the agent started.", () => observer.openedEver);
   count(
     "flow_overflows",

@@ -6,64 +6,38 @@
  * sockets, and makes the table equal to them. Events are still applied while a listing runs.
  */
 
+import type { GapCause } from "../../core/api/connection-events.ts";
+import type { Connection } from "../../core/connections/connection-id.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Forward } from "../../core/flow/events.ts";
 import type { Flow, FlowKey, FlowState } from "../../core/flow/flow.ts";
 import { FlowTable } from "../../core/flow/flow-table.ts";
 import { type Digest, KeyDigest } from "../../core/flow/key-digest.ts";
 import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../core/flow/layout.ts";
-import type { Layouts } from "../../core/flow/layouts.ts";
+import { endOf, type FlowEnd } from "../../core/flow/lifecycle.ts";
 import {
   type ConntrackRecord,
   createFlowScope,
   type FlowScope,
+  isEndedConnection,
   ListingObserver,
   type ObservedChange,
   observeConntrack,
+  observeSocket,
+  type SocketSighting,
 } from "../../core/flow/observe.ts";
 import type { Reconciliation } from "../../core/flow/reconciliation.ts";
-import type { FlowChange } from "../../core/flow/sequencer.ts";
-import type { AgentState, BarrierRequest, ShardPosition } from "../../core/node/state.ts";
+import type { EventBatch } from "../../core/flow/superseded.ts";
+import type { AgentState, BarrierRequest } from "../../core/node/state.ts";
 import type { BarrierReport } from "../../core/node/status.ts";
 import { publicAddressOf } from "../../host/connections/served-address.ts";
-import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
-import type { Clock } from "../../runtime/clock.ts";
-import type { Logger } from "../../runtime/log.ts";
+import { abortable } from "../../runtime/abortable.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { forwardsByShard } from "../follow/forwards.ts";
-import { KeptDatagrams, type VisitSent } from "./kept-datagrams.ts";
+import { KeptDatagrams } from "./kept-datagrams.ts";
 import { ListingQueue } from "./listing-queue.ts";
-import type { ListedFlows, Listings } from "./listings.ts";
+import type { ObserverParts } from "./observer-parts.ts";
 import { Relistings } from "./relistings.ts";
-
-/** Publishes flows. An iterable of flows is read while it is sent, and changes may be published meanwhile. */
-export interface FlowSink {
-  change(change: FlowChange): unknown;
-  /** Once this resolves, changes of the address go to the shards of this layout. */
-  adopt(address: IpAddress, layout: Layout): Promise<void>;
-  snapshot(address: IpAddress, flows: Iterable<Flow>): Promise<readonly ShardPosition[]>;
-  snapshotShard(shard: number, flows: Iterable<Flow>): Promise<readonly ShardPosition[]>;
-  barrier(id: string, address: IpAddress): Promise<readonly ShardPosition[]>;
-  forwards(shard: number, forwards: readonly Forward[]): void;
-  /** Regularly publishes to these shards, so that their positions advance and their content is compared. */
-  speakFor(shards: ReadonlySet<number>): void;
-}
-
-export interface ObserverParts {
-  readonly instance: string;
-  readonly shards: number;
-  /** Marks by which connections are recognised that this instance has opened since an address moved away. */
-  readonly marks?: MarkLayout | undefined;
-  /** Bucket layouts, updated from this instance's states and shared with the sink. */
-  readonly layouts: Layouts;
-  readonly listings: Pick<Listings, "walk">;
-  /** {@link FlowObserver.refreshListed} publishes their changes. */
-  readonly listed?: ListedFlows | undefined;
-  readonly visitSent?: VisitSent;
-  readonly sink: FlowSink;
-  readonly clock: Clock;
-  readonly log: Logger;
-}
 
 /** Longest work on many flows before other tasks of the event loop run. */
 const sliceMs = 4;
@@ -94,6 +68,7 @@ export class FlowObserver {
   readonly #moving = new Map<IpAddress, Layout>();
   #follows: Pick<AgentState, "addresses"> = { addresses: [] };
   #drained: ReadonlySet<IpAddress> = new Set();
+  readonly #firstState = Promise.withResolvers<void>();
   #watching = false;
   #overflows = 0;
   #openedEver = 0;
@@ -101,7 +76,7 @@ export class FlowObserver {
 
   constructor(parts: ObserverParts) {
     this.#parts = parts;
-    this.#table = new FlowTable(parts.instance);
+    this.#table = new FlowTable(parts.instance, undefined, parts.connections?.log);
     this.#kept = new KeptDatagrams(parts.visitSent);
     this.#outdated = new Set(Array.from({ length: parts.shards }, (_, shard) => shard));
   }
@@ -114,6 +89,8 @@ export class FlowObserver {
     );
     this.#flowScope = createFlowScope(owned, state.fabric, [{ address: state.probeSource, length: 32 }]);
     this.#watching = true;
+    this.#firstState.resolve();
+    this.#parts.connections?.watch(state);
     this.#drained = new Set(state.addresses.flatMap(({ address, watchDrain }) => (watchDrain ? [address] : [])));
     for (const address of this.#kept.watch(state)) this.#relistings.certain(address, this.#parts.clock.monotonicMs());
     for (const { address, layout = oneBucket } of state.addresses) this.#takeLayout(address, layout);
@@ -131,7 +108,9 @@ export class FlowObserver {
       if (outdated.length < this.#shardsOf(address).length)
         this.#background(address, this.#publishAddress(own, address));
     }
-    for (const { address } of before.values()) if (this.#privateOf(address) === undefined) this.#forget(address);
+    for (const [own, { address }] of before)
+      if (this.#privateOf(address) === undefined)
+        this.#forget(address, state.discards?.includes(own) ? "cut" : "unknown");
     this.#follows = state;
     this.#publishForwards();
   }
@@ -178,18 +157,64 @@ export class FlowObserver {
     return sum;
   }
 
+  /** Mapped and floating ones. */
+  get addresses(): readonly IpAddress[] {
+    return [...[...this.#flowScope.owned.values()].map(({ address }) => address), ...this.#listedAddresses()];
+  }
+
+  untilWatching(signal: AbortSignal): Promise<void> {
+    return abortable(this.#firstState.promise, signal);
+  }
+
+  /** Makes the table equal to the kernel's connections. Rejects if a listing fails. */
+  async listAll(): Promise<void> {
+    for (const [own, { address }] of this.#flowScope.owned) await this.#relist(own, address);
+    await this.refreshListed();
+  }
+
+  /** Gives a flow the opening time that it had in the agent's last run. Returns false if that connection has ended. */
+  resume({ key, openedAtMs }: Connection): boolean {
+    const flow = this.#table.resume(key, openedAtMs);
+    if (flow !== undefined) this.#parts.sink.change(flow);
+    return flow !== undefined;
+  }
+
+  /** For a connection without a tracking entry, whose end only a listing shows. */
+  expectCut(socket: SocketSighting): void {
+    const key = observeSocket(socket, this.#flowScope)?.key;
+    if (key !== undefined) this.#table.expectEnd(key, "cut");
+  }
+
+  forgetReported(): void {
+    this.#table.forgetReported();
+  }
+
   /** `brief`: ends of connections whose beginning is not among the records. */
-  onConnections(records: Iterable<ConntrackRecord>, brief?: ReadonlySet<ConntrackRecord>): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+  onConnections(records: Iterable<ConntrackRecord>, brief?: EventBatch["brief"]): void {
+    const { clock, connections, listed } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    const observeListed = this.#watching && connections?.log.mode !== "off" ? listed?.observer?.() : undefined;
     for (const record of records) {
-      const change = observeConntrack(record, this.#flowScope);
-      if (change === undefined || (change.state === "closed" && this.#kept.has(change.key))) continue;
-      if (change.unproven === true) this.#relistings.doubt(change.key, nowMs);
-      else if (change.forgotten) this.#relistings.certain(change.key.address, nowMs);
+      if (record.counters !== undefined && isEndedConnection(record)) connections?.onRemoved(record);
       else {
-        this.#relistings.settle(change.key);
-        this.#apply(change, brief?.has(record));
+        const change = observeConntrack(record, this.#flowScope) ?? observeListed?.(record);
+        if (change !== undefined) this.#onChange(change, record, brief?.get(record), nowMs);
       }
+    }
+  }
+
+  #onChange(change: ObservedChange, record: ConntrackRecord, first: ConntrackRecord | undefined, nowMs: number): void {
+    const { key } = change;
+    if (change.state === "closed" && this.#kept.has(key)) return;
+    if (change.unproven === true) this.#relistings.doubt(key, nowMs);
+    else if (change.forgotten) {
+      this.#table.expectEnd(key, endOf(record));
+      this.#relistings.certain(key.address, nowMs);
+    } else {
+      this.#relistings.settle(key);
+      // If the table has a flow with the ends of a brief connection, it is an earlier one.
+      this.#apply(change, first === undefined ? record : undefined, first !== undefined);
+      if (first !== undefined) this.#parts.connections?.log.brief(key, first, record);
     }
   }
 
@@ -198,7 +223,8 @@ export class FlowObserver {
   }
 
   /** Takes the state of a kept UDP flow, which no event of the kernel reports. Returns whether that is news. */
-  report(key: FlowKey, state: FlowState): boolean {
+  report(key: FlowKey, state: FlowState, end?: FlowEnd): boolean {
+    if (end !== undefined) this.#table.expectEnd(key, end);
     const [change, before] = [this.#changeOf(key, state), this.#table.size];
     if (change !== undefined) this.#apply(change);
     return this.#table.size !== before;
@@ -211,7 +237,8 @@ export class FlowObserver {
   }
 
   /** Called when connection events were lost: lists all connections and publishes them in full. */
-  onOverflow(): void {
+  onOverflow(cause: GapCause = "kernel-overflow"): void {
+    this.#parts.connections?.miss(cause);
     this.#overflows++;
     this.publishAll("connection events were lost");
   }
@@ -230,8 +257,10 @@ export class FlowObserver {
       const removed = this.#lastListed.filter(
         (address) => !listed.includes(address) && this.#privateOf(address) === undefined,
       );
+      const endOfMissing = ({ protocol, address }: FlowKey): FlowEnd =>
+        protocol === "udp" && listed.includes(address) ? "timed-out" : "unknown";
       const each = new Map(
-        [...listed, ...removed].map((address) => [address, open.use(this.#table.reconcile(address))]),
+        [...listed, ...removed].map((address) => [address, open.use(this.#table.reconcile(address, endOfMissing))]),
       );
       await this.#parts.listed?.list((flow) => each.get(flow.key.address)?.note(flow));
       for (const [address, reconciliation] of each) await this.#finish(address, reconciliation);
@@ -337,12 +366,12 @@ export class FlowObserver {
     }
   }
 
-  #apply(change: ObservedChange, isBrief = false): void {
+  #apply(change: ObservedChange, record?: ConntrackRecord, isBrief = false): void {
     const { key, state, generation } = change;
     const { address } = key;
-    const [before, nowMs] = [this.#table.countOf(address), this.#parts.clock.nowMs()];
-    const applied = this.#table.apply(change, nowMs);
-    if (applied.kind === "full") this.#parts.log.error({ address }, "the flow table is full: a flow is not tracked");
+    const [before, nowMs] = [this.#table.countOf(address), record?.atMs ?? this.#parts.clock.nowMs()];
+    const applied = this.#table.apply(change, nowMs, record);
+    if (applied.kind === "full") this.#onFull(address, 1);
     if (applied.kind !== "event" && !isBrief) return;
     const flow = applied.kind === "event" ? applied.flow : { key, state, generation, openedAtMs: nowMs };
     const opens = applied.kind !== "event" || this.#table.countOf(address) > before;
@@ -363,16 +392,16 @@ export class FlowObserver {
   }
 
   /** Ends the flows of an address that this instance no longer has. */
-  #forget(address: IpAddress): void {
+  #forget(address: IpAddress, end: FlowEnd): void {
     const work = this.#turns.take(address, async () => {
-      if (this.#privateOf(address) === undefined) await this.#list(undefined, address);
+      if (this.#privateOf(address) === undefined) await this.#list(undefined, address, end);
     });
     this.#background(address, work);
   }
 
   /** Without a private address, all flows of the address end. */
-  async #list(own: IpAddress | undefined, address: IpAddress): Promise<void> {
-    using reconciliation = this.#table.reconcile(address);
+  async #list(own: IpAddress | undefined, address: IpAddress, end?: FlowEnd): Promise<void> {
+    using reconciliation = this.#table.reconcile(address, () => end);
     const observer = new ListingObserver(this.#flowScope);
     const note = (change: ObservedChange | undefined) => change && reconciliation.note(change);
     if (own !== undefined)
@@ -385,14 +414,21 @@ export class FlowObserver {
   }
 
   async #finish(address: IpAddress, reconciliation: Reconciliation): Promise<void> {
-    const { clock, sink, log } = this.#parts;
+    const { clock, sink, connections } = this.#parts;
+    // An event that is older than the listing would otherwise open a connection a second time.
+    if (connections !== undefined) await connections.readEvents();
     let refused = 0;
     const take = (applied: ReturnType<FlowTable["apply"]>) => {
       if (applied.kind === "event") sink.change(applied.flow);
       else if (applied.kind === "full") refused++;
     };
     await eachInSlices(reconciliation.finish(clock.nowMs()), take, { sliceMs, itemsPerLook: flowsPerLook });
-    if (refused > 0) log.error({ address, refused }, "the flow table is full: flows are not tracked");
+    if (refused > 0) this.#onFull(address, refused);
+  }
+
+  #onFull(address: IpAddress, refused: number): void {
+    this.#parts.connections?.log.refused({ address });
+    this.#parts.log.error({ address, refused }, "the flow table is full: flows are not tracked");
   }
 
   #privateOf(address: IpAddress): IpAddress | undefined {
@@ -405,8 +441,7 @@ export class FlowObserver {
   }
 
   #ownShards(): ReadonlySet<number> {
-    const mapped = [...this.#flowScope.owned.values()].map(({ address }) => address);
-    return new Set([...mapped, ...this.#listedAddresses()].flatMap((address) => this.#shardsOf(address)));
+    return new Set(this.addresses.flatMap((address) => this.#shardsOf(address)));
   }
 
   /** If an address is mapped to this instance too, its flows are those of the mapping. */

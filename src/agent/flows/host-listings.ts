@@ -3,6 +3,7 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import { type ConntrackRecord, createFlowScope, isEndedConnection } from "../../core/flow/observe.ts";
 import { entryOfSocket } from "../../core/flow/socket-entries.ts";
 import type { AgentState } from "../../core/node/state.ts";
+import { SocketResets } from "../../host/connections/socket-reset.ts";
 import {
   conntrackUsage,
   createConntrack,
@@ -12,12 +13,7 @@ import {
   openConntrack,
 } from "../../host/kernel/conntrack/conntrack.ts";
 import { KernelListing } from "../../host/kernel/conntrack/listing.ts";
-import {
-  destroyTcpSocket,
-  listTcpListeners,
-  listTcpSockets,
-  openSockDiag,
-} from "../../host/kernel/sockets/sock-diag.ts";
+import { listTcpListeners, listTcpSockets, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { Listings, ListingVisitor } from "./listings.ts";
 
@@ -25,6 +21,7 @@ export class HostListings implements Listings, Disposable {
   readonly #resources = new DisposableStack();
   readonly #conntrack = this.#resources.use(openConntrack());
   readonly #sockets = this.#resources.use(openSockDiag());
+  readonly #resets = this.#resources.use(new SocketResets(this.#sockets));
   readonly #listing = this.#resources.use(new KernelListing());
 
   walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
@@ -93,7 +90,7 @@ export class HostListings implements Listings, Disposable {
 
   /** Resets a connection. False if it no longer existed. @throws Error if the kernel does not support it */
   destroy(socket: TcpSocket): boolean {
-    const outcome = destroyTcpSocket(this.#sockets, socket);
+    const outcome = this.#resets.reset(socket);
     if (outcome === "unsupported")
       throw new Error("this kernel can't reset connections: it was built without CONFIG_INET_DIAG_DESTROY");
     return outcome === "destroyed";

@@ -18,9 +18,11 @@ export interface Listings {
   walk(local: IpAddress, visitor: ListingVisitor): Promise<void>;
 }
 
-/** Addresses whose flows no kernel event reports, so that only listings find them. */
+/** Addresses whose flows are listed regularly, because kernel events may not report them. */
 export interface ListedFlows {
   readonly addresses: readonly IpAddress[];
+  /** Returns what an event says about a flow of these addresses. Undefined if there are none. */
+  observer?(): ((record: ConntrackRecord) => ObservedChange | undefined) | undefined;
   /** Lists the flows of all these addresses, in slices between which other tasks run. */
   list(note: (flow: ObservedChange) => void): Promise<void>;
 }

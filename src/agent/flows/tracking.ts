@@ -14,6 +14,10 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { HostTracking } from "../kernel/host-tracking.ts";
 
+interface Subscription extends Disposable {
+  readQueued?(): Promise<boolean>;
+}
+
 export interface TrackingParts {
   readonly kind: TrackingKind;
   readonly ports: readonly Port[];
@@ -22,7 +26,9 @@ export interface TrackingParts {
   /** Writes the rules and sysctls that follow from `host`. */
   retrack(): void;
   /** `onEvents` is called after each batch. */
-  subscribe(onEvents: () => void): Disposable;
+  subscribe(onEvents: () => void): Subscription;
+  /** Called when the agent stops taking events. */
+  onStop?(): void;
   /** Publishes snapshots, because events were missed. */
   catchUp(reason: string): void;
   /** Adds entries for the TCP connections that are older than tracking, so that events report their end. */
@@ -45,7 +51,7 @@ const usageCheckMs = 40;
 export class Tracking implements Disposable {
   readonly #parts: TrackingParts;
   #state: AgentState | undefined;
-  #subscription: Disposable | undefined;
+  #subscription: Subscription | undefined;
   /** From this time on, the kernel knows the UDP flows of all ports. */
   #watchedFromMs: number;
   #pause: { readonly untilMs: number; readonly trouble: string } | undefined;
@@ -67,6 +73,11 @@ export class Tracking implements Disposable {
   /** Whether the agent takes connection events. */
   get isOn(): boolean {
     return this.#subscription !== undefined;
+  }
+
+  /** Reads the events that the kernel has queued. Returns whether the agent then has all of them. */
+  async readEvents(): Promise<boolean> {
+    return (await this.#subscription?.readQueued?.()) ?? false;
   }
 
   /** How often tracking was paused. */
@@ -191,6 +202,7 @@ export class Tracking implements Disposable {
   #stop(): void {
     const { host, log } = this.#parts;
     this.#lacksEntries = true;
+    this.#parts.onStop?.();
     this.#subscription?.[Symbol.dispose]();
     this.#subscription = undefined;
     this.#watchedFromMs = Number.POSITIVE_INFINITY;

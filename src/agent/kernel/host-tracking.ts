@@ -1,5 +1,6 @@
 /** The facts from which the agent's part in connection tracking follows. tracking-plan.ts decides. */
 
+import type { IpAddress } from "../../core/flow/address.ts";
 import type { Port } from "../../core/flow/port.ts";
 import { type AgentState, isAtRest } from "../../core/node/state.ts";
 import type { AgentHost } from "../../host/dataplane/agent/rule-scope.ts";
@@ -7,6 +8,9 @@ import { planTracking, type TrackingKind, type TrackingPlan } from "../../host/d
 import { conntrackUsage, loadConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { readForeignTracking } from "../../host/kernel/nftables/tracking-rules.ts";
+import { readSysctl, type Sysctl } from "../../host/kernel/sysctl.ts";
+
+const timestamps: Sysctl = { path: "net/netfilter/nf_conntrack_timestamp", value: "1" };
 
 export interface TrackingOptions {
   readonly trackExternalOnly: boolean;
@@ -26,12 +30,16 @@ export class HostTracking {
   isCrowded = false;
   /** A failover needs the trackers to know the connections of a host that has died. */
   isGuarded = false;
+  /** Set while connection events are on. */
+  connectionEvents: { readonly floating: readonly IpAddress[] } | undefined;
+  readonly #hasTimestamps: boolean;
 
   constructor(options: TrackingOptions, netfilter: NetlinkSocket) {
     this.#options = options;
     this.#netfilter = netfilter;
     this.#isShared = !options.trackExternalOnly;
     loadConntrack(netfilter);
+    this.#hasTimestamps = readSysctl(timestamps.path) !== undefined;
     this.reread();
   }
 
@@ -52,7 +60,7 @@ export class HostTracking {
 
   plan(state: AgentState | undefined): TrackingPlan {
     const { tracking = "always", trackedPorts = [] } = this.#options;
-    return planTracking({
+    const plan = planTracking({
       isMoving: state !== undefined && !isAtRest(state),
       isContinuous: tracking === "always" || this.isGuarded,
       isShared: this.#isShared,
@@ -61,11 +69,14 @@ export class HostTracking {
       ports: trackedPorts,
       entriesMax: this.#entriesMax,
     });
+    const isTimed = this.#hasTimestamps && this.connectionEvents !== undefined && plan.trackedAtRest === undefined;
+    return isTimed ? { ...plan, sysctls: [...plan.sysctls, timestamps] } : plan;
   }
 
   /** What the rules depend on. */
-  of(state: AgentState): Pick<AgentHost, "trackExternalOnly" | "trackedAtRest" | "othersUntrack"> {
+  of(state: AgentState): Pick<AgentHost, "trackExternalOnly" | "trackedAtRest" | "othersUntrack" | "trackedInFabric"> {
     const { trackedAtRest } = this.plan(state);
-    return { trackExternalOnly: !this.#isShared, trackedAtRest, othersUntrack: this.#othersUntrack };
+    const trackedInFabric = this.connectionEvents?.floating;
+    return { trackExternalOnly: !this.#isShared, trackedAtRest, trackedInFabric, othersUntrack: this.#othersUntrack };
   }
 }

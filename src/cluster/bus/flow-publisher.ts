@@ -24,6 +24,7 @@ import {
   type Ticket,
 } from "../../core/flow/sequencer.ts";
 import type { ShardPosition } from "../../core/node/state.ts";
+import { abortable } from "../../runtime/abortable.ts";
 import { retry } from "../../runtime/retry.ts";
 import { encodeFlowEventBatch } from "../rpc/codec/flow-event-codec.ts";
 import { type Bus, BusError } from "./bus.ts";
@@ -39,6 +40,8 @@ export interface FlowPublisherOptions {
   readonly boot: Uint8Array;
   readonly flush?: FlushLimits;
   readonly bufferedMax?: number;
+  /** No message is sent before this promise resolves. */
+  readonly hold?: () => Promise<void> | undefined;
   /** Returns the digest of all flows of the shard, including the last change passed to this publisher. */
   readonly digestOf?: (shard: number) => Digest;
   readonly tickMs?: number;
@@ -311,6 +314,8 @@ export class FlowPublisher implements AsyncDisposable {
 
   async #store({ batch }: Taken): Promise<bigint> {
     const { signal } = this.#closed;
+    const hold = this.#options.hold?.();
+    if (hold !== undefined) await abortable(hold, signal);
     const data = encodeFlowEventBatch(batch);
     const messageId = `${batch.instance} ${this.#boot} ${batch.shard} ${batch.sequence}`;
     return await retry(() => this.#options.bus.publish(flowSubject(batch.shard), data, { messageId, signal }), {

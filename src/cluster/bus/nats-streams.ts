@@ -56,15 +56,24 @@ export async function readRange(connection: NatsConnection, stream: string): Pro
   return { first: state.messages === 0 ? last + 1n : BigInt(state.first_seq), last, identity: String(created) };
 }
 
+/** With `next_by_subj`: the first message of that subject from the sequence on. */
+export type MessageQuery = MsgRequest | { readonly seq: number; readonly next_by_subj: string };
+
+export interface StoredMessage extends BusMessage {
+  /** By the server's clock. */
+  readonly storedAtMs: number;
+}
+
 export async function readMessage(
   connection: NatsConnection,
   stream: string,
-  which: MsgRequest,
-): Promise<BusMessage | undefined> {
+  which: MessageQuery,
+): Promise<StoredMessage | undefined> {
   const manager = await managerOf(connection);
   try {
     const found = await manager.streams.getMessage(stream, which);
-    return { subject: found.subject, sequence: BigInt(found.seq), data: found.data, pending: 0 };
+    const { subject, data, seq, time } = found;
+    return { subject, sequence: BigInt(seq), data, pending: 0, storedAtMs: time.getTime() };
   } catch (error) {
     if (apiCode(error) === apiCodes.messageNotFound) return undefined;
     throw error;

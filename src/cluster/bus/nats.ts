@@ -1,5 +1,5 @@
 /** The bus on NATS and JetStream. Connects in the background, retries without limit, and drains on disposal. */
-import { type ConnectionOptions, Events, type MsgRequest, type NatsConnection, type Subscription } from "nats";
+import { type ConnectionOptions, Events, type NatsConnection, type Subscription } from "nats";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { FlowProof } from "../authority/flow-proof.ts";
@@ -25,9 +25,11 @@ import {
   createStream,
   deleteStream,
   isStreamListed,
+  type MessageQuery,
   readMessage,
   readRange,
   requestTimeoutMs,
+  type StoredMessage,
 } from "./nats-streams.ts";
 import { ServerPool } from "./server-pool.ts";
 import { StreamGuard, type StreamSighting } from "./stream-guard.ts";
@@ -163,14 +165,14 @@ export class NatsBus implements Bus {
   }
 
   async lastSequence(stream: string, subject: string, signal: AbortSignal): Promise<bigint> {
-    return (await this.#message(stream, { last_by_subj: subject }, signal))?.sequence ?? 0n;
+    return (await this.storedMessage(stream, { last_by_subj: subject }, signal))?.sequence ?? 0n;
   }
 
   async messageAt(stream: string, sequence: bigint, signal: AbortSignal): Promise<BusMessage | undefined> {
-    return await this.#message(stream, { seq: Number(sequence) }, signal);
+    return await this.storedMessage(stream, { seq: Number(sequence) }, signal);
   }
 
-  async #message(stream: string, which: MsgRequest, signal: AbortSignal): Promise<BusMessage | undefined> {
+  async storedMessage(stream: string, which: MessageQuery, signal: AbortSignal): Promise<StoredMessage | undefined> {
     return await this.#ask(`read a message of the stream ${stream}`, signal, (to) => readMessage(to, stream, which));
   }
 

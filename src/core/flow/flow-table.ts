@@ -11,7 +11,8 @@
 import { type IpAddress, parseIpAddress } from "./address.ts";
 import type { Flow, FlowKey, FlowState, LiveFlowState, Protocol } from "./flow.ts";
 import { KeyDigest, SlotDigests } from "./key-digest.ts";
-import type { ObservedChange } from "./observe.ts";
+import { endOf, type FlowEnd, type LifecycleListener, provesConnection } from "./lifecycle.ts";
+import type { ConntrackRecord, ObservedChange } from "./observe.ts";
 import { PartedMap } from "./parted-map.ts";
 import type { Applied } from "./reconciliation.ts";
 import { Reconciliation } from "./reconciliation.ts";
@@ -23,6 +24,8 @@ interface Entry {
   state: LiveFlowState;
   openedAtMs: number;
   generation: bigint;
+  /** Set while the listener knows the connection: how it has ended if no event of the kernel tells. */
+  end: FlowEnd | undefined;
 }
 
 interface FlowsOfAddress {
@@ -36,11 +39,13 @@ const full: Applied = { kind: "full" };
 export class FlowTable {
   readonly #owner: string;
   readonly #capacity: number;
+  readonly #listener: LifecycleListener | undefined;
   readonly #addresses = new Map<IpAddress, FlowsOfAddress>();
   readonly #reconciling = new Map<IpAddress, Reconciliation>();
   #size = 0;
 
-  constructor(owner: string, capacity: number = maxFlows) {
+  constructor(owner: string, capacity: number = maxFlows, listener?: LifecycleListener) {
+    this.#listener = listener;
     this.#owner = owner;
     this.#capacity = capacity;
   }
@@ -64,21 +69,70 @@ export class FlowTable {
     return this.#addresses.get(address)?.digests.sum(isWanted) ?? new KeyDigest();
   }
 
-  apply(change: ObservedChange, nowMs: number): Applied {
-    const { address } = change.key;
-    const id = idOf(change.key);
-    if (this.#reconciling.size > 0) this.#reconciling.get(address)?.changed(id);
-    const entry = this.#addresses.get(address)?.entries.get(id);
-    if (change.state === "closed") return entry === undefined ? unchanged : this.#close(change.key, id, entry);
-    if (entry === undefined) return this.#open(change.key, id, change.state, change.generation, nowMs);
-    if (entry.state === change.state) return unchanged;
-    // A new handshake on the tuple of an established or closing flow is a new connection.
-    if (change.state === "half-open") {
-      entry.openedAtMs = nowMs;
-      entry.generation = change.generation;
+  /** `record`: the kernel's event that has shown the change. */
+  apply(change: ObservedChange, nowMs: number, record?: ConntrackRecord): Applied {
+    return this.#apply(change, nowMs, record, false);
+  }
+
+  /** Notes the cause for the case that the flow ends without an event of the kernel. */
+  expectEnd(key: FlowKey, end: FlowEnd): void {
+    const entry = this.#entryOf(key);
+    if (entry?.end !== undefined) entry.end = end;
+  }
+
+  /** Takes a flow for a connection that the listener knows from an earlier run. Undefined if it can't be that one. */
+  resume(key: FlowKey, openedAtMs: number): Flow | undefined {
+    const entry = this.#entryOf(key);
+    if (entry === undefined || entry.end !== undefined || entry.state === "half-open") return undefined;
+    entry.openedAtMs = openedAtMs;
+    entry.end = "unknown";
+    return this.#flow(key, entry, entry.state);
+  }
+
+  /** The next listing then reports all connections to the listener again. */
+  forgetReported(): void {
+    for (const { entries } of this.#addresses.values()) for (const [, entry] of entries) entry.end = undefined;
+  }
+
+  #entryOf(key: FlowKey): Entry | undefined {
+    return this.#addresses.get(key.address)?.entries.get(idOf(key));
+  }
+
+  #apply(change: ObservedChange, nowMs: number, record: ConntrackRecord | undefined, isListed: boolean): Applied {
+    const { key, state, generation } = change;
+    const id = idOf(key);
+    if (this.#reconciling.size > 0) this.#reconciling.get(key.address)?.changed(id);
+    const entry = this.#addresses.get(key.address)?.entries.get(id);
+    if (entry === undefined) {
+      if (state === "closed") return unchanged;
+      return this.#open(key, id, { state, openedAtMs: this.#time(key, nowMs), generation, end: undefined }, record);
     }
-    entry.state = change.state;
-    return { kind: "event", flow: this.#flow(change.key, entry, change.state) };
+    this.#report(key, entry, entry.state, state, record);
+    if (state === "closed") return this.#close(key, id, entry);
+    if (entry.state === state) return unchanged;
+    // A new handshake on the tuple of an established or closing flow is a new connection. But a listing also shows a
+    // handshake while the server has not accepted a connection.
+    if (state === "half-open" && !(isListed && entry.end !== undefined)) {
+      this.#report(key, entry, entry.state, "closed", undefined);
+      entry.openedAtMs = this.#time(key, nowMs);
+      entry.generation = generation;
+    }
+    entry.state = state;
+    return { kind: "event", flow: this.#flow(key, entry, state) };
+  }
+
+  #time(key: FlowKey, nowMs: number): number {
+    return this.#listener?.openingTime(key, nowMs) ?? nowMs;
+  }
+
+  #report(key: FlowKey, entry: Entry, from: LiveFlowState | undefined, to: FlowState, record?: ConntrackRecord): void {
+    if (entry.end === undefined && provesConnection(from, to, record)) {
+      const isFound = from !== "half-open" && (from !== undefined || record?.protocol !== "udp");
+      if (this.#listener?.opened(key, entry.openedAtMs, isFound)) entry.end = "unknown";
+    }
+    if (entry.end === undefined || to !== "closed") return;
+    this.#listener?.closed(key, entry.openedAtMs, record === undefined ? entry.end : endOf(record), record);
+    entry.end = undefined;
   }
 
   /**
@@ -94,13 +148,19 @@ export class FlowTable {
    * the reconciliation is disposed of, changes can still be applied. They take precedence over the listing, because
    * they may be newer. Events from before the listing that arrive late do no harm, because they end in the state that
    * the listing shows. Each address has one reconciliation at a time; a second one replaces the first.
+   * @param endOfMissing how a flow has ended that the listing lacks, if the caller knows that
    */
-  reconcile(address: IpAddress): Reconciliation {
+  reconcile(address: IpAddress, endOfMissing?: (key: FlowKey) => FlowEnd | undefined): Reconciliation {
     const reconciliation = new Reconciliation(address, {
       idOf,
       ids: () => this.#addresses.get(address)?.entries.keys() ?? [],
-      close: (id, nowMs) => this.apply(closing(keyOf(address, id)), nowMs),
-      apply: (change, nowMs) => this.apply(change, nowMs),
+      close: (id, nowMs) => {
+        const key = keyOf(address, id);
+        const entry = this.#addresses.get(address)?.entries.get(id);
+        if (entry?.end === "unknown") entry.end = endOfMissing?.(key) ?? entry.end;
+        return this.apply(closing(key), nowMs);
+      },
+      apply: (change, nowMs) => this.#apply(change, nowMs, undefined, true),
       finished: () => {
         if (this.#reconciling.get(address) === reconciliation) this.#reconciling.delete(address);
       },
@@ -114,9 +174,8 @@ export class FlowTable {
       yield this.#flow(keyOf(address, id), entry, entry.state);
   }
 
-  #open(key: FlowKey, id: string, state: LiveFlowState, generation: bigint, nowMs: number): Applied {
+  #open(key: FlowKey, id: string, entry: Entry, record: ConntrackRecord | undefined): Applied {
     if (this.#size >= this.#capacity) return full;
-    const entry = { state, openedAtMs: nowMs, generation };
     let flows = this.#addresses.get(key.address);
     if (flows === undefined) {
       flows = { entries: new PartedMap(), digests: new SlotDigests() };
@@ -125,7 +184,8 @@ export class FlowTable {
     flows.entries.set(id, entry);
     flows.digests.add(key);
     this.#size++;
-    return { kind: "event", flow: this.#flow(key, entry, state) };
+    this.#report(key, entry, undefined, entry.state, record);
+    return { kind: "event", flow: this.#flow(key, entry, entry.state) };
   }
 
   #close(key: FlowKey, id: string, entry: Entry): Applied {

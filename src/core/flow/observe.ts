@@ -52,7 +52,17 @@ export interface ConntrackRecord {
   readonly timeoutSeconds?: number | undefined;
   /** The direction whose TCP data the other end has not acknowledged yet; absent: none. */
   readonly unacknowledged?: "original" | "reply" | "both" | undefined;
+  /** Time of the event. Linux reports it from 6.14 on, if net.netfilter.nf_conntrack_timestamp is set. */
+  readonly atMs?: number | undefined;
+  /** A program has caused the event, and not a packet or a timeout. */
+  readonly isRequested?: boolean;
+  /** Present in listings and at the removal, if net.netfilter.nf_conntrack_acct is set. */
+  readonly counters?: EntryCounters | undefined;
 }
+
+export type EntryCounters = Readonly<
+  Record<"original" | "reply", { readonly packets: number; readonly bytes: number }>
+>;
 
 export type TcpSocketState =
   | "ESTABLISHED"

@@ -3,13 +3,13 @@ import { type ConntrackRecord, isEndedConnection } from "./observe.ts";
 
 export interface EventBatch {
   readonly records: readonly ConntrackRecord[];
-  /** Those records that end a connection whose beginning was left out. */
-  readonly brief: ReadonlySet<ConntrackRecord>;
+  /** Those records that end a connection whose beginning was left out, each with that beginning. */
+  readonly brief: ReadonlyMap<ConntrackRecord, ConntrackRecord>;
 }
 
 export function withoutSuperseded(records: Iterable<ConntrackRecord>): EventBatch {
   const kept: (ConntrackRecord | undefined)[] = [];
-  const brief = new Set<ConntrackRecord>();
+  const brief = new Map<ConntrackRecord, ConntrackRecord>();
   /** By the id of an entry: the place of its last event. */
   const places = new Map<number, number>();
   /** For each place: that of the entry's event before. */
@@ -21,8 +21,8 @@ export function withoutSuperseded(records: Iterable<ConntrackRecord>): EventBatc
     places.set(record.id, place);
     const first = before[place];
     if (first === undefined || !ends(record, kept[first])) continue;
+    brief.set(record, kept[first] as ConntrackRecord);
     kept[first] = undefined;
-    brief.add(record);
   }
   return { records: kept.filter((record) => record !== undefined), brief };
 }

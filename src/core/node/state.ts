@@ -129,6 +129,8 @@ export interface AgentAddress {
   readonly cuts?: readonly CutOrder[];
   /** The agent resets TCP connections that have carried no data for this time. */
   readonly closeIdleMs?: number;
+  /** Id of the remap that keeps this host's connections after the address has moved away. */
+  readonly keptBy?: string;
 }
 
 export interface Share {

@@ -167,6 +167,8 @@ export interface FloatingReport {
   readonly holds: boolean;
   readonly connectionsLeft: number;
   readonly peers: readonly IpAddress[];
+  /** Absent if all of their kernels answer. */
+  readonly silentPeers?: readonly IpAddress[];
 }
 
 export interface HostingReport {

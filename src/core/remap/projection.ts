@@ -19,6 +19,7 @@ import type {
   OrphanRequest,
   ProofRequest,
 } from "../node/state.ts";
+import { hasSwitched } from "../node/state.ts";
 import {
   type AddressRemaps,
   activeOwners,
@@ -198,6 +199,7 @@ function agentAddress(name: string, remaps: AddressRemaps): AgentAddress | undef
     ...(remaps.layout !== undefined && { layout: remaps.layout }),
     ...shareAt(name, remaps),
     ...(link !== undefined && cutsOf(name, remaps, link)),
+    ...(link !== undefined && hasSwitched(role.egress) && { keptBy: link.remap }),
   };
   return withinPart(withBypasses(address, remaps), name, remaps);
 }

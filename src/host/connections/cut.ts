@@ -8,10 +8,11 @@ import { closeConntrack, deleteConntrack, openConntrack } from "../kernel/conntr
 import { directRouting } from "../kernel/ipvs.ts";
 import { Nftables } from "../kernel/nftables/nftables.ts";
 import { RawIpSocket } from "../kernel/sockets/raw-socket.ts";
-import { destroyTcpSocket, openSockDiag } from "../kernel/sockets/sock-diag.ts";
+import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
 import { subscribeToFreeGroup } from "./free-group.ts";
 import type { TcpConnections } from "./open-connections.ts";
+import { SocketResets } from "./socket-reset.ts";
 import { TranslatedResets } from "./translated-resets.ts";
 
 /** The connections that a cut could not reset. */
@@ -42,10 +43,11 @@ const connectionsPerTransaction = 500;
  */
 export async function cutTcp(chosen: ByAddress, context: CutContext): Promise<CutOutcome> {
   using diag = openSockDiag();
+  using resets = new SocketResets(diag);
   const all = [...chosen.values()];
   let unresettable = 0;
   const destroy = (socket: TcpSocket): void => {
-    if (destroyTcpSocket(diag, socket) === "unsupported") unresettable++;
+    if (resets.reset(socket) === "unsupported") unresettable++;
   };
   const sockets = all.flatMap((own) => own.sockets);
   await eachInSlices(sockets, destroy, { sliceMs, signal: context.signal });

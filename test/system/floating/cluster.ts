@@ -1,5 +1,6 @@
 /** A secure cluster without a gateway for the hosts of a LAN. `baton init` puts its services on the client `near`. */
-import { writeFileSync } from "node:fs";
+import { appendFileSync, writeFileSync } from "node:fs";
+import type { ConnectionEvent } from "../../../src/core/api/connection-events.ts";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
@@ -23,11 +24,13 @@ export class LanCluster {
     this.#initialized = initialized;
   }
 
-  static async init(lan: Lan): Promise<LanCluster> {
+  /** `setting`: a further line of the coordinator's configuration. */
+  static async init(lan: Lan, setting = ""): Promise<LanCluster> {
     const options = ["--agents", lan.hosts.join(","), "--directory", lan.directory("near"), "--json"];
     const { stdout, stderr } = await lan.baton("near", "init", lan.address, ...options);
     expect(stdout, stderr).not.toBe("");
     const cluster = new LanCluster(lan, JSON.parse(stdout));
+    appendFileSync(join(lan.directory("near"), "coordinator.yaml"), `${setting}\n`);
     cluster.start();
     return cluster;
   }
@@ -61,15 +64,23 @@ export class LanCluster {
     return code === 0 ? JSON.parse(stdout) : undefined;
   }
 
-  /** Subscribes as a person with the role `view`. The function returns the moves so far. */
-  async watchMoves(): Promise<() => unknown[]> {
+  watchMoves(): Promise<() => unknown[]> {
+    return this.#watch("moves");
+  }
+
+  watchConnections(): Promise<() => ConnectionEvent[]> {
+    return this.#watch("connections");
+  }
+
+  /** Subscribes as a person with the role `view`. The function returns the events so far. */
+  async #watch<Event>(script: string): Promise<() => Event[]> {
     const lan = this.#lan;
     const identity = join(lan.directory("near"), "carol.json");
     writeFileSync(identity, JSON.stringify(await this.json("users", "add", "carol", "--role", "view")), {
       mode: 0o600,
     });
     const server = formatEndpoint(lan.own("near"), 4222);
-    lan.start("moves", "near", process.execPath, join(import.meta.dirname, "moves.script.ts"), server, identity);
-    return () => (lan.log("moves").match(/^\{.*\}$/gm) ?? []).map((line) => JSON.parse(line));
+    lan.start(script, "near", process.execPath, join(import.meta.dirname, `${script}.script.ts`), server, identity);
+    return () => (lan.log(script).match(/^\{.*\}$/gm) ?? []).map((line) => JSON.parse(line));
   }
 }

@@ -135,7 +135,7 @@ describe("the agent's flow observer", () => {
     rig.sockets = [socket(1)];
     await rig.start();
     const ends = [record(1, "TIME_WAIT"), record(2, "TIME_WAIT")];
-    rig.observer.onConnections([...ends, record(3, "TIME_WAIT")], new Set(ends));
+    rig.observer.onConnections([...ends, record(3, "TIME_WAIT")], new Map(ends.map((end) => [end, end])));
     expect(rig.published).toEqual(["1 open", "1 closed", "2 closed"]);
     expect([rig.observer.size, rig.observer.openedEver]).toEqual([0, 1]);
   });

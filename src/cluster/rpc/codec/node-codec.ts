@@ -192,6 +192,7 @@ export function agentAddressToProto(address: AgentAddress): AgentAddressMessage 
       ports: [...ports],
       overMs: BigInt(overMs),
     })),
+    keptBy: address.keptBy,
     closeIdleMs: address.closeIdleMs === undefined ? undefined : BigInt(address.closeIdleMs),
   };
 }
@@ -282,6 +283,7 @@ function readAgentAddress(message: AgentAddressMessage, field: string): AgentAdd
     }),
     ...(message.compared > 0n && { compared: message.compared }),
     ...(message.cuts.length > 0 && { cuts: readList(`${field}.cuts`, message.cuts, cutOrdersMax, readCutOrder) }),
+    ...(message.keptBy !== undefined && { keptBy: readName(`${field}.kept_by`, message.keptBy) }),
     ...(message.closeIdleMs !== undefined && {
       closeIdleMs: readDuration(`${field}.close_idle_ms`, message.closeIdleMs),
     }),

@@ -156,6 +156,7 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
       ...report,
       connectionsLeft: BigInt(report.connectionsLeft),
       peers: [...report.peers],
+      silentPeers: [...(report.silentPeers ?? [])],
     })),
     progress: (status.progress ?? []).map((report) => ({ ...report, sequence: BigInt(report.sequence) })),
   };
@@ -224,6 +225,11 @@ function readFloating(message: FloatingReportMessage, field: string): FloatingRe
     holds: message.holds,
     connectionsLeft: readCount(`${field}.connections_left`, message.connectionsLeft),
     peers: readList(`${field}.peers`, message.peers, limits.addressesPerDeviceMax, (text, at) => readAddress(at, text)),
+    ...(message.silentPeers.length > 0 && {
+      silentPeers: readList(`${field}.silent_peers`, message.silentPeers, limits.addressesPerDeviceMax, (text, at) =>
+        readAddress(at, text),
+      ),
+    }),
   };
 }
 

@@ -74,6 +74,8 @@ export interface AgentHost {
    * Track only connections with external peers; false if other rules of the host need all connections to be tracked.
    */
   readonly trackExternalOnly: boolean;
+  /** Addresses of this host whose connections are tracked even with peers in the fabric. */
+  readonly trackedInFabric?: readonly IpAddress[] | undefined;
   /** Set while the kernel is to track only the UDP flows of these ports, which may be none. Never set during a remap. */
   readonly trackedAtRest?: readonly Port[] | undefined;
   /** Whether rules of other programs may exempt packets from connection tracking. */

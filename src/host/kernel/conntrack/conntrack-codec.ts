@@ -31,14 +31,18 @@ export const conntrackAttribute = {
   protocolInfo: 4,
   timeout: 7,
   mark: 8,
+  originalCounters: 9,
+  replyCounters: 10,
   id: 12,
   markMask: 21,
   filter: 25,
   statusMask: 26,
+  eventTime: 27,
 } as const;
 export const tupleAttribute = { ip: 1, protocol: 2 } as const;
 export const ipAttribute = { ipv4Source: 1, ipv4Destination: 2, ipv6Source: 3, ipv6Destination: 4 } as const;
 export const portAttribute = { protocol: 1, source: 2, destination: 3 } as const;
+const counterAttribute = { packets: 1, bytes: 2 } as const;
 const protocolInfoTcp = 1;
 const protocolInfoTcpState = 1;
 /** Each is a struct nf_ct_tcp_flags: the flags, and a mask. */
@@ -69,6 +73,7 @@ export class ConntrackRowWriter {
   #bytes: Uint8Array = new Uint8Array(0);
   #row = 0;
   #tuple = 0;
+  #counters = 0;
   #tupleSeen = 0;
   #originalSeen = 0;
   #replySeen = 0;
@@ -95,7 +100,10 @@ export class ConntrackRowWriter {
       }
       const type = view.getUint16(start + 4, true);
       const flags = view.getUint16(start + 6, true);
+      const before = this.#count;
       this.#add(type, flags, datagram, start + netlinkHeaderBytes, start + length);
+      // The header has the port of the program whose request has caused the event.
+      if (this.#count > before && view.getUint32(start + 12) !== 0) this.#rows[this.#row + rowField.requested] = 1;
       start += (length + 3) & ~3;
     }
   }
@@ -167,6 +175,15 @@ export class ConntrackRowWriter {
       case conntrackAttribute.id:
         this.#readNumber(rowField.id, start, end);
         return;
+      case conntrackAttribute.eventTime:
+        this.#copy(this.#row + rowField.timeNs, start, end, 8);
+        return;
+      case conntrackAttribute.originalCounters:
+        this.#readCounters(rowField.originalCounters, start, end);
+        return;
+      case conntrackAttribute.replyCounters:
+        this.#readCounters(rowField.replyCounters, start, end);
+        return;
       case conntrackAttribute.protocolInfo:
         this.#walk(start, end, this.#visitProtocolInfo);
     }
@@ -209,6 +226,17 @@ export class ConntrackRowWriter {
     else if (type === tcpFlagsAttribute.original) this.#copy(this.#row + rowField.originalFlags, start, start + 1, 1);
     else if (type === tcpFlagsAttribute.reply) this.#copy(this.#row + rowField.replyFlags, start, start + 1, 1);
   };
+
+  readonly #visitCounter = (type: number, start: number, end: number): void => {
+    if (type === counterAttribute.packets) this.#copy(this.#counters, start, end, 8);
+    else if (type === counterAttribute.bytes) this.#copy(this.#counters + 8, start, end, 8);
+  };
+
+  #readCounters(field: number, start: number, end: number): void {
+    this.#rows[this.#row + rowField.counted] = 1;
+    this.#counters = this.#row + field;
+    this.#walk(start, end, this.#visitCounter);
+  }
 
   #walk(start: number, end: number, visit: (type: number, start: number, end: number) => void): void {
     if (!walkAttributes(this.#bytes, start, end, visit)) this.#broken = true;

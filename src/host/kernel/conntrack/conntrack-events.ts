@@ -21,7 +21,7 @@ export interface ConntrackEventsStart extends EventHandlers<ConntrackRows> {
  * may restart.
  * @throws KernelError without CAP_NET_ADMIN, or if the kernel does not support ctnetlink
  */
-export function subscribeConntrack(start: ConntrackEventsStart): Disposable {
+export function subscribeConntrack(start: ConntrackEventsStart): EventReader<ConntrackRows> {
   using onFailure = new DisposableStack();
   const socket = onFailure.use(new NetlinkSocket(netlinkFamily.netfilter, { groups }));
   socket.attachFilter(conntrackEventFilter());

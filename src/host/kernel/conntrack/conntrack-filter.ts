@@ -4,8 +4,8 @@
  * four are relevant.
  *
  * It drops the intermediate steps of a handshake and of a close, which don't change a flow's state in baton, and the
- * removal of an entry whose connection had already ended. Events that are not about TCP or have no TCP state always
- * pass.
+ * removal of an entry whose connection had already ended, unless it has counters. Events that are not about TCP or have
+ * no TCP state always pass.
  */
 import { accept, copyToIndex, drop, jump, load, type Step, socketFilter } from "../netlink/socket-filter.ts";
 
@@ -18,6 +18,7 @@ const findNested = 0xffff_f010;
 const offsetOf = { subtype: 4, flagsHigh: 7, attributes: 20 } as const;
 const deleteSubtype = 2;
 const createFlagHigh = 0x04;
+const originalCounters = 9;
 const protocolInfo = 4;
 const protocolInfoTcp = 1;
 const protocolInfoTcpState = 1;
@@ -25,7 +26,7 @@ const attributeHeaderBytes = 4;
 /** enum tcp_conntrack */
 const state = { synReceived: 2, closeWait: 5, lastAck: 6, timeWait: 7, close: 8 } as const;
 
-type Label = "accept" | "drop" | "ended" | "update";
+type Label = "accept" | "drop" | "ended" | "counted" | "update";
 
 /** The instructions. A label is the target of a jump. */
 const program: readonly Step<Label>[] = [
@@ -49,8 +50,12 @@ const program: readonly Step<Label>[] = [
   { code: jump.equal, value: state.closeWait, yes: "drop", no: "next" },
   { code: jump.equal, value: state.lastAck, yes: "drop", no: "accept" },
   { label: "ended", code: load.byteAtIndex, value: attributeHeaderBytes },
-  { code: jump.equal, value: state.timeWait, yes: "drop", no: "next" },
-  { code: jump.equal, value: state.close, yes: "drop", no: "accept" },
+  { code: jump.equal, value: state.timeWait, yes: "counted", no: "next" },
+  { code: jump.equal, value: state.close, yes: "counted", no: "accept" },
+  { label: "counted", code: load.immediate, value: offsetOf.attributes },
+  { code: load.indexImmediate, value: originalCounters },
+  { code: load.byteAt, value: findAttribute },
+  { code: jump.equal, value: 0, yes: "drop", no: "accept" },
   { label: "accept", ...accept },
   { label: "drop", ...drop },
 ];

@@ -127,7 +127,7 @@ function holds(rows: Uint8Array, start: number, address: Uint8Array): boolean {
   return true;
 }
 
-function keyBytes({ protocol, original }: ConntrackKey): Uint8Array {
+export function keyBytes({ protocol, original }: ConntrackKey): Uint8Array {
   const header = netfilterHeader(familyNumber[familyOf(original.source)]);
   return concatBytes([header, tupleBytes(conntrackAttribute.original, protocol, original)]);
 }

@@ -27,12 +27,20 @@ export const rowField = {
   /** One byte for each direction: IP_CT_TCP_FLAG_* */
   originalFlags: 92,
   replyFlags: 93,
+  /** 1 if a program has caused the event. */
+  requested: 94,
+  /** 1 if the counters are known. */
+  counted: 95,
+  /** These have 64 bits in network order. The time is 0 if it is unknown. Counters are packets, then bytes. */
+  timeNs: 96,
+  originalCounters: 104,
+  replyCounters: 120,
 } as const;
 
 /** Offsets within `original` and `reply`. */
 export const tupleField = { source: 0, destination: 16, sourcePort: 32, destinationPort: 34 } as const;
 
-export const conntrackRowBytes = 96;
+export const conntrackRowBytes = 136;
 export const eventNumber = { new: 0, update: 1, destroy: 2 } as const;
 export const protocolNumber = { tcp: 6, udp: 17 } as const satisfies Record<Protocol, number>;
 /** Value of `tcpState` in a row without a TCP state. */
@@ -134,6 +142,24 @@ class RowRecord implements ConntrackRecord {
   get timeoutSeconds(): number | undefined {
     if (this.#bytes[this.#start + rowField.timed] !== 1) return undefined;
     return this.#view.getUint32(this.#start + rowField.timeoutSeconds, true);
+  }
+
+  get atMs(): number | undefined {
+    return Math.floor(this.#long(rowField.timeNs) / 1e6) || undefined;
+  }
+
+  get isRequested(): boolean {
+    return this.#bytes[this.#start + rowField.requested] === 1;
+  }
+
+  get counters(): ConntrackRecord["counters"] {
+    if (this.#bytes[this.#start + rowField.counted] !== 1) return undefined;
+    const at = (field: number) => ({ packets: this.#long(field), bytes: this.#long(field + 8) });
+    return { original: at(rowField.originalCounters), reply: at(rowField.replyCounters) };
+  }
+
+  #long(field: number): number {
+    return this.#view.getUint32(this.#start + field) * 2 ** 32 + this.#view.getUint32(this.#start + field + 4);
   }
 
   get unacknowledged(): ConntrackRecord["unacknowledged"] {

@@ -5,6 +5,7 @@
  * a change of its TCP state; the `destroy` event comes seconds to minutes later.
  */
 import { readFileSync } from "node:fs";
+import type { ConntrackRecord } from "../../../core/flow/observe.ts";
 import type { EntryTimeouts } from "../../../core/flow/progress.ts";
 import { messageFlags, NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import { ConntrackRowWriter, conntrackMessage } from "./conntrack-codec.ts";
@@ -14,6 +15,7 @@ import {
   closeRequest,
   createRequest,
   deleteRequest,
+  keyBytes,
   listRequest,
   type NewEntry,
   renewRequest,
@@ -61,6 +63,18 @@ export function* streamConntrack(netlink: NetlinkSocket, filter: ConntrackFilter
   }
   yield new ConntrackRows(writer.take());
 }
+
+/** Undefined if the kernel does not have the entry, or refuses the request. */
+export function readConntrack(netlink: NetlinkSocket, key: ConntrackKey): ConntrackRecord | undefined {
+  const outcome = netlink.tryRequest(conntrackMessage.get, 0, keyBytes(key), "read a conntrack entry");
+  if (!outcome.ok) return undefined;
+  for (const { type, flags, payload } of outcome.messages) entryWriter.addMessage(type, flags, payload);
+  const [entry] = new ConntrackRows(entryWriter.take());
+  return entry;
+}
+
+/** Sharing it is safe because its use is synchronous. */
+const entryWriter = new ConntrackRowWriter();
 
 /** `absent`: the table does not have the entry, or no longer has it. */
 export type ConntrackOutcome = "done" | "absent";

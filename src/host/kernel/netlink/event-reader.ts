@@ -29,6 +29,8 @@ export interface EventHandlers<Records> {
 
 /** Maximum number of datagrams per batch, so that a batch does not occupy the thread for long. */
 const batchDatagramsMax = 512;
+/** Enough for the events that a buffer of 32 MiB holds. */
+const queuedBatchesMax = 128;
 /** All readers use it, because each reads a datagram synchronously. */
 const buffer = new Uint8Array(datagramBytes);
 
@@ -41,6 +43,7 @@ export class EventReader<Records> implements Disposable {
   readonly #source: EventSource<Records>;
   readonly #handlers: EventHandlers<Records>;
   readonly #closed = new AbortController();
+  #hasOverflowed = false;
 
   /** Owns the source. */
   constructor(source: EventSource<Records>, handlers: EventHandlers<Records>) {
@@ -56,6 +59,15 @@ export class EventReader<Records> implements Disposable {
     this.#source[Symbol.dispose]();
   }
 
+  /** Reads what the kernel has queued, without a pause. Returns false if events keep coming faster than it reads. */
+  async readQueued(): Promise<boolean> {
+    for (let batches = 0; batches < queuedBatchesMax && !this.#closed.signal.aborted; batches++) {
+      if (this.#readBatch().end === "empty") return true;
+      await nextTurn();
+    }
+    return false;
+  }
+
   async #run(signal: AbortSignal): Promise<void> {
     const { gatherMs } = this.#handlers;
     for (;;) {
@@ -65,22 +77,28 @@ export class EventReader<Records> implements Disposable {
     }
   }
 
+  async #readAll(signal: AbortSignal): Promise<number> {
+    for (let total = 0; ; await nextTurn()) {
+      signal.throwIfAborted();
+      const { datagrams, end } = this.#readBatch();
+      signal.throwIfAborted();
+      total += datagrams;
+      if (end === "empty") return total;
+    }
+  }
+
   /**
    * After an overflow, the kernel drops all events without notice until the queue is empty. The overflow is therefore
    * reported when the queue has been read to its end, or overflows again. A caller that reads the state after that misses
    * nothing.
    */
-  async #readAll(signal: AbortSignal): Promise<number> {
-    for (let total = 0, overflowed = false; ; await nextTurn()) {
-      signal.throwIfAborted();
-      const { datagrams, end } = this.#receive();
-      total += datagrams;
-      if (datagrams > 0) this.#handlers.handle(this.#source.take());
-      signal.throwIfAborted();
-      if (overflowed && end !== "full") this.#handlers.overflow();
-      if (end === "empty") return total;
-      overflowed ||= end === "overflow";
-    }
+  #readBatch(): Batch {
+    const batch = this.#receive();
+    if (batch.datagrams > 0) this.#handlers.handle(this.#source.take());
+    if (batch.end === "full" || this.#closed.signal.aborted) return batch;
+    if (this.#hasOverflowed) this.#handlers.overflow();
+    this.#hasOverflowed = batch.end === "overflow";
+    return batch;
   }
 
   #receive(): Batch {

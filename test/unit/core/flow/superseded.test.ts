@@ -9,7 +9,7 @@ const states = (...records: ConntrackRecord[]) => withoutSuperseded(records).rec
 describe("a batch of connection events", () => {
   it("keeps the end of a short connection, and names it as brief", () => {
     const events = [event("SYN_SENT", { event: "new" }), event("ESTABLISHED"), event("FIN_WAIT"), event("TIME_WAIT")];
-    expect(withoutSuperseded(events)).toEqual({ records: [events[3]], brief: new Set([events[3]]) });
+    expect(withoutSuperseded(events)).toEqual({ records: [events[3]], brief: new Map([[events[3], events[0]]]) });
   });
 
   it.each([
@@ -18,7 +18,7 @@ describe("a batch of connection events", () => {
     ["has the id of one that ends", "SYN_SENT", event("CLOSE", { original: { sourcePort: 2 } })],
   ])("keeps the beginning of a connection that %s", (_what, state, later) => {
     const records = [event(state, { event: "new" }), later];
-    expect(withoutSuperseded(records)).toEqual({ records, brief: new Set() });
+    expect(withoutSuperseded(records)).toEqual({ records, brief: new Map() });
   });
 
   it("keeps an end before the same entry opens again", () => {

@@ -410,7 +410,11 @@ export interface AgentAddress {
   compared: bigint;
   cuts: CutOrder[];
   /** Reset TCP connections that have carried no data for this time, milliseconds. */
-  closeIdleMs?: bigint | undefined;
+  closeIdleMs?:
+    | bigint
+    | undefined;
+  /** Id of the remap that keeps this host's connections after the address has moved away. Connection events name it. */
+  keptBy?: string | undefined;
 }
 
 export interface Share {
@@ -719,6 +723,8 @@ export interface FloatingReport {
   connectionsLeft: bigint;
   /** Own addresses of the other hosts that may hold it. */
   peers: string[];
+  /** Those of them whose kernels don't answer this host. */
+  silentPeers: string[];
 }
 
 /** The tracker that an agent may run beside itself. */
@@ -3036,6 +3042,7 @@ function createBaseAgentAddress(): AgentAddress {
     compared: 0n,
     cuts: [],
     closeIdleMs: undefined,
+    keptBy: undefined,
   };
 }
 
@@ -3109,6 +3116,9 @@ export const AgentAddress: MessageFns<AgentAddress> = {
         throw new globalThis.Error("value provided for field message.closeIdleMs of type uint64 too large");
       }
       writer.uint32(160).uint64(message.closeIdleMs);
+    }
+    if (message.keptBy !== undefined) {
+      writer.uint32(170).string(message.keptBy);
     }
     return writer;
   },
@@ -3286,6 +3296,14 @@ export const AgentAddress: MessageFns<AgentAddress> = {
             message.closeIdleMs = reader.uint64() as bigint;
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.keptBy = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3331,6 +3349,7 @@ export const AgentAddress: MessageFns<AgentAddress> = {
     message.closeIdleMs = (object.closeIdleMs !== undefined && object.closeIdleMs !== null)
       ? BigInt(object.closeIdleMs)
       : undefined;
+    message.keptBy = object.keptBy ?? undefined;
     return message;
   },
 };
@@ -5625,7 +5644,7 @@ export const UntrackedReport: MessageFns<UntrackedReport> = {
 };
 
 function createBaseFloatingReport(): FloatingReport {
-  return { address: "", holds: false, connectionsLeft: 0n, peers: [] };
+  return { address: "", holds: false, connectionsLeft: 0n, peers: [], silentPeers: [] };
 }
 
 export const FloatingReport: MessageFns<FloatingReport> = {
@@ -5644,6 +5663,9 @@ export const FloatingReport: MessageFns<FloatingReport> = {
     }
     for (const v of message.peers) {
       writer.uint32(34).string(v!);
+    }
+    for (const v of message.silentPeers) {
+      writer.uint32(42).string(v!);
     }
     return writer;
   },
@@ -5693,6 +5715,14 @@ export const FloatingReport: MessageFns<FloatingReport> = {
             message.peers.push(reader.string());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.silentPeers.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5716,6 +5746,7 @@ export const FloatingReport: MessageFns<FloatingReport> = {
       ? BigInt(object.connectionsLeft)
       : 0n;
     message.peers = object.peers?.map((e) => e) || [];
+    message.silentPeers = object.silentPeers?.map((e) => e) || [];
     return message;
   },
 };

@@ -1,0 +1,43 @@
+/** What connection events need from this host's kernel. */
+import type { ConnectionHost } from "../../src/agent/connections/connection-events.ts";
+import type { Tracking } from "../../src/agent/flows/tracking.ts";
+import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
+import { openConntrack, readConntrack } from "../../src/host/kernel/conntrack/conntrack.ts";
+import { networkIdentity } from "../../src/host/kernel/network-identity.ts";
+import { readSysctl } from "../../src/host/kernel/sysctl.ts";
+import type { Logger } from "../../src/runtime/log.ts";
+import type { ClusterFloating } from "./cluster-floating.ts";
+
+interface HostSources {
+  readonly kernel: KernelState;
+  readonly floating: ClusterFloating;
+  readonly log: Logger;
+}
+
+export function connectionHost(
+  { kernel, floating, log }: HostSources,
+  tracking: () => Tracking,
+  resources: AsyncDisposableStack,
+): ConnectionHost {
+  const conntrack = resources.use(openConntrack());
+  let prepared = "";
+  return {
+    kernel: networkIdentity(),
+    readEvents: () => tracking().readEvents(),
+    isTracking: () => tracking().isOn,
+    countsTraffic: () => readSysctl("net/netfilter/nf_conntrack_acct") === "1",
+    readEntry: (record) => readConntrack(conntrack, record),
+    prepare(isOn) {
+      const needs = isOn ? { floating: floating.agent.addresses.map(({ address }) => address) } : undefined;
+      const wanted = JSON.stringify(needs) ?? "";
+      if (wanted === prepared) return;
+      try {
+        kernel.tracking.connectionEvents = needs;
+        kernel.retrack();
+        prepared = wanted;
+      } catch (error) {
+        log.warn({ error }, "could not prepare connection tracking for connection events");
+      }
+    },
+  };
+}

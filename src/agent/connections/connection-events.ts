@@ -1,0 +1,234 @@
+/**
+ * Runs an agent's connection events: follows whether they are on, continues the last run, and reports a gap for each period
+ * in which the agent did not see the kernel's events.
+ */
+import type { GapCause } from "../../core/api/connection-events.ts";
+import { EventQueue } from "../../core/connections/event-queue.ts";
+import type { UnclosedConnection } from "../../core/connections/unclosed.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { ConntrackRecord } from "../../core/flow/observe.ts";
+import type { AgentState } from "../../core/node/state.ts";
+import { isAbort, retry } from "../../runtime/retry.ts";
+import { eachInSlices } from "../../runtime/slices.ts";
+import type { FlowObserver } from "../flows/flow-observer.ts";
+import type { ConnectionSink } from "../flows/observer-parts.ts";
+import { ConnectionLog } from "./connection-log.ts";
+import { EventSender, EventsOff, type SenderParts } from "./event-sender.ts";
+import { LastRun, type LastRunParts, type RunEnd } from "./last-run.ts";
+import type { Run, RunFile } from "./run-file.ts";
+import { TrafficCounts } from "./traffic-counts.ts";
+
+export type ConnectionEventsParts = LastRunParts &
+  Pick<SenderParts, "bus" | "log"> & {
+    readonly bufferBytes: number;
+    readonly file: RunFile;
+    readonly host: ConnectionHost;
+    observer(): Pick<FlowObserver, "addresses" | "listAll" | "resume" | "forgetReported" | "untilWatching">;
+  };
+
+export interface ConnectionHost {
+  /** As in {@link Run}. */
+  readonly kernel: string;
+  /** Reads the events that the kernel has queued. Returns whether none is left, and none was lost. */
+  readEvents(): Promise<boolean>;
+  isTracking(): boolean;
+  countsTraffic(): boolean;
+  readEntry(record: ConntrackRecord): ConntrackRecord | undefined;
+  /** Makes the kernel track what the events need, or no longer. */
+  prepare(isOn: boolean): void;
+}
+
+const tickMs = 2_000;
+/** A pause of tracking gets a gap at once, after each such time, and at its end. */
+const pauseReportMs = 60_000;
+/** Longest wait of a stopping agent for its last events. */
+const stopMs = 1_000;
+
+export class ConnectionEvents implements ConnectionSink {
+  readonly queue: EventQueue;
+  readonly log: ConnectionLog;
+  readonly lastRun: LastRun;
+  readonly sender: EventSender;
+  readonly traffic: TrafficCounts;
+  readonly #parts: ConnectionEventsParts;
+  readonly #startedAtMs: number;
+  /** The beginnings of the gaps that are not reported yet. */
+  readonly #missed = new Map<GapCause, number>();
+  /** An address may have left this instance before its gap is reported. */
+  readonly #missedAt = new Set<IpAddress>();
+  /** The kernel's events until then are read, or have a gap. */
+  #readUntilMs: number;
+  #pauseReportedMs = Number.NEGATIVE_INFINITY;
+  #hasFileFault = false;
+
+  constructor(parts: ConnectionEventsParts) {
+    const { instance, host, clock } = parts;
+    const [queue, traffic] = [new EventQueue(instance, parts.bufferBytes), new TrafficCounts(host.readEntry)];
+    this.#parts = parts;
+    this.#startedAtMs = clock.nowMs();
+    this.#readUntilMs = this.#startedAtMs;
+    this.queue = queue;
+    this.traffic = traffic;
+    traffic.isCounted = host.countsTraffic();
+    this.lastRun = new LastRun(parts, parts.file.read());
+    const onLost = (): void => this.#reportGap("stream-lost", this.#startedAtMs);
+    this.sender = new EventSender({ ...parts, queue, onLost, prepare: () => traffic.finish(host.readEvents) });
+    this.log = new ConnectionLog({ instance, queue, traffic, clock, onEvent: () => this.sender.wake() });
+  }
+
+  watch(state: AgentState): void {
+    this.log.watch(state);
+    // A remap waits for the flow events before a barrier.
+    if (state.barriers.length > 0) this.lastRun.release();
+  }
+
+  onRemoved(record: ConntrackRecord): void {
+    this.traffic.onRemoved(record);
+  }
+
+  async readEvents(): Promise<void> {
+    if (this.log.mode !== "off") await this.#parts.host.readEvents();
+  }
+
+  /** The agent has missed events of the kernel, or begins to. */
+  miss(cause: GapCause): void {
+    if (this.log.mode === "off") return;
+    for (const address of this.#parts.observer().addresses) this.#missedAt.add(address);
+    if (!this.#missed.has(cause)) this.#missed.set(cause, this.#readUntilMs);
+  }
+
+  /** Ends shortly after the signal aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { saved } = this.lastRun;
+    const noted = saved && this.#save({ ...saved, isRecovered: false });
+    const asked = Promise.allSettled([this.lastRun.askTrackers(signal), noted]);
+    if (saved !== undefined) this.#parts.host.prepare(true);
+    try {
+      for (;;) {
+        await this.#whileOn(asked, signal);
+        await this.#whileOff(signal);
+      }
+    } catch (error) {
+      if (!isAbort(error, signal)) throw error;
+      if (this.log.mode === "on") await this.sender.flush(this.#parts.clock.timeout(stopMs)).catch(() => undefined);
+    }
+  }
+
+  async #whileOn(asked: Promise<unknown>, outer: AbortSignal): Promise<void> {
+    const [observer, end] = [this.#parts.observer(), new AbortController()];
+    const signal = AbortSignal.any([outer, end.signal]);
+    const findEnds = (): Promise<RunEnd[]> => this.lastRun.ends(observer.addresses, signal);
+    try {
+      await observer.untilWatching(signal);
+      await this.sender.requireStream(signal);
+      this.#parts.host.prepare(true);
+      const ends = this.log.mode === "recovering" ? await this.sender.persist(findEnds, signal) : [];
+      const watch = async (): Promise<never> => {
+        await asked;
+        await this.#recover(ends, signal);
+        return await this.#tick(Math.min(this.#readUntilMs, ...ends.map((each) => each.completeUntilMs)), signal);
+      };
+      await Promise.all([this.sender.run(signal), watch()]);
+    } catch (error) {
+      if (!(error instanceof EventsOff)) throw error;
+    } finally {
+      end.abort();
+    }
+  }
+
+  async #whileOff(signal: AbortSignal): Promise<void> {
+    const { host, file, observer, clock, log } = this.#parts;
+    log.info("connection events are off; a coordinator's setting connectionEvents turns them on");
+    this.log.mode = "off";
+    this.queue.clear();
+    host.prepare(false);
+    await file.remove().catch(() => undefined);
+    await this.sender.untilTurnedOn(signal);
+    log.info("connection events are on");
+    observer().forgetReported();
+    this.log.mode = "on";
+    this.#missed.clear();
+    this.#readUntilMs = clock.nowMs();
+    if (this.sender.stored > 0 || this.lastRun.saved !== undefined) this.#missed.set("stream-lost", this.#startedAtMs);
+  }
+
+  /** Gives the last run's connections their ids again, or their end. Then reports all others that are open. */
+  async #recover(ends: readonly RunEnd[], signal: AbortSignal): Promise<void> {
+    const { host, observer } = this.#parts;
+    const isLost = (this.lastRun.saved?.kernel ?? host.kernel) !== host.kernel;
+    const take = (connection: UnclosedConnection): void => {
+      if (isLost) this.log.recovered(connection, "lost");
+      else this.log.recovered(connection, observer().resume(connection) ? undefined : "unknown");
+    };
+    if (ends.length > 0) await this.#listAll(signal);
+    for (const end of ends) {
+      const unclosed = await this.sender.persist(() => this.lastRun.unclosed(end, signal), signal);
+      await eachInSlices(unclosed, take, { sliceMs: 4, itemsPerLook: 32, signal });
+    }
+    this.log.mode = "on";
+    await this.#listAll(signal);
+    for (const { address, completeUntilMs } of ends)
+      this.#reportGap(isLost ? "host-lost" : "agent-down", completeUntilMs, [address]);
+  }
+
+  async #tick(firstCompleteUntilMs: number, signal: AbortSignal): Promise<never> {
+    const { host, observer, clock } = this.#parts;
+    const { counts } = this.queue;
+    // The events until `untilMs` are complete when so many have left the queue.
+    let next = { untilMs: firstCompleteUntilMs, events: 0, isRecovered: this.lastRun.saved === undefined };
+    for (; ; await clock.sleep(tickMs, signal)) {
+      host.prepare(true);
+      this.traffic.isCounted = host.countsTraffic();
+      const nowMs = clock.nowMs();
+      if (await host.readEvents()) this.#readUntilMs = nowMs;
+      await this.#reportMissed(signal);
+      if (counts.removed < next.events) continue;
+      const { untilMs: completeUntilMs, isRecovered } = next;
+      await this.#save({ kernel: host.kernel, addresses: [...observer().addresses], isRecovered, completeUntilMs });
+      const untilMs = Math.min(this.#readUntilMs, ...this.#missed.values());
+      next = { untilMs, events: counts.removed + this.queue.waiting, isRecovered: true };
+    }
+  }
+
+  /** A gap ends when a listing has found what the missed events would have shown. */
+  async #reportMissed(signal: AbortSignal): Promise<void> {
+    const { host, clock } = this.#parts;
+    const isPaused = !host.isTracking();
+    if (isPaused) this.miss("tracking-paused");
+    if (this.#missed.size === 0 || (isPaused && clock.monotonicMs() - this.#pauseReportedMs < pauseReportMs)) return;
+    const missed = [...this.#missed];
+    const addresses = [...new Set([...this.#missedAt, ...this.#parts.observer().addresses])];
+    this.#missedAt.clear();
+    this.#missed.clear();
+    this.#pauseReportedMs = isPaused ? clock.monotonicMs() : Number.NEGATIVE_INFINITY;
+    if (isPaused) this.#missed.set("tracking-paused", clock.nowMs());
+    else await this.#listAll(signal);
+    for (const [cause, fromMs] of missed) this.#reportGap(cause, fromMs, addresses);
+  }
+
+  #reportGap(
+    cause: GapCause,
+    fromMs: number,
+    addresses: readonly IpAddress[] = this.#parts.observer().addresses,
+  ): void {
+    for (const address of addresses) this.queue.addGap(address, { cause, fromMs, toMs: this.#parts.clock.nowMs() });
+    this.sender.wake();
+  }
+
+  #listAll(signal: AbortSignal): Promise<void> {
+    const { observer, clock, log } = this.#parts;
+    const onError = (error: unknown): void => log.warn({ error }, "could not list the connections: trying again");
+    return retry(() => observer().listAll(), { signal, initialMs: tickMs, maxMs: pauseReportMs, clock, onError });
+  }
+
+  /** After a failure, the next run only reports a longer gap. */
+  async #save(run: Run): Promise<void> {
+    try {
+      await this.#parts.file.write(run);
+      this.#hasFileFault = false;
+    } catch (error) {
+      if (!this.#hasFileFault) this.#parts.log.warn({ error }, "could not save how far connection events are complete");
+      this.#hasFileFault = true;
+    }
+  }
+}

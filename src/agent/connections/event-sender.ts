@@ -1,0 +1,120 @@
+/** Publishes the queued connection events, one batch at a time. It repeats a batch under the same id until it is stored. */
+import { randomUUID } from "node:crypto";
+import type { NatsBus } from "../../cluster/bus/nats.ts";
+import { connectionStreamName, connectionSubject } from "../../core/api/connection-events.ts";
+import type { EventQueue, QueuedBatch } from "../../core/connections/event-queue.ts";
+import { abortable } from "../../runtime/abortable.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/log.ts";
+
+export interface SenderParts {
+  readonly instance: string;
+  readonly bus: Pick<NatsBus, "publish" | "hasStream">;
+  readonly queue: EventQueue;
+  /** Completes the events that are not in the queue yet. */
+  prepare(): Promise<void>;
+  /** NATS has lost events that it had stored. */
+  onLost(): void;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** The stream has been missing for so long that connection events count as off. */
+export class EventsOff extends Error {
+  override readonly name = "EventsOff";
+}
+
+/** Shorter than the window of flow changes, so that the trackers seldom forget a flow before it has its `closed`. */
+const gatherMs = 25;
+const retryMs = 250;
+/** A coordinator that starts, or that finds NATS empty, creates the stream within this time. */
+const missingMsMax = 10_000;
+const lookWhileOffMs = 5_000;
+
+export class EventSender {
+  readonly #parts: SenderParts;
+  readonly #run = randomUUID();
+  #woken = Promise.withResolvers<void>();
+  #isWoken = false;
+  #batches = 0;
+  #sequence = 0n;
+  #stored = 0;
+  #fault: string | undefined;
+
+  constructor(parts: SenderParts) {
+    this.#parts = parts;
+  }
+
+  get stored(): number {
+    return this.#stored;
+  }
+
+  wake(): void {
+    if (!this.#isWoken) this.#woken.resolve();
+    this.#isWoken = true;
+  }
+
+  /** Throws {@link EventsOff} or the abort reason. */
+  async run(signal: AbortSignal): Promise<never> {
+    for (;;) {
+      await abortable(this.#woken.promise, signal);
+      await this.#parts.clock.sleep(gatherMs, signal);
+      [this.#woken, this.#isWoken] = [Promise.withResolvers(), false];
+      await this.flush(signal);
+    }
+  }
+
+  async flush(signal: AbortSignal): Promise<void> {
+    await this.#parts.prepare();
+    for (const batch of this.#parts.queue.seal()) await this.#publish(batch, signal);
+  }
+
+  /** Repeats a request to the stream until it succeeds. Throws like {@link run}. */
+  async persist<T>(request: () => Promise<T>, signal: AbortSignal): Promise<T> {
+    for (;;) {
+      try {
+        const result = await request();
+        this.#fault = undefined;
+        return result;
+      } catch (error) {
+        signal.throwIfAborted();
+        if (this.#fault !== String(error)) this.#parts.log.warn({ error }, "connection events wait for NATS");
+        this.#fault = String(error);
+        await this.#parts.clock.sleep(retryMs, signal);
+        await this.requireStream(signal);
+      }
+    }
+  }
+
+  /** Throws like {@link run}. */
+  async requireStream(signal: AbortSignal): Promise<void> {
+    for (let missingMs = 0; missingMs < missingMsMax; await this.#parts.clock.sleep(retryMs, signal)) {
+      const exists = await this.#hasStream(signal);
+      if (exists) return;
+      missingMs = exists === undefined ? 0 : missingMs + retryMs;
+    }
+    throw new EventsOff();
+  }
+
+  async untilTurnedOn(signal: AbortSignal): Promise<void> {
+    this.#batches++;
+    while (!(await this.#hasStream(signal))) await this.#parts.clock.sleep(lookWhileOffMs, signal);
+  }
+
+  /** Undefined if NATS does not answer. */
+  #hasStream(signal: AbortSignal): Promise<boolean | undefined> {
+    return this.#parts.bus.hasStream(connectionStreamName, signal).catch(() => undefined);
+  }
+
+  async #publish({ address, text, events }: QueuedBatch, signal: AbortSignal): Promise<void> {
+    const { bus, instance, queue, onLost } = this.#parts;
+    const [subject, data] = [connectionSubject(address, instance), Buffer.from(text, "latin1")];
+    const messageId = `${this.#run} ${this.#batches}`;
+    const sequence = await this.persist(() => bus.publish(subject, data, { messageId, signal }), signal);
+    this.#batches++;
+    this.#stored += events;
+    queue.removeOldest();
+    if (sequence <= this.#sequence) onLost();
+    this.#sequence = sequence;
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * Finds the bytes and packets of ended connections, if the kernel counts them.
+ *
+ * The kernel reports them only when it removes an entry, which is seconds after the end of a TCP connection. So this class
+ * asks for the entry. A new connection with the same ends may have replaced it; then the event of its removal counts.
+ */
+import type { Traffic } from "../../core/connections/event-text.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
+import { type ConntrackRecord, type EntryCounters, isEndedConnection } from "../../core/flow/observe.ts";
+import { eachInSlices } from "../../runtime/slices.ts";
+
+interface Waiting {
+  readonly key: FlowKey;
+  readonly record: ConntrackRecord;
+  readonly done: (traffic: Traffic | undefined) => void;
+  counters?: EntryCounters | undefined;
+}
+
+/** Further connections get their event without counts. */
+const waitingMax = 50_000;
+
+export class TrafficCounts {
+  isCounted = false;
+  readonly #read: (record: ConntrackRecord) => ConntrackRecord | undefined;
+  /** By the id of the entry. */
+  readonly #waiting = new Map<number, Waiting>();
+
+  constructor(read: (record: ConntrackRecord) => ConntrackRecord | undefined) {
+    this.#read = read;
+  }
+
+  /** Calls `done` once, at the latest in the next {@link finish}. */
+  count(key: FlowKey, record: ConntrackRecord, done: Waiting["done"]): void {
+    const canWait = record.event !== "destroy" && this.#waiting.size < waitingMax && !this.#waiting.has(record.id);
+    if (canWait) this.#waiting.set(record.id, { key, record, done });
+    else done(trafficOf(key, record, record.counters));
+  }
+
+  onRemoved({ id, original, counters }: ConntrackRecord): void {
+    const waiting = this.#waiting.get(id);
+    if (waiting?.record.original.sourcePort === original.sourcePort) this.#end(waiting, counters);
+  }
+
+  /** @param readEvents reads the events that the kernel has queued */
+  async finish(readEvents: () => Promise<unknown>): Promise<void> {
+    if (this.#waiting.size === 0) return;
+    const all = [...this.#waiting.values()];
+    const ask = (waiting: Waiting): void => {
+      const entry = this.#read(waiting.record);
+      if (entry?.id === waiting.record.id && isEndedConnection(entry)) waiting.counters = entry.counters;
+    };
+    await eachInSlices(all, ask, { sliceMs: 4, itemsPerLook: 32 });
+    await readEvents();
+    for (const each of all) if (this.#waiting.get(each.record.id) === each) this.#end(each, each.counters);
+  }
+
+  #end({ key, record, done }: Waiting, counters: EntryCounters | undefined): void {
+    this.#waiting.delete(record.id);
+    done(trafficOf(key, record, counters));
+  }
+}
+
+function trafficOf(key: FlowKey, record: ConntrackRecord, counters: EntryCounters | undefined): Traffic | undefined {
+  if (counters === undefined) return undefined;
+  const { original, reply } = counters;
+  const [inward, outward] = record.original.source === key.peer ? [original, reply] : [reply, original];
+  return { bytesIn: inward.bytes, bytesOut: outward.bytes, packetsIn: inward.packets, packetsOut: outward.packets };
+}

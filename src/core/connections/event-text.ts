@@ -1,0 +1,80 @@
+/**
+ * Writes connection events as JSON. It joins texts, which costs a fraction of JSON.stringify. Names, ids and addresses
+ * have no character that JSON would escape.
+ */
+import type { ConnectionEnd, ConnectionGap, GapCause } from "../api/connection-events.ts";
+import { timeText } from "../api/json.ts";
+import type { IpAddress } from "../flow/address.ts";
+import { type Connection, connectionId } from "./connection-id.ts";
+
+export interface Traffic {
+  readonly bytesIn: number;
+  readonly bytesOut: number;
+  readonly packetsIn: number;
+  readonly packetsOut: number;
+}
+
+export interface Ending {
+  readonly atMs: number;
+  readonly end: ConnectionEnd;
+  readonly remap?: string | undefined;
+}
+
+export interface Gap {
+  readonly cause: GapCause;
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly count?: number;
+}
+
+/** What both events of a connection have in common. */
+export interface Described extends Connection {
+  readonly id: string;
+  readonly fields: string;
+}
+
+export function describe(instance: string, connection: Connection, id = connectionId(instance, connection)): Described {
+  const { key, openedAtMs } = connection;
+  const fields = `"connection":"${id}","instance":"${instance}","protocol":"${key.protocol}","address":"${key.address}","port":${key.port},"peer":"${key.peer}","peerPort":${key.peerPort}`;
+  return { key, openedAtMs, id, fields };
+}
+
+export function openedText({ id, fields, openedAtMs }: Described, isFound = false): string {
+  return `{"event":"opened","id":"${id}.o","at":"${cachedTimeText(openedAtMs)}",${fields}${isFound ? ',"found":true' : ""}}`;
+}
+
+export function closedText({ id, fields, openedAtMs }: Described, ending: Ending, traffic?: Traffic): string {
+  const atMs = Math.max(ending.atMs, openedAtMs);
+  const remap = ending.remap === undefined ? "" : `,"remap":${JSON.stringify(ending.remap)}`;
+  const rest = traffic === undefined ? "}" : `,${JSON.stringify(traffic).slice(1)}`;
+  return `{"event":"closed","id":"${id}.c","at":"${cachedTimeText(atMs)}",${fields},"durationMs":${atMs - openedAtMs},"end":"${ending.end}"${remap}${rest}`;
+}
+
+export function gapText(instance: string, address: IpAddress, { cause, fromMs, toMs, count }: Gap): string {
+  const id = [instance, address, cause, fromMs, toMs].join("/");
+  const [from, to] = [timeText(Math.min(fromMs, toMs)), timeText(toMs)];
+  return JSON.stringify({
+    event: "gap",
+    id,
+    at: to,
+    instance,
+    address,
+    from,
+    to,
+    cause,
+    count,
+  } satisfies ConnectionGap);
+}
+
+export function batchText(events: readonly string[]): string {
+  return `{"events":[${events.join(",")}]}`;
+}
+
+const fractions = Array.from({ length: 1_000 }, (_, ms) => `${String(ms).padStart(3, "0")}Z`);
+let lastSecond = { second: Number.NaN, text: "" };
+
+function cachedTimeText(ms: number): string {
+  const second = Math.floor(ms / 1_000);
+  if (second !== lastSecond.second) lastSecond = { second, text: timeText(ms).slice(0, -"000Z".length) };
+  return lastSecond.text + fractions[Math.floor(ms - second * 1_000)];
+}

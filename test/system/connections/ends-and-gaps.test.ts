@@ -1,0 +1,137 @@
+/** How connections end, and what a reader learns if events are missing. test/soak/trackers/event-outages.test.ts has more. */
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { serviceOf } from "../../../services/lab/lab.ts";
+import { pauseService, resumeService } from "../../../services/lab/services.ts";
+import { clientAddress } from "../lab-fixture.ts";
+import { agentMetric } from "../tracking/table.ts";
+import { type EventLab, echoPort, eventually, portsFrom, startEventLab } from "./event-lab.ts";
+
+describe("connection events", { timeout: 180_000 }, () => {
+  const resources = new AsyncDisposableStack();
+  let site: EventLab;
+  const atHolder = (script: string) => site.lab.fixture.exec("vm-a", "sh", "-c", script);
+  const set = (setting: string) => atHolder(`sysctl -w net.netfilter.nf_conntrack_${setting}`);
+
+  beforeAll(async () => {
+    site = await startEventLab("event-ends", { BATON_BOUNDS_SOURCE_LOST_MS: "5000" }, resources);
+  }, 180_000);
+  afterAll(() => resources.disposeAsync());
+
+  it("tell a close from a reset, also at a reused port, and leave out a refused handshake (T1)", async () => {
+    await expect(site.client.call("open", site.lab.address, echoPort + 1, [20_000])).rejects.toThrow(/ECONNREFUSED/);
+    const beforeMs = Date.now();
+    await site.open([20_001], "close");
+    await site.open(Array(200).fill(20_002), "reset");
+    await site.expectHistories(portsFrom(20_000, 3), { "opened closed": 1, "opened reset": 200 });
+    const [closed] = await site.closed(20_001);
+    expect(closed).toMatchObject({ instance: "vm-a", address: site.lab.address, port: echoPort, peer: clientAddress });
+    expect(closed).not.toHaveProperty("bytesIn");
+    expect(Date.parse(closed?.at ?? "") - (closed?.durationMs ?? 0)).toBeGreaterThanOrEqual(beforeMs);
+  });
+
+  it("have bytes and packets where the kernel counts them", async () => {
+    await set("acct=1");
+    await eventually(async () => {
+      await site.open([20_010], "reset");
+      return (await site.closed(20_010)).at(-1);
+    }).toHaveProperty("bytesIn");
+    await site.open(Array(50).fill(20_011), "reset");
+    await site.expectHistories([20_011], { "opened reset": 50 });
+    for (const { bytesIn = 0, bytesOut = 0, packetsIn = 0, packetsOut = 0 } of await site.closed(20_011)) {
+      expect(packetsIn).toBeGreaterThan(packetsOut);
+      expect(bytesIn).toBeGreaterThan(1_000 + 40 * packetsIn);
+      expect(bytesOut).toBeGreaterThan(1_000 + 40 * packetsOut);
+    }
+  });
+
+  it("end a silent UDP flow as timed out, but not a TCP connection whose entry expires", async () => {
+    for (const timeout of ["udp_timeout=1", "tcp_timeout_established=1"]) await set(timeout);
+    await site.open([20_020]);
+    await site.client.call("ask", site.lab.address, echoPort, 20_021);
+    // Reading the table removes its expired entries.
+    await eventually(() => atHolder("cat /proc/net/nf_conntrack")).not.toMatch(/sport=2002[01]/);
+    for (const timeout of ["udp_timeout=120", "tcp_timeout_established=432000"]) await set(timeout);
+    await site.expectHistories([20_020, 20_021], { opened: 1, "opened timed-out": 1 });
+    expect(await site.closed(20_021)).toMatchObject([{ protocol: "udp", packetsIn: 1, bytesOut: 33 }]);
+    await set("acct=0");
+  });
+
+  it("name the remap that kept a connection, and its cut", async () => {
+    await site.open([20_030, 20_031]);
+    await site.client.call("ask", site.lab.address, echoPort, 20_032);
+    const { id } = await site.lab.fixture.remap("vm-b", "draining");
+    await site.client.call("end", [20_030], "close");
+    await site.open([20_033], "close");
+    await site.lab.baton("remaps", "cut", id, "--yes");
+    await site.expectHistories([20_020, ...portsFrom(20_030, 4)], { "opened closed": 2, "opened cut": 3 });
+    for (const port of portsFrom(20_030, 3)) expect(await site.closed(port)).toMatchObject([{ remap: id }]);
+    expect((await site.closed(20_033))[0]).not.toHaveProperty("remap");
+    await site.lab.remapWhere(id, "ends", ({ phase }) => phase === "completed");
+    await site.lab.fixture.remap("vm-a", "completed");
+    expect(await site.gaps()).toEqual([]);
+  });
+
+  it("keep their ids when the agent is killed, and close what has ended meanwhile (T2)", async () => {
+    const [ending, staying, beginning] = [portsFrom(20_100, 25), portsFrom(20_125, 25), portsFrom(20_150, 25)];
+    const all = [...ending, ...staying, ...beginning];
+    await site.open([...ending, ...staying]);
+    await site.expectHistories(all, { opened: 50 });
+    await site.lab.kill("vm-a");
+    const downMs = Date.now();
+    await site.client.call("end", ending, "close");
+    await site.open(beginning);
+    // For the next tests.
+    site.configure("agent-vm-a", { events: { connectionBufferBytes: 65_536 } });
+    await site.lab.restart("vm-a");
+    await site.expectGap("agent-down", downMs);
+    await site.client.call("end", [...staying, ...beginning], "close");
+    await site.expectHistories(all, { "opened unknown": 25, "opened closed": 25, "found closed": 25 });
+  });
+
+  it("wait for NATS, and count those that exceed the buffer (T3)", async () => {
+    await site.lab.kill("nats1");
+    await site.open(portsFrom(21_000, 25), "close");
+    await site.open(Array(300).fill(21_100), "reset");
+    await eventually(() => agentMetric(atHolder, "connection_events_dropped_total")).toBeGreaterThan(0);
+    await site.lab.restart("nats1");
+    await site.expectHistories(portsFrom(21_000, 25), { "opened closed": 25 });
+    const accounted = async () =>
+      (await site.events())
+        .map((event) => (event.event === "gap" ? (event.count ?? 0) : Number(event.peerPort === 21_100)))
+        .reduce((sum, events) => sum + events);
+    await eventually(accounted).toBe(600);
+  });
+
+  it("have a gap when the kernel's buffer overflows, and when the rules are removed (T3)", async () => {
+    const { lab } = site.lab.fixture;
+    site.configure("agent-vm-a", { conntrack: { eventBufferBytes: 65_536 } });
+    await site.lab.kill("vm-a");
+    const downMs = Date.now();
+    await site.lab.restart("vm-a");
+    await site.expectGap("agent-down", downMs);
+    await pauseService(lab, serviceOf(lab, "agent-vm-a"), AbortSignal.timeout(60_000));
+    await site.open(Array(300).fill(22_000), "reset");
+    await site.open([22_001]);
+    const lostMs = Date.now();
+    resumeService(lab, serviceOf(lab, "agent-vm-a"));
+    await site.expectGap("kernel-overflow", lostMs);
+    await site.expectHistories([22_001], { found: 1 });
+
+    await pauseService(lab, serviceOf(lab, "agent-vm-a"), AbortSignal.timeout(60_000));
+    await atHolder("nft delete table inet baton");
+    const removedMs = Date.now();
+    resumeService(lab, serviceOf(lab, "agent-vm-a"));
+    await site.expectGap("tracking-paused", removedMs);
+  });
+
+  it("close the connections of a host that dies (T4)", async () => {
+    const ports = portsFrom(23_000, 10);
+    await site.open(ports);
+    await site.lab.connected("vm-b");
+    await site.lab.fixture.remap("vm-b", "draining");
+    await site.lab.kill("vm-a");
+    await site.lab.setCable("vm-a", "down");
+    await site.expectGap("host-lost", Date.now());
+    await site.expectHistories([22_001, ...ports], { "found lost": 1, "opened lost": 10 });
+  });
+});
