@@ -190,7 +190,7 @@ function clientHandlers({ agent, edges, pace, log }: Pick<Parts, "agent" | "pace
 }
 
 function linkProbesOf({ kernel: { marks }, log }: Surroundings, resources: AsyncDisposableStack): LinkProbes {
- return new LinkProbes({ marks, socket: resources.use(new RawIpSocket()), clock: systemClock, log });
+  return new LinkProbes({ marks, socket: resources.use(new RawIpSocket()), clock: systemClock, log });
 }
 
 function openSshTunnels({ config, log }: Surroundings, resources: AsyncDisposableStack): SshTunnels | undefined {
@@ -335,9 +335,9 @@ function watchDrains(
     opened: (address) => observer.opened(address),
     mute: (link, sockets) => kernel.changeSets([muteSockets(link, sockets)]),
     destroy: (socket) => {
- observer.expectCut(socket);
- return listings.destroy(socket);
-},
+      observer.expectCut(socket);
+      return listings.destroy(socket);
+    },
     silences: (own) => listTcpActivity(diag, own),
     translatedResets,
     resets,

@@ -58,7 +58,7 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
       connectionsHere: countOf(connections),
       databaseWarnings: databases.filter((warning) => warning.address === address),
       letGo: losses.filter((loss) => loss.address === address),
-      peers: peers.map(({ trouble, ...peer }) => ({
+      peers: peers.map(({ trouble, isSilent: _, ...peer }) => ({
         ...peer,
         ...(kept?.includes(peer.address) === false && { removed: true }),
         healthy: trouble === undefined,

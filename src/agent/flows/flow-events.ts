@@ -96,16 +96,25 @@ export function flowEventMetrics(registry: Registry, { observer, publisher, conn
     });
   };
   const count = (name: string, help: string, read: () => number): void => registerCount(registry, name, help, read);
-  const { queue, sender } = connections;
-  registerCounter(registry, "connection_events", "Connection events that NATS has stored.", () => sender.stored);
+  registerCounter(
+    registry,
+    "connection_events",
+    "Connection events that NATS has stored.",
+    () => connections.sender.stored,
+  );
   registerCounter(
     registry,
     "connection_events_dropped",
     "Connection events dropped at a full buffer.",
-    () => queue.counts.dropped,
+    () => connections.queue.counts.dropped,
   );
-  registerCounter(registry, "connection_gaps", "Gaps reported in the connection events.", () => queue.counts.gaps);
-  gauge("connection_events_waiting", "Connection events that wait for NATS.", () => queue.waiting);
+  registerCounter(
+    registry,
+    "connection_gaps",
+    "Gaps reported in the connection events.",
+    () => connections.queue.counts.gaps,
+  );
+  gauge("connection_events_waiting", "Connection events that wait for NATS.", () => connections.queue.waiting);
   count("flows_opened", "Connections opened since the agent started.", () => observer.openedEver);
   count(
     "flow_overflows",

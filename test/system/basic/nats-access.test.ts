@@ -26,6 +26,8 @@ const subjects = [
   "baton.remaps.r1",
   "baton.audit.remap",
   "baton.flows.1",
+  "baton.connections.10-0-1-100.vm-b",
+  "$JS.API.CONSUMER.DELETE.BATON_CONNECTIONS.audit",
   "baton.resync.vm-b",
   "baton.cluster.shard-serving",
   "_INBOX.agent.vm-b.1",
@@ -75,6 +77,12 @@ describe("NATS in a secure cluster", () => {
       else connection.subscribe(subject, { callback: () => undefined }).unsubscribe(1);
     });
     expect(refused).toBe(allowed === "may not");
+  });
+
+  it("lets an agent publish connection events only in its own name (T5)", async () => {
+    const publish = (name: string) => isRefused("agent", (to) => to.publish(`baton.connections.10-0-1-100.${name}`));
+    const own = nameOf("agent");
+    expect([await publish(own), await publish("other"), await publish(`other.${own}`)]).toEqual([false, true, true]);
   });
 
   it("lets only coordinators publish leases, epochs, remaps and tokens, and configure streams", () => {

@@ -39,7 +39,10 @@ export async function startEventLab(theme: string, environment: NodeJS.ProcessEn
     resources.use(await Actor.start<C>({ name: lab.fixture.namespace(host) }, `../connections/${script}.script.ts`));
   for (const [host, own] of Object.entries(privateOf))
     await (await actor<PortCalls>(host, "ports")).call("serve", echoPort, own);
-  const [client, reader] = [await actor<PortCalls>("client1", "ports"), await actor<ReaderCalls>("tracker1", "plain-reader")];
+  const [client, reader] = [
+    await actor<PortCalls>("client1", "ports"),
+    await actor<ReaderCalls>("tracker1", "plain-reader"),
+  ];
   const fileOf = (service: string): string => lab.fixture.lab.directory.config(service);
   const settingsOf = (service: string) => parse(readFileSync(fileOf(service), "utf8"));
   const server: string = settingsOf("tracker1").nats.servers[0];
@@ -59,7 +62,8 @@ export async function startEventLab(theme: string, environment: NodeJS.ProcessEn
     expire: () => reader.call("purge", server, batches.length + 1),
     /** For a new stream. */
     forget: () => void batches.splice(0),
-    open: (ports: readonly number[], ...end: [] | ["close" | "reset"]) => client.call("open", lab.address, echoPort, ports, ...end),
+    open: (ports: readonly number[], ...end: [] | ["close" | "reset"]) =>
+      client.call("open", lab.address, echoPort, ports, ...end),
     expectHistories: async (ports: readonly number[], expected: Record<string, number>) =>
       await eventually(async () => histories(await events(), ports)).toEqual(expected),
     closed: async (port: number): Promise<ConnectionClosed[]> =>

@@ -6,14 +6,19 @@ import { Actor } from "../kernel/actor.ts";
 import { echoPort, eventually, histories, portsFrom } from "./event-lab.ts";
 import type { PortCalls } from "./ports.script.ts";
 
-it("a floating address has events, across a move, a cut and a host's death (T1, T4)", { timeout: 300_000 }, async () => {
+it("a floating address has events, across a move, a cut and a host's death (T1, T4)", {
+  timeout: 300_000,
+}, async () => {
   await using lan = new Lan(4);
   await using actors = new AsyncDisposableStack();
   const actor = async (host: string) =>
     actors.use(await Actor.start<PortCalls>({ name: lan.inside(host).at(-1) ?? "" }, "../connections/ports.script.ts"));
   lan.move("lb1");
   const cluster = await LanCluster.init(lan, "bounds: { failoverLostMs: 2000 }");
-  for (const [host, peer] of [["lb1", "lb2"], ["lb2", "lb1"]] as const) {
+  for (const [host, peer] of [
+    ["lb1", "lb2"],
+    ["lb2", "lb1"],
+  ] as const) {
     await cluster.join(host);
     expect(await lan.floating(host, "add", lan.address, "--peer", lan.own(peer))).toMatchObject({ code: 0 });
     lan.startAgent(host);

@@ -1,8 +1,8 @@
 /** A secure cluster without a gateway for the hosts of a LAN. `baton init` puts its services on the client `near`. */
 import { appendFileSync, writeFileSync } from "node:fs";
-import type { ConnectionEvent } from "../../../src/core/api/connection-events.ts";
 import { join } from "node:path";
 import { expect } from "vitest";
+import type { ConnectionEvent } from "../../../src/core/api/connection-events.ts";
 import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import type { Lan } from "./lan.ts";

@@ -3,4 +3,5 @@ import { BatonEvents } from "../../../src/sdk/events/events.ts";
 
 const [servers = "", identity] = process.argv.slice(2);
 await using events = await BatonEvents.connect(servers, { identity });
-for await (const { message } of events.connections({ from: "all" })) process.stdout.write(`${JSON.stringify(message)}\n`);
+for await (const { message } of events.connections({ from: "all" }))
+  process.stdout.write(`${JSON.stringify(message)}\n`);

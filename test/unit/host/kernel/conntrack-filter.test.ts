@@ -11,7 +11,12 @@ const instructions = Array.from({ length: bytes.length / 8 }, (_, index) => {
  * Executes the program on the properties of a message instead of its bytes. The address of a load determines the loaded
  * value.
  */
-function accepts(message: { subtype: number; created: boolean; state: number | undefined }): boolean {
+function accepts(message: {
+  subtype: number;
+  created: boolean;
+  state: number | undefined;
+  counters?: number;
+}): boolean {
   const found = message.state === undefined ? 0 : 100;
   const loaded = new Map([
     [0xffff_f00c, found],
@@ -22,6 +27,8 @@ function accepts(message: { subtype: number; created: boolean; state: number | u
   let accumulator = 0;
   for (let at = 0; at < instructions.length; at++) {
     const { code, yes, no, value } = instructions[at] ?? { code: 0x06, yes: 0, no: 0, value: 0 };
+    // The attribute 9 has counters.
+    if (code === 0x01 && value === 9) loaded.set(0xffff_f00c, message.counters ?? 0);
     if (code === 0x30) accumulator = loaded.get(value) ?? 0;
     else if (code === 0x50) accumulator = message.state ?? 0;
     else if (code === 0x15) at += accumulator === value ? yes : no;
@@ -42,7 +49,7 @@ const states = [
   "TIME_WAIT",
   "CLOSE",
 ];
-const passing = (message: { subtype: number; created: boolean }): (string | undefined)[] =>
+const passing = (message: { subtype: number; created: boolean; counters?: number }): (string | undefined)[] =>
   states.filter((_, state) => accepts({ ...message, state }));
 
 test("accepts every new entry", () => {
@@ -61,4 +68,8 @@ test("accepts the removal of an entry only if no earlier event has reported the 
 
 test("accepts every event without a TCP state", () => {
   for (const subtype of [0, 2]) expect(accepts({ subtype, created: false, state: undefined })).toBe(true);
+});
+
+test("accepts every removal that has counters", () => {
+  expect(passing({ subtype: 2, created: false, counters: 100 })).toEqual(states);
 });
