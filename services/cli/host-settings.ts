@@ -1,7 +1,7 @@
 /** The few settings of this host's services that commands need to find their cluster. */
-import { existsSync, readFileSync } from "node:fs";
-import { parse } from "yaml";
+import { existsSync } from "node:fs";
 import { z } from "zod";
+import { readConfigDocument } from "../../src/runtime/config-file.ts";
 import { configFile, hostFiles } from "./setup/host-files.ts";
 
 const settingsSchema = z.object({
@@ -36,7 +36,7 @@ export function hostSettings(directory: string | undefined): HostSettings {
 /** A file that this user can't read counts as that of a secure cluster. */
 function settingsOf(file: string): ServiceSettings {
   try {
-    return settingsSchema.parse(parse(readFileSync(file, "utf8")));
+    return settingsSchema.parse(readConfigDocument(file).toJS());
   } catch {
     return { identity: "" };
   }

@@ -3,11 +3,11 @@
  *
  * Each error states the file with line and column, the setting, the expected value and the found one.
  */
-import { readFileSync, statSync } from "node:fs";
 import { type Document, isMap, isScalar, LineCounter, stringify } from "yaml";
 import { z } from "zod";
 import { type EnvOverride, envOverrides } from "./config-env.ts";
-import { decodeConfigText, findLookalikes } from "./config-text.ts";
+import { InvalidConfigFile, readConfigText } from "./config-file.ts";
+import { findLookalikes } from "./config-text.ts";
 import { readYaml } from "./config-yaml.ts";
 
 export type LoadedConfig<T> =
@@ -17,7 +17,6 @@ export type LoadedConfig<T> =
 
 type Path = readonly PropertyKey[];
 
-const configBytesMax = 1_048_576;
 const foundCharactersMax = 60;
 /** Further errors are only counted. */
 const errorsMax = 30;
@@ -29,14 +28,14 @@ const userInUrl = /\/\/[^/@]+@/;
 const hidden = "(hidden)";
 
 export function loadConfig<T>(schema: z.ZodType<T>, file: string, env: NodeJS.ProcessEnv): LoadedConfig<T> {
-  const text = readConfigText(file);
+  const text = tryConfigText(file);
   if (!text.ok) return { ok: false, errors: [text.error] };
   return parseConfig(schema, { file, text: text.value, env });
 }
 
 /** Whether the file has this setting at its top level. False if it can't be read. */
 export function hasSetting(file: string, name: string): boolean {
-  const text = readConfigText(file);
+  const text = tryConfigText(file);
   const yaml = text.ok ? readYaml(text.value) : undefined;
   return yaml?.ok === true && yaml.document.has(name) === true;
 }
@@ -131,16 +130,11 @@ function setAt(target: unknown, [head, ...rest]: readonly string[], value: unkno
   }
 }
 
-function readConfigText(file: string): { ok: true; value: string } | { ok: false; error: string } {
+function tryConfigText(file: string): { ok: true; value: string } | { ok: false; error: string } {
   try {
-    const { size } = statSync(file);
-    if (size > configBytesMax)
-      return {
-        ok: false,
-        error: `${file}: the file has ${size} bytes; the maximum for a configuration is ${configBytesMax}`,
-      };
-    return { ok: true, value: decodeConfigText(readFileSync(file)) };
+    return { ok: true, value: readConfigText(file) };
   } catch (error) {
+    if (error instanceof InvalidConfigFile) return { ok: false, error: error.message };
     const cause = error instanceof Error ? error.message : String(error);
     return { ok: false, error: `${file}: can't be read: ${cause}. Choose another file with --config` };
   }

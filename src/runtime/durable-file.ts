@@ -29,8 +29,13 @@ export function replaceDurableFile(path: string, content: string): void {
   }
 }
 
-export function writeDurableFile(path: string, content: string, access?: Pick<Stats, "mode" | "uid" | "gid">): void {
-  const temporary = `${path}.new`;
+/** Without `access`, only the owner can read the file. Processes that write the same file each need their own `temporary`. */
+export function writeDurableFile(
+  path: string,
+  content: string,
+  access?: Pick<Stats, "mode" | "uid" | "gid">,
+  temporary = `${path}.new`,
+): void {
   const file = openSync(temporary, "w", 0o600);
   try {
     if (access !== undefined) {

@@ -1,7 +1,7 @@
 /** `baton reconnect`: points the members on this host at a control host that was restored with another address. */
 
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { type Document, parseDocument } from "yaml";
+import { existsSync } from "node:fs";
+import type { Document } from "yaml";
 import { z } from "zod";
 import { byKind } from "../../../src/cluster/authority/endpoint-memory.ts";
 import { Identity } from "../../../src/cluster/authority/identity.ts";
@@ -10,6 +10,7 @@ import { serverNames } from "../../../src/cluster/authority/server-names.ts";
 import { greetingOf } from "../../../src/cluster/bus/nats-greeting.ts";
 import { endpointsFile, knownEndpoints, pointEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
 import { ports } from "../../../src/core/api/ports.ts";
+import { InvalidConfigFile, readConfigDocument, writeConfigDocument } from "../../../src/runtime/config-file.ts";
 import { bareHost, formatEndpoint, natsAddress, parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -82,14 +83,16 @@ export async function reconnect({ files, address, personFile, signal }: Reconnec
 
 function serviceOf(files: HostFiles, role: NodeRole): Member {
   const file = configFile(files, role);
-  const document = parseDocument(readFileSync(file, "utf8"));
-  const { data } = settingsSchema.safeParse(document.errors.length === 0 && document.toJS());
-  if (data === undefined)
-    throw new CommandFailed(
-      exitCodes.wrongUsage,
-      `${file} can't be read`,
-      `check it with  baton ${role} --print-config`,
-    );
+  const unreadable = (message: string): CommandFailed =>
+    new CommandFailed(exitCodes.wrongUsage, message, `check it with  baton ${role} --print-config`);
+  let document: Document;
+  try {
+    document = readConfigDocument(file);
+  } catch (error) {
+    throw error instanceof InvalidConfigFile ? unreadable(error.message) : error;
+  }
+  const { data } = settingsSchema.safeParse(document.toJS());
+  if (data === undefined) throw unreadable(`${file} can't be read`);
   const identity = data.identity === undefined ? undefined : Identity.read(data.identity);
   const learnt = identity && knownEndpoints(identity);
   return {
@@ -143,7 +146,7 @@ function point({ identity, service }: Member, { remote, all }: Moves, endpoint: 
   if (service !== undefined) {
     moveServers(service.document, move);
     moveEndpoints(service.document, remote);
-    writeFileSync(service.file, service.document.toString({ lineWidth: 0 }));
+    writeConfigDocument(service.file, service.document);
   }
   if (identity?.file === undefined) return;
   const known = knownEndpoints(identity);

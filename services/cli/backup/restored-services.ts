@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { type Document, parseDocument } from "yaml";
 import type { NodeRole } from "../../../src/cluster/authority/role.ts";
+import { configText } from "../../../src/runtime/config-file.ts";
 import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import { authorityFileOf, directoriesOf, type HostFiles, natsFiles } from "../setup/host-files.ts";
 import type { SavedHost } from "./archive.ts";
@@ -40,7 +41,7 @@ export function restoredServices(saved: SavedHost, host: NewHost): readonly Rest
     if (saved.nats === undefined && document.has("authority")) document.deleteIn(["authority", "natsUsersFile"]);
     if (saved.nats !== undefined) useSingleServer(document, formatEndpoint(move.to, saved.nats.port));
     if (role === "gateway" && !fitDevices(document, host)) return [];
-    return [{ role, configuration: document.toString({ lineWidth: 0 }) }];
+    return [{ role, configuration: configText(document) }];
   });
 }
 

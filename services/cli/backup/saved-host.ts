@@ -11,6 +11,7 @@ import { type CoordinatorConfig, coordinatorConfigSchema } from "../../../src/co
 import { clientPortIn } from "../../../src/coordinator/control-hosts/nats-conf.ts";
 import { type IpAddress, parseIpAddress, prefixContains } from "../../../src/core/flow/address.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
+import { readConfigText } from "../../../src/runtime/config-file.ts";
 import { natsAddress } from "../../../src/runtime/endpoint.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -22,7 +23,7 @@ export async function readHost(files: HostFiles): Promise<SavedHost> {
   const services = nodeRoles
     .filter((role) => isConfigured(files, role))
     .map((role) => {
-      const configuration = readFileSync(configFile(files, role), "utf8");
+      const configuration = readConfigText(configFile(files, role));
       const file = parseDocument(configuration).get("identity");
       return { role, configuration, ...(typeof file === "string" && { identity: readSecretFile(file, "identity") }) };
     });

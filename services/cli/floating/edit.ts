@@ -1,14 +1,13 @@
 /** Changes the agent's configuration, and starts the agent. */
 
-import { readFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { Document, isSeq, parseDocument } from "yaml";
+import { Document, isSeq } from "yaml";
 import type { JsonObject } from "../../../src/core/api/json.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { describeDrains } from "../../../src/floating/draining.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
-import { decodeConfigText } from "../../../src/runtime/config-text.ts";
+import { configText, readConfigDocument } from "../../../src/runtime/config-file.ts";
 import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -54,7 +53,7 @@ export function newDocument({ directory }: FloatingOptions): Document {
 
 /** The file without these addresses. Other settings and comments stay. */
 export function without(addresses: readonly IpAddress[], config: HostConfig, options: FloatingOptions): Document {
-  const document = parseDocument(decodeConfigText(readFileSync(agentFile(options))));
+  const document = readConfigDocument(agentFile(options));
   const goes = config.floating.map(({ address }) => addresses.includes(address));
   const list = document.get("floating");
   if (isSeq(list)) list.items = list.items.filter((_, index) => !goes[index]);
@@ -63,7 +62,7 @@ export function without(addresses: readonly IpAddress[], config: HostConfig, opt
 }
 
 export async function validText(document: Document, options: FloatingOptions): Promise<string> {
-  const text = document.toString({ lineWidth: 0 });
+  const text = configText(document);
   const parsed = parseConfig(await schemaOf(document.has("coordinators")), { file: agentFile(options), text, env: {} });
   if (!parsed.ok)
     throw new CommandFailed(exitCodes.wrongUsage, parsed.errors.map((error) => error.replace(/^\S+ /, "")).join("\n"));

@@ -1,7 +1,5 @@
-/** Checks the fabric of `baton init`, and changes that of a host that has a coordinator already. */
-import { readFileSync, writeFileSync } from "node:fs";
-import { parseDocument } from "yaml";
 import { formatPrefix, type Prefix, parsePrefix, prefixContains } from "../../../src/core/flow/address.ts";
+import { readConfigDocument, writeConfigDocument } from "../../../src/runtime/config-file.ts";
 import { fabricPrefixesMax, overlap } from "../config/fabric.ts";
 import type { HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -41,7 +39,7 @@ export function checkFabric(fabric: readonly Prefix[], outside: readonly Prefix[
 /** The configuration keeps its other settings and its comments. */
 export function changeFabric(files: HostFiles, fabric: readonly Prefix[]): void {
   const [file, texts] = [configFile(files, "coordinator"), fabric.map(formatPrefix)];
-  const document = parseDocument(readFileSync(file, "utf8"));
+  const document = readConfigDocument(file);
   const listed: unknown[] = [document.toJS()?.publicPrefixes].flat();
   checkFabric(
     fabric,
@@ -49,5 +47,5 @@ export function changeFabric(files: HostFiles, fabric: readonly Prefix[]): void 
   );
   withinOption(lastingFacts(files, texts), fabric);
   document.set("fabric", texts);
-  writeFileSync(file, document.toString({ lineWidth: 0 }));
+  writeConfigDocument(file, document);
 }

@@ -16,6 +16,7 @@ import { isStandalone } from "../../../src/agent/standalone.ts";
 import { type IdentityContent, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
 import type { NatsTls } from "../../../src/cluster/authority/nats-configuration.ts";
 import type { NodeRole } from "../../../src/cluster/authority/role.ts";
+import { readConfigDocument, writeConfigDocument } from "../../../src/runtime/config-file.ts";
 import { type DraftedService, type DraftOptions, draftConfig } from "../config/draft.ts";
 import type { HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -78,7 +79,7 @@ export function isConfigured(files: HostFiles, service: NodeRole): boolean {
 /** Undefined: the service has no configuration for a cluster yet. */
 export function configuredName(files: HostFiles, service: NodeRole): string | undefined {
   if (!isConfigured(files, service)) return undefined;
-  return String(parseDocument(readFileSync(configFile(files, service), "utf8")).get("name"));
+  return String(readConfigDocument(configFile(files, service)).get("name"));
 }
 
 /** The configuration that `baton config` drafts. Throws if the host's network does not allow the service. */
@@ -109,13 +110,13 @@ export function writeService(files: HostFiles, service: NodeRole, parts: Service
   const file = configFile(files, service);
   const drafted = parseDocument(draft);
   for (const [key, value] of Object.entries({ ...settings, ...directoriesOf(files, service) })) drafted.set(key, value);
-  const document = existsSync(file) ? parseDocument(readFileSync(file, "utf8")) : drafted;
+  const document = existsSync(file) ? readConfigDocument(file) : drafted;
   if (isStandalone(file)) {
     for (const [key, value] of Object.entries(drafted.toJS())) if (!document.has(key)) document.set(key, value);
     document.set("name", identity.name);
   }
   for (const [key, value] of Object.entries({ identity: secret, ...added })) document.set(key, value);
-  writeFileSync(file, document.toString({ lineWidth: 0 }));
+  writeConfigDocument(file, document);
 }
 
 /** The drafts have the directories of the system. */

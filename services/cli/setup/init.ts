@@ -1,6 +1,6 @@
 /** `baton init`: makes this host the first of a secure cluster. */
 
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
@@ -10,6 +10,7 @@ import { type NodeRole, nodeRoles } from "../../../src/cluster/authority/role.ts
 import { Enrolment } from "../../../src/coordinator/authority/enrolment.ts";
 import { ports } from "../../../src/core/api/ports.ts";
 import { type Prefix, parseIpAddress } from "../../../src/core/flow/address.ts";
+import { readConfigDocument } from "../../../src/runtime/config-file.ts";
 import { formatEndpoint, natsAddress } from "../../../src/runtime/endpoint.ts";
 import { withOtherFamily } from "../config/draft.ts";
 import { findFabric, isSingleAddress } from "../config/fabric.ts";
@@ -202,7 +203,7 @@ function planExisting(files: HostFiles): Plan {
   const found = nodeRoles.flatMap((role) => {
     if (!isConfigured(files, role)) return [];
     const file = configFile(files, role);
-    const parsed = existingSchema.safeParse(parse(readFileSync(file, "utf8")));
+    const parsed = existingSchema.safeParse(readConfigDocument(file).toJS());
     if (parsed.success) return [{ role, ...parsed.data }];
     throw new CommandFailed(exitCodes.failed, `${file} can't be read`, `check it with  baton ${role} --print-config`);
   });

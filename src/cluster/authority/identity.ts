@@ -3,10 +3,11 @@
  * file, and the running service replaces it when its certificate is renewed or the cluster's trust changes.
  */
 import { X509Certificate } from "node:crypto";
-import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { closeSync, fstatSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
 import { z } from "zod";
+import { writeDurableFile } from "../../runtime/durable-file.ts";
 import { ServiceError } from "../../runtime/service-error.ts";
 import { nodeRoles, type Subject, userRoles } from "./role.ts";
 import { issuerIn, parseAuthorities } from "./trusted-authorities.ts";
@@ -45,7 +46,6 @@ export type Trust = z.infer<typeof trustSchema>;
 export type IdentityContent = z.infer<typeof identitySchema>;
 
 /** Only the owner may read or write an identity. */
-const fileMode = 0o600;
 const directoryMode = 0o700;
 const othersMask = 0o077;
 
@@ -204,19 +204,5 @@ export function readSecretFile(file: string, what: string): string {
 /** After a crash, the file has either the old or the new content. */
 export function writeSecretFile(file: string, text: string): void {
   mkdirSync(dirname(file), { recursive: true, mode: directoryMode });
-  const fresh = `${file}.${process.pid}.new`;
-  const handle = openSync(fresh, "w", fileMode);
-  try {
-    writeFileSync(handle, text);
-    fsyncSync(handle);
-  } finally {
-    closeSync(handle);
-  }
-  renameSync(fresh, file);
-  const directory = openSync(dirname(file), "r");
-  try {
-    fsyncSync(directory);
-  } finally {
-    closeSync(directory);
-  }
+  writeDurableFile(file, text, undefined, `${file}.${process.pid}.new`);
 }

@@ -3,11 +3,12 @@
  * SIGHUP. Connections of clients that are still allowed stay open.
  */
 import { randomUUID } from "node:crypto";
-import { chmodSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Trust } from "../../cluster/authority/identity.ts";
 import { type NatsTls, natsConfiguration } from "../../cluster/authority/nats-configuration.ts";
 import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
+import { writeDurableFile } from "../../runtime/durable-file.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { readPid } from "../../runtime/pid-file.ts";
 import type { Admission } from "../control-hosts/admission.ts";
@@ -72,10 +73,7 @@ export class NatsUsersFile {
 /** Returns false if the file has this text already. */
 export function replacePublicFile(file: string, text: string): boolean {
   if (text === readOrNothing(file)) return false;
-  const fresh = `${file}.${randomUUID()}.new`;
-  writeFileSync(fresh, text, { flush: true });
-  chmodSync(fresh, fileMode);
-  renameSync(fresh, file);
+  writeDurableFile(file, text, { mode: fileMode, uid: -1, gid: -1 }, `${file}.${randomUUID()}.new`);
   return true;
 }
 
