@@ -32,6 +32,7 @@ import { notifyReady } from "../../src/host/kernel/systemd-notify.ts";
 import { answerRehearsals } from "../../src/host/rehearsal/responder.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
+import { followConfig } from "../../src/runtime/config-follow.ts";
 import { onDrainSignal } from "../../src/runtime/lifetime.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort } from "../../src/runtime/retry.ts";
@@ -186,6 +187,7 @@ async function serve(
     parts.unknownPackets.run(ended),
     floating.run({ ...parts, report: () => parts.agent.report() }, ended),
     floating.agent.follow(configFileSource(agentConfigSchema, configFile, process.env), ended),
+    hosting && followHosting(hosting, configFile, ended),
     floating.ready(ended).then(() => notifyReady(log)),
     keepIdentity({ log, known: () => config.coordinators, places: hostedPlaces(config) }, ended),
   ];
@@ -195,6 +197,11 @@ async function serve(
   await connectionEvents;
   if (failed.signal.aborted) throw failed.signal.reason;
   log.info("agent stops; its rules stay in the kernel and keep forwarding");
+}
+
+async function followHosting(hosting: Hosting, configFile: string, signal: AbortSignal): Promise<void> {
+  for await (const loaded of followConfig(agentConfigSchema, configFile, process.env, signal))
+    if (loaded.ok) hosting.setEnabled(loaded.value.hosting.enabled);
 }
 
 function warnOfMarkConflict(config: AgentConfig, log: Logger): void {

@@ -31,6 +31,7 @@ const loaders: Readonly<Record<CommandName, Load>> = {
   cluster: async () => (await import("./commands/cluster.ts")).registerCluster,
   init: async () => (await import("./commands/init.ts")).registerInit,
   join: async () => (await import("./commands/join.ts")).registerJoin,
+  hosting: async () => (await import("./commands/hosting.ts")).registerHosting,
   nodes: async () => (await import("./commands/nodes.ts")).registerNodes,
   users: async () => (await import("./commands/users.ts")).registerUsers,
   gossip: async () => (await import("./commands/gossip.ts")).registerGossip,

@@ -29,7 +29,7 @@ export const helpGroups: Readonly<Record<string, Readonly<Record<string, string>
     "init, join": "create a cluster; add this host to one",
     "instances, gateways": "list them, and remove dead ones",
     "nodes, users": "invite and revoke hosts and people",
-    "cluster, gossip": "manage the shards; replace the gossip key",
+    "hosting, cluster, gossip": "manage the shards; replace the gossip key",
     "backup, restore, reconnect": "save the cluster, and bring it back",
   },
   "Services and tools": {

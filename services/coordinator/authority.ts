@@ -176,5 +176,6 @@ function settingsOf({ config, membership, endpoint }: ControlParts, plan: Contro
     fabric: config.fabric.map(formatPrefix),
     publicPrefixes: config.publicPrefixes.map(formatPrefix),
     shards: config.shards,
+    hosting: config.hosting,
   };
 }

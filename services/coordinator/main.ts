@@ -51,7 +51,7 @@ export interface RunOptions {
   readonly signal: AbortSignal;
 }
 
-/** Trackers of a secure cluster can't create the first epoch. Within this time, those that start now join the gossip. */
+/** Hosted trackers and those of a secure cluster can't create the first epoch. Within this time, those that start now join the gossip. */
 const secureBeginMs = 1_000;
 const processIdBytes = 8;
 const leaseIdBytes = 12;
@@ -181,7 +181,7 @@ async function place(parts: PlaceParts, signal: AbortSignal): Promise<void> {
   const { name, shards } = config;
   const onMove = metrics.noteMove;
   const leader = () => coordinator.leader;
-  const begin = config.identity === undefined ? {} : { beginMs: secureBeginMs };
+  const begin = config.identity === undefined && !config.hosting ? {} : { beginMs: secureBeginMs };
   const reports = (stop: AbortSignal) => calls.reports(stop);
   const assignmentAt = peers.assignment.bind(peers);
   const trackers = { epochs, membership, peers, revoked };

@@ -70,7 +70,7 @@ function agentConfig(plan: LabPlan, directory: LabDirectory, host: Host): object
   return {
     name: host.name,
     coordinators: endpointsOf(plan, "coordinator", ports.coordinator),
-    trackers: endpointsOf(plan, "tracker", ports.tracker),
+    trackers: trackerEndpoints(plan),
     nats: natsClient(plan),
     privateAddresses: host.cables
       .filter(({ network }) => network === "fabric")
@@ -84,6 +84,13 @@ function agentConfig(plan: LabPlan, directory: LabDirectory, host: Host): object
 
 function mayHost(plan: LabPlan, host: Host): boolean {
   return hostsOf(plan, "instance").indexOf(host) < plan.options.hosting;
+}
+
+function trackerEndpoints(plan: LabPlan): readonly string[] {
+  if (plan.options.trackers > 0) return endpointsOf(plan, "tracker", ports.tracker);
+  return hostsOf(plan, "instance")
+    .filter((host) => mayHost(plan, host))
+    .map((host) => fabricEndpoint(host, ports.tracker));
 }
 
 function gatewayConfig(plan: LabPlan, directory: LabDirectory, host: Host): object {
@@ -118,11 +125,12 @@ function coordinatorConfig(plan: LabPlan, directory: LabDirectory, host: Host): 
   return {
     name: host.name,
     listen: [fabricEndpoint(host, ports.coordinator), `unix:${directory.socket(host.name)}`],
-    trackers: endpointsOf(plan, "tracker", ports.tracker),
+    trackers: trackerEndpoints(plan),
     nats: natsClient(plan),
     fabric: prefixesOf(plan, fabricPrefixes),
     ...(hasGateways(plan) && { publicPrefixes: prefixesOf(plan, publicPrefixes) }),
     connectionEvents: true,
+    ...(plan.options.trackers === 0 && { hosting: true }),
     probeSource,
     addresses: hasGateways(plan) ? labAddresses(plan).map(({ address, instance }) => ({ address, instance })) : [],
     ...(plan.options.edge === "cloud" && { edges: shippedDrivers.map(driver) }),

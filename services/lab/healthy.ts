@@ -44,9 +44,16 @@ async function faultsOf(lab: OpenLab, coordinators: BatonClient): Promise<readon
         gateways.get(name)?.current === true ? [] : [`${name} does not have the newest address table`],
       ),
       ...missing.map(({ address }) => `${address} is not mapped`),
+      ...(lab.plan.options.trackers === 0 ? await hostingFaults(coordinators) : []),
     ];
   } catch (error) {
     if (error instanceof CallFailed) return [error.message];
     throw error;
   }
+}
+
+/** An agent is ready before its tracker has started. */
+async function hostingFaults(coordinators: BatonClient): Promise<readonly string[]> {
+  const waiting = (await coordinators.listShards()).filter(({ state, complete }) => state !== "serving" || !complete);
+  return waiting.length === 0 ? [] : [`${waiting.length} shards are not ready`];
 }

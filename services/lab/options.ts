@@ -22,6 +22,7 @@ export interface LabOptions {
   readonly name: string;
   readonly instances: number;
   readonly gateways: number;
+  /** With `hosting` it may be 0. The instances then host all shards. */
   readonly trackers: number;
   readonly coordinators: number;
   readonly clients: number;
@@ -91,6 +92,7 @@ export function checkOptions(options: LabOptions): CheckedOptions {
     return { ok: false, message: `--family ${options.family}: a lab with --edge ${options.edge} has only ipv4` };
   for (const [key, { min, max }] of Object.entries(bounds)) {
     const value = options[key as Count];
+    if (key === "trackers" && value === 0 && options.hosting > 0) continue;
     if (Number.isSafeInteger(value) && value >= min && value <= max) continue;
     return { ok: false, message: `--${flagOf(key)} ${value}: expected a whole number from ${min} to ${max}` };
   }

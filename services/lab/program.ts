@@ -171,7 +171,7 @@ function addHostCommands(program: Command, signal: AbortSignal): void {
 const countOptions = [
   ["instances", "instances", "number of instances"],
   ["gateways", "gateways", "number of gateways"],
-  ["trackers", "trackers", "number of trackers"],
+  ["trackers", "trackers", "number of separate trackers; 0 needs --hosting"],
   ["coordinators", "coordinators", "number of coordinators"],
   ["clients", "clients", "number of clients"],
   ["nats", "nats", "number of NATS servers"],

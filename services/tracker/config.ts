@@ -28,8 +28,8 @@ export const trackerConfigSchema = z
     shards: z.int().min(1).max(shardsMax).default(32),
     stream: streamField,
     rebuild: rebuildField,
-    /** `closed`: the tracker keeps its shards and gets no new ones. */
-    hosting: z.enum(["ready", "closed"]).default("ready"),
+    /** `closed`: the tracker keeps its shards and gets no new ones. `reserve`: it holds shards only while too few others accept them. */
+    hosting: z.enum(["ready", "closed", "reserve"]).default("ready"),
     /** Settings of the gossip; see src/cluster/membership/config.ts. */
     gossip: gossipField,
     /** File with this service's certificate and keys, which `baton join` writes. */

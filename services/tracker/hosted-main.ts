@@ -28,22 +28,24 @@ runService("tracker", async (signal) => {
   const log = createLog({ service: "tracker", name: setup.name, level: setup.log.level });
   let reporting: Promise<void> | undefined;
   const onServing = (running: RunningTracker): void => {
-    reporting = report(running, signal);
+    reporting = report(setup, running, signal);
   };
   await serveTracker({ setup, onServing, log }, signal);
   await reporting;
 });
 
-async function report(running: RunningTracker, signal: AbortSignal): Promise<void> {
+async function report(setup: TrackerSetup, running: RunningTracker, signal: AbortSignal): Promise<void> {
   using meter = new LoadMeter();
   try {
     for (;;) {
       await sleep(reportMs, signal);
       const epoch = running.epoch();
+      const sample = meter.sample();
       const message: HostedReport = {
         shards: [...running.shards()],
         ...(epoch !== undefined && { epoch }),
-        load: loadOf(meter.sample(), loadSources),
+        load: loadOf(sample, loadSources),
+        ...(setup.reportsProcessors && { processors: sample.processors.own }),
         notReady: [...running.reasonsNotReady()],
       };
       if (process.connected) process.send?.(message);

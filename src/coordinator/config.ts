@@ -47,6 +47,8 @@ export const coordinatorConfigSchema = z.strictObject({
     .default([]),
   /** Number of shards of the cluster's flow table. It must be the same in all configurations, and can never change. */
   shards: z.int().min(1).max(shardsMax).default(32),
+  /** The instances host the shards. Hosts that join inherit this. */
+  hosting: z.boolean().default(false),
   bounds: z
     .strictObject({
       /** Maximum time that the nodes may take in `preparing`, and then in `arming`. After that the remap is aborted. */

@@ -10,7 +10,13 @@ import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import { Census } from "./census.ts";
 import type { Trouble } from "./peer-paths.ts";
 
-const clusterPorts: readonly number[] = [ports.coordinator, ports.tracker, ports.nats, ports.route];
+const clusterPorts: readonly number[] = [
+  ports.coordinator,
+  ports.tracker,
+  ports.hostedTracker,
+  ports.nats,
+  ports.route,
+];
 
 /** For a host in a cluster. @throws KernelError */
 export function findOwnConnections(addresses: readonly FloatingAddress[]): Trouble[] {

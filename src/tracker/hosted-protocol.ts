@@ -12,6 +12,8 @@ export const hostedReport = z.strictObject({
   epoch: z.bigint().optional(),
   /** Load of the tracker's process, 0 to 1; see src/cluster/membership/load.ts. */
   load: z.number().min(0).max(1),
+  /** Processors that the process has used since its last report. */
+  processors: z.number().min(0).optional(),
   /** Reasons why the tracker is not ready; empty if it is. */
   notReady: z.array(z.string().max(10_000)).max(16),
 });

@@ -50,6 +50,8 @@ export interface TrackerSetup {
   readonly shards: number;
   readonly stream: z.infer<typeof streamField>;
   readonly rebuild: z.infer<typeof rebuildField>;
+  /** After an upgrade of the files, an agent of version 0.4.0 may start this tracker. It rejects reports with that field. */
+  readonly reportsProcessors?: true;
   readonly admin?: { readonly listen: { readonly host: string; readonly port: number } } | undefined;
   readonly log: { readonly level: LogLevel };
 }

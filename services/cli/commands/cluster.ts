@@ -42,7 +42,7 @@ export function registerCluster(program: Command, host: Host): void {
     group,
     {
       usage: "members",
-      summary: "list the members with their state and load",
+      summary: "list the members with their state, load and shards, and why the last shard moved",
       examples: [{ command: "baton cluster members --json", what: "print the list as JSON" }],
     },
     { isDefault: true },
@@ -51,7 +51,7 @@ export function registerCluster(program: Command, host: Host): void {
       withCoordinators(shell, options, async (coordinators) => {
         const members = await coordinators.listMembers();
         if (options.json) terminal.json(members.map(memberJson));
-        else terminal.lines(memberTable(members));
+        else terminal.lines(memberTable(members, shell.clock.nowMs()));
         return exitCodes.done;
       }),
     ),

@@ -1,4 +1,4 @@
-/** `baton evacuate`: moves every address of an instance. */
+/** `baton evacuate`: moves every address and shard of an instance. */
 
 import { type Command, Option } from "commander";
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
@@ -8,6 +8,7 @@ import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host, integerArgument } from "../command.ts";
 import { withEvacuations } from "../evacuation/calls.ts";
 import { previewMoves } from "../evacuation/preview.ts";
+import { awaitShards, hostedShards, shardsText } from "../evacuation/shards.ts";
 import { watchEvacuation } from "../evacuation/watch.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { addPolicyOptions, choice, type PolicyOptions, policyOf } from "../policy-options.ts";
@@ -76,24 +77,29 @@ async function run(
   const request = { source, to: options.to ?? [], policy: policyOf(options), ...(options.undo && { undo: true }) };
   const plan = await coordinators.planEvacuation(request);
   const { moves } = plan;
+  const shards = await hostedShards(coordinators, source);
+  const hasWork = moves.length > 0 || shards !== undefined;
   const isAsked = !options.json && terminal.interactive && !options.yes;
   if (options.dryRun || isAsked || (!options.json && moves.length === 0)) {
     const findings = await previewMoves(coordinators, moves, request.policy);
     if (options.json) terminal.json(planJson(plan, findings));
-    else terminal.lines(planLines(plan, findings));
+    else terminal.lines(planLines(plan, findings, shards && shardsText(shards, plan.undo === true)));
     if (options.dryRun) return findings.refusals.length > 0 ? exitCodes.refused : exitCodes.done;
-    if (moves.length > 0 && !(await terminal.confirm("Move them?", signal))) {
+    if (isAsked && hasWork && !(await terminal.confirm("Move them?", signal))) {
       terminal.note("Nothing was started.");
       return exitCodes.failed;
     }
   }
   const watch = { source, goal: options.wait ?? "draining", json: options.json === true, undo: plan.undo === true };
-  if (moves.length === 0) return await watchEvacuation(shell, coordinators, { ...watch, underWay: plan.underWay });
+  if (!hasWork) return await watchEvacuation(shell, coordinators, { ...watch, underWay: plan.underWay });
   const { id } = await coordinators.evacuate({
     ...request,
     parallel: Math.max(1, options.parallel ?? parallelDefault),
     confirmed: isAsked ? moves : [],
     idempotencyKey: shell.idempotencyKey,
   });
-  return await watchEvacuation(shell, coordinators, { ...watch, id });
+  const code = await watchEvacuation(shell, coordinators, { ...watch, id });
+  if (code === exitCodes.done && shards !== undefined && watch.goal === "completed" && !watch.undo)
+    await awaitShards(shell, options, source, shards);
+  return code;
 }

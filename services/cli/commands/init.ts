@@ -28,6 +28,7 @@ interface InitOptions {
   readonly fabric?: string;
   readonly gateway?: true;
   readonly agent?: true;
+  readonly hosting?: true;
   readonly agents?: string;
   readonly gateways?: string;
 }
@@ -41,12 +42,14 @@ export function registerInit(program: Command, host: Host): void {
     .option("--gateways <names>", "print a `baton join` line for each of these gateways")
     .option("--agent", "this host is an instance too")
     .option("--gateway", "this host is a gateway too")
+    .option("--hosting", "the instances host the shards of the flow table, as their load allows")
     .option("--address <address>", "this host's address in the fabric (default: detected)", withoutPrefixLength)
     .option("--fabric <prefixes>", "networks of all hosts and pods (default: detected); alone, it changes them later")
     .option("--directory <path>", directoryText)
     .option("--json", "print JSON");
   withExamples(command, [
     { command: "baton init --agent --agents vm-b", what: "a cluster of two machines, without gateways" },
+    { command: "baton init --hosting --agents vm-a,vm-b,vm-c", what: "three instances that host the shards" },
     { command: "baton init 203.0.113.0/24 --gateway --agents vm-a,vm-b", what: "a gateway and two instances" },
   ]).action(
     action(host, (prefixes: string | undefined, options: InitOptions) => init(host.shell, prefixes ?? "", options)),
@@ -68,6 +71,7 @@ async function init(shell: Shell, prefixes: string, options: InitOptions): Promi
     address: options.address,
     gateway: options.gateway ?? false,
     agent: options.agent ?? false,
+    hosting: options.hosting ?? false,
     invited: [...invited("agent", options.agents), ...invited("gateway", options.gateways)],
     tokenLifetimeMs,
     nowMs: clock.nowMs(),
@@ -87,6 +91,7 @@ async function init(shell: Shell, prefixes: string, options: InitOptions): Promi
   terminal.lines([
     [`The cluster ${cluster} has an authority, whose key is on this host only.`],
     ...(fabric === undefined ? [] : [[`Its fabric is ${fabric.join(", ")}.`]]),
+    ...(options.hosting ? [["Its instances host the shards. This host's separate tracker is their reserve."]] : []),
     ...startedLines(started),
   ]);
   for (const { name, command } of joins) terminal.write(`\nOn ${name}, within 24 hours:\n${command}\n`);

@@ -17,6 +17,7 @@ interface JoinOptions {
   readonly directory?: string;
   readonly fabric?: string;
   readonly nats?: true;
+  readonly hosting?: boolean;
 }
 
 export function registerJoin(program: Command, host: Host): void {
@@ -27,6 +28,8 @@ export function registerJoin(program: Command, host: Host): void {
     .argument("<coordinator>", "address of a coordinator", withoutPrefixLength)
     .argument("<token>", "token from `baton init` or `baton nodes add`; - reads it from standard input")
     .option("--nats", "for a coordinator: keep the list of members current for the NATS server of this host")
+    .option("--hosting", "this instance hosts shards (default: if `baton init` had --hosting)")
+    .option("--no-hosting", "this instance hosts no shards")
     .option("--fabric <prefixes>", "use this host's addresses in these networks (default: detected)")
     .option("--directory <path>", directoryText)
     .option("--json", "print JSON");
@@ -43,6 +46,7 @@ export function registerJoin(program: Command, host: Host): void {
         token,
         fabric: fabricOf(options.fabric),
         hasNats: options.nats ?? false,
+        hosting: options.hosting,
         nowMs: shell.clock.nowMs(),
         signal: shell.signal,
       };

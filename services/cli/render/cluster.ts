@@ -1,4 +1,6 @@
 /** Renders cluster members and shards as tables and as JSON. */
+
+import { formatDuration } from "../../../src/core/api/duration.ts";
 import type { Json } from "../../../src/core/api/json.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
 import type { AddressShardsView, MemberView, ShardView } from "../../../src/core/api/views.ts";
@@ -10,15 +12,25 @@ const statePaint: Record<MemberView["state"], Paint> = { alive: "green", suspect
 const hostingPaint: Record<NonNullable<MemberView["hosting"]>, Paint> = {
   ready: "green",
   closed: "dim",
+  reserve: "dim",
   draining: "yellow",
 };
 
 export function memberJson(view: MemberView): Json {
-  const { name, roles, address, state, load, hosting } = view;
-  return { name, roles: [...roles], address, state, load, ...(hosting !== undefined && { hosting }) };
+  const { name, roles, address, state, load, hosting, shards, lastMove } = view;
+  return {
+    name,
+    roles: [...roles],
+    address,
+    state,
+    load,
+    ...(hosting !== undefined && { hosting }),
+    ...(shards && { shards: { ...shards } }),
+    ...(lastMove && { lastMove: { at: new Date(lastMove.atMs).toISOString(), text: lastMove.text } }),
+  };
 }
 
-export function memberTable(views: readonly MemberView[]): Line[] {
+export function memberTable(views: readonly MemberView[], nowMs: number): Line[] {
   const rows = views.map((view) => [
     view.name,
     view.roles.join(" "),
@@ -26,8 +38,18 @@ export function memberTable(views: readonly MemberView[]): Line[] {
     paint(view.state, statePaint[view.state]),
     view.address === "" ? "-" : `${Math.round(view.load * 100)}%`,
     view.hosting === undefined ? "" : paint(view.hosting, hostingPaint[view.hosting]),
+    String(view.shards?.primaries ?? ""),
+    String(view.shards?.standbys ?? ""),
   ]);
-  return table(["MEMBER", "ROLES", "ADDRESS", "STATE", "LOAD", "HOSTING"], rows, ["LOAD"]);
+  const header = ["MEMBER", "ROLES", "ADDRESS", "STATE", "LOAD", "HOSTING", "PRIMARIES", "STANDBYS"];
+  return [...table(header, rows, ["LOAD", "PRIMARIES", "STANDBYS"]), ...lastMoveTable(views, nowMs)];
+}
+
+function lastMoveTable(views: readonly MemberView[], nowMs: number): Line[] {
+  const rows = views.flatMap(({ name, lastMove }) =>
+    lastMove === undefined ? [] : [[name, `${formatDuration(Math.max(0, nowMs - lastMove.atMs))} ago`, lastMove.text]],
+  );
+  return rows.length === 0 ? [] : [[""], ...table(["MEMBER", "LAST MOVE", ""], rows)];
 }
 
 /** `addresses` are those with several buckets. The JSON contains the ones that have a bucket in this shard. */

@@ -30,7 +30,11 @@ export function planJson(
   };
 }
 
-export function planLines({ source, moves, underWay, emptied, undo }: EvacuationPlan, findings: PlanFindings): Line[] {
+export function planLines(
+  { source, moves, underWay, emptied, undo }: EvacuationPlan,
+  findings: PlanFindings,
+  shards?: string,
+): Line[] {
   const byTarget = new Map<string, string[]>();
   for (const { address, target } of moves) byTarget.set(target, [...(byTarget.get(target) ?? []), address]);
   return [
@@ -43,6 +47,7 @@ export function planLines({ source, moves, underWay, emptied, undo }: Evacuation
     ...(emptied.length === 0 || moves.length === 0
       ? []
       : [labelled("emptied", `${listed(emptied)}: used only if no other instance has room, or with --to`)]),
+    ...(shards === undefined ? [] : [labelled("shards", shards)]),
     ...warningLines(findings.warnings),
     ...refusalLines(findings.refusals),
   ];

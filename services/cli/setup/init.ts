@@ -31,6 +31,7 @@ import {
   startServices,
   writeService,
 } from "./host-files.ts";
+import { inheritHosting } from "./hosting.ts";
 import { lastingFacts } from "./lasting-facts.ts";
 import { natsCommand, natsConfFile, natsConfText } from "./nats-server.ts";
 
@@ -45,6 +46,8 @@ export interface InitOptions {
   readonly gateway: boolean;
   /** This host is also an instance. */
   readonly agent: boolean;
+  /** The instances host the shards. */
+  readonly hosting?: boolean;
   /** Further hosts, each with its role. */
   readonly invited: readonly { readonly role: NodeRole; readonly name: string }[];
   readonly tokenLifetimeMs: number;
@@ -89,6 +92,7 @@ export async function initialize(request: InitOptions): Promise<Initialized> {
   for (const { role, name, draft, settings } of plan.services) {
     const identity = await enrolment.enrol({ role, name }, serverPlaces[role] ?? []);
     writeService(files, role, { identity, draft, settings, ...(role === "coordinator" && { added: authority }) });
+    if (request.hosting) inheritHosting(files, role);
   }
   await writeNats(files, enrolment, plan);
   writeSecretFile(`${authorityFile}.records`, `${JSON.stringify(enrolment.records)}\n`);

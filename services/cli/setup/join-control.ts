@@ -40,8 +40,10 @@ import {
   startServices,
   writeService,
 } from "./host-files.ts";
+import { inheritHosting } from "./hosting.ts";
 import {
   admit,
+  checkHostingOption,
   checkName,
   configurationOf,
   fabricFacts,
@@ -57,6 +59,7 @@ const pauseMaxMs = 4_000;
 
 export async function joinControlHost(options: JoinOptions, token: ControlToken): Promise<JoinedHost> {
   const { files, nowMs } = options;
+  checkHostingOption(options, controlRole);
   checkNatsProgram();
   for (const role of ["coordinator", "tracker"] as const)
     checkName(files, role, token[role].name, token.name, controlRole);
@@ -74,6 +77,7 @@ export async function joinControlHost(options: JoinOptions, token: ControlToken)
     const { draft, settings } = configurationOf(role, admitted, options);
     // A host that joins again has the endpoints of its earlier cluster.
     writeService(files, role, { identity: admitted.identity, draft, settings, added: { ...settings, ...added } });
+    if (admitted.settings.hosting) inheritHosting(files, role);
   }
   writeFileSync(natsConfFile(files), natsConfText(files, draftedText("nats", facts, { name: token.name })));
   writeControlFiles(files, plan, keys);

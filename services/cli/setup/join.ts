@@ -41,6 +41,7 @@ import {
   startServices,
   writeService,
 } from "./host-files.ts";
+import { inheritHosting, writeAgentHosting } from "./hosting.ts";
 import { publicDeviceOf } from "./init.ts";
 import { lastingFacts } from "./lasting-facts.ts";
 
@@ -53,6 +54,8 @@ export interface JoinOptions {
   readonly fabric?: readonly Prefix[] | undefined;
   /** This host runs a NATS server beside the coordinator. */
   readonly hasNats: boolean;
+  /** Whether this instance hosts shards. Default: as the cluster does. */
+  readonly hosting?: boolean | undefined;
   readonly nowMs: number;
   readonly signal: AbortSignal;
 }
@@ -77,6 +80,7 @@ export async function joinHost(options: JoinOptions): Promise<JoinedHost> {
   const { files, hasNats, nowMs } = options;
   const token = checkedToken(options.token, files, hasNats);
   const { role } = token;
+  checkHostingOption(options, role);
   prepareFiles(files);
   const admitted = await admit(options, token);
   const { answer, identity } = admitted;
@@ -85,8 +89,19 @@ export async function joinHost(options: JoinOptions): Promise<JoinedHost> {
     ? { draft: "", settings: {} }
     : configurationOf(role, admitted, options);
   writeService(files, role, { identity, ...configuration, added });
+  if (options.hosting !== undefined) writeAgentHosting(files, options.hosting);
+  // A tracker that joins without a coordinator is meant to hold shards.
+  else if (admitted.settings.hosting && role !== "tracker") inheritHosting(files, role);
   const command = `baton ${role} --config ${configFile(files, role)}`;
   return { role, name: answer.name, cluster: answer.cluster, started: startServices(files, { [role]: command }) };
+}
+
+export function checkHostingOption({ hosting }: JoinOptions, role: JoinedHost["role"]): void {
+  if (hosting === undefined || role === "agent") return;
+  throw new CommandFailed(
+    exitCodes.wrongUsage,
+    `${hosting ? "--hosting" : "--no-hosting"} is for instances, and the token has the role ${role}`,
+  );
 }
 
 export class JoinRefused extends CommandFailed {

@@ -16,6 +16,7 @@ import { startServer } from "../traffic/driver.ts";
 import { Http3, hasHttp3Programs, http3Packages } from "../traffic/http3.ts";
 import { type RemapJson, runBaton } from "./baton.ts";
 import { Clients } from "./clients.ts";
+import { showHosts } from "./hosts.ts";
 import { reserveLabs } from "./labs.ts";
 import {
   bytesPerSecondAt,
@@ -125,6 +126,7 @@ async function perform(
   for (const clients of all) await clients.visit();
   await progress.until(sleep(beforeRemapMs, signal), signal);
   await progress.draw(true);
+  await showHosts(lab, screen, signal);
   for (const { measuring } of all) await measuring.mark();
   for (const fabric of fabricPrefixes) await startCardWatch(namespace, fabric);
 
@@ -164,7 +166,7 @@ export async function runRemapDemo(screen: Screen, signal: AbortSignal): Promise
   );
   screen.say("Starting a lab in network namespaces on this machine, with a certificate for every service:");
   const lab = await createLab(
-    { ...defaultOptions, name: labName, secure: true, family: "dual" },
+    { ...defaultOptions, name: labName, secure: true, family: "dual", trackers: 0, hosting: defaultOptions.instances },
     (line) => screen.say(`  ${line}`),
     signal,
   );

@@ -143,7 +143,8 @@ export function seedsOf({ coordinators, trackers }: Pick<HostingHost, "coordinat
   return [...new Set(hosts)].slice(0, seedsMax).map((host) => `${host}:${defaultGossipPort}`);
 }
 
-function ownHost({ privateAddresses }: HostingHost): string {
+/** The default host of the endpoints. */
+export function ownHost({ privateAddresses }: Pick<HostingHost, "privateAddresses">): string {
   return bracketed(privateAddresses.find((address) => isIPv4(address)) ?? privateAddresses[0] ?? "");
 }
 

@@ -12,9 +12,11 @@ import { connectBus, type NatsBus } from "../../cluster/bus/nats.ts";
 import { ClusterMembership, type Offer } from "../../cluster/membership/membership.ts";
 import type { HostingReport } from "../../core/node/status.ts";
 import { shardsOf } from "../../core/placement/assignment.ts";
+import { replacesOthers } from "../../core/placement/candidate.ts";
 import type { EpochLog } from "../../core/placement/epoch-log.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
+import type { HostedReport } from "../../tracker/hosted-protocol.ts";
 import type { HostingPlan } from "./config.ts";
 import { TrackerData } from "./tracker-data.ts";
 import { type Named, TrackerKeeper } from "./tracker-keeper.ts";
@@ -39,6 +41,7 @@ export class Hosting implements AsyncDisposable {
   #tasks: readonly Promise<void>[] = [];
   #isToVacate = false;
   #isDrained = false;
+  #isEnabled = true;
   #takers = 0;
   #drainingSinceMs: number | undefined;
   #offered = "";
@@ -61,7 +64,7 @@ export class Hosting implements AsyncDisposable {
     this.#keeper = new TrackerKeeper({
       named: () => this.#named(),
       data: new TrackerData(setup.dataDirectory),
-      start: (onReport) => new TrackerProcess({ setup, onReport, log }),
+      start: (onReport) => new TrackerProcess({ setup: { ...setup, reportsProcessors: true }, onReport, log }),
       onChange: () => this.#look(),
       log,
     });
@@ -71,16 +74,17 @@ export class Hosting implements AsyncDisposable {
   static async open(plan: HostingPlan, log: Logger): Promise<Hosting> {
     const { setup, gossip: section, readiness: hosting } = plan;
     const { name, endpoint, nats } = setup;
-    let load = (): number => 0;
+    let report = (): HostedReport | undefined => undefined;
     const membership = await ClusterMembership.open({
       ...{ name, section, log, hosting },
       roles: ["agent", "tracker"],
       services: { grpc: endpoint },
-      loadElsewhere: () => load(),
+      loadElsewhere: () => report()?.load ?? 0,
+      trackerProcessors: () => report()?.processors ?? 0,
     });
     const bus = connectBus({ servers: nats.servers, learns: true, name: `host ${name}` });
     const host = new Hosting(plan, membership, bus, log);
-    load = () => host.#keeper.report?.load ?? 0;
+    report = () => host.#keeper.report;
     return host;
   }
 
@@ -123,6 +127,12 @@ export class Hosting implements AsyncDisposable {
     this.#look();
   }
 
+  /** Drains while the configuration has hosting turned off. */
+  setEnabled(isEnabled: boolean): void {
+    this.#isEnabled = isEnabled;
+    this.#look();
+  }
+
   report(): HostingReport {
     const { readiness } = this.#plan;
     const { shards } = this.#named();
@@ -156,7 +166,7 @@ export class Hosting implements AsyncDisposable {
   }
 
   get #drains(): boolean {
-    return this.#isToVacate || this.#isDrained;
+    return this.#isToVacate || this.#isDrained || !this.#isEnabled;
   }
 
   #named(): Named {
@@ -175,7 +185,7 @@ export class Hosting implements AsyncDisposable {
     return this.#membership
       .members()
       .filter((member) => member.name !== name && member.state === "alive")
-      .filter(({ roles, hosting }) => roles.includes("tracker") && hosting === "ready").length;
+      .filter(({ roles, hosting }) => roles.includes("tracker") && replacesOthers(hosting)).length;
   }
 
   async #follow(signal: AbortSignal): Promise<void> {

@@ -22,6 +22,8 @@ import { endpointField, nameOf } from "../../runtime/config-fields.ts";
 export const epochRecordBytesMax = 1_000_000;
 /** Maximum number of trackers in a cluster. */
 const epochMembersMax = 64;
+const moveCharactersMax = 500;
+const dateMsMax = 8.64e15;
 export const epochKeys = "epoch.*";
 
 const keyForm = /^epoch\.([1-9]\d{0,14})$/;
@@ -45,6 +47,11 @@ const record = z.object({
     .min(1)
     .max(shardsMax),
   buckets: z.record(z.string(), layout).optional(),
+  // Only for display, so a fault here does not invalidate the assignment.
+  lastMoves: z
+    .record(z.string(), z.object({ atMs: z.int().min(0).max(dateMsMax), text: z.string().max(moveCharactersMax) }))
+    .optional()
+    .catch(undefined),
 });
 
 export function epochKey(epoch: bigint): string {
@@ -58,7 +65,7 @@ export function epochOfKey(key: string): bigint | undefined {
 }
 
 /** `writer` distinguishes this record from an identical one of another process. */
-export function encodeEpoch({ epoch, holders, layouts }: Assignment, writer: string): Uint8Array {
+export function encodeEpoch({ epoch, holders, layouts, lastMoves }: Assignment, writer: string): Uint8Array {
   const members = new Map(
     holders.flatMap((_, shard) => holdersOf({ epoch, holders }, shard)).map((it) => [it.name, it]),
   );
@@ -69,7 +76,8 @@ export function encodeEpoch({ epoch, holders, layouts }: Assignment, writer: str
   }));
   const list = [...members.values()].map(({ name, endpoint }) => ({ name, endpoint }));
   const buckets = layouts !== undefined && layouts.size > 0 ? { buckets: Object.fromEntries(layouts) } : {};
-  return Buffer.from(JSON.stringify({ epoch: Number(epoch), members: list, shards, ...buckets, writer }));
+  const moves = lastMoves && { lastMoves: Object.fromEntries(lastMoves) };
+  return Buffer.from(JSON.stringify({ epoch: Number(epoch), members: list, shards, ...buckets, ...moves, writer }));
 }
 
 /** `shards` is the cluster's number of shards, which never changes. */
@@ -89,7 +97,7 @@ export function decodeEpoch(epoch: bigint, data: Uint8Array, shards: number): Re
     const expected = issue?.code === "custom" || issue?.code === "invalid_format" ? "expected " : "";
     return reject(`${issue?.path.join(".") || "the record"}: ${expected}${issue?.message ?? "invalid"}`);
   }
-  const { members, shards: entries, epoch: stated } = parsed.data;
+  const { members, shards: entries, epoch: stated, lastMoves } = parsed.data;
   if (BigInt(stated) !== epoch) return reject(`epoch: expected ${epoch} as in the key, found ${stated}`);
   if (entries.length !== shards) return reject(`shards: expected ${shards} entries, found ${entries.length}`);
   const byName = new Map(members.map((member) => [member.name, member]));
@@ -99,7 +107,9 @@ export function decodeEpoch(epoch: bigint, data: Uint8Array, shards: number): Re
   const layouts = readLayouts(parsed.data.buckets ?? {}, shards);
   if (!layouts.ok) return layouts;
   const read = readHolders(epoch, entries, byName);
-  return read.ok && layouts.value.size > 0 ? { ok: true, value: { ...read.value, layouts: layouts.value } } : read;
+  if (!read.ok) return read;
+  const moves = lastMoves && { lastMoves: new Map(Object.entries(lastMoves)) };
+  return { ok: true, value: { ...read.value, ...(layouts.value.size > 0 && { layouts: layouts.value }), ...moves } };
 }
 
 function readLayouts(

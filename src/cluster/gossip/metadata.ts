@@ -15,6 +15,8 @@ export interface MemberMetadata {
   readonly hosting?: HostingReadiness;
   /** Of baton. Absent before 0.3.0, and if the rest leaves no room for it. */
   readonly release?: string;
+  /** Most of the load comes from other programs than the tracker. It is sent only with `release`. */
+  readonly isApplicationLoad?: boolean;
 }
 
 const version = 1;
@@ -32,6 +34,7 @@ export function encodeMetadata({
   labels,
   hosting = "ready",
   release,
+  isApplicationLoad,
 }: MemberMetadata): EncodedMetadata {
   const pairs = [...Object.entries(services), ...Object.entries(labels)];
   const long = pairs.find((pair) => pair.some((part) => part.length > textMax));
@@ -39,7 +42,8 @@ export function encodeMetadata({
   const parts = [version, roles.map((role) => memberRoles.indexOf(role)), services, labels];
   const encode = (all: readonly unknown[]): Uint8Array => new TextEncoder().encode(JSON.stringify(all));
   const withHosting = [...parts, hostingReadiness.indexOf(hosting)];
-  const whole = release === undefined ? undefined : encode([...withHosting, release]);
+  const whole =
+    release === undefined ? undefined : encode([...withHosting, release, ...(isApplicationLoad ? [1] : [])]);
   if (whole !== undefined && whole.length <= metadataBytesMax) return { ok: true, bytes: whole };
   const bytes = encode(hosting === "ready" ? parts : withHosting);
   if (bytes.length <= metadataBytesMax) return { ok: true, bytes };
@@ -54,7 +58,14 @@ export function decodeMetadata(bytes: Uint8Array): MemberMetadata {
   const numbers: readonly unknown[] = Array.isArray(value[1]) ? value[1] : [];
   const roles = memberRoles.filter((_, index) => numbers.includes(index));
   const release = texts({ release: value[5] });
-  return { roles, services: texts(value[2]), labels: texts(value[3]), ...hostingOf(value[4]), ...release };
+  return {
+    roles,
+    services: texts(value[2]),
+    labels: texts(value[3]),
+    ...hostingOf(value[4]),
+    ...release,
+    ...(value[6] === 1 && { isApplicationLoad: true }),
+  };
 }
 
 function hostingOf(number: unknown): Pick<MemberMetadata, "hosting"> {

@@ -155,7 +155,8 @@ function memberJson(member: ClusterMember): object {
     load,
     services,
     labels,
-    ...(roles.includes("tracker") && { hosting }),
+    // Released subscribers reject the value "reserve".
+    ...(roles.includes("tracker") && { hosting: hosting === "reserve" ? "ready" : hosting }),
     ...(characteristics && { cpus: characteristics.cpus, memoryMiB: characteristics.memoryMiB }),
     gossip,
     incarnation,

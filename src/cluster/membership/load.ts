@@ -5,13 +5,15 @@
  *   thread, so this measures what they cost and not how many there are.
  * - `host`: share of the processor time that all processes on the host used. It includes processes that compete with
  *   the member, and the member's own worker threads.
+ * - `quota`: the same for the processor quota of the member's control group, such as a container, if it has one.
  * - `delay`: how long new work waits for the event loop, relative to {@link delayFullMs}. A loop that is stopped from
  *   outside (stolen time, swapping) is not busy, but can't serve either.
  */
 import { type EventLoopUtilization, type IntervalHistogram, monitorEventLoopDelay, performance } from "node:perf_hooks";
+import { processorQuota } from "../../runtime/processor-quota.ts";
 import { busyShare, processorTimes } from "../../runtime/processor-times.ts";
 
-export const loadSources = ["loop", "host", "delay"] as const;
+export const loadSources = ["loop", "host", "quota", "delay"] as const;
 export type LoadSource = (typeof loadSources)[number];
 
 export interface LoadSample {
@@ -19,20 +21,52 @@ export interface LoadSample {
   readonly loop: number;
   /** 0 to 1. */
   readonly host: number;
+  /** 0 to 1. Absent without a quota. */
+  readonly quota?: number;
   /** Average time that new work waits for the event loop. */
   readonly delayMs: number;
 }
 
+export interface Measurement extends LoadSample {
+  /** Numbers of processors: what this process used, what the host has, and what the quota allows. */
+  readonly processors: { readonly own: number; readonly host: number; readonly quota: number };
+}
+
 /** Counts as full load: after this time, clients of look-ups ask another tracker. */
 const delayFullMs = 250;
-/** Half-life of a sample's weight. Gossip sends at most two changes a minute, so a short burst must not cause one. */
+/** Half-life of a sample's weight. Gossip sends changes rarely, so a short burst must not cause one. */
 const halfLifeMs = 5_000;
 const resolutionMs = 10;
+const usPerMs = 1_000;
 const nsPerMs = 1_000_000;
 
-export function loadOf({ loop, host, delayMs }: LoadSample, sources: readonly LoadSource[]): number {
-  const shares: Record<LoadSource, number> = { loop, host, delay: delayMs / delayFullMs };
+export function loadOf({ loop, host, quota = 0, delayMs }: LoadSample, sources: readonly LoadSource[]): number {
+  const shares: Record<LoadSource, number> = { loop, host, quota, delay: delayMs / delayFullMs };
   return Math.min(1, Math.max(0, ...sources.map((source) => shares[source])));
+}
+
+/** The load that would remain without a tracker that uses so many processors. */
+export function applicationLoadOf(
+  { host, quota = 0, processors }: Measurement,
+  trackerProcessors: number,
+  sources: readonly LoadSource[],
+): number {
+  const rest = {
+    host: host - trackerProcessors / processors.host,
+    quota: quota - trackerProcessors / processors.quota,
+  };
+  return loadOf({ ...rest, loop: 0, delayMs: 0 }, sources);
+}
+
+/**
+ * The application's least load, and its least part of the whole load. An overloaded member has about twice the load of the
+ * others, so half of it makes the member busier than they are. Each change is gossiped, so the limits have a hysteresis.
+ */
+const causeLimits = { begin: { load: 0.25, part: 0.6 }, end: { load: 0.125, part: 0.5 } };
+
+export function isApplicationCause(load: number, applicationLoad: number, wasCause: boolean): boolean {
+  const limits = wasCause ? causeLimits.end : causeLimits.begin;
+  return applicationLoad >= Math.max(limits.load, limits.part * load);
 }
 
 export function smoothed(before: number, load: number, elapsedMs: number): number {
@@ -44,19 +78,40 @@ export class LoadMeter implements Disposable {
   readonly #delays = monitorEventLoopDelay({ resolution: resolutionMs });
   #loop: EventLoopUtilization = performance.eventLoopUtilization();
   #host = processorTimes();
+  #quota = processorQuota();
+  #usage = process.cpuUsage();
+  #atMs = performance.now();
 
   constructor() {
     this.#delays.enable();
   }
 
-  sample(): LoadSample {
+  sample(): Measurement {
+    const elapsedMs = Math.max(1, performance.now() - this.#atMs);
+    this.#atMs = performance.now();
+    const { user, system } = process.cpuUsage(this.#usage);
+    this.#usage = process.cpuUsage();
     const { utilization } = performance.eventLoopUtilization(this.#loop);
     this.#loop = performance.eventLoopUtilization();
     const before = this.#host;
     this.#host = processorTimes();
     const delayMs = waitMs(this.#delays);
     this.#delays.reset();
-    return { loop: utilization, host: busyShare(before, this.#host), delayMs };
+    const quota = this.#sampleQuota(elapsedMs);
+    const processors = {
+      own: (user + system) / usPerMs / elapsedMs,
+      host: Math.max(1, this.#host.processors),
+      quota: this.#quota?.processors ?? Number.POSITIVE_INFINITY,
+    };
+    return { loop: utilization, host: busyShare(before, this.#host), ...quota, delayMs, processors };
+  }
+
+  #sampleQuota(elapsedMs: number): Pick<LoadSample, "quota"> {
+    const before = this.#quota;
+    const after = processorQuota();
+    this.#quota = after;
+    if (after === undefined || before?.group !== after.group) return {};
+    return { quota: Math.min(1, (after.busyMs - before.busyMs) / elapsedMs / after.processors) };
   }
 
   [Symbol.dispose](): void {

@@ -30,15 +30,17 @@ import { decodeMetadata, encodeMetadata, type MemberRole } from "../gossip/metad
 import { type KnownEndpoints, knownEndpoints } from "../rpc/known-endpoints.ts";
 import { type Characteristics, characteristics } from "./characteristics.ts";
 import type { GossipSection } from "./config.ts";
-import { LoadMeter, loadOf, smoothed } from "./load.ts";
+import { applicationLoadOf, isApplicationCause, LoadMeter, loadOf, type Measurement, smoothed } from "./load.ts";
 import { literalSeeds, type Resolve, resolveBySystem, watchSeeds } from "./seeds.ts";
 
 export interface ClusterMember {
   readonly name: string;
   readonly roles: readonly MemberRole[];
   readonly state: MemberState;
-  /** 0 to 1, in steps of 1/7, as published by the member. A change may be published up to half a minute late. */
+  /** 0 to 1, in steps of 1/7, as published by the member. A change may be published up to ten seconds late. */
   readonly load: number;
+  /** Most of the load comes from other programs than the hosted tracker. Only agents report it. */
+  readonly isApplicationLoad?: boolean;
   /** Endpoints of its services: `grpc`. */
   readonly services: Readonly<Record<string, string>>;
   /** Configured labels, such as `zone`. */
@@ -88,6 +90,8 @@ export interface MembershipOptions extends Offer {
   readonly log: Logger;
   /** Load, 0 to 1, of other processes that work for this member. The member's load is the highest of all. */
   readonly loadElsewhere?: () => number;
+  /** Processors that the hosted tracker uses. With it, the member publishes whether other programs cause its load. */
+  readonly trackerProcessors?: () => number;
   /** Provides the keys, unless the section has some. */
   readonly identity?: Identity | undefined;
   /** Timing of the protocol; for tests. */
@@ -104,6 +108,8 @@ export class ClusterMembership implements Membership, AsyncDisposable {
   readonly #end = new AbortController();
   #tasks: readonly Promise<void>[] = [];
   #load = 0;
+  #applicationLoad = 0;
+  #isApplicationLoad = false;
   #offer: Offer | undefined;
 
   private constructor(gossip: Gossip, options: MembershipOptions) {
@@ -125,7 +131,7 @@ export class ClusterMembership implements Membership, AsyncDisposable {
   offer(offer: Offer): void {
     this.#offer = offer;
     if (this.#tasks.length === 0) return;
-    this.#gossip.setMetadata(metadataOf({ ...this.#options, ...offer }));
+    this.#gossip.setMetadata(metadataOf({ ...this.#options, ...offer }, this.#isApplicationLoad));
   }
 
   /** Opens the gossip ports. Rejects with a ServiceError. */
@@ -216,15 +222,17 @@ export class ClusterMembership implements Membership, AsyncDisposable {
     const { clock = systemClock, section, loadElsewhere = () => 0 } = this.#options;
     using meter = new LoadMeter();
     // Starts at 0 and not at the first sample: the load of a start does not predict later load, and would stay
-    // published for half a minute.
+    // published for a while.
     let load = 0;
     let atMs = clock.monotonicMs();
     try {
       for (;;) {
         await sleep(loadIntervalMs, signal);
         const nowMs = clock.monotonicMs();
-        const now = Math.max(loadOf(meter.sample(), section.load), loadElsewhere());
+        const sample = meter.sample();
+        const now = Math.max(loadOf(sample, section.load), loadElsewhere());
         load = smoothed(load, now, nowMs - atMs);
+        this.#publishCause(load, sample, nowMs - atMs);
         atMs = nowMs;
         this.#load = load;
         this.#gossip.setLoad(load);
@@ -232,6 +240,17 @@ export class ClusterMembership implements Membership, AsyncDisposable {
     } catch (error) {
       if (!isAbort(error, signal)) throw error;
     }
+  }
+
+  #publishCause(load: number, sample: Measurement, elapsedMs: number): void {
+    const { section, trackerProcessors } = this.#options;
+    if (trackerProcessors === undefined) return;
+    const now = applicationLoadOf(sample, trackerProcessors(), section.load);
+    this.#applicationLoad = smoothed(this.#applicationLoad, now, elapsedMs);
+    const isCause = isApplicationCause(load, this.#applicationLoad, this.#isApplicationLoad);
+    if (isCause === this.#isApplicationLoad) return;
+    this.#isApplicationLoad = isCause;
+    this.offer(this.#offer ?? this.#options);
   }
 
   async #logChanges(signal: AbortSignal): Promise<void> {
@@ -255,10 +274,13 @@ function learntSeeds({ seeds, listen }: GossipSection, identity: Identity | unde
   return identity === undefined || (seeds.length === 0 && listen.port === 0) ? undefined : knownEndpoints(identity);
 }
 
-function metadataOf({ roles, services, hosting = "ready", section }: MembershipOptions): Uint8Array {
+function metadataOf(
+  { roles, services, hosting = "ready", section }: MembershipOptions,
+  isApplicationLoad = false,
+): Uint8Array {
   const { cpus, memoryMiB } = characteristics();
   const labels = { ...section.labels, cpus: String(cpus), memoryMiB: String(memoryMiB) };
-  const encoded = encodeMetadata({ roles, services, labels, hosting, release: version });
+  const encoded = encodeMetadata({ roles, services, labels, hosting, release: version, isApplicationLoad });
   if (!encoded.ok) throw new ServiceError(`gossip.labels: ${encoded.message}`);
   return encoded.bytes;
 }
@@ -273,7 +295,14 @@ function envelopeOf({ label, encryption }: GossipSection, identity: Identity | u
 }
 
 function memberOf({ profile, state, incarnation, load }: Member): ClusterMember {
-  const { roles, services, labels: published, hosting = "ready", release } = decodeMetadata(profile.metadata);
+  const {
+    roles,
+    services,
+    labels: published,
+    hosting = "ready",
+    release,
+    isApplicationLoad,
+  } = decodeMetadata(profile.metadata);
   const { cpus, memoryMiB, ...labels } = published;
   const measured = { cpus: Number(cpus), memoryMiB: Number(memoryMiB) };
   const isMeasured = measured.cpus > 0 && measured.memoryMiB > 0;
@@ -282,6 +311,7 @@ function memberOf({ profile, state, incarnation, load }: Member): ClusterMember 
     roles,
     state,
     load: load / (loadLevels - 1),
+    ...(isApplicationLoad && { isApplicationLoad }),
     services,
     labels,
     hosting,

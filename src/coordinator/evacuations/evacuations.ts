@@ -43,6 +43,7 @@ import type { Reconciler } from "../reconciler.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import { SerialQueue } from "../requests/serial-queue.ts";
 import { endedEvacuationsMax } from "../store/stored-steps.ts";
+import { EvacuatedHosts } from "./evacuated-hosts.ts";
 import { type FactSources, planFacts, progressFacts } from "./facts.ts";
 
 export interface EvacuationsOptions extends FactSources, Pick<Dependencies, "clock" | "newId"> {
@@ -60,6 +61,7 @@ const checkpointMs = 2_000;
 export class Evacuations {
   readonly #options: EvacuationsOptions;
   readonly #facts: ProgressFacts;
+  readonly #hosts: EvacuatedHosts;
   readonly #turns = new SerialQueue();
   /** Oldest first. */
   readonly #records = new Map<string, EvacuationRecord>();
@@ -75,6 +77,7 @@ export class Evacuations {
   constructor(options: EvacuationsOptions, stored: readonly EvacuationRecord[]) {
     this.#options = options;
     this.#facts = progressFacts(options);
+    this.#hosts = new EvacuatedHosts(options.cluster);
     for (const record of stored) this.#keep(record);
     for (const record of this.#open()) {
       const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs());
@@ -108,7 +111,7 @@ export class Evacuations {
       const record = beginEvacuation(order, plan.value, newId().replace(/^r?/, "e"), clock.nowMs());
       if (record.moves.length > movesMax || this.#open().length >= openMax) return beyondLimits;
       const entry = { by, evacuation: record.id, instance: source, addresses: record.moves.length };
-      const first = { ...record, ...(running && { replaces: running.id }) };
+      const first = { ...record, ...this.#hosts.fieldsOf(source), ...(running && { replaces: running.id }) };
       const begun = await this.#store(first, { action: order.undo ? "evacuation-undo" : "evacuation-start", entry });
       if (!begun.ok) return begun;
       if (running !== undefined) await this.#stop(running, replacedBy(record), by);
@@ -145,6 +148,7 @@ export class Evacuations {
 
   /** Advances every open evacuation. The leader calls this at intervals. */
   advanceAll(): void {
+    this.#hosts.review();
     this.#advanceLater(this.#open());
   }
 
@@ -237,6 +241,7 @@ export class Evacuations {
   }
 
   #keep(record: EvacuationRecord): void {
+    if (!this.#options.reconciler.stopped) this.#hosts.note(record, !this.#records.has(record.id));
     this.#records.set(record.id, record);
     if (!isOpen(record)) this.#ended.add(record.id);
     for (const oldest of this.#ended) {

@@ -133,10 +133,10 @@ export class ClusterCalls {
   }
 
   #members(): Result<readonly MemberView[]> {
-    const { coordinator, membership } = this.#options;
+    const { coordinator, membership, epochs } = this.#options;
     const leader = coordinator.leader;
     if (leader === undefined) return { ok: false, error: coordinator.notLeader() };
-    return { ok: true, value: membersOf(membership.members(), leader) };
+    return { ok: true, value: membersOf(membership.members(), leader, epochs.current) };
   }
 
   async #shards(signal: AbortSignal): Promise<Result<ShardsView>> {

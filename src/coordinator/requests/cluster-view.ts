@@ -12,7 +12,11 @@ import type { Leader } from "../leader.ts";
  * Trackers, coordinators and agents that may host a tracker are known from gossip. Other agents and gateways are known
  * from their streams to the leader.
  */
-export function membersOf(gossiping: readonly ClusterMember[], leader: Leader): readonly MemberView[] {
+export function membersOf(
+  gossiping: readonly ClusterMember[],
+  leader: Leader,
+  assignment: Assignment | undefined,
+): readonly MemberView[] {
   const { nodes } = leader.cluster;
   // An agent that no longer hosts a tracker has left the gossip, which remembers it for a day, but it is still
   // connected.
@@ -21,7 +25,7 @@ export function membersOf(gossiping: readonly ClusterMember[], leader: Leader): 
   const shown = gossiping.filter((member) => !isPlain(member));
   const members = shown.map((member) => {
     const { name, roles, state, load, hosting } = member;
-    const hosts = roles.includes("tracker") && { hosting };
+    const hosts = roles.includes("tracker") && { hosting, ...heldBy(name, assignment) };
     return { name, roles, address: addressOf(member), state, load, ...hosts };
   });
   const gossips = new Set(shown.filter(({ roles }) => roles.includes("agent")).map(({ name }) => name));
@@ -34,6 +38,14 @@ export function membersOf(gossiping: readonly ClusterMember[], leader: Leader): 
     load: 0,
   }));
   return [...members.toSorted((a, b) => (a.name < b.name ? -1 : 1)), ...connected];
+}
+
+function heldBy(name: string, assignment: Assignment | undefined): Pick<MemberView, "shards" | "lastMove"> {
+  const holders = assignment?.holders ?? [];
+  const primaries = holders.filter(({ primary }) => primary.name === name).length;
+  const standbys = holders.filter(({ standby }) => standby?.name === name).length;
+  const lastMove = assignment?.lastMoves?.get(name);
+  return { shards: { primaries, standbys }, ...(lastMove && { lastMove }) };
 }
 
 /** `stored`: number of messages in the stream, by shard. It replaces the lag if the primary does not report one. */

@@ -29,6 +29,8 @@ export interface TrackerCandidatesOptions {
 export const candidatesMax = 64;
 /** Pause between two rounds of queries to the trackers. */
 const askMs = 2_000;
+/** The pause while reports change, because the next copies wait for those that are being made. */
+const askAgainMs = 1_200;
 const bytesPerMiB = 1_048_576;
 /** Size of a member that does not report one. It is the unit in which members' sizes are compared. */
 const defaultSize = { cpus: 1, memoryMiB: 2_048 };
@@ -78,7 +80,7 @@ export class TrackerCandidates implements Candidates {
       const hasChanged = textOf(answered) !== textOf(this.#reports);
       this.#reports = answered;
       if (hasChanged) this.#notify();
-      await clock.sleep(askMs, signal);
+      await clock.sleep(hasChanged ? askAgainMs : askMs, signal);
     }
   }
 
@@ -110,6 +112,7 @@ export function candidatesOf(
         ...tracker,
         state,
         load,
+        ...(member.isApplicationLoad && { isApplicationLoad: true }),
         cpus: characteristics.cpus,
         memoryBytes: characteristics.memoryMiB * bytesPerMiB,
         ...(labels["zone"] !== undefined && { zone: labels["zone"] }),
@@ -117,7 +120,9 @@ export function candidatesOf(
         besideAgent,
         // A dedicated tracker that does not answer may still have its copies, so they are unknown. An agent is alive
         // even if its tracker does not run, so an agent's tracker that does not answer counts as having none.
-        ...(report !== undefined ? { caughtUp: caughtUpIn(report) } : besideAgent && { caughtUp: [] }),
+        ...(report !== undefined
+          ? { caughtUp: caughtUpIn(report), reportedEpoch: report.epoch }
+          : besideAgent && { caughtUp: [] }),
       },
     ];
   });
@@ -186,5 +191,5 @@ function caughtUpIn({ replicas }: PeerReport): readonly number[] {
 }
 
 function textOf(reports: ReadonlyMap<string, PeerReport>): string {
-  return [...reports.values()].map((report) => `${report.name} ${caughtUpIn(report)}`).join("\n");
+  return [...reports.values()].map((report) => `${report.name} ${report.epoch} ${caughtUpIn(report)}`).join("\n");
 }

@@ -7,6 +7,7 @@
 import type { Candidates } from "../../core/placement/candidate.ts";
 import { Decider, type DeciderOptions } from "../../core/placement/decider.ts";
 import type { EpochLog } from "../../core/placement/epoch-log.ts";
+import { withLastMoves } from "../../core/placement/last-moves.ts";
 import { type Move, moveText } from "../../core/placement/move.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -97,7 +98,7 @@ export class Placer {
     const { next, moves } = placement;
     const limit = clock.timeout(createMaxMs, signal);
     try {
-      if ((await epochs.create(next, limit)) === "taken") return;
+      if ((await epochs.create(withLastMoves(next, moves, clock.nowMs()), limit)) === "taken") return;
     } catch (error) {
       signal.throwIfAborted();
       log.warn({ epoch: String(next.epoch), error }, "could not store the next epoch; computing it again");

@@ -68,6 +68,8 @@ export class ClusterState implements Holdings {
   readonly #gateways = new Map<string, GatewayFacts>();
   /** Nodes that were held back when they last reported. */
   readonly #unexplained = new Set<FencedNode>();
+  /** Instances that hand over their shards because of an evacuation. */
+  readonly #evacuated = new Set<string>();
   readonly #hosts = new HostIndex();
   readonly #inventory = emptyInventory();
   /** The newest remap of an address describes its relay. While the store is loaded, the address may not be known yet. */
@@ -374,6 +376,13 @@ export class ClusterState implements Holdings {
     if (gateways) for (const name of this.#gateways.keys()) this.projectNode(name);
   }
 
+  setEvacuated(name: string, isEvacuated: boolean): void {
+    if (this.#evacuated.has(name) === isEvacuated) return;
+    if (isEvacuated) this.#evacuated.add(name);
+    else this.#evacuated.delete(name);
+    if (this.#nodes.get(name)?.connected === true) this.projectNode(name);
+  }
+
   projectNode(name: string): void {
     const node = this.#nodes.get(name);
     if (node === undefined) return;
@@ -383,7 +392,8 @@ export class ClusterState implements Holdings {
       if (addresses.some((addressRemaps) => isHeldBack(name, addressRemaps))) return;
       const state = withCurrentLinks(name, projectAgent(name, addresses, this.config), this.world);
       const offered = this.edges.mayTranslate ? node.hello?.privateAddresses : undefined;
-      this.#want(node, { kind: "agent", state: withSpares(state, offered) });
+      const wanted = this.#evacuated.has(name) ? { ...state, vacate: true as const } : state;
+      this.#want(node, { kind: "agent", state: withSpares(wanted, offered) });
     }
   }
 

@@ -148,6 +148,7 @@ const evacuationRecord: z.ZodType<EvacuationRecord> = z.object({
   storedAtMs: z.number(),
   idempotencyKey: text,
   replaces: z.exactOptional(text),
+  hostingBoot: z.exactOptional(text),
   source: text,
   phase: z.enum(evacuationPhases),
   requestedBy: text,

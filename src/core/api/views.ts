@@ -3,6 +3,7 @@
 import type { IpAddress } from "../flow/address.ts";
 import type { Layout } from "../flow/layout.ts";
 import type { Port } from "../flow/port.ts";
+import type { LastMove } from "../placement/assignment.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { ReplicaPhase } from "../placement/replica-phase.ts";
 import type { AddressEdge } from "./edge.ts";
@@ -97,6 +98,9 @@ export interface MemberView {
   readonly load: number;
   /** Absent: the member can't hold shards. */
   readonly hosting?: HostingReadiness;
+  /** By the newest epoch. Absent if `hosting` is, and from coordinators up to version 0.4.0. */
+  readonly shards?: { readonly primaries: number; readonly standbys: number };
+  readonly lastMove?: LastMove;
 }
 
 export interface ShardView {

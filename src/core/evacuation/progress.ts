@@ -30,6 +30,8 @@ export interface EvacuationRecord extends Evacuation {
   readonly idempotencyKey: string;
   /** Id of an earlier evacuation of the instance, which this one stops. */
   readonly replaces?: string;
+  /** Boot id of the source's agent, if that hosted a tracker when the evacuation began. */
+  readonly hostingBoot?: string;
 }
 
 /** What the leader knows. */
@@ -73,8 +75,24 @@ export function beginEvacuation(
 }
 
 export function evacuationOf(record: EvacuationRecord): Evacuation {
-  const { step: _step, storedAtMs: _stored, idempotencyKey: _key, replaces: _replaces, ...evacuation } = record;
+  const {
+    step: _step,
+    storedAtMs: _stored,
+    idempotencyKey: _key,
+    replaces: _replaces,
+    hostingBoot: _boot,
+    ...evacuation
+  } = record;
   return evacuation;
+}
+
+/**
+ * Whether an instance hosts no shards because of its newest evacuation. After the evacuation that lasts until the instance
+ * has an address again, or its agent restarts. `boot` is undefined while the leader has not heard from the agent.
+ */
+export function keepsShardsAway(record: EvacuationRecord, boot: string | undefined, hasAddresses: boolean): boolean {
+  if (record.hostingBoot === undefined || record.undo || record.phase === "stopped") return false;
+  return isOpen(record) || (!hasAddresses && (boot === undefined || boot === record.hostingBoot));
 }
 
 /** The idempotency key of a move's remap. */

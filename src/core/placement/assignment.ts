@@ -22,6 +22,16 @@ export interface Assignment {
   readonly holders: readonly ShardHolders[];
   /** Layouts of the addresses that have, or had, more than one bucket. Absent if there are none. */
   readonly layouts?: LayoutMap;
+  /** By member, oldest first. Only for display. */
+  readonly lastMoves?: ReadonlyMap<string, LastMove>;
+}
+
+/** The last move of a shard from or to a member. */
+export interface LastMove {
+  /** Milliseconds since the Unix epoch. */
+  readonly atMs: number;
+  /** Names the shard, both members and the reason. */
+  readonly text: string;
 }
 
 export function holdersOf(assignment: Assignment, shard: number): readonly TrackerMember[] {

@@ -4,8 +4,9 @@
  * - `ready`: accepts shards
  * - `closed`: keeps its shards and accepts no more
  * - `draining`: hands over all of its shards, because its host will stop
+ * - `reserve`: holds shards only while too few others accept them; see reserve.ts
  */
-export const hostingReadiness = ["ready", "closed", "draining"] as const;
+export const hostingReadiness = ["ready", "closed", "draining", "reserve"] as const;
 export type HostingReadiness = (typeof hostingReadiness)[number];
 
 /** Replaces a value that only later versions know. The member keeps its shards and gets no more. */
@@ -26,6 +27,8 @@ export interface Candidate {
   readonly state: "alive" | "suspect" | "left";
   /** 0 to 1. Gossip reports it in steps of an eighth. */
   readonly load: number;
+  /** Most of the load comes from other programs than the tracker. */
+  readonly isApplicationLoad?: boolean;
   readonly cpus: number;
   readonly memoryBytes: number;
   /** Members of one zone may fail together. Absent if the zone is unknown. */
@@ -35,6 +38,8 @@ export interface Candidate {
   readonly besideAgent?: boolean;
   /** Shards of which this member's copy is complete and has caught up. Absent if this is unknown. */
   readonly caughtUp?: readonly number[];
+  /** The epoch that the member followed when it reported `caughtUp`. */
+  readonly reportedEpoch?: bigint;
 }
 
 export interface Candidates {
@@ -63,6 +68,11 @@ export function sizeOf({ cpus, memoryBytes, besideAgent }: Candidate): number {
 /** True if the candidate can be given new shards. */
 export function takesShards({ state, hosting }: Candidate): boolean {
   return state === "alive" && hosting === "ready";
+}
+
+/** True if a member with this readiness takes over the shards of one that drains. */
+export function replacesOthers(hosting: HostingReadiness | undefined): boolean {
+  return hosting === "ready" || hosting === "reserve";
 }
 
 export function sharesZone(one: Candidate, other: Candidate): boolean {

@@ -14,8 +14,13 @@ type Score = readonly number[];
  * copy. If there is no such member, room counts most, then the zone, then the load. Among members without room, the one
  * that exceeds its share the least is preferred.
  */
-export function chooseRecipient(draft: Draft, shard: number, other: string | undefined): Candidate | undefined {
-  return choose(draft, shard, other, draft.recipients());
+export function chooseRecipient(
+  draft: Draft,
+  shard: number,
+  other: string | undefined,
+  recipients: readonly Candidate[] = draft.recipients(),
+): Candidate | undefined {
+  return choose(draft, shard, other, recipients);
 }
 
 /** Chooses a primary for a shard that has no copy. Prefers members that accept shards, then members that are alive. */
@@ -75,15 +80,19 @@ export function levelAt({ situation }: Draft, name: string): number {
  * been overloaded for a long time.
  */
 export function isIdle(draft: Draft, name: string): boolean {
-  const { loads, nowMs, policy } = draft.situation;
-  const last = loads.members.get(name)?.lastOverloadedMs;
-  if (isOverloaded(draft, name)) return false;
-  if (last !== undefined && nowMs - last < policy.calmMs) return false;
+  if (wasOverloaded(draft, name)) return false;
   const mean = meanLevelOfOthers(draft, name);
   return mean === undefined || levelAt(draft, name) <= mean + idleMargin;
 }
 
 const idleMargin = 0.5;
+
+/** True during an overload, and for some time after it. */
+export function wasOverloaded(draft: Draft, name: string): boolean {
+  const { loads, nowMs, policy } = draft.situation;
+  const last = loads.members.get(name)?.lastOverloadedMs;
+  return isOverloaded(draft, name) || (last !== undefined && nowMs - last < policy.calmMs);
+}
 
 /** True if the member was overloaded and is still busier than the others. More copies would overload it again. */
 export function staysBusy(draft: Draft, name: string): boolean {
@@ -96,7 +105,7 @@ export function staysBusy(draft: Draft, name: string): boolean {
 const levelTolerance = 0.1;
 
 export function meanLevelOfOthers(draft: Draft, name: string): number | undefined {
-  const alive = [...draft.members.values()].filter(isAlive);
+  const alive = [...draft.members.values()].filter((member) => isAlive(member) && member.hosting !== "draining");
   return meanOfOthers(new Map(alive.map((member) => [member.name, levelAt(draft, member.name)])), name);
 }
 

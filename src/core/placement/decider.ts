@@ -9,9 +9,10 @@
  */
 import { type Assignment, holdersOf } from "./assignment.ts";
 import type { Candidate } from "./candidate.ts";
-import { foldLoads, type LoadHistory, noLoads } from "./load-history.ts";
+import { foldLoads, isShedding, type LoadHistory, noLoads } from "./load-history.ts";
 import { nextAssignment, type Placement, pinsOf } from "./next-assignment.ts";
 import { defaultPolicy, type PlacementPolicy } from "./policy.ts";
+import type { Relief } from "./situation.ts";
 
 export interface DeciderOptions {
   readonly shards: number;
@@ -37,6 +38,7 @@ const doubtInitialMs = 10_000;
 const doubtMaxMs = 600_000;
 /** After this long without a contradiction, the time starts at its initial value again. */
 const doubtForgottenMs = 1_800_000;
+const reliefsMax = 1_024;
 const overloadForgottenMs = 3_600_000;
 
 export class Decider {
@@ -54,7 +56,8 @@ export class Decider {
   #doubtedAtMs = Number.NEGATIVE_INFINITY;
   readonly #movedAtMs = new Map<number, number>();
   readonly #heldSinceMs = new Map<number, ReadonlyMap<string, number>>();
-  #overloadEpochsAtMs: readonly number[] = [];
+  readonly #formerHolders = new Map<number, { readonly name: string; readonly untilMs: number }>();
+  #reliefs: readonly Relief[] = [];
 
   constructor(options: DeciderOptions) {
     this.#options = options;
@@ -110,7 +113,8 @@ export class Decider {
       ...(this.#epochAtMs === undefined ? {} : { epochAtMs: this.#epochAtMs }),
       movedAtMs: this.#movedAtMs,
       heldSinceMs: this.#heldSinceMs,
-      overloadEpochs: this.#overloadEpochsAtMs.filter((atMs) => nowMs - atMs < overloadForgottenMs).length,
+      formerHolders: this.#formerHolders,
+      reliefs: this.#recentReliefs(nowMs),
       policy,
     });
   }
@@ -132,16 +136,21 @@ export class Decider {
   #compare(before: Assignment, after: Assignment, nowMs: number): void {
     const present = new Set(this.#candidates.map(({ name }) => name));
     let isContradicted = false;
-    let isForOverload = false;
+    const relieved = new Map<string, readonly number[]>();
     for (let shard = 0; shard < after.holders.length; shard++) {
       const [had, has] = [namesOf(before, shard), namesOf(after, shard)];
       if (had.join(" ") === has.join(" ")) continue;
       this.#noteHolders(after, shard, nowMs);
+      for (const name of had) if (!has.includes(name)) this.#formerHolders.set(shard, { name, untilMs: nowMs });
       isContradicted ||= has.some((name) => !had.includes(name) && this.#isGone(name, present));
-      isForOverload ||= had.some((name, place) => has[place] !== name && this.#isOverloaded(name));
+      for (const name of had.filter((one) => this.#isOverloadedByShards(one))) {
+        const primaries = had[0] === name && has[0] !== name ? [shard] : [];
+        if (primaries.length > 0 || !has.includes(name))
+          relieved.set(name, [...(relieved.get(name) ?? []), ...primaries]);
+      }
     }
-    const recent = this.#overloadEpochsAtMs.filter((atMs) => nowMs - atMs < overloadForgottenMs);
-    this.#overloadEpochsAtMs = isForOverload ? [...recent, nowMs] : recent;
+    const reliefs = [...relieved].map(([member, primaries]) => ({ member, primaries, atMs: nowMs }));
+    this.#reliefs = [...this.#recentReliefs(nowMs), ...reliefs];
     if (!isContradicted) return;
     this.#doubts = nowMs - this.#doubtedAtMs >= doubtForgottenMs ? 1 : this.#doubts + 1;
     this.#doubtedAtMs = nowMs;
@@ -168,8 +177,16 @@ export class Decider {
     this.#heldSinceMs.set(shard, new Map(since));
   }
 
-  #isOverloaded(name: string): boolean {
-    return this.#loads.members.get(name)?.overloadedSinceMs !== undefined;
+  #recentReliefs(nowMs: number): readonly Relief[] {
+    const mayBeHot = (shard: number): boolean =>
+      this.#isOverloadedByShards(this.#current?.holders[shard]?.primary.name ?? "");
+    return this.#reliefs
+      .filter(({ atMs, primaries }) => nowMs - atMs < overloadForgottenMs || primaries.some(mayBeHot))
+      .slice(-reliefsMax);
+  }
+
+  #isOverloadedByShards(name: string): boolean {
+    return this.#loads.members.get(name)?.overloadedSinceMs !== undefined && !isShedding(this.#loads, name);
   }
 
   #isGone(name: string, present: ReadonlySet<string>): boolean {

@@ -5,9 +5,11 @@
  * Invariants: a shard never has both copies on one member, and {@link Draft.moves} contains every change with its
  * reason.
  */
-import type { ShardHolders, TrackerMember } from "./assignment.ts";
+import { holdersOf, type ShardHolders, type TrackerMember } from "./assignment.ts";
 import { type Candidate, takesShards } from "./candidate.ts";
+import { isShedding } from "./load-history.ts";
 import type { Move, MoveReason } from "./move.ts";
+import { resolveReserves } from "./reserve.ts";
 import { Ring } from "./ring.ts";
 import { type Shares, sharesOf } from "./share.ts";
 import type { Situation } from "./situation.ts";
@@ -36,10 +38,10 @@ export class Draft {
   constructor(situation: Situation) {
     const { candidates, previous, shards, policy } = situation;
     this.situation = situation;
-    const sorted = candidates.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+    const sorted = resolveReserves(situation).toSorted((a, b) => (a.name < b.name ? -1 : 1));
     this.members = new Map(sorted.map((candidate) => [candidate.name, candidate]));
     if (this.members.size !== candidates.length) throw new RangeError("two members have the same name");
-    const staying = sorted.filter(({ hosting }) => hosting !== "draining");
+    const staying = sorted.filter(({ name, hosting }) => hosting !== "draining" && !isShedding(situation.loads, name));
     this.shares = sharesOf(staying.length > 0 ? staying : sorted, shards, policy.slack);
     this.#caughtUp = new Map(sorted.map(({ name, caughtUp }) => [name, caughtUp && new Set(caughtUp)]));
     this.#holders = Array.from({ length: shards }, (_, shard) => namesOf(previous?.holders[shard]));
@@ -102,7 +104,9 @@ export class Draft {
     const holds = this.holds(name, shard);
     const known = this.#caughtUp.get(name);
     if (known === undefined) return holds && this.#heldMs(name, shard) >= policy.handoffMs;
-    return known.has(shard) && (!holds || this.#heldMs(name, shard) >= policy.toldMs);
+    return (
+      known.has(shard) && (!holds || this.#hasCurrentReport(name, shard) || this.#heldMs(name, shard) >= policy.toldMs)
+    );
   }
 
   /** True if the shard has two copies that are not being made, so that one of them can be moved. */
@@ -155,7 +159,7 @@ export class Draft {
 
   /** Moves a copy to another member. If it is the primary, the standby is promoted first. */
   moveCopy(shard: number, from: string, to: string, reason: MoveReason): void {
-    if (this.primaryOf(shard) === from) this.swap(shard, { kind: "promoted", insteadOf: from });
+    if (this.primaryOf(shard) === from) this.swap(shard, { kind: "promoted", insteadOf: from, cause: reason });
     this.setStandby(shard, to, reason);
   }
 
@@ -181,6 +185,13 @@ export class Draft {
     const known = [before?.primary, before?.standby].find((tracker) => tracker?.name === name);
     if (known === undefined) throw new Error(`${name} is neither a member nor a holder of the shard`);
     return known;
+  }
+
+  /** True if the previous epoch names this copy, and the member has reported since it adopted that epoch. */
+  #hasCurrentReport(name: string, shard: number): boolean {
+    const { previous } = this.situation;
+    if (previous === undefined || this.members.get(name)?.reportedEpoch !== previous.epoch) return false;
+    return holdersOf(previous, shard).some((holder) => holder.name === name);
   }
 
   #isBeingCopied(shard: number): boolean {

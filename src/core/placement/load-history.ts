@@ -3,8 +3,9 @@
  *
  * Gossip reports eight load levels. Each level counts as its middle value, and the values are smoothed, so that a
  * member at the border of two levels does not alternate between them. A member is overloaded if its load is at least
- * twice the mean of the others and 1.5 levels above it, or if it is 4 levels above it. Loads within 20% of a common
- * mean never meet these conditions, whatever the mean.
+ * twice the mean of the others and 1.5 levels above it, or if it is 4 levels above it. A fully loaded member is
+ * compared with the least loaded one instead, so that several such members don't hide each other. Loads within 20% of a
+ * common mean never meet these conditions, whatever the mean.
  */
 import type { Candidate } from "./candidate.ts";
 import { defaultPolicy } from "./policy.ts";
@@ -16,6 +17,8 @@ export interface MemberLoad {
   readonly overloadedSinceMs?: number;
   /** Time of the last overload that lasted longer than a start or a burst. Absent if there was none. */
   readonly lastOverloadedMs?: number;
+  /** Last time at which {@link isShedding} was true. */
+  readonly lastSheddingMs?: number;
 }
 
 export interface LoadHistory {
@@ -25,9 +28,11 @@ export interface LoadHistory {
 
 const levels = 8;
 const halfLevel = 0.5;
-const smoothingMs = 30_000;
+const smoothingMs = 5_000;
 const ratioMin = 2;
-const gapMin = 1.5;
+/** The smallest difference between two loads that moves anything, in levels. */
+export const gapMin = 1.5;
+const fullLevel = levels - 1;
 const gapAlone = levels / 2;
 
 export const noLoads: LoadHistory = { atMs: 0, members: new Map() };
@@ -56,22 +61,44 @@ export function foldLoads(
       return [name, told + (before - told) * weight];
     }),
   );
+  // A reserve is usually idle, or shares its machine with another member. Both would distort the mean.
+  const reserves = new Set(alive.filter(({ hosting }) => hosting === "reserve").map(({ name }) => name));
+  const working = new Map([...smoothed].filter(([name]) => !reserves.has(name)));
+  const lowest = Math.min(...smoothed.values());
   const members = new Map<string, MemberLoad>();
-  for (const { name, state } of candidates) {
+  for (const { name, isApplicationLoad = false } of candidates) {
     const before = history.members.get(name);
     const level = smoothed.get(name) ?? before?.level;
     if (level === undefined) continue;
-    const isOverloaded = state === "alive" && exceeds(level, meanOfOthers(smoothed, name));
+    const mean = meanOfOthers(working, name) ?? meanOfOthers(smoothed, name);
+    // An overloaded member may answer the gossip late, so a suspicion does not end its overload.
+    const isOverloaded = smoothed.has(name)
+      ? exceeds(level, mean) || (level >= fullLevel && level - lowest >= gapAlone)
+      : before?.overloadedSinceMs !== undefined;
     const overloadedSinceMs = isOverloaded ? (before?.overloadedSinceMs ?? atMs) : undefined;
     const hasLasted = overloadedSinceMs !== undefined && atMs - overloadedSinceMs >= lastingMs;
-    const lastOverloadedMs = hasLasted ? atMs : before?.lastOverloadedMs;
+    const continues = isShedding(history, name) && level - (mean ?? level) >= gapMin;
+    const sheds = isApplicationLoad && (hasLasted || continues);
+    const lastOverloadedMs = hasLasted || sheds ? atMs : before?.lastOverloadedMs;
+    const lastSheddingMs = sheds ? atMs : before?.lastSheddingMs;
     members.set(name, {
       level,
       ...(overloadedSinceMs !== undefined && { overloadedSinceMs }),
       ...(lastOverloadedMs !== undefined && { lastOverloadedMs }),
+      ...(lastSheddingMs !== undefined && { lastSheddingMs }),
     });
   }
   return { atMs, members };
+}
+
+/** True from the time when its application has overloaded a member until its load is close to that of the others. */
+export function isShedding({ atMs, members }: LoadHistory, name: string): boolean {
+  return members.get(name)?.lastSheddingMs === atMs;
+}
+
+/** Levels as the percentage that `baton cluster members` shows. */
+export function percentOf(level: number): number {
+  return Math.round((100 * Math.max(0, level - halfLevel)) / (levels - 1));
 }
 
 /** Returns the mean load of the other members in levels; undefined if there are none. */

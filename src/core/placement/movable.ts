@@ -1,6 +1,6 @@
 /** Chooses the copy that a member hands over to another one. */
 import { sharesZone } from "./candidate.ts";
-import { hasRoom, least, ratio } from "./choice.ts";
+import { hasRoom, isOverloaded, least, ratio } from "./choice.ts";
 import type { Draft } from "./draft.ts";
 
 export interface ShardCriteria {
@@ -8,6 +8,8 @@ export interface ShardCriteria {
   readonly keepsZones: boolean;
   /** Minimum time since the shard's last move. */
   readonly restMs: number;
+  /** Minimum time before a copy returns to the member that lost it. */
+  readonly returnMs?: number;
 }
 
 /**
@@ -21,8 +23,10 @@ export function shardToMove(draft: Draft, from: string, to: string, criteria: Sh
     [];
   for (let shard = 0; shard < draft.shards; shard++) {
     if (!draft.holds(from, shard) || draft.holds(to, shard) || !draft.isSettled(shard)) continue;
-    if (draft.restedMs(shard) < criteria.restMs) continue;
+    if (draft.restedMs(shard) < criteria.restMs || returnsEarly(draft, shard, to, criteria)) continue;
     const isPrimary = draft.primaryOf(shard) === from;
+    // That primary may be the cause of the load. overload.ts chooses the ones that move.
+    if (isPrimary && isOverloaded(draft, from)) continue;
     const other = draft.members.get((isPrimary ? draft.standbyOf(shard) : draft.primaryOf(shard)) ?? "");
     if (other === undefined || (isPrimary && (draft.isPinnedTo(from, shard) || other.hosting === "draining"))) continue;
     const donor = draft.members.get(from);
@@ -36,6 +40,11 @@ export function shardToMove(draft: Draft, from: string, to: string, criteria: Sh
     });
   }
   return least(movable, ({ mixes, swaps, rank }) => [Number(mixes), swaps, rank])?.shard;
+}
+
+function returnsEarly({ situation }: Draft, shard: number, to: string, { returnMs = 0 }: ShardCriteria): boolean {
+  const former = situation.formerHolders.get(shard);
+  return former?.name === to && situation.nowMs - former.untilMs < returnMs;
 }
 
 /**

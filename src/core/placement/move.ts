@@ -1,4 +1,5 @@
 /** A change from one assignment to the next, with its reason. */
+import { percentOf } from "./load-history.ts";
 
 export type MoveReason =
   /** There was no assignment before. */
@@ -11,7 +12,7 @@ export type MoveReason =
    * The standby becomes the primary. If the previous primary also loses its copy to another member, that is a separate
    * move.
    */
-  | { readonly kind: "promoted"; readonly insteadOf: string }
+  | { readonly kind: "promoted"; readonly insteadOf: string; readonly cause?: MoveReason }
   | { readonly kind: "standby-missing" }
   /** An operator has pinned the primary to this member. */
   | { readonly kind: "pinned" }
@@ -19,15 +20,24 @@ export type MoveReason =
   | { readonly kind: "filling"; readonly copies: number; readonly least: number }
   /** The member that hands over the copy has more copies than its share. */
   | { readonly kind: "over-bound"; readonly copies: number; readonly most: number }
-  /**
-   * Smoothed loads in eighths: that of the member that hands over the copy or the primary, and the mean of the others.
-   */
-  | { readonly kind: "over-loaded"; readonly level: number; readonly mean: number }
+  | Overload
+  /** The holder is a reserve, and enough other members accept shards. */
+  | { readonly kind: "reserve-unneeded"; readonly member: string }
   /** Both copies were in the same zone. */
   | { readonly kind: "zone-shared"; readonly zone: string }
   /** The previous primary serves more primaries than its share, or the new one serves fewer. */
   | { readonly kind: "primaries-uneven"; readonly from: number; readonly to: number }
   | { readonly kind: "endpoint-changed" };
+
+export interface Overload {
+  readonly kind: "over-loaded";
+  /** Smoothed load of the overloaded member, in eighths. */
+  readonly level: number;
+  /** The same for the mean of the others. */
+  readonly mean: number;
+  /** The overloaded member, if its application is the cause. */
+  readonly applicationOf?: string;
+}
 
 export interface Move {
   readonly shard: number;
@@ -53,7 +63,11 @@ function reasonText(reason: MoveReason, from: string, to: string): string {
     case "member-draining":
       return `${reason.member} is draining`;
     case "promoted":
-      return `promoted in place of ${reason.insteadOf}`;
+      return reason.cause === undefined
+        ? `promoted in place of ${reason.insteadOf}`
+        : reasonText(reason.cause, from, "another member");
+    case "reserve-unneeded":
+      return `${reason.member} is only a reserve`;
     case "standby-missing":
       return "the shard had only one copy";
     case "pinned":
@@ -62,8 +76,13 @@ function reasonText(reason: MoveReason, from: string, to: string): string {
       return `${to} has ${reason.copies} copies, and its minimum is ${reason.least}`;
     case "over-bound":
       return `${from} has ${reason.copies} copies, and its maximum is ${reason.most}`;
-    case "over-loaded":
-      return `the load of ${from} is ${reason.level.toFixed(1)} eighths, the mean of the others ${reason.mean.toFixed(1)}`;
+    case "over-loaded": {
+      const what =
+        reason.applicationOf === undefined
+          ? `${from} is overloaded`
+          : `${reason.applicationOf} is overloaded by its application`;
+      return `${what} (${percentOf(reason.level)}%, others ${percentOf(reason.mean)}%)`;
+    }
     case "zone-shared":
       return `both copies were in zone ${reason.zone}`;
     case "primaries-uneven":

@@ -11,7 +11,8 @@
  * - Each shard has two copies, never on one member, and in different zones where the members' shares allow it.
  * - Shares depend on the members' sizes. In addition, a member that is far busier than the others hands over shards,
  *   however many it has, because only the load of the member that serves an address shows what the address costs.
- * - The rate of moves is limited. Necessary moves come first, and all others wait for them.
+ * - The rate of moves is limited. Necessary moves come first, and all others wait for them. Only the primaries of an
+ *   overloaded member move meanwhile, because that copies nothing.
  */
 
 import type { Assignment, TrackerMember } from "./assignment.ts";
@@ -19,8 +20,11 @@ import { takesShards } from "./candidate.ts";
 import { choosePrimary, chooseRecipient } from "./choice.ts";
 import { Draft } from "./draft.ts";
 import type { Move } from "./move.ts";
+import { relieveOfPrimaries } from "./overload.ts";
 import { rebalance } from "./rebalance.ts";
 import { repair } from "./repair.ts";
+import { resolveReserves } from "./reserve.ts";
+import { shedCopies, shedPrimaries } from "./shedding.ts";
 import type { Situation } from "./situation.ts";
 import { nothingKnown } from "./situation.ts";
 
@@ -34,12 +38,15 @@ export function nextAssignment(situation: Situation): Placement {
   const { previous, candidates, shards } = situation;
   if (previous !== undefined && previous.holders.length !== shards)
     throw new RangeError(`the epoch has ${previous.holders.length} shards, but this cluster has ${shards}`);
-  const canBegin = previous === undefined ? candidates.some(takesShards) : candidates.length > 0;
+  const canBegin = previous === undefined ? resolveReserves(situation).some(takesShards) : candidates.length > 0;
   if (!canBegin) return unchanged;
   const draft = new Draft(situation);
   if (previous === undefined) assignAll(draft);
   else {
     repair(draft);
+    shedPrimaries(draft);
+    relieveOfPrimaries(draft);
+    if (draft.moves.length === 0) shedCopies(draft);
     if (draft.moves.length === 0 && isCalm(draft)) rebalance(draft);
   }
   if (draft.moves.length === 0) return unchanged;

@@ -1,18 +1,13 @@
 /**
- * Relieves members that have been overloaded for a while: they hand over copies to less loaded members or, if they
- * cannot, at least the role of primary.
+ * Relieves members that their own shards have overloaded for a while. They first hand over the role of primary, and then
+ * copies. shedding.ts handles members whose application is the cause.
  */
 import { hasRoom, isIdle, levelAt, meanLevelOfOthers } from "./choice.ts";
 import type { Draft } from "./draft.ts";
+import { gapMin, isShedding } from "./load-history.ts";
 import { shardToMove } from "./movable.ts";
-import type { MoveReason } from "./move.ts";
+import type { MoveReason, Overload } from "./move.ts";
 import { noShare } from "./share.ts";
-
-/**
- * Minimum difference in eighths between the load of a member that hands over a copy and that of the member that gets
- * it.
- */
-const gapMin = 1.5;
 
 /** Limits the interval between epochs for overload to about an hour. */
 const doublingsMax = 6;
@@ -23,24 +18,37 @@ const doublingsMax = 6;
  */
 const keptPart = 0.5;
 
-export function relieveOverloaded(draft: Draft): void {
-  const { nowMs, epochAtMs, policy, loads, overloadEpochs } = draft.situation;
-  const intervalMs = policy.overloadIntervalMs * 2 ** Math.min(overloadEpochs, doublingsMax);
-  if (epochAtMs !== undefined && nowMs - epochAtMs < intervalMs) return;
-  for (const name of draft.members.keys()) {
-    const since = loads.members.get(name)?.overloadedSinceMs;
-    if (since === undefined || nowMs - since < policy.overloadedMs) continue;
-    const mean = meanLevelOfOthers(draft, name) ?? 0;
-    const reason: MoveReason = { kind: "over-loaded", level: levelAt(draft, name), mean };
-    if (!giveCopies(draft, name, mean, reason)) givePrimaries(draft, name, reason);
+export function relieveOfPrimaries(draft: Draft): void {
+  for (const name of membersDue(draft)) givePrimaries(draft, name, overloadOf(draft, name));
+}
+
+export function relieveOfCopies(draft: Draft): void {
+  for (const name of membersDue(draft)) {
+    const reason = overloadOf(draft, name);
+    giveCopies(draft, name, reason.mean, reason);
   }
+}
+
+export function overloadOf(draft: Draft, name: string): Overload {
+  return { kind: "over-loaded", level: levelAt(draft, name), mean: meanLevelOfOthers(draft, name) ?? 0 };
+}
+
+function membersDue(draft: Draft): string[] {
+  const { nowMs, policy, loads, reliefs } = draft.situation;
+  return [...draft.members.keys()].filter((name) => {
+    const sinceMs = loads.members.get(name)?.overloadedSinceMs;
+    if (sinceMs === undefined || nowMs - sinceMs < policy.overloadedMs || isShedding(loads, name)) return false;
+    const own = reliefs.filter(({ member }) => member === name);
+    const intervalMs = policy.overloadIntervalMs * 2 ** Math.min(own.length - 1, doublingsMax);
+    return own.every(({ atMs }) => nowMs - atMs >= intervalMs);
+  });
 }
 
 /**
  * Hands over half of the copies that would equalize the loads, assuming that the load comes from the copies alone and
  * is spread evenly over them. If this assumption is wrong, half of them does not overload another member.
  */
-function giveCopies(draft: Draft, from: string, mean: number, reason: MoveReason): boolean {
+function giveCopies(draft: Draft, from: string, mean: number, reason: MoveReason): void {
   const copies = draft.copies(from);
   const level = levelAt(draft, from);
   const wanted = Math.max(1, Math.round((copies * (1 - mean / level)) / 2));
@@ -58,7 +66,6 @@ function giveCopies(draft: Draft, from: string, mean: number, reason: MoveReason
     if (!recipients.some((to) => giveOne(draft, from, to, perCopy, added, reason))) break;
     given++;
   }
-  return given > 0;
 }
 
 function giveOne(
@@ -69,25 +76,26 @@ function giveOne(
   added: Map<string, number>,
   reason: MoveReason,
 ): boolean {
-  const shard = shardToMove(draft, from, to, { keepsZones: true, restMs: draft.situation.policy.restMs });
+  const { restMs, calmMs } = draft.situation.policy;
+  const shard = shardToMove(draft, from, to, { keepsZones: true, restMs, returnMs: calmMs });
   if (shard === undefined) return false;
   draft.moveCopy(shard, from, to, reason);
   added.set(to, (added.get(to) ?? 0) + perCopy);
   return true;
 }
 
+/** The primaries that came last stay, above all those from another overloaded member: they probably brought the load. */
 function givePrimaries(draft: Draft, from: string, reason: MoveReason): void {
-  const { policy } = draft.situation;
   const recipients = new Set(draft.recipients().map(({ name }) => name));
-  let swaps = 0;
-  const spare = draft.primaries(from) - keptBy(draft, from, "primaries");
-  for (let shard = 0; shard < draft.shards && swaps < Math.min(spare, policy.swapsMax); shard++) {
+  const suspected = new Set(draft.situation.reliefs.flatMap(({ primaries }) => primaries));
+  const shards = Array.from({ length: draft.shards }, (_, shard) => shard)
+    .filter((shard) => draft.primaryOf(shard) === from && !suspected.has(shard) && !draft.isPinnedTo(from, shard))
+    .sort((a, b) => draft.restedMs(b) - draft.restedMs(a) || a - b);
+  for (const shard of shards) {
+    if (draft.primaries(from) <= keptBy(draft, from, "primaries")) return;
     const standby = draft.standbyOf(shard);
-    if (draft.primaryOf(shard) !== from || standby === undefined || !recipients.has(standby)) continue;
-    if (!draft.isSettled(shard) || draft.isPinnedTo(from, shard) || draft.restedMs(shard) < policy.restMs) continue;
-    if (!isIdle(draft, standby) || !hasRoom(draft, standby, "primaries")) continue;
-    draft.swap(shard, reason);
-    swaps++;
+    if (standby === undefined || !recipients.has(standby) || !draft.isSettled(shard)) continue;
+    if (isIdle(draft, standby) && hasRoom(draft, standby, "primaries")) draft.swap(shard, reason);
   }
 }
 

@@ -13,21 +13,21 @@ export interface PlacementPolicy {
   /** Minimum time from one epoch to the next one that contains no necessary move. */
   readonly moveIntervalMs: number;
   /**
-   * Minimum time from one epoch to the next one that relieves a member, because the load must first show the effect of
-   * the last move. It doubles for each recent epoch of this kind: if they do not help, the shards that they move are not the
-   * cause.
+   * Minimum time between two epochs that relieve a member of its shards' load, because the load must first show the effect
+   * of the last one. It doubles for each further recent relief of that member: if they do not help, the shards that they move are not
+   * the cause.
    */
   readonly overloadIntervalMs: number;
   /**
    * For this long after a member gets a copy, its reports about the shard are ignored, because they may refer to an
-   * earlier copy.
+   * earlier copy. A report that names the newest epoch counts at once.
    */
   readonly toldMs: number;
   /** Time after which a copy counts as caught up if its holder does not report this. */
   readonly handoffMs: number;
   /** A copy that has not caught up after this time no longer delays others. */
   readonly handoffMaxMs: number;
-  /** Minimum time after a move before a shard is moved again because of a load. */
+  /** Minimum time after a move before a shard is copied again because of the load of shards. */
   readonly restMs: number;
   /** How long a member must be overloaded before it is relieved. */
   readonly overloadedMs: number;
@@ -48,6 +48,6 @@ export const defaultPolicy: PlacementPolicy = {
   handoffMs: 30_000,
   handoffMaxMs: 600_000,
   restMs: 120_000,
-  overloadedMs: 30_000,
+  overloadedMs: 20_000,
   calmMs: 600_000,
 };

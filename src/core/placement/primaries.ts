@@ -1,5 +1,5 @@
 /** Balances the primaries, which answer most look-ups: a member with too many of them swaps roles with standbys. */
-import { hasRoom, isIdle, least, ratio } from "./choice.ts";
+import { hasRoom, isIdle, isOverloaded, least, ratio } from "./choice.ts";
 import type { Draft } from "./draft.ts";
 import { noShare } from "./share.ts";
 
@@ -24,7 +24,7 @@ export function evenPrimaries(draft: Draft): void {
 function isWorthwhile(draft: Draft, shard: number): boolean {
   const [from, to] = [draft.primaryOf(shard) ?? "", draft.standbyOf(shard) ?? ""];
   if (!draft.isSettled(shard) || draft.isPinnedTo(from, shard) || !hasRoom(draft, to, "primaries")) return false;
-  if (!isIdle(draft, to) || ratio(draft, to, "primaries") >= 1) return false;
+  if (isOverloaded(draft, from) || !isIdle(draft, to) || ratio(draft, to, "primaries") >= 1) return false;
   const { most } = draft.shares.primaries.get(from) ?? noShare;
   const { least: fewest } = draft.shares.primaries.get(to) ?? noShare;
   if (draft.primaries(from) > most) return true;

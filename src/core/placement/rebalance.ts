@@ -6,16 +6,16 @@
  * its share and idle, and a member is only relieved if its load is far above that of the others.
  */
 import { sharesZone } from "./candidate.ts";
-import { hasRoom, isIdle, isOverloaded, least, ratio, staysBusy } from "./choice.ts";
+import { hasRoom, isIdle, isOverloaded, least, ratio, staysBusy, wasOverloaded } from "./choice.ts";
 import type { Draft } from "./draft.ts";
 import { shardToMove } from "./movable.ts";
 import type { MoveReason } from "./move.ts";
-import { relieveOverloaded } from "./overload.ts";
+import { relieveOfCopies } from "./overload.ts";
 import { evenPrimaries } from "./primaries.ts";
 import { noShare } from "./share.ts";
 
 export function rebalance(draft: Draft): void {
-  for (const rule of [giveExcess, fill, separateZones, relieveOverloaded, evenPrimaries]) {
+  for (const rule of [giveExcess, fill, separateZones, relieveOfCopies, evenPrimaries]) {
     rule(draft);
     if (draft.moves.length > 0) return;
   }
@@ -23,12 +23,14 @@ export function rebalance(draft: Draft): void {
 
 function giveExcess(draft: Draft): void {
   const from = byRatio(draft, [...draft.members.keys()]).reverse();
-  for (const donor of from.filter((name) => draft.members.get(name)?.hosting !== "draining")) {
+  for (const donor of from.filter((name) => draft.shares.copies.has(name))) {
     while (draft.handoffsLeft > 0) {
       const { most } = draft.shares.copies.get(donor) ?? noShare;
       const copies = draft.copies(donor);
       if (copies <= most) break;
-      const recipients = byRatio(draft, recipientsBelow(draft, 1)).filter((name) => !isOverloaded(draft, name));
+      const recipients = byRatio(draft, recipientsBelow(draft, 1)).filter(
+        (name) => !wasOverloaded(draft, name) && !staysBusy(draft, name),
+      );
       if (!moveOne(draft, [donor], recipients, () => ({ kind: "over-bound", copies, most }))) break;
     }
   }

@@ -6,6 +6,8 @@
  */
 import { choosePrimary, chooseRecipient } from "./choice.ts";
 import type { Draft } from "./draft.ts";
+import type { MoveReason } from "./move.ts";
+import { isReserve } from "./reserve.ts";
 
 export function repair(draft: Draft): void {
   renewEndpoints(draft);
@@ -38,7 +40,10 @@ function replaceLost(draft: Draft, shard: number, lost: Map<number, string>): vo
   const living = isStandbyGone ? undefined : standby;
   const successor = successorOf(draft, shard, living);
   if (successor === undefined) return;
-  const reason = successor === living ? ({ kind: "promoted", insteadOf: primary } as const) : memberLeft(primary);
+  const reason =
+    successor === living
+      ? ({ kind: "promoted", insteadOf: primary, cause: memberLeft(primary) } as const)
+      : memberLeft(primary);
   draft.setPrimary(shard, successor, reason);
 }
 
@@ -65,16 +70,21 @@ function addStandby(draft: Draft, shard: number, lost: string | undefined): void
 
 function drain(draft: Draft, shard: number): void {
   const isDraining = (name: string | undefined): name is string =>
-    name !== undefined && draft.members.get(name)?.hosting === "draining";
+    name !== undefined &&
+    draft.members.get(name)?.hosting === "draining" &&
+    !(draft.isPinnedTo(name, shard) && isReserve(draft.situation, name));
+  const causeOf = (member: string): MoveReason => ({
+    kind: isReserve(draft.situation, member) ? "reserve-unneeded" : "member-draining",
+    member,
+  });
   const primary = draft.primaryOf(shard);
   const standby = draft.standbyOf(shard);
   if (isDraining(primary) && standby !== undefined && !isDraining(standby) && draft.isCaughtUp(standby, shard))
-    draft.swap(shard, { kind: "promoted", insteadOf: primary });
+    draft.swap(shard, { kind: "promoted", insteadOf: primary, cause: causeOf(primary) });
   const leaving = draft.standbyOf(shard);
   if (!isDraining(leaving) || draft.handoffsLeft === 0) return;
   const recipient = chooseRecipient(draft, shard, draft.primaryOf(shard));
-  if (recipient !== undefined || isEnough(draft, shard))
-    draft.setStandby(shard, recipient?.name, { kind: "member-draining", member: leaving });
+  if (recipient !== undefined || isEnough(draft, shard)) draft.setStandby(shard, recipient?.name, causeOf(leaving));
 }
 
 /**

@@ -4,6 +4,14 @@ import type { Candidate } from "./candidate.ts";
 import { type LoadHistory, noLoads } from "./load-history.ts";
 import { defaultPolicy, type PlacementPolicy } from "./policy.ts";
 
+/** What one epoch took from a member that its shards had overloaded. */
+export interface Relief {
+  readonly member: string;
+  readonly atMs: number;
+  /** The shards whose primary it was. */
+  readonly primaries: readonly number[];
+}
+
 export interface Situation {
   readonly shards: number;
   /** In any order. Names are distinct. */
@@ -22,8 +30,10 @@ export interface Situation {
   readonly movedAtMs: ReadonlyMap<number, number>;
   /** By shard and holder, since when it has held the shard. Absent: long ago. */
   readonly heldSinceMs: ReadonlyMap<number, ReadonlyMap<string, number>>;
-  /** Number of recent epochs that relieved an overloaded member. */
-  readonly overloadEpochs: number;
+  /** By shard, the member that last lost its copy. */
+  readonly formerHolders: ReadonlyMap<number, { readonly name: string; readonly untilMs: number }>;
+  /** Those of the last hour, and older ones that moved a primary to a member that is overloaded now. */
+  readonly reliefs: readonly Relief[];
   readonly policy: PlacementPolicy;
 }
 
@@ -35,6 +45,7 @@ export const nothingKnown: Omit<Situation, "shards" | "candidates"> = {
   nowMs: 0,
   movedAtMs: new Map(),
   heldSinceMs: new Map(),
-  overloadEpochs: 0,
+  formerHolders: new Map(),
+  reliefs: [],
   policy: defaultPolicy,
 };

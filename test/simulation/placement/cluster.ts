@@ -5,6 +5,9 @@
  * The load of a member results from its shards and from other work on its machine, and deviates randomly. As in real
  * gossip, it is reported rarely, and in levels with hysteresis.
  */
+
+import { lanConfig } from "../../../src/cluster/gossip/config.ts";
+import { isApplicationCause, smoothed } from "../../../src/cluster/membership/load.ts";
 import { type Assignment, shardsOf } from "../../../src/core/placement/assignment.ts";
 import type { Candidate } from "../../../src/core/placement/candidate.ts";
 import { Decider } from "../../../src/core/placement/decider.ts";
@@ -40,7 +43,7 @@ export interface Epoch {
 
 const beatMs = 5_000;
 const turnMaxMs = 1_000;
-const loadIntervalMs = 30_000;
+const { loadIntervalMs } = lanConfig;
 const levels = 8;
 const hysteresis = 0.25;
 /** Load of a standby relative to a primary: it applies the same messages, but answers hardly any look-ups. */
@@ -59,6 +62,12 @@ export class Member {
   hosting: Candidate["hosting"] = "ready";
   /** Load from other work on its machine. */
   otherWork = 0;
+  /** An agent reports whether the other work causes its load. A separate tracker does not. */
+  isAgent = false;
+  isApplicationLoad = false;
+  /** Smoothed, as the member measures them. */
+  load = 0;
+  applicationLoad = 0;
   island = 0;
   deviation = 0;
   level = 0;
@@ -75,6 +84,8 @@ export class Member {
 export class SimulatedCluster {
   readonly members = new Map<string, Member>();
   readonly epochs: Epoch[] = [];
+  /** By shard, further load that only its primary has. */
+  readonly lookUpCosts = new Map<number, number>();
   nowMs = 0;
   onEpoch: (epoch: Epoch) => void = () => {};
   /** Without content, a copy only needs some time to catch up. */
@@ -112,12 +123,13 @@ export class SimulatedCluster {
     this.nowMs = endMs;
   }
 
-  join(name: string, zone: string): void {
+  join(name: string, zone: string): Member {
     const member = new Member(name, zone, this.#wanted.shards);
     this.members.set(name, member);
     this.#hearEpoch(member);
     this.after(this.#between(0, beatMs), () => this.#beat(member));
     this.#deviate(member);
+    return member;
   }
 
   /** Ends a member. After a crash, the others suspect it first. A member that leaves announces this. */
@@ -158,7 +170,9 @@ export class SimulatedCluster {
     const assignment = this.current;
     const held = assignment === undefined ? [] : shardsOf(assignment, member.name);
     const cost = (shard: number): number =>
-      this.#wanted.costOf(shard) * (assignment?.holders[shard]?.primary.name === member.name ? 1 : standbyCost);
+      assignment?.holders[shard]?.primary.name === member.name
+        ? this.#wanted.costOf(shard) + (this.lookUpCosts.get(shard) ?? 0)
+        : this.#wanted.costOf(shard) * standbyCost;
     const steady = held.reduce((sum, shard) => sum + cost(shard), member.otherWork);
     return Math.min(1, steady * (1 + member.deviation));
   }
@@ -204,14 +218,22 @@ export class SimulatedCluster {
   }
 
   #measure(member: Member): void {
+    member.load = smoothed(member.load, this.loadOf(member), beatMs);
+    member.applicationLoad = smoothed(
+      member.applicationLoad,
+      Math.min(1, member.otherWork * (1 + member.deviation)),
+      beatMs,
+    );
+    member.isApplicationLoad =
+      member.isAgent && isApplicationCause(member.load, member.applicationLoad, member.isApplicationLoad);
     if (this.nowMs - member.levelAtMs < loadIntervalMs) return;
-    const scaled = this.loadOf(member) * levels;
+    const scaled = member.load * levels;
     if (scaled > member.level - hysteresis && scaled < member.level + 1 + hysteresis) return;
     member.level = Math.min(levels - 1, Math.floor(scaled));
     member.levelAtMs = this.nowMs;
   }
 
-  #candidateOf({ name, zone, hosting, level, caughtUp }: Member): Candidate {
+  #candidateOf({ name, zone, hosting, level, caughtUp, known, isApplicationLoad }: Member): Candidate {
     const size = { cpus: 4, memoryBytes: 16 * 1024 ** 3 };
     const state = "alive";
     return {
@@ -223,6 +245,8 @@ export class SimulatedCluster {
       zone,
       hosting,
       caughtUp: [...caughtUp],
+      reportedEpoch: known,
+      isApplicationLoad,
     };
   }
 

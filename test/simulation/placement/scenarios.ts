@@ -1,7 +1,9 @@
 /** The placement scenarios: what happens to a cluster, and what must result from it. */
+
+import { type Move, moveText } from "../../../src/core/placement/move.ts";
 import type { Random } from "../random.ts";
 import type { Checks } from "./checks.ts";
-import type { SimulatedCluster, Wanted } from "./cluster.ts";
+import type { Member, SimulatedCluster, Wanted } from "./cluster.ts";
 import { Content, type ContentOptions } from "./content.ts";
 
 export interface Context {
@@ -138,6 +140,61 @@ export const placementScenarios: readonly PlacementScenario[] = [
     },
   },
   {
+    name: "application",
+    about: "applications fill one or two of four instances: primaries leave within a minute, then all copies (P15)",
+    wanted: (random) => ({ ...usual(random), costOf: costs(random, 0.02 + 0.06 * random.next()) }),
+    run: (context) => {
+      const { cluster, checks, random } = context;
+      joinAgents(context, [1, 2, 3, 4]);
+      pass(context, (15 + random.next()) * minuteMs);
+      overload(context, cluster.alive.slice(0, random.chance(0.5) ? 1 : 2));
+      checks.isWithinBounds();
+    },
+  },
+  {
+    name: "reserve",
+    about: "two instances and a reserve, which holds shards only while an application fills an instance (P16)",
+    wanted: (random) => ({ ...usual(random), costOf: costs(random, 0.02 + 0.04 * random.next()) }),
+    run: (context) => {
+      const { cluster, checks } = context;
+      const expectEmpty = (): void => {
+        if (copiesOf(context, "m1") > 0) checks.fail("the reserve has copies without need");
+      };
+      join(context, [1]);
+      for (const member of cluster.alive) member.hosting = "reserve";
+      pass(context, 2 * minuteMs);
+      checks.isWhole();
+      joinAgents(context, [2, 3]);
+      pass(context, 25 * minuteMs);
+      expectEmpty();
+      overload(context, cluster.alive.slice(-1));
+      expectEmpty();
+    },
+  },
+  {
+    name: "hot-instance",
+    about: "a shard of an instance becomes hot: primaries leave first, and the hot one moves at most once in six hours",
+    wanted: (random) => ({ ...usual(random), costOf: costs(random, 0.05) }),
+    run: (context) => {
+      const { cluster, checks, figure } = context;
+      joinAgents(context, [1, 2, 3, 4, 5]);
+      for (const member of cluster.alive) member.otherWork = 0.1;
+      pass(context, 15 * minuteMs);
+      const before = cluster.epochs.length;
+      const moves = (): readonly Move[] => cluster.epochs.slice(before).flatMap((epoch) => epoch.moves);
+      cluster.lookUpCosts.set(hotShard, 0.7);
+      checks.cause();
+      pass(context, minuteMs);
+      if (moves().length === 0 || moves().some(({ role }) => role !== "primary"))
+        checks.fail(`the first minute had these moves: ${moves().map(moveText).join("; ") || "none"}`);
+      pass(context, 6 * hourMs);
+      const hot = moves().filter(({ shard, role }) => shard === hotShard && role === "primary").length;
+      figure("moves of the hot primary", String(hot));
+      if (hot > 1) checks.fail(`the hot primary moved ${hot} times`);
+      checks.isWhole();
+    },
+  },
+  {
     name: "growth",
     about: "one member, then three, five and two: some leave, some crash",
     wanted: (random) => usual(random),
@@ -232,6 +289,40 @@ export const placementScenarios: readonly PlacementScenario[] = [
     },
   },
 ];
+
+function joinAgents(context: Context, numbers: readonly number[]): void {
+  context.checks.cause();
+  for (const number of numbers) context.cluster.join(`m${number}`, `zone${number}`).isAgent = true;
+}
+
+/** Applications fill these members for more than an hour. */
+function overload(context: Context, members: readonly Member[]): void {
+  const { cluster, checks, figure } = context;
+  const names = members.map(({ name }) => name);
+  // A shard with both copies on these members needs a new copy first, which takes its own time.
+  const swappable = (cluster.current?.holders ?? []).flatMap(({ standby }, shard) =>
+    names.includes(standby?.name ?? "") ? [] : [shard],
+  );
+  const hasPrimary = (): boolean =>
+    swappable.some((shard) => names.includes(cluster.current?.holders[shard]?.primary.name ?? ""));
+  const sinceMs = cluster.nowMs;
+  for (const member of members) member.otherWork = 2;
+  checks.cause();
+  while (hasPrimary() && cluster.nowMs - sinceMs < minuteMs) pass(context, secondMs);
+  figure("primaries left after", `${Math.round((cluster.nowMs - sinceMs) / secondMs)} s`);
+  if (hasPrimary()) checks.fail(`${names} still had primaries after a minute`);
+  pass(context, 10 * minuteMs);
+  for (const name of names) if (copiesOf(context, name) > 0) checks.fail(`${name} still has copies`);
+  const restedMs = cluster.nowMs;
+  pass(context, hourMs);
+  checks.movedNothingSince(restedMs, "the overloaded members are empty");
+  for (const member of members) member.otherWork = 0;
+  pass(context, 9 * minuteMs);
+  checks.movedNothingSince(restedMs, "the overload has only just ended");
+  checks.cause();
+  pass(context, 30 * minuteMs);
+  checks.isWhole();
+}
 
 /** Members join, crash and leave, while flows open and close. */
 function runContent(context: Context, options: Partial<ContentOptions>): Content {

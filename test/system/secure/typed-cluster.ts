@@ -37,6 +37,8 @@ export interface Launch {
   readonly env?: Readonly<Record<string, string>>;
   /** The checkout whose bin/baton runs; see test/support/checkout.ts. Default: this one. */
   readonly checkout?: string;
+  /** A command that runs on the host, and then executes its further arguments. */
+  readonly wrapper?: readonly string[];
 }
 
 export interface Typing extends Launch {
@@ -131,13 +133,14 @@ export class TypedCluster implements AsyncDisposable {
   }
 
   /** The words that run a program on the host. The program keeps the id of the process that they start. */
-  inside(host: string, { env }: Launch = {}): readonly [string, ...string[]] {
+  inside(host: string, { env, wrapper = [] }: Launch = {}): readonly [string, ...string[]] {
     const socket = this.at(host, "run/coordinator.sock");
     const endpoint = existsSync(this.at(host, "coordinator.yaml")) && { BATON_ENDPOINT: `unix:${socket}` };
     const variables = Object.entries({ HOME: this.at(host), ...endpoint, ...this.defaults.env, ...env });
     return [
       ...(["ip", "netns", "exec", hostOf(this.lab, host).namespace] as const),
       ...["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', host],
+      ...wrapper,
       ...["env", ...variables.map(([key, value]) => `${key}=${value}`)],
     ];
   }

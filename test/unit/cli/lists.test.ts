@@ -134,12 +134,30 @@ describe("the cluster", () => {
 
   it("is rendered as tables", () => {
     expect(
-      text(memberTable([member, { ...member, name: "vm-a", roles: ["agent", "tracker"], hosting: "draining" }])),
+      text(
+        memberTable(
+          [
+            member,
+            {
+              ...member,
+              name: "vm-a",
+              roles: ["agent", "tracker"],
+              hosting: "draining",
+              shards: { primaries: 0, standbys: 3 },
+              lastMove: { atMs: 0, text: "shard 7: standby vm-a → vm-b: vm-a is draining" },
+            },
+          ],
+          250_000,
+        ),
+      ),
     ).toMatchInlineSnapshot(`
       "
-      MEMBER    ROLES          ADDRESS          STATE    LOAD  HOSTING
+      MEMBER    ROLES          ADDRESS          STATE    LOAD  HOSTING   PRIMARIES  STANDBYS
       tracker1  tracker        10.77.0.31:7946  suspect   25%
-      vm-a      agent tracker  10.77.0.31:7946  suspect   25%  draining
+      vm-a      agent tracker  10.77.0.31:7946  suspect   25%  draining          0         3
+
+      MEMBER  LAST MOVE
+      vm-a    4m10s ago  shard 7: standby vm-a → vm-b: vm-a is draining
       "
     `);
     expect(

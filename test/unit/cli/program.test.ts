@@ -26,6 +26,7 @@ const labPrograms = ["demo", "lab"];
 const local = [
   "init",
   "join",
+  "hosting",
   "backup",
   "restore",
   "reconnect",
@@ -97,6 +98,7 @@ describe("the command tree", () => {
       "baton cluster buckets",
       "baton init",
       "baton join",
+      "baton hosting",
       "baton nodes list",
       "baton nodes add",
       "baton nodes remove",

@@ -60,7 +60,7 @@ describe("the list of members", () => {
     const nodes = new Map([node("vm-a", "agent"), node("vm-b", "agent"), node("gw1", "gateway")]);
     const leader = { cluster: { nodes } } as unknown as Leader;
     const coordinator = { ...member("c1"), roles: ["coordinator"] as const };
-    const views = membersOf([host("vm-a", { hosting: "closed" }), coordinator], leader);
+    const views = membersOf([host("vm-a", { hosting: "closed" }), coordinator], leader, undefined);
     expect(views.map(({ name, roles, hosting }) => [name, roles.join(" "), hosting])).toEqual([
       ["c1", "coordinator", undefined],
       ["vm-a", "tracker agent", "closed"],

@@ -34,7 +34,7 @@ function valuesOf({ argChoices = [], defaultValue }: Option): string[] {
 const sharedTables: Readonly<Record<string, readonly string[]>> = {
   "Floating addresses": ["floating"],
   "Policy options": ["remap", "evacuate"],
-  "Members of a cluster": ["init", "join", "backup", "restore", "reconnect"],
+  "Members of a cluster": ["init", "join", "hosting", "backup", "restore", "reconnect"],
   "Services and tools": ["agent", "gateway", "coordinator", "tracker"],
 };
 

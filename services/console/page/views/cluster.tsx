@@ -118,6 +118,26 @@ const memberColumns: readonly Column<Member>[] = [
         </>
       ),
   },
+  {
+    name: "Shards",
+    cell: ({ shards, hosting }) =>
+      shards && (
+        <>
+          {shards.primaries}&nbsp;primary, {shards.standbys}&nbsp;standby{" "}
+          {hosting !== "ready" && <span class="tag">{hosting}</span>}
+        </>
+      ),
+  },
+  {
+    name: "Last move",
+    cell: ({ lastMove }) =>
+      lastMove && (
+        <>
+          <Relative atMs={lastMove.atMs} />
+          <div class="dim">{lastMove.text}</div>
+        </>
+      ),
+  },
 ];
 
 const gatewayColumns: readonly Column<Rows["gateways"]>[] = [

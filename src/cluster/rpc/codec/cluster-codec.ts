@@ -39,7 +39,14 @@ const memberStates = {
 const shardStates: readonly ShardView["state"][] = [...replicaPhases, "away"];
 
 export function memberToProto(view: MemberView): MemberMessage {
-  return { ...view, roles: [...view.roles], state: memberStates[view.state], hosting: view.hosting ?? "" };
+  return {
+    ...view,
+    roles: [...view.roles],
+    state: memberStates[view.state],
+    hosting: view.hosting ?? "",
+    shards: view.shards,
+    lastMove: view.lastMove && { ...view.lastMove, atMs: BigInt(view.lastMove.atMs) },
+  };
 }
 
 export function memberFromProto(message: MemberMessage): Result<MemberView, string> {
@@ -52,6 +59,13 @@ export function memberFromProto(message: MemberMessage): Result<MemberView, stri
       state: readEnum("state", memberStates, message.state),
       load: message.load,
       ...(message.hosting !== "" && { hosting: readinessOf(message.hosting) }),
+      ...(message.shards && { shards: message.shards }),
+      ...(message.lastMove && {
+        lastMove: {
+          atMs: readCount("last_move.at_ms", message.lastMove.atMs),
+          text: readText("last_move.text", message.lastMove.text),
+        },
+      }),
     };
   });
 }

@@ -48,6 +48,7 @@ export interface OfferedAuthority {
 }
 
 export interface ClusterSettings {
+  readonly hosting?: boolean;
   readonly coordinators: readonly string[];
   readonly trackers: readonly string[];
   readonly nats: readonly string[];
@@ -274,6 +275,7 @@ function joinedToProto({ trust, settings, ...joined }: Joined) {
     ...joined,
     trust: trustToProto(trust),
     settings: {
+      hosting: settings.hosting ?? false,
       coordinators: [...coordinators],
       trackers: [...trackers],
       nats: [...nats],

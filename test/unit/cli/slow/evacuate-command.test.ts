@@ -22,12 +22,14 @@ import { serveCluster } from "../fake-cluster.ts";
 async function run(cluster: SimulatedCluster, line: string, passes = (_out: string) => false): Promise<Ran> {
   const bugs: unknown[] = [];
   const { coordinator } = await cluster.leader();
+  // The simulated cluster has no gossip.
+  const api = Object.assign(coordinator, { listMembers: async () => ({ ok: true, value: [] }) });
   using directory = socketDirectory();
   const endpoint = directory.endpoint("c.sock");
   await using _server = await serveGrpc({
     endpoints: [endpoint],
     signal: new AbortController().signal,
-    services: coordinatorServices(coordinator as unknown as CoordinatorApi, (error) => bugs.push(error)),
+    services: coordinatorServices(api as unknown as CoordinatorApi, (error) => bugs.push(error)),
   });
   const running = start(line.split(" "), { BATON_ENDPOINT: endpoint });
   let hasEnded = false;

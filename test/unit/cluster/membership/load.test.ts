@@ -1,5 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { LoadMeter, loadOf, loadSources, smoothed } from "../../../../src/cluster/membership/load.ts";
+import {
+  applicationLoadOf,
+  isApplicationCause,
+  LoadMeter,
+  loadOf,
+  loadSources,
+  smoothed,
+} from "../../../../src/cluster/membership/load.ts";
 import { sleep } from "../../../../src/runtime/retry.ts";
 
 const idle = { loop: 0, host: 0, delayMs: 0 };
@@ -45,4 +52,14 @@ describe("a load", () => {
     await sleep(30, signal);
     expect(meter.sample().delayMs).toBeGreaterThan(100);
   });
+});
+
+it.each([
+  ["an application that fills eight processors", 8, 1, 0.1, true],
+  ["a hot shard on a host with eight processors and an ordinary application", 8, 0.5, 1, false],
+  ["a hot shard on one processor", 1, 1, 0.7, false],
+])("the cause of a full load is found for %s", (_what, count, host, tracker, isApplication) => {
+  const sample = { loop: 0, host, delayMs: 0, processors: { own: 0, host: count, quota: Number.POSITIVE_INFINITY } };
+  for (const before of [false, true])
+    expect(isApplicationCause(1, applicationLoadOf(sample, tracker, ["host", "quota"]), before)).toBe(isApplication);
 });

@@ -131,6 +131,6 @@ describe("Decider", () => {
       if (placement.moves.some(({ reason }) => reason.kind === "over-loaded")) overloadEpochsAtMs.push(nowMs);
     }
     const gapsMs = overloadEpochsAtMs.slice(1).map((atMs, index) => atMs - (overloadEpochsAtMs[index] ?? 0));
-    expect(gapsMs.slice(0, 4)).toEqual([2, 4, 8, 16].map((minutes) => minutes * minuteMs));
+    expect(gapsMs.slice(0, 5)).toEqual([1, 2, 4, 8, 16].map((minutes) => minutes * minuteMs));
   });
 });

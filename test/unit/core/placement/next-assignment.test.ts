@@ -170,6 +170,45 @@ describe("an overloaded member", () => {
   });
 });
 
+describe("an instance that its application overloads (P15)", () => {
+  const busy = (name: string) => candidate(name, { load: 1, isApplicationLoad: true });
+
+  test("gives up all primaries in one epoch, although another member is suspect", () => {
+    const epochs = settled(4);
+    const members = [busy("m1"), candidate("m2"), candidate("m3"), candidate("m4", { state: "suspect" })];
+    expect(movesOf(epochs, members, 20_000)).toEqual([]);
+    expect(handoffs(movesOf(epochs, members, 20_000))).toEqual([]);
+    const kept = epochs.current?.holders.filter(({ primary }) => primary.name === "m1") ?? [];
+    expect(kept.filter(({ standby }) => standby?.name !== "m4")).toEqual([]);
+  });
+
+  test("keeps a pinned primary, and the second copies that nobody else can hold", () => {
+    const epochs = new Epochs({ pins: new Map([[3, "m1"]]) });
+    epochs.settle(candidates(2));
+    epochs.settle([busy("m1"), candidate("m2")]);
+    expect([epochs.primaries("m1"), epochs.copies("m1")]).toEqual([1, 32]);
+  });
+
+  test("is noticed although the reserve on its host has the same load", () => {
+    const epochs = settled(2);
+    epochs.settle([{ ...busy("m1"), load: 0.8 }, candidate("m2"), candidate("r", { load: 0.8, hosting: "reserve" })]);
+    expect(epochs.primaries("m2")).toBe(32);
+  });
+
+  test("keeps everything if all others are as busy", () => {
+    expect(settled(3).settle(["m1", "m2", "m3"].map(busy))).toEqual([]);
+  });
+});
+
+test("a reserve replaces a missing instance, and otherwise has only pinned shards (P16)", () => {
+  const epochs = new Epochs({ pins: new Map([[3, "r"]]) });
+  const copiesWith = (instances: number): number => {
+    epochs.settle([candidate("r", { hosting: "reserve" }), ...candidates(instances)]);
+    return epochs.copies("r");
+  };
+  expect([0, 1, 2, 1, 3].map(copiesWith)).toEqual([32, 32, 1, 32, 1]);
+});
+
 describe("a draining member", () => {
   test("hands over all of its copies, and every shard still has two", () => {
     const epochs = settled(3);
@@ -283,7 +322,7 @@ describe("an assignment", () => {
       { shard: 5, role: "standby", from: "m1", reason: { kind: "member-left", member: "m1" } },
     ] satisfies Move[];
     expect(texts.map(moveText)).toEqual([
-      "shard 3: standby m1 → m2: the load of m1 is 6.5 eighths, the mean of the others 2.0",
+      "shard 3: standby m1 → m2: m1 is overloaded (86%, others 21%)",
       "shard 4: primary m1 → m3: promoted in place of m1",
       "shard 5: standby m1 → none: m1 is gone",
     ]);

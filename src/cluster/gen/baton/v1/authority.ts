@@ -58,6 +58,8 @@ export interface ClusterSettings {
   fabric: string[];
   publicPrefixes: string[];
   shards: number;
+  /** The instances host the shards. */
+  hosting: boolean;
 }
 
 export interface RenewRequest {
@@ -517,7 +519,16 @@ export const JoinResponse: MessageFns<JoinResponse> = {
 };
 
 function createBaseClusterSettings(): ClusterSettings {
-  return { coordinators: [], trackers: [], nats: [], seeds: [], fabric: [], publicPrefixes: [], shards: 0 };
+  return {
+    coordinators: [],
+    trackers: [],
+    nats: [],
+    seeds: [],
+    fabric: [],
+    publicPrefixes: [],
+    shards: 0,
+    hosting: false,
+  };
 }
 
 export const ClusterSettings: MessageFns<ClusterSettings> = {
@@ -542,6 +553,9 @@ export const ClusterSettings: MessageFns<ClusterSettings> = {
     }
     if (message.shards !== 0) {
       writer.uint32(56).uint32(message.shards);
+    }
+    if (message.hosting !== false) {
+      writer.uint32(80).bool(message.hosting);
     }
     return writer;
   },
@@ -615,6 +629,14 @@ export const ClusterSettings: MessageFns<ClusterSettings> = {
             message.shards = reader.uint32();
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.hosting = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -639,6 +661,7 @@ export const ClusterSettings: MessageFns<ClusterSettings> = {
     message.fabric = object.fabric?.map((e) => e) || [];
     message.publicPrefixes = object.publicPrefixes?.map((e) => e) || [];
     message.shards = object.shards ?? 0;
+    message.hosting = object.hosting ?? false;
     return message;
   },
 };

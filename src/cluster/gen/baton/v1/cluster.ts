@@ -126,10 +126,29 @@ export interface Member {
   /** 0 (idle) to 1, in eight levels, at most half a minute old; 0 for members that don't gossip. */
   load: number;
   /**
-   * For a tracker, or an agent that may host one: "ready", "closed" (keeps its shards and takes no more) or
-   * "draining" (gives all of them away). Empty: it holds no shards.
+   * For a tracker, or an agent that may host one: "ready", "closed" (keeps its shards and takes no more),
+   * "draining" (gives all of them away) or "reserve" (holds shards only while too few others accept them). Empty: it
+   * holds no shards.
    */
   hosting: string;
+  /** By the newest epoch. Absent if the member can't hold shards. */
+  shards:
+    | MemberShards
+    | undefined;
+  /** The last move of a shard from or to this member. */
+  lastMove: LastShardMove | undefined;
+}
+
+export interface MemberShards {
+  primaries: number;
+  standbys: number;
+}
+
+export interface LastShardMove {
+  /** Milliseconds since the Unix epoch. */
+  atMs: bigint;
+  /** For people: names the shard, both members and the reason. */
+  text: string;
 }
 
 export interface ListMembersRequest {
@@ -213,7 +232,7 @@ export interface SetBucketsResponse {
 }
 
 function createBaseMember(): Member {
-  return { name: "", roles: [], address: "", state: 0, load: 0, hosting: "" };
+  return { name: "", roles: [], address: "", state: 0, load: 0, hosting: "", shards: undefined, lastMove: undefined };
 }
 
 export const Member: MessageFns<Member> = {
@@ -235,6 +254,12 @@ export const Member: MessageFns<Member> = {
     }
     if (message.hosting !== "") {
       writer.uint32(50).string(message.hosting);
+    }
+    if (message.shards !== undefined) {
+      MemberShards.encode(message.shards, writer.uint32(58).fork()).join();
+    }
+    if (message.lastMove !== undefined) {
+      LastShardMove.encode(message.lastMove, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -300,6 +325,22 @@ export const Member: MessageFns<Member> = {
             message.hosting = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.shards = MemberShards.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.lastMove = LastShardMove.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -323,6 +364,149 @@ export const Member: MessageFns<Member> = {
     message.state = object.state ?? 0;
     message.load = object.load ?? 0;
     message.hosting = object.hosting ?? "";
+    message.shards = (object.shards !== undefined && object.shards !== null)
+      ? MemberShards.fromPartial(object.shards)
+      : undefined;
+    message.lastMove = (object.lastMove !== undefined && object.lastMove !== null)
+      ? LastShardMove.fromPartial(object.lastMove)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseMemberShards(): MemberShards {
+  return { primaries: 0, standbys: 0 };
+}
+
+export const MemberShards: MessageFns<MemberShards> = {
+  encode(message: MemberShards, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.primaries !== 0) {
+      writer.uint32(8).uint32(message.primaries);
+    }
+    if (message.standbys !== 0) {
+      writer.uint32(16).uint32(message.standbys);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MemberShards {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMemberShards();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.primaries = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.standbys = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<MemberShards>, I>>(base?: I): MemberShards {
+    return MemberShards.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<MemberShards>, I>>(object: I): MemberShards {
+    const message = createBaseMemberShards();
+    message.primaries = object.primaries ?? 0;
+    message.standbys = object.standbys ?? 0;
+    return message;
+  },
+};
+
+function createBaseLastShardMove(): LastShardMove {
+  return { atMs: 0n, text: "" };
+}
+
+export const LastShardMove: MessageFns<LastShardMove> = {
+  encode(message: LastShardMove, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.atMs !== 0n) {
+      if (BigInt.asUintN(64, message.atMs) !== message.atMs) {
+        throw new globalThis.Error("value provided for field message.atMs of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.atMs);
+    }
+    if (message.text !== "") {
+      writer.uint32(18).string(message.text);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LastShardMove {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLastShardMove();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.atMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.text = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<LastShardMove>, I>>(base?: I): LastShardMove {
+    return LastShardMove.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<LastShardMove>, I>>(object: I): LastShardMove {
+    const message = createBaseLastShardMove();
+    message.atMs = (object.atMs !== undefined && object.atMs !== null) ? BigInt(object.atMs) : 0n;
+    message.text = object.text ?? "";
     return message;
   },
 };

@@ -343,8 +343,8 @@ export interface AgentState {
    */
   discards: string[];
   /**
-   * This host is to be taken offline: the tracker beside the agent gives its shards to other trackers, and takes
-   * no new ones.
+   * This host is evacuated, or is to be taken offline: the tracker beside the agent gives its shards to other trackers,
+   * and takes no new ones.
    */
   vacate: boolean;
   /** Channels that this agent proves, because their address has no gateways. It sends to `target_private` through the link. */
