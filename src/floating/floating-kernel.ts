@@ -19,7 +19,8 @@ import { preparePeers } from "./peers.ts";
 import { removeFloating, sysctlFile } from "./removal.ts";
 import { facesClients, ReplyPaths } from "./reply-paths.ts";
 import type { Roles } from "./roles.ts";
-import { applyRouting, floatingSysctls } from "./routing.ts";
+import { applyRouting } from "./routing.ts";
+import { devicesToRelax, floatingSysctls, relaxingSysctls } from "./sysctls.ts";
 import { FloatingTables } from "./tables.ts";
 import { openTunnels } from "./tunnels.ts";
 
@@ -76,11 +77,16 @@ export class FloatingKernel implements Disposable {
     // Damaged sets say nothing about the peers.
     if (!isDamaged || this.layout === undefined) this.busy = busyPeers(census, { ...wanted, peers }, roles);
     if (this.busy.length > 0) this.#followsUntilMs = performance.now() + lingerMs;
-    const layout = this.#layoutOf(wanted, peers);
+    const plain = this.#layoutOf(wanted, peers);
     const isInUse = ({ address }: Peer): boolean =>
-      this.busy.some(({ peer }) => peer.address === address) || layout.served.some((each) => roles.isDraining(each));
-    const followed = partOf(layout, "followed");
-    sysctls.apply(floatingSysctls(followed, (peer) => isInUse(peer) || !facesClients(census, peer)));
+      this.busy.some(({ peer }) => peer.address === address) || plain.served.some((each) => roles.isDraining(each));
+    const followed = partOf(plain, "followed");
+    const relaxed = devicesToRelax(followed.peers, sysctls, (peer) => isInUse(peer) || !facesClients(census, peer));
+    const layout = { ...plain, relaxed };
+    // The kernel's checks of source addresses are off only while the rules that replace them exist.
+    const relaxing = relaxingSysctls(relaxed);
+    const inForce = relaxing.filter(({ path }) => sysctls.foundValue(path) !== undefined);
+    sysctls.apply([...floatingSysctls(followed), ...inForce]);
     applyRouting(census.routes, followed, this.#replyPaths.choose(followed, roles, wanted.doubtedReplies));
     const isStale = isDamaged || JSON.stringify(layout) !== JSON.stringify(this.layout);
     if (isStale) {
@@ -98,6 +104,7 @@ export class FloatingKernel implements Disposable {
       }
       this.layout = layout;
     }
+    if (inForce.length < relaxing.length) sysctls.add(relaxing);
     openTunnels(census, layout);
     this.#setFastPath(followed);
     return isStale;

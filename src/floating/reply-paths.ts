@@ -11,7 +11,7 @@ import type { ReplyPath } from "./routing.ts";
 const anyClient = { 4: "192.0.2.255", 6: "2001:db8:ffff::" } as Readonly<Record<4 | 6, IpAddress>>;
 
 /** Whether the default route leaves by the peer's device. */
-export function facesClients({ routes }: Census, { address, device }: Peer): boolean {
+export function facesClients({ routes }: Census, { address, device }: Pick<Peer, "address" | "device">): boolean {
   return pathTowards(routes, anyClient[familyOf(address)])?.device === findDevice(routes, device)?.index;
 }
 

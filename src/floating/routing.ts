@@ -1,11 +1,10 @@
-/** The device, routes and sysctls with which a host serves a floating address that it does not hold. */
+/** The device and routes with which a host serves a floating address that it does not hold. */
 
 import { type AddressFamily, addressFamilies, familyOf, type IpAddress, type Prefix } from "../core/flow/address.ts";
 import { firstPreference } from "../host/dataplane/agent/routing.ts";
 import {
   awayTable,
   type FloatingLayout,
-  familiesOf,
   isFloatingTable,
   localTable,
   ofFamily,
@@ -19,8 +18,7 @@ import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { type Route, reconcileRoutes } from "../host/kernel/routing/route.ts";
 import { routeTables } from "../host/kernel/routing/rtnetlink.ts";
 import { type ListedRule, listRules, type Rule, reconcileRules } from "../host/kernel/routing/rule.ts";
-import { keepSourceRoutes, sourceRouteSysctls } from "../host/kernel/routing/source-routes.ts";
-import { deviceSysctlPath, readSysctl, type Sysctl } from "../host/kernel/sysctl.ts";
+import { keepSourceRoutes } from "../host/kernel/routing/source-routes.ts";
 
 const sourceDevice = "baton-floating";
 export const isFloatingDevice = (name: string): boolean => name === sourceDevice || isTunnelDevice(name);
@@ -107,32 +105,4 @@ function replyRules({ marks }: Wanted, paths: readonly ReplyPath[], family: Addr
       ];
     }),
   ];
-}
-
-/**
- * - early demultiplexing: the rules learn from it whether a packet has a socket
- * - `accept_local`: a holder gets packets from its own address, as answers to connections that it opened before the move
- * - `ip_nonlocal_bind`: a UDP server may name the address as its source after the move
- * - `rp_filter` 2 in place of 1, on the device of a peer for which `isOffPath` says that routes to clients may use another
- */
-export function floatingSysctls(
-  { addresses, peers }: Pick<FloatingLayout, "addresses" | "peers">,
-  isOffPath: (peer: Peer) => boolean,
-): Sysctl[] {
-  if (addresses.length === 0) return [];
-  const ipv4Peers = peers.filter(({ address }) => familyOf(address) === 4);
-  const on = [
-    "net/ipv4/ip_early_demux",
-    "net/ipv4/tcp_early_demux",
-    ...new Set(ipv4Peers.map(({ device }) => deviceSysctlPath(4, device, "accept_local"))),
-    ...(familiesOf(addresses).includes(6) ? ["net/ipv6/ip_nonlocal_bind"] : []),
-  ];
-  const filterOf = (device: string): string => deviceSysctlPath(4, device, "rp_filter");
-  const filters = ({ device }: Peer): boolean => ["all", device].some((name) => readSysctl(filterOf(name)) !== "0");
-  const loose = ipv4Peers.filter((peer) => peer.tunnel !== undefined || (filters(peer) && isOffPath(peer)));
-  return [
-    ...on.map((path) => ({ path, value: "1" })),
-    ...[...new Set(loose.map(({ device }) => filterOf(device)))].map((path) => ({ path, value: "2" })),
-    ...(familiesOf(addresses).includes(4) ? sourceRouteSysctls : []),
-  ].filter(({ path }) => readSysctl(path) !== undefined);
 }

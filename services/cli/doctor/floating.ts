@@ -1,9 +1,11 @@
 /** The checks of `baton doctor` for an agent with floating addresses. */
+
 import { Census } from "../../../src/floating/census.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../../src/floating/config.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import { findOwnConnections } from "../../../src/floating/own-connections.ts";
+import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
@@ -38,6 +40,8 @@ export function checkPeers(
     const others = [...databases, ...losses, ...checkKeepalived(addresses, (address) => census.holds(address))];
     for (const trouble of config.coordinators ? findOwnConnections(addresses) : [])
       others.push({ name: "own connections", state: "limited", ...trouble });
+    for (const trouble of findScreeningWarnings(census, addresses))
+      others.push({ name: "floating UDP flows", state: "limited", ...trouble });
     const obstacle = addresses.length > 0 && shutdownObstacle(config);
     if (obstacle) others.push({ name: "drain at shutdown", state: "limited", ...obstacle });
     if (troubles.length === 0) return [{ name, state: "ok", found: "all return test packets of full size" }, ...others];

@@ -7,6 +7,7 @@ import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { entryOf } from "../../../src/floating/draining.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
+import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
@@ -32,6 +33,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   for (const { found, next } of [
     ...[obstacle ?? [], unkept ?? []].flat(),
     ...findDatabaseWarnings(census, config.served),
+    ...findScreeningWarnings(census, served),
   ])
     terminal.note(`warning: ${found}\nnext: ${next}`);
   const warn = (text: string): void => terminal.note(`warning: ${text}`);

@@ -1,4 +1,4 @@
-/** A pair whose agents change between version 0.3.0 and this one, under live connections. */
+/** A pair whose agents change between a released version and this one, under live connections. */
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import { WishFile } from "../../../src/floating/planned/wish.ts";
@@ -11,15 +11,19 @@ import { withinMs } from "./site.ts";
 import { Traffic } from "./traffic.ts";
 
 const current = join(repositoryRoot, "bin/baton");
-let released: string;
+const programs = { "0.3.0": "", "0.4.0": "" };
 
-beforeAll(async () => {
-  const checkout = await unpackCheckout("6a57899");
-  released = join(checkout.root, "bin/baton");
-  return () => checkout[Symbol.dispose]();
-}, 300_000);
+for (const [version, commit] of [
+  ["0.3.0", "6a57899"],
+  ["0.4.0", "8daa5462"],
+] as const)
+  beforeAll(async () => {
+    const checkout = await unpackCheckout(commit);
+    programs[version] = join(checkout.root, "bin/baton");
+    return () => checkout[Symbol.dispose]();
+  }, 300_000);
 
-async function installReleased(lan: Lan, host: string, peer: string, channel: string): Promise<void> {
+async function install(released: string, lan: Lan, host: string, peer: string, channel: string): Promise<void> {
   const options = ["--peer", lan.own(peer), "--channel", channel, "--directory", lan.directory(host)];
   expect(await lan.run(host, released, "floating", "add", lan.address, ...options)).toMatchObject({ code: 0 });
   lan.startAgent(host, released);
@@ -32,23 +36,26 @@ async function replaceAgent(lan: Lan, host: string, program: string): Promise<vo
   const earlier = lan.log(`agent-${host}`).length;
   lan.startAgent(host, program);
   await expect.poll(() => lan.log(`agent-${host}`).slice(earlier), { timeout: withinMs }).toContain("agent started");
-  // Version 0.3.0 lacks this set.
-  expect(lan.sh(host, "nft --terse list sets").includes("set away ")).toBe(program === current);
+  // The released versions lack this set.
+  expect(lan.sh(host, "nft --terse list sets").includes("set screened ")).toBe(program === current);
   await Promise.all(lan.hosts.map((each) => lan.untilHealthy(each)));
 }
 
-describe("a pair with version 0.3.0", { timeout: 300_000 }, () => {
+describe("a pair with a released version", { timeout: 300_000 }, () => {
   it.each([
-    { family: 4, channel: "direct", hasFirewall: true, first: "lb1", second: "lb2" },
-    { family: 6, channel: "direct", hasFirewall: false, first: "lb2", second: "lb1" },
-    { family: 4, channel: "vxlan", hasFirewall: false, first: "lb2", second: "lb1" },
+    { version: "0.3.0", family: 4, channel: "direct", hasFirewall: true, first: "lb1", second: "lb2" },
+    { version: "0.3.0", family: 6, channel: "direct", hasFirewall: false, first: "lb2", second: "lb1" },
+    { version: "0.3.0", family: 4, channel: "vxlan", hasFirewall: false, first: "lb2", second: "lb1" },
+    { version: "0.4.0", family: 4, channel: "direct", hasFirewall: true, first: "lb2", second: "lb1" },
+    { version: "0.4.0", family: 6, channel: "vxlan", hasFirewall: false, first: "lb1", second: "lb2" },
   ] as const)(
-    "keeps connections through an upgrade and back: IP version $family, $channel, firewall $hasFirewall (Z1, Z5)",
-    async ({ family, channel, hasFirewall, first, second }) => {
+    "keeps connections through an upgrade from $version and back: IP version $family, $channel, firewall $hasFirewall (Z1, Z5)",
+    async ({ version, family, channel, hasFirewall, first, second }) => {
+      const released = programs[version];
       await using lan = new Lan(family);
       lan.move("lb1");
       if (hasFirewall) for (const host of lan.hosts) lan.firewall(host);
-      await Promise.all([installReleased(lan, "lb1", "lb2", channel), installReleased(lan, "lb2", "lb1", channel)]);
+      await Promise.all([install(released, lan, "lb1", "lb2", channel), install(released, lan, "lb2", "lb1", channel)]);
       const traffic = new Traffic(lan, { from: ["far"] });
       const groups: string[] = [];
       const moveTo = async (holder: string): Promise<void> => {
@@ -70,7 +77,7 @@ describe("a pair with version 0.3.0", { timeout: 300_000 }, () => {
       new WishFile(configOf(lan, first)).announce({ held: [], services: [] });
       await untilReadiness(lan, first, {
         isPrepared: true,
-        peers: [{ isOlder: true, isPrepared: true, wantsToDrain: false }],
+        peers: [{ isOlder: version === "0.3.0", isPrepared: true, wantsToDrain: false }],
       });
       new WishFile(configOf(lan, first)).withdraw();
       await moveTo("lb1");

@@ -85,6 +85,10 @@ export abstract class Site implements AsyncDisposable {
     return this.#namespace(name).exec("sh", "-ec", script);
   }
 
+  namespaceOf(name: string): string {
+    return this.#namespace(name).name;
+  }
+
   inside(name: string): string[] {
     return ["ip", "netns", "exec", this.#namespace(name).name];
   }

@@ -1,6 +1,7 @@
 /** The table of reachability: whoever could not open a connection or a flow without baton can't with it. */
 import type { Network } from "./compare.ts";
 import type { Firewall } from "./firewalls.ts";
+import { floatingRows } from "./floating.ts";
 
 export interface Row {
   readonly name: string;
@@ -9,4 +10,4 @@ export interface Row {
   build(): Promise<Network>;
 }
 
-export const rows: readonly Row[] = [];
+export const rows: readonly Row[] = [...floatingRows];

@@ -142,6 +142,7 @@ function floatingLayout(marks: MarkLayout): FloatingLayout {
     })),
     served: bases.map((base) => publicAddress(base + 1)),
     ...{ marks, udpIdleMs: 120_000, peerTimeoutMs: 15_000, sharedDevices: [device] },
+    relaxed: { acceptLocal: [device], looseFilter: [device] },
     ...{ isTracking: true, isFollowing: true, isTransparent: true, hasOwnerSets: true },
   };
 }

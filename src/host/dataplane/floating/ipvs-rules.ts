@@ -192,10 +192,19 @@ function replyRules(scope: IpvsScope): { readonly foreign: string[]; readonly ch
   ]);
   if (!layout.isFollowing) return { foreign: answers, chains: [] };
   const entry = sources.map((match) => `${match} jump ipvs_reply`);
+  const askAll = peers.map((peer) => `jump ${chainOf("ipvs_ask", peer)}`);
+  const back = [...askAll, "meta l4proto udp fib saddr . iif oif missing drop"];
   const search = [
     ...when(layout.isTracking, "ct state established return"),
-    ...when(isStateful, "fib daddr type != unicast return"),
-    ...peers.map((peer) => `jump ${chainOf("ipvs_ask", peer)}`),
+    // The firewall has not seen these packets yet. None may open something by coming back on another device.
+    ...when(
+      isStateful,
+      "fib daddr type != unicast return",
+      `${opensConnection} return`,
+      ...peers.map((peer) => `${fromPeer(peer)} goto ipvs_reply_back`),
+      "fib saddr . iif oif missing return",
+    ),
+    ...askAll,
   ];
   const ask = (peer: RuledPeer, position: number): string[] => [
     ...peers.slice(position).map((later) => `${fromPeer(later)} return`),
@@ -215,6 +224,7 @@ function replyRules(scope: IpvsScope): { readonly foreign: string[]; readonly ch
     chains: [
       ...when(!isStateful, { name: "ipvs_forward", hook: hooks.afterForward, rules: entry }),
       { name: "ipvs_reply", rules: search },
+      ...when(isStateful, { name: "ipvs_reply_back", rules: back }),
       ...peers.map((peer, position) => ({ name: chainOf("ipvs_ask", peer), rules: ask(peer, position) })),
     ],
   };

@@ -59,6 +59,13 @@ export interface Peer extends PeerPath {
   readonly linkAddress?: string;
 }
 
+/** The devices on which baton has turned off a check of IPv4 source addresses. */
+export interface RelaxedDevices {
+  readonly acceptLocal: readonly string[];
+  /** Their reverse-path filter was strict. */
+  readonly looseFilter: readonly string[];
+}
+
 export interface FloatingLayout {
   readonly addresses: readonly FloatingAddress[];
   /** Those of them whose moves baton does not follow now. */
@@ -85,6 +92,7 @@ export interface FloatingLayout {
   readonly isTransparent: boolean;
   /** Devices on whose networks an address floats. */
   readonly sharedDevices: readonly string[];
+  readonly relaxed?: RelaxedDevices;
   /** Absent unless IPVS may serve one of the addresses. `isTracked`: it keeps entries in connection tracking. */
   readonly ipvs?: { readonly services: readonly IpvsService[]; readonly isTracked: boolean } | undefined;
 }

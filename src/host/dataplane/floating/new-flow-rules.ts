@@ -19,6 +19,7 @@ import {
   type RuledPeer,
   refuse,
   type Scope,
+  stickyAddresses,
   unmark,
   when,
 } from "./scope.ts";
@@ -27,10 +28,10 @@ import { clientsSet } from "./sets.ts";
 const isUdp = "meta l4proto udp";
 
 export function newFlowRules(scope: Scope): FeatureRules {
-  const { words, layout, addresses, peers, sets: host } = scope;
+  const { words, layout, peers, sets: host } = scope;
   const { saddr, daddr, ttl } = words;
   const { isFollowing } = layout;
-  const sticky = addresses.filter(({ affinity }) => affinity === "client").map(({ address }) => address);
+  const sticky = stickyAddresses(scope);
   const hasAffinity = sticky.length > 0;
   const beginning = [opensConnection, isUdp];
   return {
@@ -39,7 +40,7 @@ export function newFlowRules(scope: Scope): FeatureRules {
       ...when(layout.isTracking, `${isUdp} ${isTranslated} ct state established ${host.away.lacks} accept`),
       // With SYN cookies the handshake leaves no socket, so this host would ask about its last packet.
       ...when(isFollowing, ...peers.map((peer) => `${opensConnection} ${isSilent(peer)} ${host.opened.note}`)),
-      ...when(hasAffinity, `${daddr} ${oneOf(sticky)} ${opensConnection} goto search`),
+      ...when(hasAffinity, `${daddr} ${oneOf(sticky)} ${opensConnection} goto screen`),
     ],
     search: [`${host.opened.has} ${host.away.lacks} accept`],
     ask: (peer) => {
@@ -117,7 +118,8 @@ function findListener(scope: Scope): string[] {
     "iif lo accept",
     ...when(layout.isTracking, `${isTranslated} accept`),
     ...peers.map((peer) => `${ttl} >= ${hops.offered} ${fromPeer(peer)} ${refuse(peer)}`),
-    `${sets.away.has} goto search`,
+    `${sets.away.has} goto screen_stray`,
+    "jump screen_offer",
     // A returned datagram without a listener may have missed a NAT rule for its device. Without NAT it has fared as any other.
     `${isUdp} ${ttl} ${hops.returned} ${layout.isTracking ? `${ttl} set 64` : sets.undelivered.forget}`,
     // Each peer gets the offer only if neither it nor a later one has declined it.

@@ -45,11 +45,15 @@ import {
   when,
   withinConnection,
 } from "./scope.ts";
+import { screeningRules } from "./screening-rules.ts";
 import { agentSets, setsOfHost, setsOfIpvs, setsOfPeer, udpSet } from "./sets.ts";
+import { sourceRules } from "./source-rules.ts";
 import { disguise, tunnelRules, viaRules } from "./tunnel-rules.ts";
 
 /** At each place in the chains, the features' rules stand in this order. */
 const features: readonly ((scope: Scope) => FeatureRules)[] = [
+  sourceRules,
+  screeningRules,
   pathTestRules,
   portRules,
   passingRules,
@@ -145,10 +149,10 @@ function incoming(scope: Scope, places: Places): Chain[] {
   const unclaimed = [
     "jump locate",
     ...places.at("unclaimed"),
-    `udp dport != ${dnsPort} goto search`,
+    `udp dport != ${dnsPort} goto screen`,
     `${isIcmpError(family)} goto errors`,
     `${sets.away.lacks} accept`,
-    "goto search",
+    "goto screen",
   ];
   // Every host that may have the connection gets the error. Kernels ignore errors about connections that they don't have.
   const errors = peers.map(
@@ -158,7 +162,7 @@ function incoming(scope: Scope, places: Places): Chain[] {
   return [
     layout.isTracking
       ? { name: "prerouting", hook: "type filter hook prerouting priority mangle", rules }
-      : { name: "routing", hook: beforeRouting, rules },
+      : { name: "routing", hook: beforeRouting, rules: [...places.at("anyRouting"), ...rules] },
     { name: "foreign", rules: foreign },
     { name: "locate", rules: locate(scope) },
     { name: "outside", rules: outside },
@@ -189,6 +193,7 @@ function afterNat(scope: Scope, places: Places): Chain[] {
   if (!layout.isTracking) return [];
   const { family, daddr, ttl } = words;
   const routing = [
+    ...places.at("anyRouting"),
     `${daddr} != ${floating} accept`,
     ...when(family === 6, isNeighbourDiscovery),
     ...places.at("routing"),

@@ -37,6 +37,8 @@ export type Place =
   | "untranslated"
   /** The same after the host's NAT, just before routing. Only a host with connection tracking has these two places. */
   | "routing"
+  /** Packets for any address, after the host's NAT and just before routing. */
+  | "anyRouting"
   /** Packets for a floating address that end at this host. */
   | "input"
   /** Packets that this host does not know, before it asks a peer. */
@@ -84,6 +86,10 @@ export const hasSocket = "socket transparent { 0, 1 }";
 export const isTranslated = "ct status snat,dnat";
 
 export const when = <T>(condition: boolean, ...items: readonly T[]): readonly T[] => (condition ? items : []);
+
+/** The addresses whose clients stay with the host that has their connections. */
+export const stickyAddresses = ({ addresses }: Scope): IpAddress[] =>
+  addresses.filter(({ affinity }) => affinity === "client").map(({ address }) => address);
 
 /** The name of a chain that each peer has. */
 export const chainOf = (job: string, { address }: Peer): string => `${job}_${addressKey(address)}`;

@@ -55,6 +55,13 @@ const hostSets = {
   taken: ["flow", 60_000],
   /** Connections that this host only routes to the holder. */
   passing: ["flow", dayMs],
+  /** Flows whose packets must pass this host's firewall before it searches for their owner, or offers them to a peer. */
+  awaits_search: ["flow", 3_000],
+  awaits_offer: ["flow", 3_000],
+  /** The firewall has just accepted a datagram of the flow. */
+  screened: ["flow", 2_000],
+  /** The flows that it has accepted, with the destinations that the host's NAT has given them. */
+  destinations: ["flow", 3_000],
   /** Hashes of the flows that a holder has let go. */
   notices: ["notice", 10_000],
 } as const satisfies Record<string, SetKind>;
