@@ -6,18 +6,14 @@
  * by the agent and by a subscriber of the stream; the three counts must agree.
  */
 
-import { type ChildProcessByStdio, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import type { Readable } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import { runCommand } from "../../services/lab/command.ts";
 import type { OpenLab } from "../../services/lab/directory.ts";
-import { createLab, hostOf, removeLab } from "../../services/lab/lab.ts";
-import { defaultOptions } from "../../services/lab/options.ts";
+import { hostOf } from "../../services/lab/lab.ts";
 import { defaultFlushLimits } from "../../src/core/flow/flush-window.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
-import { repositoryRoot } from "../check/files.ts";
+import { natsServer, type Opened, open, processOf, run, startBusyLab } from "./busy-lab.ts";
 
 export interface EventsOptions {
   /** Target rate, connections per second. */
@@ -50,42 +46,26 @@ export interface EventsResult {
   readonly lost: number;
 }
 
-type Child = ChildProcessByStdio<null, Readable, null>;
-
-const labName = "baton-events";
 const publicAddress = "203.0.113.10";
-const natsServer = "10.77.0.21:4222";
-const firstPort = 8_001;
-/** Number of client processes, each with its own port and server. */
-const openers = 2;
-const cleanUpTimeoutMs = 30_000;
+const labName = "baton-events";
 const settleTimeoutMs = 20_000;
 const ticksPerSecond = 100;
 const warmUpSeconds = 2;
 
 export async function benchEvents(options: EventsOptions): Promise<EventsResult> {
-  const { signal, say, seconds } = options;
-  await removeLab(labName, signal);
+  const { signal, seconds } = options;
   await using cleanUp = new AsyncDisposableStack();
-  cleanUp.defer(async () => {
-    await removeLab(labName, AbortSignal.timeout(cleanUpTimeoutMs));
-  });
   process.env["BATON_EVENTS_MESSAGES_PER_SECOND"] = String(options.messagesPerSecond);
-  const lab = await createLab({ ...defaultOptions, name: labName, instances: 2, trackers: 1 }, say, signal);
-  await prepareClient(lab);
-  for (let index = 0; index < openers; index++) {
-    const server = cleanUp.use(run(lab, "vm-a", "short-connections", "serve", String(firstPort + index)));
-    await server.line();
-  }
+  const lab = await startBusyLab({ name: labName }, options, cleanUp);
   const agent = processOf(lab, "agent-vm-a");
-  await open(lab, options, warmUpSeconds);
+  await open(lab, publicAddress, options.rate, warmUpSeconds);
   await quiet(lab, signal);
 
   const subscriber = cleanUp.use(run(lab, "tracker1", "flow-subscriber", natsServer));
   await subscriber.line();
   const before = await metrics(lab);
   const cpuBefore = cpuSeconds(agent);
-  const results = await open(lab, options, seconds);
+  const results = await open(lab, publicAddress, options.rate, seconds);
   const cpu = cpuSeconds(agent) - cpuBefore;
   const windowMs = of(await metrics(lab), "flow_window_seconds") * 1_000;
   await quiet(lab, signal);
@@ -141,25 +121,6 @@ export function eventsTable(result: EventsResult): string {
   return rows.map(([what, value]) => `${what.padEnd(36)}${value}`).join("\n");
 }
 
-interface Opened {
-  readonly opened: number;
-  readonly failed: number;
-  readonly ms: number;
-}
-
-async function open(lab: OpenLab, { rate }: EventsOptions, seconds: number): Promise<readonly Opened[]> {
-  const started = Array.from({ length: openers }, (_, index) =>
-    run(lab, "client1", "short-connections", "connect", publicAddress, firstPort + index, rate / openers, seconds),
-  );
-  return (await Promise.all(started.map((one) => one.end(false)))) as Opened[];
-}
-
-/** One client has about 60,000 ports. These settings allow it to reuse a port at once instead of after a minute. */
-async function prepareClient(lab: OpenLab): Promise<void> {
-  for (const setting of ["ip_local_port_range=1024 65535", "tcp_max_tw_buckets=0"])
-    await runCommand("ip", ["netns", "exec", hostOf(lab, "client1").namespace, "sysctl", "-qw", `net.ipv4.${setting}`]);
-}
-
 /** Waits until all connections have ended and the agent has published all of its changes. */
 async function quiet(lab: OpenLab, signal: AbortSignal): Promise<void> {
   const ended = async () => {
@@ -168,52 +129,6 @@ async function quiet(lab: OpenLab, signal: AbortSignal): Promise<void> {
   };
   await waitFor(ended, { signal, timeoutMs: settleTimeoutMs, what: "the connections to end", intervalMs: 200 });
   await delay(1_500);
-}
-
-class Running implements AsyncDisposable {
-  readonly #child: Child;
-  #output = "";
-  #ended: Promise<void>;
-
-  constructor(child: Child) {
-    this.#child = child;
-    child.stdout.setEncoding("utf8").on("data", (text: string) => {
-      this.#output += text;
-    });
-    this.#ended = new Promise((resolve) => child.once("close", () => resolve()));
-  }
-
-  /** Waits for the first line of output. */
-  async line(): Promise<void> {
-    const signal = AbortSignal.timeout(settleTimeoutMs);
-    await waitFor(() => this.#output.includes("\n"), {
-      signal,
-      timeoutMs: settleTimeoutMs,
-      what: "a program to start",
-    });
-  }
-
-  /** Waits for the end and returns the last line of output, parsed as JSON. `stop`: send SIGTERM first. */
-  async end(stop = true): Promise<unknown> {
-    if (stop) this.#child.kill("SIGTERM");
-    await this.#ended;
-    return JSON.parse(this.#output.trim().split("\n").at(-1) ?? "");
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#child.kill("SIGKILL");
-    await this.#ended;
-  }
-}
-
-function run(lab: OpenLab, host: string, script: string, ...args: readonly (string | number)[]): Running {
-  const file = join(repositoryRoot, "test/bench", `${script}.script.ts`);
-  const command = ["netns", "exec", hostOf(lab, host).namespace, process.execPath, file, ...args.map(String)];
-  return new Running(spawn("ip", command, { stdio: ["ignore", "pipe", "inherit"] }));
-}
-
-function processOf(lab: OpenLab, service: string): number {
-  return (JSON.parse(readFileSync(lab.directory.processFile(service), "utf8")) as { pid: number }).pid;
 }
 
 /** User and system time of all threads, from /proc/<pid>/stat. */

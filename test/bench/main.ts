@@ -5,6 +5,8 @@ import { alternativesDefaults, alternativesTable, benchAlternatives } from "./al
 import { armDefaults, armTable, benchArm } from "./arm.ts";
 import { atRestDefaults, atRestTable, benchAtRest } from "./at-rest.ts";
 import { benchCommands, commandsDefaults, commandsTable } from "./commands.ts";
+import { connectionsTable } from "./connections/report.ts";
+import { benchConnections, connectionsDefaults } from "./connections.ts";
 import { benchConsole, consoleDefaults, consoleTable } from "./console.ts";
 import { benchEvents, eventsDefaults, eventsTable } from "./events.ts";
 import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
@@ -48,6 +50,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
   events   cost of short connections for an agent: processor time, messages, lost events
              --rate ${eventsDefaults.rate} (connections per second)  --seconds ${eventsDefaults.seconds}
              --budget ${eventsDefaults.messagesPerSecond} (messages per second in the whole cluster)
+  connections  connection events beside ulogd2 and conntrack -E: processor time, delay, lost events at the highest rate
+             --rounds ${connectionsDefaults.rounds}  --rate ${connectionsDefaults.rate} (connections per second)  --seconds ${connectionsDefaults.seconds} (at the highest rate)
   tracker  ingest, look-ups, memory and recovery of a tracker, compared with LevelDB alone and redis-server
              --flows ${trackerDefaults.flows}  --pairs ${trackerDefaults.pairs}
   gateway  cost of the hop through a gateway; with many addresses: time of a flip, processor time
@@ -177,6 +181,18 @@ const measurements: Readonly<
       const seconds = within(values["seconds"] ?? eventsDefaults.seconds, 1, 600);
       const messagesPerSecond = within(values["budget"] ?? eventsDefaults.messagesPerSecond, 1, 1_000_000);
       return (surroundings) => events({ rate, seconds, messagesPerSecond, ...surroundings });
+    },
+  },
+  connections: {
+    options: ["rounds", "rate", "seconds"],
+    of: (values) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? connectionsDefaults.rounds, 1, 100));
+      const rate = within(values["rate"] ?? connectionsDefaults.rate, 1, 100_000);
+      const seconds = within(values["seconds"] ?? connectionsDefaults.seconds, 1, 120);
+      return async (surroundings) => {
+        const result = await benchConnections({ rounds, rate, seconds, ...surroundings });
+        return { result, table: connectionsTable(result) };
+      };
     },
   },
   tracker: {
