@@ -135,6 +135,10 @@ const secure: readonly Step[] = [
   }),
   ...instances.flatMap(joining),
   ...firstAddress("gw1"),
+  ...on("vm-b", run("baton hosting on", /Hosting is on/)),
+  ...on("gw1", retry("baton cluster members", /vm-b .* ready +[1-9]/)),
+  ...on("vm-b", run("baton hosting off", /It has no shards/)),
+  ...on("gw1", retry("baton cluster members", /vm-b +agent +alive/)),
 ];
 
 const joinAs = (printed: string): Step[] => [

@@ -16,6 +16,7 @@ import { startServer } from "../traffic/driver.ts";
 import { Http3, hasHttp3Programs, http3Packages } from "../traffic/http3.ts";
 import { type RemapJson, runBaton } from "./baton.ts";
 import { Clients } from "./clients.ts";
+import { countEvents } from "./events.ts";
 import { showHosts } from "./hosts.ts";
 import { reserveLabs } from "./labs.ts";
 import {
@@ -147,7 +148,8 @@ async function perform(
   await progress.until(moving, signal);
   const card = await readCardWatch(namespace);
   await closeAll(all, groups.fresh, 0, signal);
-  const state = { ...(await progress.state()), card };
+  const last = await progress.state();
+  const state = { ...last, card, events: await countEvents(lab, last.families, signal) };
   const faults = faultsOf(state);
   screen.report(state, faults);
   return faults;

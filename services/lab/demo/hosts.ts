@@ -8,9 +8,9 @@ export async function showHosts(lab: OpenLab, screen: Screen, signal: AbortSigna
   using coordinators = new BatonClient(outsideEndpoints(lab.plan, lab.directory), { signal });
   const [members, shards] = await Promise.all([coordinators.listMembers(), coordinators.listShards()]);
   const row = (name: string, ...cells: readonly (string | number)[]): string =>
-    `  ${name.padEnd(8)}${cells.map((cell) => String(cell).padStart(12)).join("")}`;
+    `  ${name.padEnd(8)}${cells.map((cell) => String(cell).padStart(15)).join("")}`;
   screen.title(`\nThe instances host the connection tracker, in ${shards.length} shards that move with their load`);
-  screen.say(row("instance", "load", "primaries", "standbys", "flows"));
+  screen.say(row("instance", "load", "primaries", "standbys", "tracked flows"));
   for (const { name, load, shards: held } of members) {
     if (held === undefined) continue;
     const flows = shards.filter(({ primary }) => primary === name).reduce((sum, shard) => sum + shard.flows, 0);

@@ -20,7 +20,7 @@ const processorsMax = 2;
 const processorsMin = 0.5;
 const idleSampleMs = 500;
 /** A single connection would mostly measure how long a sleeping processor takes to wake up. */
-const connections = 50;
+export const paceConnections = 50;
 const samples = 50;
 const measuringMsMax = 2_000;
 
@@ -45,13 +45,13 @@ export function bytesPerSecondAt(intervalMs: number): number {
 export async function measureRoundTripMs(prefix: readonly string[], to: string): Promise<number> {
   const group = "pace";
   await using client = new Client(prefix);
-  await client.open({ group, kind: "echo", to, count: connections });
+  await client.open({ group, kind: "echo", to, count: paceConnections });
   const endMs = performance.now() + measuringMsMax;
   const timesMs: number[] = [];
   while (timesMs.length < samples && performance.now() < endMs) {
     const startMs = performance.now();
     await client.ping(group);
-    timesMs.push((performance.now() - startMs) / connections);
+    timesMs.push((performance.now() - startMs) / paceConnections);
   }
   await client.close(group);
   return timesMs.sort((left, right) => left - right)[timesMs.length >> 1] ?? 0;

@@ -58,6 +58,29 @@ export interface DemoState {
   readonly elapsedMs: number;
   readonly families: readonly FamilyState[];
   readonly card?: CardCounts;
+  readonly events?: EventCounts;
+}
+
+/** The client's own count of its connections, and the events that a subscriber has received for them. */
+export interface ProtocolCounts {
+  readonly client: number;
+  readonly opened: number;
+  readonly closed: number;
+}
+
+export interface EventCounts {
+  readonly tcp: ProtocolCounts;
+  readonly udp: ProtocolCounts;
+  readonly gaps: number;
+}
+
+/** A UDP flow is closed only when it times out, and the demo does not wait for that. */
+export function eventFaults({ tcp, udp, gaps }: EventCounts): string[] {
+  const isEqual = tcp.opened === tcp.client && tcp.closed === tcp.client && udp.opened === udp.client;
+  return [
+    ...(isEqual ? [] : ["the events differ from the client's count of connections"]),
+    ...(gaps === 0 ? [] : ["the events have gaps"]),
+  ];
 }
 
 export function familyName({ address }: FamilyState): string {
@@ -74,7 +97,11 @@ export function faultsOf(state: DemoState): string[] {
     const faults = [...family.kinds.flatMap(kindFaults), ...visitFaults(family), ...remapFaults(family.remap)];
     return faults.map((fault) => `${familyName(family)}: ${fault}`);
   });
-  return [...ofFamilies, ...(state.card === undefined ? [] : cardFaults(state.card))];
+  return [
+    ...ofFamilies,
+    ...(state.card === undefined ? [] : cardFaults(state.card)),
+    ...(state.events === undefined ? [] : eventFaults(state.events)),
+  ];
 }
 
 function kindFaults(kind: SetSummary): string[] {

@@ -1,10 +1,12 @@
 /** Renders the state of the demo as text. */
 import { styleText } from "node:util";
 import type { RemapJson } from "./baton.ts";
+import { paceConnections } from "./pace.ts";
 import {
   connectionSets,
   countOfVisits,
   type DemoState,
+  type EventCounts,
   type FamilyState,
   familyName,
   groups,
@@ -59,7 +61,20 @@ export function reportLines(state: DemoState, faults: readonly string[], paint: 
       ? []
       : [`Received by the client  ${card.privateSource} packets with a private source address, ${card.resets} resets`]),
     "",
+    ...(state.events === undefined ? [] : eventLines(state.events, paint)),
     ...verdictLines(faults, paint),
+  ];
+}
+
+function eventLines({ tcp, udp, gaps }: EventCounts, paint: Paint): string[] {
+  const line = (title: string, ...cells: readonly (string | number)[]): string =>
+    `  ${title.padEnd(16)}${cells.map((cell) => String(cell).padStart(16)).join("")}`;
+  return [
+    paint("bold", `Events that a NATS subscriber has received, with ${gaps} gaps`),
+    paint("dim", line("", "client's count", "opened events", "closed events")),
+    `${line("TCP connections", tcp.client, tcp.opened, tcp.closed)}  ${paceConnections} of them measured the round trip`,
+    `${line("UDP flows", udp.client, udp.opened, udp.closed)}${udp.closed < udp.opened ? "  the others close when they time out" : ""}`,
+    "",
   ];
 }
 

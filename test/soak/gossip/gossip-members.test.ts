@@ -91,13 +91,17 @@ describe("the members of a lab with three trackers and two coordinators", () => 
       const listed = (await members()) ?? [];
       for (const name of all) {
         const role = name.replace(/\d$/, "");
-        expect(listed).toContainEqual({
+        // Only a tracker whose shards have moved has a last move.
+        expect(listed.map((member) => ({ ...member, lastMove: undefined }))).toContainEqual({
           name,
           roles: [role],
           address: expect.stringMatching(role === "tracker" ? /^10\.77\.0\.3\d:7410$/ : /^10\.77\.0\.4\d:7400$/),
           state: "alive",
           load: expect.any(Number),
-          ...(role === "tracker" && { hosting: "ready" }),
+          ...(role === "tracker" && {
+            hosting: "ready",
+            shards: { primaries: expect.any(Number), standbys: expect.any(Number) },
+          }),
         });
       }
       for (const [name, role] of [

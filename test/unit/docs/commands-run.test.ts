@@ -55,8 +55,6 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton addresses take 10.0.1.100", "test/soak/floating/covering-pair.test.ts", 'take("vm-b", address)'],
   ["baton addresses take 10.0.1.100 --force", "test/soak/floating/covering-pair.test.ts", 'address, "--force"'],
   ["baton init --hosting", "test/system/hosting/hosting.test.ts", '"--hosting"'],
-  ["baton hosting on", "test/system/hosting/hosting.test.ts", '"hosting", "on"'],
-  ["baton hosting off", "test/system/hosting/hosting.test.ts", '"hosting", "off"'],
   ["baton init --agent --agents vm-b", twoMachines, '"init", "--agent", "--agents", "vm-b"'],
   ["baton addresses add 10.0.1.100 --instance vm-a --edge lan", twoMachines, '"--instance", "vm-a", "--edge", "lan"'],
   ["baton remap 10.0.1.100 --to vm-b --wait completed", twoMachines, '"remap", address, "--to", "vm-b"'],

@@ -113,9 +113,9 @@ const memberColumns: readonly Column<Member>[] = [
       address === "" || state === "dead" || state === "left" ? (
         <span class="dim">not measured</span>
       ) : (
-        <>
+        <span class="unbroken">
           <Meter share={load} /> {Math.round(100 * load)} %
-        </>
+        </span>
       ),
   },
   {
