@@ -16,7 +16,8 @@ export function withoutSuperseded(records: Iterable<ConntrackRecord>): EventBatc
   const before: (number | undefined)[] = [];
   for (const record of records) {
     const last = places.get(record.id);
-    const place = last !== undefined && supersedes(record, kept[last]) ? last : before.push(last) - 1;
+    const isSuperseded = last !== undefined && supersedes(record, kept[last], kept[before[last] ?? last]);
+    const place = isSuperseded ? last : before.push(last) - 1;
     kept[place] = record;
     places.set(record.id, place);
     const first = before[place];
@@ -31,8 +32,16 @@ function ends(later: ConntrackRecord, first: ConntrackRecord | undefined): boole
   return isEndedConnection(later) && first?.event === "new" && first.tcpState === "SYN_SENT" && continues(later, first);
 }
 
-function supersedes(later: ConntrackRecord, earlier: ConntrackRecord | undefined): boolean {
-  const isOpen = earlier?.tcpState === "ESTABLISHED" || earlier?.tcpState === "FIN_WAIT";
+/**
+ * After a server's reset, the kernel uses the entry again for the next connection with the same ports, and reports no new one.
+ * So ESTABLISHED is the only sign of that connection, and stays unless the event before it, `first`, has created the entry.
+ */
+function supersedes(
+  later: ConntrackRecord,
+  earlier: ConntrackRecord | undefined,
+  first: ConntrackRecord | undefined,
+): boolean {
+  const isOpen = (earlier?.tcpState === "ESTABLISHED" && first?.event === "new") || earlier?.tcpState === "FIN_WAIT";
   return isOpen && earlier.event === "update" && continues(later, earlier);
 }
 

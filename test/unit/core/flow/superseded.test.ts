@@ -25,6 +25,13 @@ describe("a batch of connection events", () => {
     expect(states(event("CLOSE"), event("ESTABLISHED"))).toEqual(["CLOSE", "ESTABLISHED"]);
   });
 
+  it("keeps the beginning of a connection for which the kernel uses an ended entry again", () => {
+    const again = [event("ESTABLISHED"), event("FIN_WAIT"), event("TIME_WAIT")];
+    const reset = [event("SYN_SENT", { event: "new" }), event("ESTABLISHED"), event("CLOSE")];
+    expect(states(...again)).toEqual(["ESTABLISHED", "TIME_WAIT"]);
+    expect(states(...reset, ...again)).toEqual(["CLOSE", "ESTABLISHED", "TIME_WAIT"]);
+  });
+
   it.each([
     ["of another entry", event("CLOSE", { id: 2 })],
     ["of another entry with the same id", event("CLOSE", { original: { sourcePort: 2 } })],
@@ -32,6 +39,7 @@ describe("a batch of connection events", () => {
     ["without a state", event(undefined)],
     ["that removes the entry", event("ESTABLISHED", { event: "destroy" })],
   ])("keeps a state before an event %s", (_what, later) => {
-    expect(states(event("ESTABLISHED"), later)).toEqual(["ESTABLISHED", later.tcpState]);
+    const created = event("SYN_SENT", { event: "new" });
+    expect(states(created, event("ESTABLISHED"), later)).toEqual(["SYN_SENT", "ESTABLISHED", later.tcpState]);
   });
 });
