@@ -5,6 +5,7 @@
  * timeout. Supports Linux on x64 and arm64, which are little-endian and have 64 bits.
  */
 import koffi from "koffi";
+import type { DatagramSlots } from "./datagram-slots.ts";
 import { type ErrnoName, errnoName, KernelError } from "./kernel-error.ts";
 import { readable } from "./readiness.ts";
 
@@ -15,6 +16,7 @@ const cSendTo = libc.func(
   "intptr_t sendto(int fd, const void *bytes, size_t length, int flags, const void *address, unsigned int addressLength)",
 );
 const cReceive = libc.func("intptr_t recv(int fd, void *buffer, size_t length, int flags)");
+const cReceiveMany = libc.func("int recvmmsg(int fd, void *headers, unsigned int count, int flags, void *timeout)");
 const cSetOption = libc.func("int setsockopt(int fd, int level, int name, const void *value, unsigned int length)");
 const cGetOption = libc.func("int getsockopt(int fd, int level, int name, void *value, void *length)");
 /** struct sock_fprog */
@@ -86,9 +88,20 @@ export class KernelSocket implements Disposable {
 
   /** Waits up to the receive timeout of the socket, or not at all with {@link messageFlag.dontWait}. */
   receive(buffer: Uint8Array, flags: number): Received {
+    return this.#received(() => cReceive(this.#fd, buffer, buffer.length, flags | messageFlag.truncate));
+  }
+
+  /** Does not wait. Returns the number of datagrams. An overflow after the first of them is the next call's result. */
+  receiveMany({ headers, count }: DatagramSlots): Received {
+    return this.#received(() =>
+      cReceiveMany(this.#fd, headers, count, messageFlag.dontWait | messageFlag.truncate, null),
+    );
+  }
+
+  #received(call: () => number): Received {
     for (let attempt = 0; attempt < maxInterrupts; attempt++) {
-      const length = cReceive(this.#fd, buffer, buffer.length, flags | messageFlag.truncate);
-      if (length >= 0) return length;
+      const result = call();
+      if (result >= 0) return result;
       const errno = errnoName(koffi.errno());
       if (errno === "EAGAIN") return "empty";
       if (errno === "ENOBUFS") return "overflow";

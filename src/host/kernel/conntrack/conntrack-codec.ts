@@ -5,7 +5,7 @@
  * UDP entry into a row without allocating memory. Malformed messages are counted and skipped.
  */
 import { mappedBytes } from "../../../core/flow/address.ts";
-import { viewOf, walkAttributes } from "../netlink/attributes.ts";
+import { walkAttributes } from "../netlink/attributes.ts";
 import {
   conntrackRowBytes,
   eventNumber,
@@ -60,6 +60,10 @@ const wholeTuple = portsAndAddresses | seen.protocol;
 /** Size of the first buffer, rows. */
 const firstRows = 64;
 
+/** Little-endian. A DataView would be an allocation for each event. */
+const u16At = (bytes: Uint8Array, at: number): number => (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8);
+const u32At = (bytes: Uint8Array, at: number): number => u16At(bytes, at) + u16At(bytes, at + 2) * 0x1_0000;
+
 /** Returns whether to keep the row that starts at `start`. */
 export type RowFilter = (rows: Uint8Array, start: number) => boolean;
 
@@ -89,21 +93,20 @@ export class ConntrackRowWriter {
 
   /** Adds all messages of one datagram. */
   addDatagram(datagram: Uint8Array): void {
-    const view = viewOf(datagram);
     let start = 0;
     while (start < datagram.length) {
       const left = datagram.length - start;
-      const length = left < netlinkHeaderBytes ? 0 : view.getUint32(start, true);
+      const length = left < netlinkHeaderBytes ? 0 : u32At(datagram, start);
       if (length < netlinkHeaderBytes || length > left) {
         this.#malformed++;
         return;
       }
-      const type = view.getUint16(start + 4, true);
-      const flags = view.getUint16(start + 6, true);
+      const type = u16At(datagram, start + 4);
+      const flags = u16At(datagram, start + 6);
       const before = this.#count;
       this.#add(type, flags, datagram, start + netlinkHeaderBytes, start + length);
       // The header has the port of the program whose request has caused the event.
-      if (this.#count > before && view.getUint32(start + 12) !== 0) this.#rows[this.#row + rowField.requested] = 1;
+      if (this.#count > before && u32At(datagram, start + 12) !== 0) this.#rows[this.#row + rowField.requested] = 1;
       start += (length + 3) & ~3;
     }
   }

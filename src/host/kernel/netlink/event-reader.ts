@@ -5,7 +5,7 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { isAbort, sleep } from "../../../runtime/retry.ts";
-import { messageFlag } from "../libc.ts";
+import { DatagramSlots } from "../datagram-slots.ts";
 import { datagramBytes, type NetlinkSocket } from "./netlink.ts";
 
 export interface EventSource<Records> extends Disposable {
@@ -27,12 +27,13 @@ export interface EventHandlers<Records> {
   readonly gatherMs?: (lastDatagrams: number) => number;
 }
 
-/** Maximum number of datagrams per batch, so that a batch does not occupy the thread for long. */
+/** A batch ends when it has so many datagrams, so that it does not occupy the thread for long. */
 const batchDatagramsMax = 512;
 /** Enough for the events that a buffer of 32 MiB holds. */
 const queuedBatchesMax = 128;
-/** All readers use it, because each reads a datagram synchronously. */
-const buffer = new Uint8Array(datagramBytes);
+const datagramsPerCall = 16;
+/** All readers use them, because each reads its datagrams synchronously. */
+const slots = new DatagramSlots(datagramsPerCall, datagramBytes);
 
 interface Batch {
   readonly datagrams: number;
@@ -102,12 +103,16 @@ export class EventReader<Records> implements Disposable {
   }
 
   #receive(): Batch {
-    for (let datagrams = 0; datagrams < batchDatagramsMax; datagrams++) {
-      const received = this.#source.socket.receive(buffer, messageFlag.dontWait);
+    let datagrams = 0;
+    while (datagrams < batchDatagramsMax) {
+      const received = this.#source.socket.receiveMany(slots);
       if (typeof received !== "number") return { datagrams, end: received };
-      if (received > buffer.length) return { datagrams, end: "overflow" };
-      this.#source.add(buffer.subarray(0, received));
+      for (let slot = 0; slot < received; slot++, datagrams++) {
+        const datagram = slots.datagram(slot);
+        if (datagram === undefined) return { datagrams, end: "overflow" };
+        this.#source.add(datagram);
+      }
     }
-    return { datagrams: batchDatagramsMax, end: "full" };
+    return { datagrams, end: "full" };
   }
 }

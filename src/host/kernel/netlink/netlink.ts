@@ -5,6 +5,7 @@
  * network namespace in which its thread was when the socket was opened.
  */
 
+import type { DatagramSlots } from "../datagram-slots.ts";
 import { type ErrnoName, errnoName, KernelError } from "../kernel-error.ts";
 import {
   addressFamily,
@@ -190,6 +191,11 @@ export class NetlinkSocket implements Disposable {
   /** Receives one datagram of events into `buffer`, which should have {@link datagramBytes}. */
   receive(buffer: Uint8Array, flags = 0): Received {
     return this.#socket.receive(buffer, flags);
+  }
+
+  /** Receives the datagrams of events that wait, and returns their number. */
+  receiveMany(slots: DatagramSlots): Received {
+    return this.#socket.receiveMany(slots);
   }
 
   /** Waits for events. Abort the wait before the socket is closed. */
