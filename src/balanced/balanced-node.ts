@@ -65,7 +65,11 @@ export class BalancedNode implements Disposable {
   update(): boolean {
     this.#claim(this.tables.addresses("unclaimed"));
     if (!this.#isStale) return false;
-    this.#write();
+    try {
+      this.#write();
+    } finally {
+      this.#restrictTunnel();
+    }
     this.#isStale = false;
     return true;
   }
@@ -81,6 +85,7 @@ export class BalancedNode implements Disposable {
     const isKeeping = this.tables.elements("keeping").length > 0;
     const hasVerdict = died.length + back.length > 0 || skipped.size !== this.heartbeats.skipped.size;
     if (hasVerdict || isKeeping !== this.#isKeeping || this.tables.isDamaged()) this.#isStale = true;
+    if (!this.#isStale) this.#restrictTunnel();
     [this.#beatMs, this.#isKeeping] = [performance.now(), isKeeping];
     for (const number of next.flatMap((peer) => this.#tunnel?.numbers.get(peer) ?? [])) {
       const to = socketAddress(hopOf(4, number, "probe"));
@@ -134,9 +139,9 @@ export class BalancedNode implements Disposable {
   /** Removes everything that baton has added to the kernel. */
   remove(): void {
     this.tables.keepOnly([]);
-    deleteDevice(this.#routes, tunnelDevice);
+    this.#restrictTunnel();
     this.set([], []);
-    [this.#tunnel, this.#surveyed, this.claimants] = [undefined, new Set(), { asked: new Map(), crowded: new Map() }];
+    [this.#surveyed, this.claimants] = [new Set(), { asked: new Map(), crowded: new Map() }];
   }
 
   [Symbol.dispose](): void {
@@ -149,6 +154,20 @@ export class BalancedNode implements Disposable {
       this.claimed.add(address);
       this.#isStale = true;
     }
+  }
+
+  /** The tunnel takes packets from the peers while it has rules. Without rules it is deleted. */
+  #restrictTunnel(): void {
+    if (this.tables.families.length === 0) {
+      deleteDevice(this.#routes, tunnelDevice);
+      this.#tunnel = undefined;
+    }
+    const { local, tunnelPort: port } = this.#settings;
+    this.tables.filterTunnel(this.#routes, { kind: "vxlan", local, port, peers: this.#peerAddresses() });
+  }
+
+  #peerAddresses(): IpAddress[] {
+    return this.#peers.map(({ address }) => address).sort();
   }
 
   #write(): void {
@@ -171,7 +190,8 @@ export class BalancedNode implements Disposable {
     const families = addressFamilies.filter(
       (family) => family === 4 || [local, ...this.addresses].some((each) => familyOf(each) === family),
     );
-    const tunnel = { local, port: tunnelPort, mtu, families, peers: this.#peers.map(({ address }) => address).sort() };
+    const uplinks = outside.map(({ name, index }) => ({ name, index }));
+    const tunnel = { local, port: tunnelPort, mtu, families, uplinks, peers: this.#peerAddresses() };
     const wanted = JSON.stringify(tunnel);
     if (this.#tunnel?.wanted !== wanted) this.#tunnel = { ...keepTunnel(this.#routes, tunnel), wanted };
     // A network that loses the largest packets would stall connections.
@@ -186,11 +206,10 @@ export class BalancedNode implements Disposable {
     this.claimants = chooseClaimants(this.addresses, this.#peers, claimed, dead);
     const roomBytes = outside.some((device) => device.mtu > mtu) ? mtu : undefined;
     const rules = { local, tunnelPort, deviceIndex, roomBytes, isKeeping: this.#isKeeping };
-    const devices = outside.map(({ name }) => name);
     this.tables.write(families, {
       ...rules,
       ports,
-      devices,
+      uplinks: this.#tunnel.uplinks,
       peers,
       claimants: this.claimants.asked,
       dead,

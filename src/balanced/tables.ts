@@ -1,6 +1,6 @@
 /** Writes the tables for balanced addresses, and reads what their rules have noted. */
 import { type AddressFamily, addressFamilies, type IpAddress } from "../core/flow/address.ts";
-import { balancedTable, type RuleLayout, type SetLayout } from "../host/dataplane/balanced/layout.ts";
+import { balancedTable, type RuleLayout, type SetLayout, tunnelDevice } from "../host/dataplane/balanced/layout.ts";
 import { balancedContent, handedCounter } from "../host/dataplane/balanced/ruleset.ts";
 import { type NotedSet, renderElements, type WrittenSets, writtenSets } from "../host/dataplane/balanced/sets.ts";
 import { familyWords } from "../host/dataplane/nft/rule-family.ts";
@@ -11,6 +11,8 @@ import {
   renderUpdate,
   type TableObjects,
 } from "../host/dataplane/nft/table-update.ts";
+import type { OuterPackets } from "../host/dataplane/nft/tunnel-filter.ts";
+import { keepTunnelFilter } from "../host/kernel/devices/tunnel-filter.ts";
 import { returnFreeMemory } from "../host/kernel/free-memory.ts";
 import { KernelError } from "../host/kernel/kernel-error.ts";
 import { viewOf } from "../host/kernel/netlink/attributes.ts";
@@ -28,9 +30,7 @@ export class BalancedTables implements Disposable {
   readonly #watch = this.#resources.use(new TableWatch(this.#nftables, addressFamilies.map(balancedTable)));
   readonly #written = new Map<AddressFamily, { objects: TableObjects; sets: WrittenSets }>();
   /** The families that have a table. At first these are the tables of an earlier agent. */
-  families: readonly AddressFamily[] = addressFamilies.filter(
-    (family) => listObjects(this.#netfilter, balancedTable(family)).chains.length > 0,
-  );
+  families: readonly AddressFamily[] = this.#listFamilies();
 
   /** Changes each table in one transaction, and keeps what its rules have noted. @throws Error with nft's message */
   write(families: readonly AddressFamily[], layout: RuleLayout & SetLayout): void {
@@ -46,11 +46,21 @@ export class BalancedTables implements Disposable {
       let outcome = this.#watch.run(render(before?.objects ?? listObjects(this.#netfilter, table)));
       // Another version may have defined a set differently.
       if (!outcome.ok && before === undefined) outcome = this.#watch.run(removeTable(table) + render(noObjects));
-      if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
+      if (!outcome.ok) {
+        this.families = this.#listFamilies();
+        throw new Error(`nftables refused: ${outcome.message}`);
+      }
       this.#written.set(family, { objects: objectsOf(content), sets });
     }
     this.#watch.accept();
     returnFreeMemory();
+  }
+
+  /** Opens the tunnel to the peers, for the families that have a table. @throws Error */
+  filterTunnel(routes: NetlinkSocket, outer: OuterPackets): void {
+    const { families } = this;
+    const tunnels = families.length === 0 ? [] : [{ device: tunnelDevice, families, outer }];
+    keepTunnelFilter({ routes, netfilter: this.#netfilter }, "services", tunnels);
   }
 
   keepOnly(families: readonly AddressFamily[]): void {
@@ -105,5 +115,9 @@ export class BalancedTables implements Disposable {
 
   [Symbol.dispose](): void {
     this.#resources.dispose();
+  }
+
+  #listFamilies(): AddressFamily[] {
+    return addressFamilies.filter((family) => listObjects(this.#netfilter, balancedTable(family)).chains.length > 0);
   }
 }

@@ -1,5 +1,5 @@
 /** Keeps the one VXLAN device that leads to all peers. Any node may get an address, so a device for each peer would not scale. */
-import { type AddressFamily, familyOf, type IpAddress, networkOf } from "../core/flow/address.ts";
+import { familyOf, type IpAddress, networkOf } from "../core/flow/address.ts";
 import { sourcePorts } from "../floating/tunnels.ts";
 import {
   tunnelDevice as device,
@@ -8,6 +8,8 @@ import {
   linkAddressOf,
   messages,
   nodesMax,
+  type Uplink,
+  uplinkHopNetworks,
 } from "../host/dataplane/balanced/layout.ts";
 import { loosenReversePathFilter } from "../host/kernel/devices/device.ts";
 import { ensureHostAddress } from "../host/kernel/devices/device-address.ts";
@@ -24,39 +26,40 @@ import {
 import { replaceRoute } from "../host/kernel/routing/route.ts";
 import { routeTables } from "../host/kernel/routing/rtnetlink.ts";
 import { bindingUdpPort } from "../host/kernel/sockets/taken-port.ts";
+import { keepNumbers } from "./numbers.ts";
+import { keepUplinks, type WantedUplinks } from "./uplinks.ts";
 
-export interface WantedTunnel {
+export interface WantedTunnel extends WantedUplinks {
   readonly local: IpAddress;
   readonly port: number;
   readonly mtu: number;
-  readonly families: readonly AddressFamily[];
   readonly peers: readonly IpAddress[];
 }
 
 export interface KeptTunnel {
   readonly deviceIndex: number;
   readonly numbers: ReadonlyMap<IpAddress, number>;
+  readonly uplinks: readonly Uplink[];
 }
-
-/** Link-layer addresses by next hop. */
-type Hops = ReadonlyMap<IpAddress, string>;
 
 /** Changes only the peers that differ. @throws KernelError, PortTaken */
 export function keepTunnel(socket: NetlinkSocket, wanted: WantedTunnel): KeptTunnel {
   const { local, port, mtu, families } = wanted;
   const tunnel = { name: device, vni: 1, local, port, mtu, sourcePorts, linkAddress: linkAddressOf(local) };
-  const found = bindingUdpPort(port, () => ensureTunnel(socket, tunnel, vxlanType(tunnel)));
+  const found = bindingUdpPort(port, () => ensureTunnel(socket, { ...tunnel, isFiltered: true }, vxlanType(tunnel)));
   // The route to a client uses another device. Even the loose filter drops all packets of a device without an address.
   loosenReversePathFilter(socket, found);
   ensureHostAddress(socket, device, hopOf(4, 0, "ask"));
   const route = { table: routeTables.main, kind: "unicast", device, mtu, mtuLocked: true } as const;
-  for (const family of families) replaceRoute(socket, { ...route, destination: hopNetworks[family] });
-  const present = new Map(
-    listNeighbours(socket)
-      .filter((each) => each.device === found.index && each.linkAddress.startsWith("03:"))
-      .map(({ address, linkAddress }) => [address, linkAddress]),
-  );
-  const numbers = numberPeers(wanted.peers, present);
+  for (const family of families)
+    for (const networks of [hopNetworks, uplinkHopNetworks])
+      replaceRoute(socket, { ...route, destination: networks[family] });
+  const neighbours = listNeighbours(socket)
+    .filter((each) => each.device === found.index)
+    .map(({ address, linkAddress }) => [address, linkAddress] as const);
+  const present = new Map(neighbours.filter(([, linkAddress]) => linkAddress.startsWith("03:")));
+  const byLink = new Map(wanted.peers.map((peer) => [linkAddressOf(peer, "ask"), peer]));
+  const numbers = keepNumbers(byLink, nodesMax, (number) => present.get(hopOf(4, number, "ask")));
   const hops = [...numbers].flatMap(([peer, number]) =>
     messages.flatMap((message) =>
       families.map((family) => ({
@@ -78,22 +81,5 @@ export function keepTunnel(socket: NetlinkSocket, wanted: WantedTunnel): KeptTun
     if (familyOf(hop.address) === 4) addRemote(socket, { ...hop, address: hop.peer });
     replaceNeighbour(socket, hop);
   }
-  return { deviceIndex: found.index, numbers };
-}
-
-/** A peer keeps the number that it has in the kernel, also over a restart of the agent. */
-function numberPeers(peers: readonly IpAddress[], present: Hops): Map<IpAddress, number> {
-  const byLink = new Map(peers.map((peer) => [linkAddressOf(peer, "ask"), peer]));
-  const numbers = new Map<IpAddress, number>();
-  const free: number[] = [];
-  for (let number = nodesMax; number > 0; number--) {
-    const peer = byLink.get(present.get(hopOf(4, number, "ask")) ?? "");
-    if (peer === undefined) free.push(number);
-    else numbers.set(peer, number);
-  }
-  for (const peer of byLink.values()) {
-    const number = numbers.get(peer) ?? free.pop();
-    if (number !== undefined) numbers.set(peer, number);
-  }
-  return numbers;
+  return { deviceIndex: found.index, numbers, uplinks: keepUplinks(socket, found, wanted, new Map(neighbours)) };
 }

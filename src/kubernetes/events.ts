@@ -16,6 +16,7 @@ export interface ServiceEvent {
     | "ConnectionsKept"
     | "ConnectionsLetGo"
     | "NodeUnreachable"
+    | "RulesRefused"
     | "TooManyAnnouncers"
     | "UnsupportedProxy"
     | "UnsupportedService"

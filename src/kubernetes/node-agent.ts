@@ -31,11 +31,18 @@ import { warningsOf } from "./warnings.ts";
 /** A node's first connection of an address is safe once its claim is published. */
 const tickMs = 200;
 const periodsMs = { beat: 1_000, tally: 2_000, proxy: 1_000, review: 60_000 } as const;
-const faultPauseMs = 1_000;
+/** The pause grows, because each attempt of a node without rules creates and deletes the tunnel. */
+const faultPausesMs = { step: 1_000, max: 10_000 } as const;
 /** After a boot, kube-proxy may start later than this agent. */
 const proxyWaitMs = 10_000;
 /** Connections outlast a restart of kube-proxy, and a reload of the firewall. */
 const proxyAbsenceMs = 300_000;
+
+/** Leaves out the rule that nft quotes, and its position. They change with each attempt. */
+function summaryOf(error: unknown): string {
+  const [first = ""] = String(error).split("\n");
+  return first.replace(/line [\d:-]+ |\bError: /g, "");
+}
 
 export class NodeAgent {
   readonly api: Api;
@@ -102,15 +109,21 @@ export class NodeAgent {
   }
 
   async #keepKernel(signal: AbortSignal): Promise<void> {
+    let pauseMs = 0;
     for await (const _ of this.#ticks.items(signal))
       try {
         await this.#tick(signal);
-        this.#fault = undefined;
+        if (this.#fault === undefined) continue;
+        [this.#fault, pauseMs] = [undefined, 0];
+        this.#report();
       } catch (error) {
         signal.throwIfAborted();
-        if (String(error) !== this.#fault) this.#log.error({ error }, "could not change the kernel");
-        [this.#fault, this.#hasNews] = [String(error), true];
-        await sleep(faultPauseMs, signal);
+        const fault = summaryOf(error);
+        if (fault !== this.#fault) this.#log.error({ error }, "could not change the kernel");
+        [this.#fault, this.#hasNews] = [fault, true];
+        this.#report();
+        pauseMs = Math.min(pauseMs + faultPausesMs.step, faultPausesMs.max);
+        await sleep(pauseMs, signal);
       }
   }
 
@@ -180,7 +193,9 @@ export class NodeAgent {
     const { claimants, claimed, heartbeats } = this.kernel;
     const proxyFault = this.#proxy === "supported" ? undefined : proxyFaults[this.#proxy];
     const known = { ...this.#settings, ...this.#installation, ...this.#choice, ...claimants };
-    this.#events.setStanding(warningsOf({ ...known, claimed, dead: heartbeats.dead, proxyFault }));
+    this.#events.setStanding(
+      warningsOf({ ...known, claimed, dead: heartbeats.dead, proxyFault, kernelFault: this.#fault }),
+    );
   }
 
   #ownLease(): NodeLease | undefined {
@@ -193,7 +208,8 @@ export class NodeAgent {
       const [{ state }, { uid }, own] = [this, this.#installation, this.#ownLease()];
       if (state === undefined || uid === undefined) return;
       const report = {
-        state,
+        // A node without rules does not keep its pods from the tunnel's port, so the others must not trust it.
+        state: state === "active" && this.kernel.tables.families.length === 0 ? "unsupported" : state,
         bootId: this.#bootId,
         addresses: this.#settings.addresses,
         claims: [...this.kernel.claimed],

@@ -11,6 +11,8 @@ export interface Situation extends Choice, Claimants {
   readonly local: IpAddress;
   readonly tunnelPort: number;
   readonly proxyFault: string | undefined;
+  /** Why the last change of the kernel has failed. */
+  readonly kernelFault?: string | undefined;
   readonly nodes: readonly NodeLease[];
   readonly dead: ReadonlySet<IpAddress>;
   readonly claimed: ReadonlySet<IpAddress>;
@@ -19,11 +21,18 @@ export interface Situation extends Choice, Claimants {
 export function warningsOf(situation: Situation): ServiceEvent[] {
   const { node, local, tunnelPort, proxyFault, nodes, dead, taken, refused, asked, crowded, claimed } = situation;
   const isFirst = (others: readonly IpAddress[]): boolean => others.every((each) => each >= local || dead.has(each));
-  const alike = nodes.filter(({ state }) => state === (proxyFault === undefined ? "active" : "unsupported"));
+  const { kernelFault } = situation;
+  const alike = nodes.filter(
+    ({ state }) => state === ((proxyFault ?? kernelFault) === undefined ? "active" : "unsupported"),
+  );
   const speaks = isFirst(alike.map(({ address }) => address));
   if (proxyFault !== undefined) {
     const message = `baton changes nothing on node ${node}, because ${proxyFault}`;
     return speaks ? taken.map((service) => ({ service, reason: "UnsupportedProxy", message })) : [];
+  }
+  if (kernelFault !== undefined) {
+    const message = `baton can't write its rules on node ${node}, so a move may break connections: ${kernelFault}. The agent's log has the details`;
+    return speaks ? taken.map((service) => ({ service, reason: "RulesRefused", message })) : [];
   }
   const events: ServiceEvent[] = [];
   for (const [service, fault] of speaks ? refused : [])

@@ -12,6 +12,8 @@ export const addressesMax = 4_096;
 export const portsMax = 65_536;
 /** Each peer has four next hops in {@link hopNetworks}. */
 export const nodesMax = 1_023;
+/** Each has a next hop in {@link uplinkHopNetworks}. */
+export const uplinksMax = 255;
 
 export const tunnelDevice = "baton-services";
 export const balancedTable = (family: AddressFamily): string => `${familyWords[family].ip} baton_services`;
@@ -33,12 +35,20 @@ export interface Peer {
   readonly routed: readonly IpAddress[];
 }
 
+/** A device at which the packets of outside clients arrive. */
+export interface Uplink {
+  readonly name: string;
+  /** From 1 to {@link uplinksMax}. */
+  readonly number: number;
+}
+
 /** The rules depend only on this, so their number is the same for any number of addresses and nodes. */
 export interface RuleLayout {
   /** This node's end of the tunnel. */
   readonly local: IpAddress;
   readonly tunnelPort: number;
   readonly deviceIndex: number;
+  readonly uplinks: readonly Uplink[];
   /** The tunnel's MTU, if clients can send larger packets. */
   readonly roomBytes: number | undefined;
   /** Peers hand packets to this node. Only then does it watch their delivery, which costs each packet time. */
@@ -47,8 +57,7 @@ export interface RuleLayout {
 
 export interface SetLayout {
   readonly ports: readonly BalancedPort[];
-  /** Where the packets of outside clients arrive. */
-  readonly devices: readonly string[];
+  readonly uplinks: readonly Uplink[];
   readonly peers: readonly Peer[];
   /** The peers to ask about each address, in their order. */
   readonly claimants: ReadonlyMap<IpAddress, readonly IpAddress[]>;
@@ -63,11 +72,11 @@ export interface SetLayout {
 export const messages = ["ask", "refuse", "probe", "answer"] as const;
 export type Message = (typeof messages)[number];
 
-/** 32 bits that all nodes compute alike. */
-export const idOf = (node: IpAddress): number => fnv1a32(node);
-const hexOf = (node: IpAddress): string => idOf(node).toString(16).padStart(8, "0");
+/** 32 bits that all nodes compute alike, from a node's address or an uplink's name. */
+export const idOf = (name: string): number => fnv1a32(name);
+const hexOf = (name: string): string => idOf(name).toString(16).padStart(8, "0");
 /** The id as a traffic class, and as a pair of ports. */
-export const classOf = (node: IpAddress): string => `"${hexOf(node).replace(/^..../, "$&:")}"`;
+export const classOf = (name: string): string => `"${hexOf(name).replace(/^..../, "$&:")}"`;
 export const portsOf = (node: IpAddress): [number, number] => [idOf(node) >>> 16, idOf(node) & 0xffff];
 
 /**
@@ -82,7 +91,19 @@ export const hopNetworks: Readonly<Record<AddressFamily, string>> = { 4: "169.25
 
 /** The neighbour on the tunnel's device that stands for a message to a peer. */
 export function hopOf(family: AddressFamily, number: number, message: Message): IpAddress {
-  const last = 0x5000 + number * messages.length + messages.indexOf(message);
+  return linkLocal(family, 0x5000 + number * messages.length + messages.indexOf(message));
+}
+
+export const uplinkHopNetworks: Readonly<Record<AddressFamily, string>> = {
+  4: "169.254.96.0/24",
+  6: "fe80::ba:6000/120",
+};
+
+/** The neighbour on the tunnel's device whose packets arrive at an uplink of this node. */
+export const uplinkHopOf = (family: AddressFamily, number: number): IpAddress => linkLocal(family, 0x6000 + number);
+export const uplinkLinkAddress = (name: string): string => `02:63${hexOf(name).replace(/../g, ":$&")}`;
+
+function linkLocal(family: AddressFamily, last: number): IpAddress {
   const first = family === 4 ? [169, 254] : [0xfe, 0x80, ...new Uint8Array(11), 0xba];
   return ipAddressFromBytes(Uint8Array.of(...first, last >> 8, last & 0xff));
 }

@@ -1,6 +1,6 @@
 /**
  * The rules for balanced addresses. A node serves each SYN that it gets. Another packet that its connection tracking does not know
- * visits the claimants in turn. If all refuse it, the node's own NAT gets it.
+ * visits the claimants in turn. If all refuse it, it arrives at its uplink again, where the node's firewall and NAT get it.
  *
  * A claimant asks nobody, and each step lowers the time to live. So no packet circles.
  */
@@ -12,18 +12,21 @@ import type { FamilyWords } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
 import {
   claimantsMax,
+  classOf,
   hopNetworks,
   linkAddressOf,
   type Message,
   portsOf,
   type RuleLayout,
   tunnelDevice,
+  uplinkHopOf,
 } from "./layout.ts";
 import {
   type Fate,
   type FlowSets,
   fates,
   flowSets,
+  linkSources,
   type NotedSets,
   notedSets,
   peer,
@@ -40,29 +43,36 @@ interface Scope extends RuleLayout {
 
 export const handedCounter = "handed_packets";
 const fromTunnel = `iifname "${tunnelDevice}"`;
+/** The traffic class of a packet that arrives at its uplink for the second time. */
+const refusedByAll = '"ba70:1"';
 const isKnown = "ct status confirmed";
 const isFlow = "meta l4proto { tcp, udp }";
 const stay = `${peer} set none accept`;
-/** Enough for the way to a peer and back, and from there to a server on another node. */
-const hopsMin = 6;
+/** Enough for the way to a peer and back to the uplink, and from there to a server on another node. */
+const hopsMin = 7;
 /** A longer TCP packet has data. */
 const headersMaxBytes = 120;
 
 const protocols = ["tcp", "udp"] as const;
 const forFlows = ({ words }: Scope, rule: (sets: FlowSets) => string): string[] =>
   protocols.map((protocol) => `meta l4proto ${protocol} ${rule(flowSets(words, protocol))}`);
-const send = ({ deviceIndex }: Scope, message: Message): string =>
-  `dup to ${peer} map @${message}_hops device numgen random mod 1 offset ${deviceIndex}`;
+const copyTo = ({ deviceIndex }: Scope, hop: string): string =>
+  `dup to ${hop} device numgen random mod 1 offset ${deviceIndex}`;
+const send = (scope: Scope, message: Message): string => copyTo(scope, `${peer} map @${message}_hops`);
 const count = ({ port }: Scope, fate: Fate): string => `update @${tallyOf(fate)} { ${port} timeout 10m counter }`;
 
 export function balancedContent(words: FamilyWords, layout: RuleLayout, written: WrittenSets): TableContent {
   const { service } = keysOf(words);
   const scope = { ...layout, words, sets: notedSets(words), port: service.fields };
-  const noted = [scope.sets, ...protocols.map((protocol) => flowSets(words, protocol))].flatMap((sets) =>
-    Object.values(sets),
-  );
+  const noted = [
+    scope.sets,
+    { sources: linkSources(words) },
+    ...protocols.map((protocol) => flowSets(words, protocol)),
+  ].flatMap((sets) => Object.values(sets));
   return {
-    chains: [arriving, searching, answering, probing, beginning, lettingGo].flatMap((chainsOf) => chainsOf(scope)),
+    chains: [arriving, searching, arrivingAgain, answering, probing, beginning, lettingGo].flatMap((chainsOf) =>
+      chainsOf(scope),
+    ),
     sets: new Map([
       ...noted.map(({ name, definition }) => [name, definition] as const),
       ...[...written].map(([name, { definition }]) => [name, definition] as const),
@@ -90,14 +100,16 @@ function arriving({ words, local, tunnelPort, port, sets }: Scope): Chain[] {
     {
       name: "outside",
       rules: [
+        `${peer} ${refusedByAll} goto arrived_again`,
         `${isIcmpError(family)} ${peer} set none goto search`,
         `${port} != @ports return`,
         `${opensConnection} goto claim`,
         `udp dport ${dnsPort} accept`,
+        `${peer} set none ${peer} set ${peer} . ${daddr} map @claimants jump note_arrival`,
         `${peer} set none goto search`,
       ],
     },
-    // The tunnel listens at all addresses of a node. A container could reach another node's from this node's address.
+    // The tunnel's filter drops these too, but only after the node's NAT and firewall have spent time on them.
     {
       name: "stranger",
       rules: [`${port} != @ports fib daddr type { local, broadcast, multicast } drop`, `${daddr} @nodes drop`],
@@ -129,11 +141,7 @@ function searching(scope: Scope): Chain[] {
     ...forFlows(scope, ({ refused }) => `ct state new ${refused.note}`),
     "goto search",
   ];
-  const unowned = [
-    `${fromTunnel} meta l4proto udp ${undelivered.lacks} ${delivering.note} ${undelivered.note}`,
-    "ct state new goto claim",
-    stay,
-  ];
+  const unowned = [`${fromTunnel} goto to_uplink`, "ct state new goto claim", stay];
   const next = `${words.ttl} >= ${hopsMin} ${peer} set ${peer} . ${words.daddr} map @claimants goto ask`;
   return [
     // nftables has no loops. `ask` returns here if it skips a claimant.
@@ -149,6 +157,31 @@ function searching(scope: Scope): Chain[] {
     },
     { name: "returned", rules: returned },
     { name: "unowned", rules: unowned },
+  ];
+}
+
+/** A refused packet can open a flow. So the firewall and the reverse-path filter must see it as it first arrived. */
+function arrivingAgain(scope: Scope): Chain[] {
+  const { words, sets, uplinks } = scope;
+  const { undelivered, delivering } = sets;
+  const sources = linkSources(words);
+  const note = [
+    ...uplinks.map(({ name }) => `iifname "${name}" ${peer} set ${classOf(name)}`),
+    ...forFlows(scope, ({ arrived }) => arrived.note),
+    `meta l4proto udp ${sources.note}`,
+  ];
+  const toUplink = [
+    `meta l4proto udp ${undelivered.lacks} ${delivering.note} ${undelivered.note}`,
+    ...uplinks.flatMap(({ name, number }) => {
+      const arrive = `${peer} set ${refusedByAll} ${copyTo(scope, uplinkHopOf(words.family, number))} drop`;
+      return forFlows(scope, ({ arrived }) => `${peer} set ${classOf(name)} ${arrived.has} ${arrive}`);
+    }),
+    "drop",
+  ];
+  return [
+    { name: "note_arrival", rules: note },
+    { name: "to_uplink", rules: toUplink },
+    { name: "arrived_again", rules: [`meta l4proto udp ${undelivered.forget} ${sources.restore}`, "goto unowned"] },
   ];
 }
 
@@ -216,15 +249,14 @@ function probing(scope: Scope): Chain[] {
 }
 
 /** Only the first packet of a flow passes a NAT chain, so these cost the others nothing. */
-function beginning({ words, sets, port }: Scope): Chain[] {
-  const delivered = `${fromTunnel} ${sets.undelivered.by(`ct original ${words.daddr}`).forget}`;
+function beginning({ words, port, local, tunnelPort }: Scope): Chain[] {
   // While the NAT's rules change, a first packet can pass untranslated. Its tracking entry would spoil every retry.
-  const untranslated = ["iifname @uplinks", fromTunnel].map((from) => `${port} @ports ${from} drop`);
+  const untranslated = `${port} @ports iifname @uplinks drop`;
+  // A Service can name the tunnel as its endpoint. A pod's packet to its node port has the address of the pod's node.
+  const redirected = when(familyOf(local) === words.family, `udp dport ${tunnelPort} ct status dnat drop`);
   return [
-    // Only a packet that the NAT has no server for gets here. Its loss says nothing about the tunnel.
-    { name: "first_untranslated", hook: "type nat hook prerouting priority 90", rules: [delivered] },
-    { name: "first_forwarded", hook: "type nat hook postrouting priority 90", rules: [delivered, ...untranslated] },
-    { name: "first_received", hook: "type nat hook input priority 90", rules: [delivered] },
+    { name: "first_forwarded", hook: "type nat hook postrouting priority 90", rules: [untranslated] },
+    { name: "first_received", hook: "type nat hook input priority 90", rules: redirected },
   ];
 }
 

@@ -13,6 +13,8 @@ export const peer = "meta priority";
 /** A claim outlasts the last new connection by this time, so that it stands before the next move. */
 export const lingerMs = 600_000;
 const hourMs = 3_600_000;
+/** Longer than a packet needs to visit all claimants. */
+const visitMs = 2_000;
 
 /** Key and timeout of each set. Those with a timeout of floating addresses have their meaning, too. */
 const noted = {
@@ -70,6 +72,8 @@ const ofFlows = {
   refused: 2_000,
   /** The flow is this node's, and the peer hands its packets on. */
   taken: hourMs,
+  /** A packet has come from outside, and visits the claimants. Its uplink takes the place of the peer. */
+  arrived: visitMs,
 } as const;
 
 export type FlowSets = Readonly<Record<keyof typeof ofFlows, KernelSet>>;
@@ -81,6 +85,20 @@ export function flowSets({ addressType: ip, saddr, daddr }: FamilyWords, protoco
   return Object.fromEntries(
     Object.entries(ofFlows).map(([name, ms]) => [name, kernelSet(`${name}_${protocol}`, type, fields, ms)]),
   ) as FlowSets;
+}
+
+/** The link-layer source of each client whose datagram visits the claimants. nft 1.0.6 can't update a map with a longer key. */
+export function linkSources({
+  addressType,
+  saddr,
+}: FamilyWords): Record<"name" | "definition" | "note" | "restore", string> {
+  const name = "link_sources";
+  return {
+    name,
+    definition: `type ${addressType} : ether_addr; size ${flowsMax}; flags dynamic,timeout; timeout ${visitMs}ms`,
+    note: `update @${name} { ${saddr} : ether saddr }`,
+    restore: `ether saddr set ${saddr} map @${name}`,
+  };
 }
 
 /** What can become of a flow after a move. Each has a set that counts the flows of each port. */
@@ -120,7 +138,7 @@ export function writtenSets({ family, addressType: ip }: FamilyWords, layout: Se
     set(
       "uplinks",
       "ifname",
-      layout.devices.map((name) => `"${name}"`),
+      layout.uplinks.map(({ name }) => `"${name}"`),
     ),
     set("claimed", ip, [...layout.claimed].filter(isOwn)),
     set("claimants", `classid . ${ip} : classid`, successors),

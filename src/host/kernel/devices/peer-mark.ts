@@ -1,12 +1,11 @@
 /** The tc filter with which a device takes only IP packets that have {@link peerMark}. It is removed with the device. */
 import { peerMark } from "../../dataplane/nft/tunnel-filter.ts";
-import { attribute, concatBytes, nestedAttribute, u32Attribute } from "../netlink/attributes.ts";
+import { concatBytes, u32Attribute } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
-import { jump, load, returns, type Step, socketFilter } from "../netlink/socket-filter.ts";
+import { jump, load, returns, type Step } from "../netlink/socket-filter.ts";
 import type { Device } from "./device.ts";
-import { aboutFilter, aboutQdisc, tcField, tcMessage } from "./traffic-control.ts";
+import { aboutFilter, bpfField, bpfOptions, ensureQdisc, tcMessage } from "./traffic-control.ts";
 
-const field = { length: 4, program: 5, flags: 8 } as const;
 /** TCA_BPF_FLAG_ACT_DIRECT: the program returns the verdict. */
 const directAction = 1;
 const handle = 0xba70;
@@ -16,7 +15,6 @@ const metadata = { protocol: 0xffff_f000, mark: 0xffff_f014 } as const;
 const verdict = { pass: 0xffff_ffff, drop: 2 } as const;
 const etherType = { 4: 0x0800, 6: 0x86dd } as const;
 
-/** Classic BPF needs no capability beyond CAP_NET_ADMIN. */
 const program: readonly Step<"pass" | "drop">[] = [
   { code: load.wordAt, value: metadata.mark },
   { code: jump.equal, value: peerMark, yes: "next", no: "drop" },
@@ -32,14 +30,7 @@ export function requirePeerMark(socket: NetlinkSocket, { index, name }: Device):
   const operation = `filter the packets of ${name} with the kernel modules sch_ingress and cls_bpf`;
   const filter = aboutFilter(index, "ingress", "bpf", handle);
   if (socket.tryRequest(tcMessage.getFilter, 0, filter, operation).ok) return;
-  const flags = messageFlags.create | messageFlags.exclusive;
-  const qdisc = socket.tryRequest(tcMessage.createQdisc, flags, aboutQdisc(index), operation);
-  if (!qdisc.ok && qdisc.error.errno !== "EEXIST") throw qdisc.error;
-  const options = nestedAttribute(
-    tcField.options,
-    attribute(field.length, new Uint8Array(Uint16Array.of(program.length).buffer)),
-    attribute(field.program, socketFilter(program)),
-    u32Attribute(field.flags, directAction),
-  );
-  socket.request(tcMessage.createFilter, flags, concatBytes([filter, options]), operation);
+  ensureQdisc(socket, index, operation);
+  const options = bpfOptions(program, u32Attribute(bpfField.flags, directAction));
+  socket.request(tcMessage.createFilter, messageFlags.create, concatBytes([filter, options]), operation);
 }

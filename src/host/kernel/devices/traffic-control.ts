@@ -1,8 +1,17 @@
 /** What the requests for tc filters share (linux/pkt_sched.h). */
-import { concatBytes, textAttribute } from "../netlink/attributes.ts";
+import { attribute, concatBytes, nestedAttribute, textAttribute } from "../netlink/attributes.ts";
+import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
+import { type Step, socketFilter } from "../netlink/socket-filter.ts";
 
-export const tcMessage = { createQdisc: 36, removeQdisc: 37, createFilter: 44, getFilter: 46 } as const;
+export const tcMessage = {
+  createQdisc: 36,
+  removeQdisc: 37,
+  createFilter: 44,
+  removeFilter: 45,
+  getFilter: 46,
+} as const;
 export const tcField = { kind: 1, options: 2 } as const;
+export const bpfField = { actions: 1, length: 4, program: 5, flags: 8 } as const;
 const clsact = { handle: 0xffff0000, parent: 0xfffffff1, ingress: 0xfffffff2, egress: 0xfffffff3 } as const;
 /** Priority 1, and ETH_P_ALL in network order. */
 const everyProtocol = 0x1_0300;
@@ -14,6 +23,19 @@ export function aboutQdisc(deviceIndex: number): Uint8Array {
 
 export function aboutFilter(deviceIndex: number, side: "ingress" | "egress", kind: string, handle = 0): Uint8Array {
   return concatBytes([words(0, deviceIndex, handle, clsact[side], everyProtocol), textAttribute(tcField.kind, kind)]);
+}
+
+/** Keeps the filters that the device has. */
+export function ensureQdisc(socket: NetlinkSocket, deviceIndex: number, operation: string): void {
+  const flags = messageFlags.create | messageFlags.exclusive;
+  const outcome = socket.tryRequest(tcMessage.createQdisc, flags, aboutQdisc(deviceIndex), operation);
+  if (!outcome.ok && outcome.error.errno !== "EEXIST") throw outcome.error;
+}
+
+/** Classic BPF needs no capability beyond CAP_NET_ADMIN. */
+export function bpfOptions(program: readonly Step<string>[], further: Uint8Array): Uint8Array {
+  const length = attribute(bpfField.length, new Uint8Array(Uint16Array.of(program.length).buffer));
+  return nestedAttribute(tcField.options, length, attribute(bpfField.program, socketFilter(program)), further);
 }
 
 export function words(...values: readonly number[]): Uint8Array {
