@@ -6,32 +6,39 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { stringify } from "yaml";
 
-const program = new URL("../../services/cli/main.ts", import.meta.url).pathname;
+const thisCheckout = new URL("../..", import.meta.url).pathname;
 const linesMax = 2_000;
 
 export class ServiceProcess implements AsyncDisposable {
   readonly #directory: string;
   readonly #kind: string;
   readonly #inside: readonly string[];
+  readonly #program: string;
   #process: ChildProcess | undefined;
   /** Lines that the process has written. */
   readonly output: string[] = [];
 
-  private constructor(kind: string, directory: string, inside: readonly string[]) {
+  private constructor(kind: string, directory: string, inside: readonly string[], checkout: string) {
+    this.#program = join(checkout, "services/cli/main.ts");
     this.#inside = inside;
     this.#kind = kind;
     this.#directory = directory;
   }
 
   /** `inside` is a command that runs the service, such as `ip netns exec …`. */
-  static async create(kind: string, config: object, inside: readonly string[] = []): Promise<ServiceProcess> {
+  static async create(
+    kind: string,
+    config: object,
+    inside: readonly string[] = [],
+    checkout: string = thisCheckout,
+  ): Promise<ServiceProcess> {
     const directory = await mkdtemp(join(tmpdir(), `baton-${kind}-`));
     await writeFile(join(directory, "config.yaml"), stringify(config));
-    return new ServiceProcess(kind, directory, inside);
+    return new ServiceProcess(kind, directory, inside, checkout);
   }
 
   start(): void {
-    const service = [process.execPath, program, this.#kind, "--config", join(this.#directory, "config.yaml")];
+    const service = [process.execPath, this.#program, this.#kind, "--config", join(this.#directory, "config.yaml")];
     const [command = process.execPath, ...args] = [...this.#inside, ...service];
     const child = spawn(command, args);
     for (const stream of [child.stdout, child.stderr])

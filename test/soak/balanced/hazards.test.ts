@@ -102,6 +102,8 @@ describe("the clients of a Service", () => {
     sh(n1.host, '(echo "flush ruleset"; nft -s list ruleset) | nft -f -');
     n2.host.exec("nft", "delete table ip baton_services; delete table ip6 baton_services");
     await until("the rules", () => n2.host.exec("nft", "list tables").includes("ip6 baton_services"));
+    n1.host.exec("nft", "delete table inet baton_services_tunnels");
+    await until("the tunnel's filter", () => n1.host.exec("nft", "list tables").includes("baton_services_tunnels"));
     expect(await site.client.call("echo", "old")).toEqual(all(2));
   });
 
@@ -148,7 +150,6 @@ describe("the clients of a Service", () => {
   it("open UDP flows at a node whose firewall drops what the tunnel brings back", async () => {
     site.announce(far);
     using _ = filter(far.host, "forward", 'iifname "baton-services" drop');
-    await site.client.call("open", "new", balanced, 1, { waitMs: 500 });
     expect(await site.client.call("open", "new", balanced, 2)).toEqual(all(2));
   });
 

@@ -1,5 +1,7 @@
 /** The life of an installation on three nodes, of which the third is behind a router. Each test builds on the one before. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
+import { within } from "../../bench/cost/system-calls.ts";
 import { paths, serviceObject } from "../../support/kubernetes-objects.ts";
 import { all, balanced, handed, Site, type SiteNode, sh, until } from "./site.ts";
 
@@ -28,9 +30,24 @@ describe("the addresses of Services", () => {
     expect(await site.client.call("echo", "control")).toEqual(all(3, "reset", "moved"));
   });
 
+  it("get no tunnel on a node that refuses the rules, and an event says so (Q8)", async () => {
+    using owner = within(n2.host.name, () => new Nftables());
+    owner.apply("add table ip baton_services { flags owner; }");
+    n2.agent.start();
+    await expect
+      .poll(() => site.events("RulesRefused"), { timeout: 30_000 })
+      .toEqual([expect.stringMatching(/on node n2.*Operation not permitted/)]);
+    await until("the Lease", async () =>
+      JSON.stringify(await site.api.call("list", paths.leases)).includes("unsupported"),
+    );
+    await until("the tunnel's removal", () => !n2.host.exec("ip", "-br", "link").includes("baton-services"));
+    owner.apply("delete table ip baton_services");
+    await until("the rules", async () => (await site.admin(n2, "readyz")) === "ready\n");
+  });
+
   it("keep them with baton, also those from before its start, and an event counts them (Q1)", async () => {
     expect(await site.client.call("open", "first", balanced, 3)).toEqual(all(3));
-    await site.startAgents();
+    await site.startAgents([n1, n3]);
     await site.knows(n2, 1);
     site.announce(n2);
     expect(await site.client.call("echo", "first")).toEqual(all(3));
@@ -52,6 +69,14 @@ describe("the addresses of Services", () => {
     ).not.toContain("elements");
   });
 
+  it("let no new flow past a rule for the uplink, and keep the old ones meanwhile (Q7)", async () => {
+    const chain = "chain test { type filter hook forward priority 0; iifname eth0 drop; }";
+    n3.host.exec("nft", `table inet test { ${chain}; }`);
+    expect(await site.client.call("open", "denied", balanced, 1, { protocols: ["udp"], waitMs: 1_000 })).toEqual({ "udp silent": 2 });
+    expect(await site.client.call("echo", "first")).toEqual(all(3));
+    n3.host.exec("nft", "delete table inet test");
+  });
+
   it("bring an ICMP error to the node that has its connection", async () => {
     const narrow = (verb: string): string =>
       sh(site.router, `for to in 10.0.2.50 fd00:2::50; do ip route ${verb} $to dev out mtu lock 1300; done`);
@@ -69,7 +94,7 @@ describe("the addresses of Services", () => {
     expect(handed(n2)).toBe(before);
   });
 
-  it("need no marks, and no further rules for further Services (Q2)", async () => {
+  it("need no bits of the mark, and no further rules for further Services (Q2)", async () => {
     const rules = (): string => n3.host.exec("nft", "-st", "list table ip baton_services");
     const before = rules();
     await site.api.call("put", `${paths.services}/more`, serviceObject(["10.0.9.1", "10.0.9.2"]));

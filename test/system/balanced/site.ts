@@ -11,7 +11,7 @@ import type { ApiCalls } from "./api.script.ts";
 import type { TrafficCalls } from "./traffic.script.ts";
 
 export const balanced = ["10.0.9.100", "fd00:9::100"] as const;
-const servers = ["10.244.0.1", "fd44::1"] as const;
+export const servers = ["10.244.0.1", "fd44::1"] as const;
 
 export interface SiteNode {
   readonly name: string;
@@ -76,7 +76,7 @@ export class Site implements AsyncDisposable {
   }
 
   /** Its agent does not run yet. */
-  async addNode(segment: 1 | 3 = 1, isIpv6Only = false): Promise<SiteNode> {
+  async addNode(segment: 1 | 3 = 1, isIpv6Only = false, checkout?: string): Promise<SiteNode> {
     const number = this.nodes.length + 1;
     const [name, addresses] = [
       `n${number}`,
@@ -94,18 +94,26 @@ export class Site implements AsyncDisposable {
       ip route add ${servers[0]} via 10.244.${number}.2; ip route add ${servers[1]} via fd44:${number}::2
       sysctl -qw net.ipv4.conf.all.rp_filter=1; nft '${proxyRules}'`,
     );
-    const agent = await this.process({ name, host, addresses }, { addresses: addresses.slice(Number(isIpv6Only)) });
+    const agent = await this.process(
+      { name, host, addresses },
+      { addresses: addresses.slice(Number(isIpv6Only)) },
+      checkout,
+    );
     const node = { name, host, addresses, agent };
     this.nodes.push(node);
     return node;
   }
 
   /** It has only the capability that the chart gives. */
-  async process({ name, host, addresses }: Omit<SiteNode, "agent">, settings: object): Promise<ServiceProcess> {
+  async process(
+    { name, host, addresses }: Omit<SiteNode, "agent">,
+    settings: object,
+    checkout?: string,
+  ): Promise<ServiceProcess> {
     const kubernetes = { node: name, addresses, namespace: "baton", ...(await this.api.call("access")), ...settings };
     const inside = ["ip", "netns", "exec", host.name, "setpriv", "--bounding-set", "-all,+net_admin,+dac_read_search"];
     return this.resources.use(
-      await ServiceProcess.create("agent", { kubernetes, admin: { listen: "0.0.0.0:7432" } }, inside),
+      await ServiceProcess.create("agent", { kubernetes, admin: { listen: "0.0.0.0:7432" } }, inside, checkout),
     );
   }
 

@@ -2,6 +2,7 @@
 import type { Network } from "./compare.ts";
 import type { Firewall } from "./firewalls.ts";
 import { floatingRows } from "./floating.ts";
+import { serviceRows } from "./services.ts";
 
 export interface Row {
   readonly name: string;
@@ -10,4 +11,4 @@ export interface Row {
   build(): Promise<Network>;
 }
 
-export const rows: readonly Row[] = [...floatingRows];
+export const rows: readonly Row[] = [...floatingRows, ...serviceRows];

@@ -167,6 +167,8 @@ function arrivingAgain(scope: Scope): Chain[] {
   const sources = linkSources(words);
   const note = [
     ...uplinks.map(({ name }) => `iifname "${name}" ${peer} set ${classOf(name)}`),
+    // An update keeps the old value, and a client's next flow may come through another router.
+    `meta l4proto udp ${flowSets(words, "udp").arrived.lacks} ${sources.forget}`,
     ...forFlows(scope, ({ arrived }) => arrived.note),
     `meta l4proto udp ${sources.note}`,
   ];

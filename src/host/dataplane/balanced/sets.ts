@@ -91,12 +91,13 @@ export function flowSets({ addressType: ip, saddr, daddr }: FamilyWords, protoco
 export function linkSources({
   addressType,
   saddr,
-}: FamilyWords): Record<"name" | "definition" | "note" | "restore", string> {
+}: FamilyWords): Record<"name" | "definition" | "note" | "forget" | "restore", string> {
   const name = "link_sources";
   return {
     name,
     definition: `type ${addressType} : ether_addr; size ${flowsMax}; flags dynamic,timeout; timeout ${visitMs}ms`,
     note: `update @${name} { ${saddr} : ether saddr }`,
+    forget: `delete @${name} { ${saddr} : ether saddr }`,
     restore: `ether saddr set ${saddr} map @${name}`,
   };
 }
