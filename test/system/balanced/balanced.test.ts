@@ -72,7 +72,9 @@ describe("the addresses of Services", () => {
   it("let no new flow past a rule for the uplink, and keep the old ones meanwhile (Q7)", async () => {
     const chain = "chain test { type filter hook forward priority 0; iifname eth0 drop; }";
     n3.host.exec("nft", `table inet test { ${chain}; }`);
-    expect(await site.client.call("open", "denied", balanced, 1, { protocols: ["udp"], waitMs: 1_000 })).toEqual({ "udp silent": 2 });
+    expect(await site.client.call("open", "denied", balanced, 1, { protocols: ["udp"], waitMs: 1_000 })).toEqual({
+      "udp silent": 2,
+    });
     expect(await site.client.call("echo", "first")).toEqual(all(3));
     n3.host.exec("nft", "delete table inet test");
   });

@@ -13,7 +13,11 @@ import { Namespace } from "./namespace.ts";
 
 const [local, remote, inner] = ["10.0.1.1", "10.0.1.2", "10.0.9.1"] as [IpAddress, IpAddress, IpAddress];
 const [port, serverPort, linkAddress] = [7430, 7000, "02:00:00:00:00:01"];
-const tunnel: FilteredTunnel = { device: "tunnel", families: [4, 6], outer: { kind: "vxlan", local, port, peers: [remote] } };
+const tunnel: FilteredTunnel = {
+  device: "tunnel",
+  families: [4, 6],
+  outer: { kind: "vxlan", local, port, peers: [remote] },
+};
 
 function keep(host: Namespace, ...tunnels: readonly FilteredTunnel[]): boolean {
   return within(host.name, () => {
@@ -37,7 +41,13 @@ describe("a filtered tunnel", () => {
     using servers = new Servers();
     servers.listen(host.name, "host", serverPort);
     await using socket = bindUdp(peer.name, 4);
-    const frame = { vni: 1, linkSource: "02:00:00:00:00:02", linkDestination: linkAddress, sourcePort: 1, port: serverPort };
+    const frame = {
+      vni: 1,
+      linkSource: "02:00:00:00:00:02",
+      linkDestination: linkAddress,
+      sourcePort: 1,
+      port: serverPort,
+    };
     const reaches = (source: string, destination: string): Promise<boolean> =>
       servers.receives((text) => socket.send(vxlanFrame({ ...frame, source, destination }, text), port, local));
     const reached = (): Promise<boolean[]> =>
@@ -54,7 +64,9 @@ describe("a filtered tunnel", () => {
 
   it("has rules of every kind that can be saved, and writes them only if they differ", () => {
     using host = new Namespace("filter-rules");
-    const others = (["gre", "ipip"] as const).map((kind): FilteredTunnel => ({ device: kind, families: [4], outer: { kind, local, peers: [remote] } }));
+    const others = (["gre", "ipip"] as const).map(
+      (kind): FilteredTunnel => ({ device: kind, families: [4], outer: { kind, local, peers: [remote] } }),
+    );
     const all: FilteredTunnel[] = [tunnel, ...others, { device: "keyed", families: [6] }];
     expect([keep(host, ...all), keep(host, ...all)]).toEqual([true, false]);
     host.exec("sh", "-ec", '(echo "flush ruleset"; nft list ruleset) | nft -f -');
