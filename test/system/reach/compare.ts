@@ -54,3 +54,10 @@ export async function compareReach(network: Network, firewalls: readonly Firewal
   }
   return faults;
 }
+
+export interface Row {
+  readonly name: string;
+  /** The firewalls with which CI runs the row. The soak runs it with the others. */
+  readonly inCi?: readonly Firewall[];
+  build(): Promise<Network>;
+}

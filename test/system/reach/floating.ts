@@ -7,10 +7,9 @@ import { askOnce, askOnceByUdp, Connection, type Target } from "../../comparison
 import { Lan } from "../floating/lan.ts";
 import { withinMs } from "../floating/site.ts";
 import { until } from "../lab-fixture.ts";
-import { type Attempt, type Network, program, type Sender, type State } from "./compare.ts";
+import { type Attempt, type Network, program, type Row, type Sender, type State } from "./compare.ts";
 import { type Firewall, flushBaton, loadFirewall } from "./firewalls.ts";
 import { bindUdp, Servers } from "./servers.ts";
-import type { Row } from "./table.ts";
 
 type Link = "one device" | "a second link" | "a tunnel";
 

@@ -6,10 +6,9 @@ import { linkAddressOf, tunnelDevice } from "../../../src/host/dataplane/balance
 import { paths, serviceObject, servicePort } from "../../support/kubernetes-objects.ts";
 import { all, balanced, servers as podAddresses, Site, type SiteNode, sh } from "../balanced/site.ts";
 import type { Namespace } from "../kernel/namespace.ts";
-import { type Attempt, checkout, type Network, type Sender, type State } from "./compare.ts";
+import { type Attempt, checkout, type Network, type Row, type Sender, type State } from "./compare.ts";
 import { type Firewall, flushBaton, loadFirewall } from "./firewalls.ts";
 import { bindUdp, Servers } from "./servers.ts";
-import type { Row } from "./table.ts";
 import { vxlanFrame } from "./vxlan-frame.ts";
 
 const ports = { open: 7100, closed: 7101 } as const;
