@@ -8,7 +8,7 @@ describe("connection events", { timeout: 180_000 }, () => {
   const resources = new AsyncDisposableStack();
   let site: EventLab;
   const old = portsFrom(20_000, 20);
-  const runFile = () => runFileIn(site.lab.fixture.lab.directory.data("agent-vm-a"));
+  const runFile = () => runFileIn(site.lab.fixture.lab.directory.data("vm-a"));
   const savedRun = async () => JSON.parse(readFileSync(runFile(), "utf8"));
 
   async function restartAgent(meanwhile: () => unknown, cause: "agent-down" | "host-lost" = "agent-down") {
@@ -27,12 +27,12 @@ describe("connection events", { timeout: 180_000 }, () => {
 
   beforeAll(async () => {
     site = await startEventLab("event-outages", {}, resources);
-    await site.open(old);
-    await site.expectHistories(old, { opened: 20 });
   }, 180_000);
   afterAll(() => resources.disposeAsync());
 
   it("keep their ids if the trackers are down when the agent starts (T2)", async () => {
+    await site.open(old);
+    await site.expectHistories(old, { opened: 20 });
     await restartAgent(() => Promise.all([site.lab.kill("tracker1"), site.client.call("end", [20_000], "close")]));
     await site.lab.restart("tracker1");
     await site.expectHistories(old, { opened: 19, "opened unknown": 1 });

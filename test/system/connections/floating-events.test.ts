@@ -19,8 +19,8 @@ it("a floating address has events, across a move, a cut and a host's death (T1, 
     ["lb1", "lb2"],
     ["lb2", "lb1"],
   ] as const) {
-    await cluster.join(host);
     expect(await lan.floating(host, "add", lan.address, "--peer", lan.own(peer))).toMatchObject({ code: 0 });
+    await cluster.join(host);
     lan.startAgent(host);
     await (await actor(host)).call("serve", echoPort, host === "lb1" ? lan.address : "0.0.0.0");
   }
