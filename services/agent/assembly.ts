@@ -114,7 +114,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const endpoints = liveEndpoints("coordinators", config.coordinators);
   const trackers = resources.use(new TrackerClient(liveEndpoints("trackers", config.trackers), endpoints));
   const flowSources = { listings, listed: floating.flows(listings), trackers };
-  const host = connectionHost(surroundings, () => tracking, resources);
+  const host = connectionHost(surroundings, { tracking: () => tracking, health: () => health }, resources);
   const flowEvents = openFlowEvents({ ...flowSources, config, boot, host, log }, resources);
   const { observer, connections } = flowEvents;
   const ipvsEntries = resources.use(new IpvsEntries(kernel, systemClock, log));
@@ -135,6 +135,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const tracking: Tracking = resources.use(trackingOf({ ...surroundings, ...sources, connections, listeners }));
   const pace = new Pace();
   const watching = serviceParts({ ...surroundings, ...sources, listeners }, report, resources);
+  const health: HostHealth = healthOf(surroundings, flowEvents, tracking, watching.keeper);
   const agent: Agent = new Agent({
     ...watching,
     kernel,
@@ -142,7 +143,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     edges,
     tracking,
     devices,
-    health: healthOf(surroundings, flowEvents, tracking, watching.keeper),
+    health,
     observer,
     followSets: resources.use(followSetsOf(surroundings, trackers, () => agent.loaded())),
     relayClients: resources.use(relayClientsOf(surroundings, trackers, listings)),

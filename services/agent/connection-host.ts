@@ -1,6 +1,7 @@
 /** What connection events need from this host's kernel. */
 import type { ConnectionHost } from "../../src/agent/connections/connection-events.ts";
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
+import type { HostHealth } from "../../src/agent/host-health.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import { openConntrack, readConntrack } from "../../src/host/kernel/conntrack/conntrack.ts";
 import { networkIdentity } from "../../src/host/kernel/network-identity.ts";
@@ -16,7 +17,7 @@ interface HostSources {
 
 export function connectionHost(
   { kernel, floating, log }: HostSources,
-  tracking: () => Tracking,
+  { tracking, health }: { tracking(): Tracking; health(): HostHealth },
   resources: AsyncDisposableStack,
 ): ConnectionHost {
   const conntrack = resources.use(openConntrack());
@@ -24,7 +25,7 @@ export function connectionHost(
   return {
     kernel: networkIdentity(),
     readEvents: () => tracking().readEvents(),
-    isTracking: () => tracking().isOn,
+    isTracking: () => tracking().isOn && health().report.untracked?.length === 0,
     countsTraffic: () => readSysctl("net/netfilter/nf_conntrack_acct") === "1",
     readEntry: (record) => readConntrack(conntrack, record),
     prepare(isOn) {

@@ -200,7 +200,7 @@ describe("the flow event codec", () => {
     expect(decoded.ok ? "accepted" : decoded.error).toMatch(/at most 16384 rows/);
   });
 
-  test("encodes flows older than 49 days as 49 days old", () => {
+  test("keeps the exact time of flows older than 49 days (T2)", () => {
     const old = rowOf(1, "open", { openedAtMs: 1_000 });
     const body = { kind: "changes" as const, rows: [old, rowOf(2)], coalesced: [] };
     const decoded = decodeFlowEventBatch(
@@ -208,7 +208,7 @@ describe("the flow event codec", () => {
     );
     if (!decoded.ok || decoded.value.body.kind !== "changes") throw new Error("not decoded");
     const [first, second] = decoded.value.body.rows;
-    expect(first?.openedAtMs).toBe(1_700_000_000_000 - 0xffff_ffff);
+    expect(first?.openedAtMs).toBe(1_000);
     expect(second?.openedAtMs).toBe(1_700_000_000_000);
   });
 });

@@ -41,6 +41,7 @@ export function registerConfig(program: Command, host: Host): void {
           service,
           readHostFacts([...(options.control ?? []), ...(options.public ?? []).map(({ address }) => address)]),
           {
+            connectionEvents: true,
             ...(options.name !== undefined && { name: options.name }),
             ...(options.control !== undefined && { control: options.control }),
             ...(options.public !== undefined && { publicPrefixes: options.public }),

@@ -16,6 +16,7 @@ export interface DraftOptions {
   readonly control?: readonly string[];
   /** Prefixes of the public addresses. */
   readonly publicPrefixes?: readonly Prefix[];
+  readonly connectionEvents?: true;
   /** Default: from the host's addresses and routes. */
   readonly fabric?: readonly Prefix[];
 }
@@ -68,6 +69,7 @@ const bodies: Readonly<Record<DraftedService, (parts: Parts) => readonly string[
     `fabric: ${list((options.fabric ?? findFabric(facts, withOtherFamily(facts, fabric), options.publicPrefixes ?? [])).map(formatPrefix))}`,
     "# The public addresses. Gateways drop packets to those that are not mapped.",
     `publicPrefixes: ${list((options.publicPrefixes ?? []).map(formatPrefix))}`,
+    ...(options.connectionEvents ? ["connectionEvents: true"] : []),
     ...gossip(fabric, ports.gossip, control),
     "# Metrics and health over HTTP.",
     `admin: { listen: "127.0.0.1:${ports.admin}" }`,

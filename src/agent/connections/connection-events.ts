@@ -31,6 +31,7 @@ export interface ConnectionHost {
   readonly kernel: string;
   /** Reads the events that the kernel has queued. Returns whether none is left, and none was lost. */
   readEvents(): Promise<boolean>;
+  /** False during a pause, and while a firewall exempts ports of an address from tracking. */
   isTracking(): boolean;
   countsTraffic(): boolean;
   readEntry(record: ConntrackRecord): ConntrackRecord | undefined;

@@ -3,6 +3,7 @@
  *
  * The kernel reports them only when it removes an entry, which is seconds after the end of a TCP connection. So this class
  * asks for the entry. A new connection with the same ends may have replaced it; then the event of its removal counts.
+ * After a server's reset, the new connection continues in the same entry. Counts that mix two connections are left out.
  */
 import type { Traffic } from "../../core/connections/event-text.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
@@ -18,12 +19,15 @@ interface Waiting {
 
 /** Further connections get their event without counts. */
 const waitingMax = 50_000;
+const resetMax = 500_000;
 
 export class TrafficCounts {
   isCounted = false;
   readonly #read: (record: ConntrackRecord) => ConntrackRecord | undefined;
   /** By the id of the entry. */
   readonly #waiting = new Map<number, Waiting>();
+  /** Ids of entries whose connection was reset, until their removal. */
+  readonly #reset = new Set<number>();
 
   constructor(read: (record: ConntrackRecord) => ConntrackRecord | undefined) {
     this.#read = read;
@@ -31,12 +35,22 @@ export class TrafficCounts {
 
   /** Calls `done` once, at the latest in the next {@link finish}. */
   count(key: FlowKey, record: ConntrackRecord, done: Waiting["done"]): void {
+    if (this.#reset.has(record.id)) {
+      const earlier = this.#waiting.get(record.id);
+      if (earlier !== undefined) this.#end(earlier, undefined);
+      done(undefined);
+      return;
+    }
+    // Removals may have been lost.
+    if (this.#reset.size === resetMax) this.#reset.clear();
+    if (record.tcpState === "CLOSE") this.#reset.add(record.id);
     const canWait = record.event !== "destroy" && this.#waiting.size < waitingMax && !this.#waiting.has(record.id);
     if (canWait) this.#waiting.set(record.id, { key, record, done });
     else done(trafficOf(key, record, record.counters));
   }
 
   onRemoved({ id, original, counters }: ConntrackRecord): void {
+    this.#reset.delete(id);
     const waiting = this.#waiting.get(id);
     if (waiting?.record.original.sourcePort === original.sourcePort) this.#end(waiting, counters);
   }

@@ -22,7 +22,7 @@ const jetStreamOff =
   "Debian's service nats-server has it only after you add it to /etc/nats-server.conf (docs/by-hand.md)";
 const noStorage =
   "JetStream has too little storage left for the size limits of baton's streams: raise max_file_store in the configuration of " +
-  "nats-server, free disk space, or lower stream.maxBytes and store.streamBytesMax";
+  "nats-server, free disk space, or lower connectionRetention.maxBytes, stream.maxBytes and store.streamBytesMax";
 const noReplicas =
   "there are not enough NATS servers with JetStream for this number of replicas: start the others, or lower it in the configuration";
 

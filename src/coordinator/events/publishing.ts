@@ -14,7 +14,7 @@ import { encodeFlowEventBatch } from "../../cluster/rpc/codec/flow-event-codec.t
 import { connectionStreamName, connectionSubjects } from "../../core/api/connection-events.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
-import { flowSubject } from "../../core/flow/events.ts";
+import { flowStreamName, flowSubject } from "../../core/flow/events.ts";
 import { type Layout, shardsOf } from "../../core/flow/layout.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -119,10 +119,14 @@ export class Publishing {
     if (!config.connectionEvents) return await this.#configure(name, () => bus.deleteStream(name, signal), signal);
     const limits = { ...config.connectionRetention, duplicateWindowMs, replicas: config.store.replicas };
     const stream = { name, subjects: [connectionSubjects], ...limits };
-    const ensure = (existing: ExistingStream): Promise<void> =>
-      this.#configure(name, () => bus.ensureStream(stream, signal, existing), signal);
-    await ensure("set");
-    await this.#afterReconnects(() => ensure("keep"), signal);
+    const ensure = async (): Promise<void> => {
+      // Remaps need the stream of flow events. Until that exists, this one is created only if both have room.
+      if (!(await bus.hasStream(flowStreamName, signal)))
+        await bus.ensureStream({ ...stream, maxBytes: stream.maxBytes + newStreamBytesMax.flows }, signal, "keep");
+      await bus.ensureStream(stream, signal);
+    };
+    await this.#configure(name, ensure, signal);
+    await this.#afterReconnects(() => this.#configure(name, ensure, signal), signal);
   }
 
   async #configure(stream: string, attempt: () => Promise<void>, signal: AbortSignal): Promise<void> {

@@ -20,6 +20,9 @@ import { Reconciliation } from "./reconciliation.ts";
 /** Maximum number of flows of all addresses together. They take about 320 MB. */
 const maxFlows = 2_000_000;
 
+const portSlots = 16_384;
+const slotOf = ({ port, peerPort }: FlowKey): number => (port ^ peerPort) % portSlots;
+
 interface Entry {
   state: LiveFlowState;
   openedAtMs: number;
@@ -42,6 +45,8 @@ export class FlowTable {
   readonly #listener: LifecycleListener | undefined;
   readonly #addresses = new Map<IpAddress, FlowsOfAddress>();
   readonly #reconciling = new Map<IpAddress, Reconciliation>();
+  /** Numbers of flows. The end of a brief connection mostly finds 0 here, and then needs no look-up. */
+  readonly #atSlot = new Uint32Array(portSlots);
   #size = 0;
 
   constructor(owner: string, capacity: number = maxFlows, listener?: LifecycleListener) {
@@ -100,6 +105,7 @@ export class FlowTable {
 
   #apply(change: ObservedChange, nowMs: number, record: ConntrackRecord | undefined, isListed: boolean): Applied {
     const { key, state, generation } = change;
+    if (state === "closed" && this.#reconciling.size === 0 && this.#atSlot[slotOf(key)] === 0) return unchanged;
     const id = idOf(key);
     if (this.#reconciling.size > 0) this.#reconciling.get(key.address)?.changed(id);
     const entry = this.#addresses.get(key.address)?.entries.get(id);
@@ -127,7 +133,8 @@ export class FlowTable {
 
   #report(key: FlowKey, entry: Entry, from: LiveFlowState | undefined, to: FlowState, record?: ConntrackRecord): void {
     if (entry.end === undefined && provesConnection(from, to, record)) {
-      const isFound = from !== "half-open" && (from !== undefined || record?.protocol !== "udp");
+      const isFound =
+        from !== "half-open" && (from !== undefined || record === undefined || record.isRequested === true);
       if (this.#listener?.opened(key, entry.openedAtMs, isFound)) entry.end = "unknown";
     }
     if (entry.end === undefined || to !== "closed") return;
@@ -183,7 +190,7 @@ export class FlowTable {
     }
     flows.entries.set(id, entry);
     flows.digests.add(key);
-    this.#size++;
+    this.#count(key, 1);
     this.#report(key, entry, undefined, entry.state, record);
     return { kind: "event", flow: this.#flow(key, entry, entry.state) };
   }
@@ -191,10 +198,15 @@ export class FlowTable {
   #close(key: FlowKey, id: string, entry: Entry): Applied {
     const flows = this.#addresses.get(key.address);
     if (flows?.entries.delete(id) === true) {
-      this.#size--;
+      this.#count(key, -1);
       flows.digests.remove(key);
     }
     return { kind: "event", flow: this.#flow(key, entry, "closed") };
+  }
+
+  #count(key: FlowKey, step: 1 | -1): void {
+    this.#size += step;
+    this.#atSlot[slotOf(key)] = (this.#atSlot[slotOf(key)] ?? 0) + step;
   }
 
   #flow(key: FlowKey, entry: Entry, state: FlowState): Flow {

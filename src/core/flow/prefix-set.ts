@@ -1,36 +1,53 @@
 /**
  * A set of prefixes that can be queried for every connection event.
  *
- * IPv4 addresses, which are nearly all, are compared as numbers. IPv6 uses the slower {@link prefixContains}.
+ * It compares an IPv4 address as one number, and an IPv6 address as four.
  */
-import { familyOf, type IpAddress, type Prefix, prefixContains } from "./address.ts";
+import { familyOf, type IpAddress, type Prefix, writeIpAddressWords } from "./address.ts";
 
-interface Ipv4Range {
+interface WordRange {
   readonly network: number;
   readonly mask: number;
 }
 
+/** Sharing it is safe because its use is synchronous. */
+const words = new Uint32Array(4);
+
 export class PrefixSet {
-  readonly #ipv4: readonly Ipv4Range[];
-  readonly #ipv6: readonly Prefix[];
+  readonly #ipv4: readonly WordRange[];
+  readonly #ipv6: readonly (readonly WordRange[])[];
 
   constructor(prefixes: readonly Prefix[]) {
     this.#ipv4 = prefixes.filter((prefix) => familyOf(prefix.address) === 4).map(toIpv4Range);
-    this.#ipv6 = prefixes.filter((prefix) => familyOf(prefix.address) === 6);
+    this.#ipv6 = prefixes.filter((prefix) => familyOf(prefix.address) === 6).map(toIpv6Ranges);
   }
 
   contains(address: IpAddress): boolean {
-    if (familyOf(address) === 6) return this.#ipv6.some((prefix) => prefixContains(prefix, address));
+    if (familyOf(address) === 6) {
+      writeIpAddressWords(address, words);
+      return this.#ipv6.some((ranges) =>
+        ranges.every(({ network, mask }, at) => ((words[at] ?? 0) & mask) === network),
+      );
+    }
     const number = ipv4ToNumber(address);
     for (const range of this.#ipv4) if ((number & range.mask) === range.network) return true;
     return false;
   }
 }
 
-function toIpv4Range(prefix: Prefix): Ipv4Range {
+function toIpv4Range({ address, length }: Prefix): WordRange {
+  return rangeOf(ipv4ToNumber(address), length);
+}
+
+function toIpv6Ranges({ address, length }: Prefix): WordRange[] {
+  writeIpAddressWords(address, words);
+  return Array.from(words, (word, at) => rangeOf(word, Math.min(32, length - 32 * at)));
+}
+
+function rangeOf(word: number, bits: number): WordRange {
   // A shift by 32 is a shift by 0 in JavaScript, so the empty mask needs its own case.
-  const mask = prefix.length === 0 ? 0 : -1 << (32 - prefix.length);
-  return { network: ipv4ToNumber(prefix.address) & mask, mask };
+  const mask = bits <= 0 ? 0 : -1 << (32 - bits);
+  return { network: word & mask, mask };
 }
 
 /** Returns a signed 32-bit number, like the bitwise operators. */

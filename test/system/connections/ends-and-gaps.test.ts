@@ -44,6 +44,13 @@ describe("connection events", { timeout: 180_000 }, () => {
     }
   });
 
+  it("tell apart connections that share an entry after the server's reset (T1)", async () => {
+    for (let round = 0; round < 20; round++)
+      await expect(site.client.call("open", site.lab.address, echoPort + 2, [20_012])).rejects.toThrow(/ECONNRESET/);
+    await site.expectHistories([20_012], { "opened reset": 20 });
+    for (const { bytesIn = 0 } of await site.closed(20_012)) expect(bytesIn).toBeLessThan(2_000);
+  });
+
   it("end a silent UDP flow as timed out, but not a TCP connection whose entry expires", async () => {
     for (const timeout of ["udp_timeout=1", "tcp_timeout_established=1"]) await set(timeout);
     await site.open([20_020]);

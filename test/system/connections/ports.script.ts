@@ -7,11 +7,13 @@ import { serveCalls } from "../kernel/actor.ts";
 const sockets = new Map<number, Socket>();
 
 const calls = {
-  /** Echoes TCP and UDP. */
+  /** Echoes TCP and UDP. Two ports higher, it answers with a reset. */
   async serve(port: number, address: string): Promise<void> {
     const datagrams = createSocket("udp4", (data, from) => datagrams.send(data, from.port, from.address));
     await once(datagrams.bind(port, address), "listening");
     await once(createServer((socket) => socket.on("error", () => undefined).pipe(socket)).listen(port), "listening");
+    const resetting = createServer((socket) => socket.on("data", () => socket.resetAndDestroy()));
+    await once(resetting.listen(port + 2), "listening");
   },
   /** One after the other, each with an exchange of 1,000 bytes. */
   async open(host: string, port: number, localPorts: readonly number[], end?: "close" | "reset"): Promise<void> {

@@ -50,12 +50,13 @@ export class AddressIndex {
 }
 
 /**
- * The base is the opening time of the youngest row. Rows that are more than 2³² ms (49 days) older are sent with that
- * age.
+ * The base is the opening time of the youngest row. Rows that are more than 2³² ms (49 days) older need a further
+ * column, because the id of a connection contains its exact time.
  */
 export function columnsFromRows(rows: readonly FlowRow[], index: AddressIndex): { flows: Columns; baseMs: number } {
   const n = rows.length;
   const baseMs = rows.reduce((latest, { openedAtMs }) => Math.max(latest, openedAtMs), 0);
+  const restMs = ({ openedAtMs }: FlowRow): number => Math.max(0, baseMs - openedAtMs - uint32Max);
   const flows: Columns = {
     addressIndex: new Array<number>(n),
     protocol: Buffer.allocUnsafe(n),
@@ -64,6 +65,7 @@ export function columnsFromRows(rows: readonly FlowRow[], index: AddressIndex): 
     state: Buffer.allocUnsafe(n),
     openedBeforeMs: new Array<number>(n),
     generation: new Array<number>(n),
+    openedEarlierMs: rows.some((row) => restMs(row) > 0) ? rows.map((row) => BigInt(restMs(row))) : [],
   };
   const peerWords = new Uint32Array(wordsPerAddress);
   rows.forEach(({ key, state, openedAtMs, generation }, row) => {
@@ -105,7 +107,8 @@ export function rowsFromColumns(
     for (let word = 0; word < wordsPerAddress; word++) words[at + word] = peers.getUint32(mappedBytes * row + 4 * word);
     words[at + portsAt] = ports.getUint32(portsBytes * row);
     words[at + kindAt] = kindOf(protocol, state);
-    writeTime(words, at + openedAtAt, Math.max(0, baseMs - (columns.openedBeforeMs[row] ?? 0)));
+    const ageMs = (columns.openedBeforeMs[row] ?? 0) + Number(columns.openedEarlierMs[row] ?? 0);
+    writeTime(words, at + openedAtAt, Math.max(0, baseMs - ageMs));
     words[at + generationAt + 1] = columns.generation[row] ?? 0;
   }
   return new PackedRows(addresses, columns.addressIndex, words);
@@ -125,6 +128,7 @@ function checkedLength(field: string, columns: Columns): number {
     ["ports", columns.ports.length, portsBytes],
     ["state", columns.state.length, 1],
     ["opened_before_ms", columns.openedBeforeMs.length, 1],
+    ["opened_earlier_ms", columns.openedEarlierMs.length || n, 1],
     ["generation", columns.generation.length, 1],
   ]);
   return n;

@@ -28,6 +28,16 @@ describe("PrefixSet", () => {
     );
   });
 
+  it("ends an IPv6 prefix at exactly its length", () => {
+    const bytes = new Uint8Array(16).fill(0xa5);
+    for (let bit = 0; bit < 128; bit++) {
+      const other = ipAddressFromBytes(bytes.with(bit >> 3, 0xa5 ^ (0x80 >> (bit & 7))));
+      const setOf = (length: number) =>
+        new PrefixSet([parsePrefix(`${ipAddressFromBytes(bytes)}/${length}`) as Prefix]);
+      expect([setOf(bit).contains(other), setOf(bit + 1).contains(other)]).toEqual([true, false]);
+    }
+  });
+
   it("contains the first and the last address of a prefix of any length", () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 4, maxLength: 4 }), fc.nat(32), (bytes, length) => {

@@ -145,6 +145,8 @@ export interface FlowColumns {
   openedBeforeMs: number[];
   /** n generations of the public address, modulo 2³². */
   generation: number[];
+  /** What opened_before_ms lacks of each age, in milliseconds. Empty unless a flow is more than 49 days older than base_ms. */
+  openedEarlierMs: bigint[];
 }
 
 /**
@@ -897,6 +899,7 @@ function createBaseFlowColumns(): FlowColumns {
     state: Buffer.alloc(0),
     openedBeforeMs: [],
     generation: [],
+    openedEarlierMs: [],
   };
 }
 
@@ -932,6 +935,16 @@ export const FlowColumns: MessageFns<FlowColumns> = {
       writer.uint32(58).fork();
       for (const v of message.generation) {
         writer.fixed32(v);
+      }
+      writer.join();
+    }
+    if (message.openedEarlierMs.length !== 0) {
+      writer.uint32(66).fork();
+      for (const v of message.openedEarlierMs) {
+        if (BigInt.asUintN(64, v) !== v) {
+          throw new globalThis.Error("a value provided in array field openedEarlierMs of type uint64 is too large");
+        }
+        writer.uint64(v);
       }
       writer.join();
     }
@@ -1037,6 +1050,24 @@ export const FlowColumns: MessageFns<FlowColumns> = {
 
             break;
           }
+          case 8: {
+            if (tag === 64) {
+              message.openedEarlierMs.push(reader.uint64() as bigint);
+
+              continue;
+            }
+
+            if (tag === 66) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.openedEarlierMs.push(reader.uint64() as bigint);
+              }
+
+              continue;
+            }
+
+            break;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1061,6 +1092,7 @@ export const FlowColumns: MessageFns<FlowColumns> = {
     message.state = object.state ?? Buffer.alloc(0);
     message.openedBeforeMs = object.openedBeforeMs?.map((e) => e) || [];
     message.generation = object.generation?.map((e) => e) || [];
+    message.openedEarlierMs = object.openedEarlierMs?.map((e) => BigInt(e)) || [];
     return message;
   },
 };
