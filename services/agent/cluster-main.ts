@@ -126,6 +126,7 @@ function openKernel(config: AgentConfig, controlPeers: ControlPeers, log: Logger
     sysctlFile: sysctlFile(config),
     wireguardKeys: loadWireguardKeys(wireguardFile(config)),
     onSysctlsLost: (message) => log.error(message),
+    onLimited: (message) => log.warn(message),
     onUnguarded: (message) =>
       log.warn(
         { message },

@@ -114,7 +114,7 @@ const arrivalsTable = `table inet arrivals {
     update @ipv6 { ip6 saddr . meta l4proto }
   }
   chain input {
-    type filter hook input priority 100
+    type filter hook input priority 2147483646
     icmp type echo-request jump note
     icmpv6 type echo-request jump note
     meta l4proto { 47, 50 } jump note

@@ -8,6 +8,7 @@ import { isFloatingDevice } from "../../floating/routing.ts";
 import { checksDevice, copiesDevice, proofDevice, routedDevice } from "../../host/dataplane/agent/on-host-routing.ts";
 import type { HostRule } from "../../host/dataplane/agent/routing.ts";
 import type { FilteringBridge } from "../../host/dataplane/agent/rule-scope.ts";
+import { isFloatingTable } from "../../host/dataplane/floating/layout.ts";
 import { isChannelDevice } from "../../host/dataplane/nft/names.ts";
 import { listDevices, type NetworkDevice } from "../../host/kernel/devices/device.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
@@ -24,6 +25,7 @@ export interface NetworkListing {
   /** As {@link readBridges} returns them. */
   readonly bridges: readonly FilteringBridge[];
   readonly rules: readonly HostRule[];
+  readonly routesByMark: boolean;
   /** Source address of the IPv4 default route. A change of that route alone causes no notification here. */
   readonly defaultSource: IpAddress | undefined;
 }
@@ -68,13 +70,17 @@ export class HostNetwork implements Disposable {
       ),
     );
     const bridges = readBridges(this.#routes, devices);
-    const rules = listAllRules(this.#routes)
+    const all = listAllRules(this.#routes);
+    const routesByMark = all.some(
+      (rule) => rule.family === 4 && rule.mark !== undefined && (!isOwn(rule) || isFloatingTable(rule.table)),
+    );
+    const rules = all
       .filter((rule) => !isOwn(rule))
       .map(({ preference, table, from, to, mark, incomingDevice, selective }): HostRule => {
         const bySource = [to, mark, incomingDevice, selective].every((selector) => selector === undefined);
         return { preference, table, ...(bySource && from !== undefined && { source: from }) };
       });
-    return { devices, deviceOf, bridges, rules, defaultSource: sourceTowards(this.#routes, outside) };
+    return { devices, deviceOf, bridges, rules, routesByMark, defaultSource: sourceTowards(this.#routes, outside) };
   }
 }
 

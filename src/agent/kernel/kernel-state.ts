@@ -14,6 +14,7 @@ import type { Fence } from "../../core/node/fence.ts";
 import { type AgentState, hostAddressOf, isAtRest, type Link, type LinkId, localEndOf } from "../../core/node/state.ts";
 import { removeLeftKeepAlives } from "../../host/connections/keep-alives.ts";
 import { renderAgentRuleset } from "../../host/dataplane/agent/agent-ruleset.ts";
+import { filteredTunnels } from "../../host/dataplane/agent/channel-filter.ts";
 import { fastTableName } from "../../host/dataplane/agent/fast-path.ts";
 import type { SetChange } from "../../host/dataplane/agent/flow-sets.ts";
 import type { Routing } from "../../host/dataplane/agent/routing.ts";
@@ -27,6 +28,7 @@ import { fastShareOf, isChannelDevice, setName, tableName } from "../../host/dat
 import { noObjects, removeTable, type TableObjects } from "../../host/dataplane/nft/table-update.ts";
 import { dumpConntrack, openConntrack, setConntrackMark } from "../../host/kernel/conntrack/conntrack.ts";
 import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
+import { keepTunnelFilter } from "../../host/kernel/devices/tunnel-filter.ts";
 import { Wireguard, type WireguardKeys } from "../../host/kernel/devices/wireguard.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { hasTable, isSavedCopy, readFence, standsUnder } from "../../host/kernel/nftables/fence-table.ts";
@@ -40,17 +42,20 @@ import { separateLocalTable } from "../../host/kernel/routing/rule.ts";
 import { SavedSysctls } from "../../host/kernel/sysctl.ts";
 import { filteringBridges } from "./bridges.ts";
 import { CheckRoutes } from "./check-routes.ts";
+import { CopyTables, copyTableNames } from "./copy-tables.ts";
 import { canForwardAtIngress, FastPathKernel } from "./fast-path-kernel.ts";
 import { HostNetwork, hasRecreatedDevice, type NetworkListing } from "./host-network.ts";
 import { HostTracking, type TrackingOptions } from "./host-tracking.ts";
-import { MasqueradedTables, masqueradedTableNames } from "./masqueraded-tables.ts";
 import { PassingFacts } from "./passing-facts.ts";
 import { PeerNeighbours } from "./peer-neighbours.ts";
+import { Reentries } from "./reentries.ts";
 import { supportedTunnels } from "./routing-kernel.ts";
 import { type CheckDepth, RoutingState } from "./routing-state.ts";
 
-const tableNames = [tableName, fastTableName, ...masqueradedTableNames];
+const tableNames = [tableName, fastTableName, ...copyTableNames];
 const removeTables = `${tableNames.map(removeTable).join("")}${removeFence}`;
+const withoutCopies =
+  "this host can't pass new or masqueraded connections to another instance: it needs the kernel modules nft_dup_ipv4 and nft_dup_ipv6";
 
 export interface KernelStateOptions extends TrackingOptions {
   readonly marks: MarkLayout;
@@ -64,6 +69,8 @@ export interface KernelStateOptions extends TrackingOptions {
   onSysctlsLost(message: string): void;
   /** Called if the kernel refuses the guard table. */
   onUnguarded(message: string): void;
+  /** Called if the kernel lacks another feature without which old connections still work. */
+  onLimited(message: string): void;
 }
 
 /** What other programs have removed from the kernel or changed there. */
@@ -91,7 +98,8 @@ export class KernelState implements Disposable {
   readonly #routing: RoutingState;
   readonly #passing: PassingFacts;
   readonly #fastPath: FastPathKernel;
-  readonly #masqueraded = new MasqueradedTables();
+  readonly #copies = new CopyTables();
+  readonly #reentries: Reentries;
   #objects: TableObjects;
   /** What the rules written last were rendered from. */
   #scope: RuleScope | undefined;
@@ -126,6 +134,7 @@ export class KernelState implements Disposable {
       ...this.checkRoutes.sysctls,
     ];
     const balances = (): boolean => this.#passing.translates;
+    this.#reentries = new Reentries(this.#routes, options.marks, options.onLimited);
     this.#neighbours = new PeerNeighbours(this.#routes);
     this.#routing = this.#resources.use(
       new RoutingState({ marks: options.marks, sockets, network: this.#network, sysctls, balances, tracking }),
@@ -134,7 +143,7 @@ export class KernelState implements Disposable {
     const canForward = options.fastPath && this.#tableWatch.during(() => canForwardAtIngress(this.#nftables));
     const fastPath = !options.fastPath ? "off" : canForward ? "on" : "unsupported";
     this.#fastPath = this.#resources.use(new FastPathKernel(fastPath, this.#routes, this.#listObjects(fastTableName)));
-    this.#masqueraded.reread((table) => this.#listObjects(table));
+    this.#copies.reread((table) => this.#listObjects(table));
     this.#isCopy = isSavedCopy(this.#netfilter);
     this.#inherited = new Set(this.#isCopy ? [] : this.#objects.sets);
     this.#gated = hasTable(this.#nftables, gateTableName);
@@ -195,9 +204,11 @@ export class KernelState implements Disposable {
 
   /** Adapts the rules if the host's devices, neighbours or routes have changed, and connection tracking if its firewall has. */
   followRoutes(depth: CheckDepth): void {
-    if ((this.#tableWatch.wasDisturbed || depth === "everything") && this.tracking.reread()) this.retrack();
+    const mayHaveChanged = this.#tableWatch.wasDisturbed || depth === "everything";
+    if (mayHaveChanged && this.tracking.reread()) this.retrack();
     if (depth === "everything" && this.#passing.refresh()) this.#routing.restore(this.#state);
     this.#followHost(depth);
+    if (this.#state !== undefined && mayHaveChanged) this.#filterTunnels(this.#state.links);
     if (
       this.#scope === undefined ||
       !this.#fastPath.isOutdated(this.#scope, depth === "everything" ? depth : "notified")
@@ -234,6 +245,7 @@ export class KernelState implements Disposable {
     const [state, before, network] = [this.#state, this.#followed, this.#network.current()];
     if (state === undefined || (depth === "notified" && network === before)) return;
     this.#neighbours.read(network);
+    this.#reentries.keep(state.links, network);
     const host = this.#host(state, this.#routing.written);
     const isRecreated = hasRecreatedDevice(before, network);
     // Hooks and `fwd` keep the index of a device, so they must be written again although their text is the same.
@@ -278,7 +290,7 @@ export class KernelState implements Disposable {
     this.#gated = hasTable(this.#nftables, gateTableName);
     this.#objects = this.#listObjects(tableName) ?? noObjects;
     this.#fastPath.reread(this.#listObjects(fastTableName));
-    this.#masqueraded.reread((table) => this.#listObjects(table));
+    this.#copies.reread((table) => this.#listObjects(table));
     this.#written = this.fence;
   }
 
@@ -339,6 +351,7 @@ export class KernelState implements Disposable {
   apply(state: AgentState, fence: Fence): void {
     if (this.#passing.watch(state)) this.#routing.restore(undefined);
     this.#neighbours.watch(state.links, this.#network.current());
+    this.#reentries.keep(state.links, this.#network.current());
     this.#routing.apply(state, (routing) => {
       const host = this.#host(state, routing);
       this.#write(state, host, `${renderFence(fence)}${this.#gated ? removeGate : ""}`);
@@ -346,6 +359,7 @@ export class KernelState implements Disposable {
       this.#written = fence;
       this.#state = state;
     });
+    this.#filterTunnels(state.links);
     this.#guardFollowed(state);
     this.#markOpening(state);
   }
@@ -381,6 +395,8 @@ export class KernelState implements Disposable {
     this.checkRoutes.retain([]);
     removeLeftKeepAlives();
     this.#routing.remove();
+    this.#filterTunnels([]);
+    this.#reentries.keep([], this.#network.current());
     this.#guard.set(undefined);
     this.#objects = noObjects;
     this.#state = undefined;
@@ -404,6 +420,10 @@ export class KernelState implements Disposable {
     return hasSets(tableName, this.#objects.sets) && hasSets(fastTableName, this.#fastPath.sets);
   }
 
+  #filterTunnels(links: readonly Link[]): void {
+    keepTunnelFilter({ routes: this.#routes, netfilter: this.#netfilter }, "channel", filteredTunnels(links));
+  }
+
   /** The guard only covers the time in which other programs have damaged the rules, so the state holds without it. */
   #guardFollowed(state: AgentState): void {
     const guard = agentGuard(state, this.#options.marks);
@@ -421,10 +441,10 @@ export class KernelState implements Disposable {
     const ruleset = renderAgentRuleset(state, host, this.#objects);
     const scope = new RuleScope(state, host);
     const fastPath = this.#fastPath.update(scope);
-    const masqueraded = this.#masqueraded.update(scope);
-    if (this.#tableWatch.run(start + ruleset.text + fastPath.text + masqueraded.text + ending).ok) {
+    const copies = this.#copies.update(scope);
+    if (this.#tableWatch.run(start + ruleset.text + fastPath.text + copies.text + ending).ok) {
       this.#fastPath.written(fastPath);
-      masqueraded.written();
+      copies.written();
     } else if (this.#objects.rules !== undefined) {
       // Another program may have just removed something that the changed chains need.
       this.#emptied ||= !this.#hasAllSets();
@@ -434,7 +454,9 @@ export class KernelState implements Disposable {
     } else {
       // A kernel without the modules for the other tables must not refuse the state.
       this.run(start + ruleset.text + ending);
-      this.#dropFastPath(scope);
+      if (!this.#writeFastPath(scope)) this.#dropFastPath(scope);
+      if (copies.text === "" || this.#tableWatch.run(copies.text).ok) copies.written();
+      else this.#options.onLimited(withoutCopies);
     }
     this.#isCopy = false;
     this.#scope = scope;
@@ -459,6 +481,8 @@ export class KernelState implements Disposable {
       filteringBridges: links.length === 0 ? [] : filteringBridges(bridges),
       guardedDevices: routing === undefined ? [] : this.#routing.guardedDevices(routing),
       guardedIpv6: routing?.guardedIpv6 ?? [],
+      loosenedDevices: routing?.loosened,
+      reentryDevices: this.#reentries.devices,
     };
   }
 

@@ -49,7 +49,7 @@ export function addRouting({ routes: socket, wireguard }: RoutingSockets, routin
     if (device.kind === "tun") {
       removeOtherTunnel(socket, device.name, tunType);
       ensureTun(socket, device);
-    } else setUpTunnel(socket, device);
+    } else setUpTunnel(socket, { ...device, isFiltered: true });
     if (device.kind === "wireguard") bindingUdpPort(device.port, () => wireguard.configure(peerOf(device)));
     ensureHostAddress(socket, device.name, device.address);
   }
@@ -60,7 +60,11 @@ export function addRouting({ routes: socket, wireguard }: RoutingSockets, routin
   const listed = listAllRules(socket);
   const present = listed.filter(isOwn);
   for (const rule of placeRules(listed, routing.rules))
-    if (!present.some((each) => (["family", "mark", "mask", "table"] as const).every((key) => each[key] === rule[key])))
+    if (
+      !present.some((each) =>
+        (["family", "mark", "mask", "incomingDevice", "table"] as const).every((key) => each[key] === rule[key]),
+      )
+    )
       addRule(socket, rule);
   addHosted(socket, routing.hosted);
 }
@@ -141,11 +145,13 @@ const modulesWithDevices: Readonly<Partial<Record<TunnelKind, string>>> = { ipip
 
 function canTunnel(socket: NetlinkSocket, kind: TunnelKind): boolean {
   const [local, remote] = trialEnds;
-  const trial = { kind, name: trialName, local, remote, vni: 0, key: 0, port: vxlanPort };
+  const trial = { kind, name: trialName, local, remote, vni: 0, key: 0, port: vxlanPort, isFiltered: true };
   try {
     ensureTunnel(socket, trial, tunnelTypeOf(trial));
   } catch (error) {
     if (error instanceof KernelError && error.errno === "EOPNOTSUPP") return false;
+    // The kernel lacks the modules of the tunnel's filter.
+    if (error instanceof KernelError && error.errno === "ENOENT") return false;
     // Another program has the port at the moment. Only a remap that uses the tunnel needs it.
     if (error instanceof KernelError && error.errno === "EADDRINUSE") return true;
     throw error;

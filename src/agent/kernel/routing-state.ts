@@ -68,9 +68,9 @@ export class RoutingState implements Disposable {
   }
 
   /**
-   * Adds the routing, calls `writeRules`, and then removes what only the old rules needed. Forwarding is enabled last,
-   * when the rules that restrict it are in place. If neither the state nor the host has changed the routing, as in a switch,
-   * only the rules are written.
+   * Adds the routing, calls `writeRules`, and then removes what only the old rules needed. Forwarding and loose reverse-path
+   * filters come last, when the rules that restrict them are in place. If neither the state nor the host has changed the routing,
+   * as in a switch, only the rules are written.
    * @throws KernelError
    */
   apply(state: AgentState, writeRules: (routing: Routing) => void): void {
@@ -82,7 +82,10 @@ export class RoutingState implements Disposable {
     }
     this.#completeIn = undefined;
     const routing = this.#add(state);
-    sysctls.add([...this.#standingSysctls(), ...routing.sysctls.filter(({ path }) => !path.endsWith("forwarding"))]);
+    sysctls.add([
+      ...this.#standingSysctls(),
+      ...routing.sysctls.filter(({ path }) => !/(forwarding|rp_filter)$/.test(path)),
+    ]);
     writeRules(routing);
     sysctls.apply([...this.#standingSysctls(), ...routing.sysctls]);
     removeRouting(sockets.routes, routing);
@@ -135,10 +138,9 @@ export class RoutingState implements Disposable {
 
   #render(state: AgentState): Routing {
     const { marks, network, sysctls } = this.#parts;
-    const { devices, deviceOf, rules } = network.current();
     const links = state.links.filter((link) => this.failureOf(link) === undefined);
     const originalSysctl = (path: string) => sysctls.originalValue(path);
-    const routing = renderRouting({ ...state, links }, { marks, devices, deviceOf, rules, originalSysctl });
+    const routing = renderRouting({ ...state, links }, { ...network.current(), marks, originalSysctl });
     const timeouts = this.#parts
       .tracking(state)
       .filter(({ path }) => !routing.sysctls.some((own) => own.path === path));

@@ -42,9 +42,9 @@ const ofHost = (fault: Fault): Incident => ({
   endsConnections: fault === "killed",
   begin: (pair, host) => pair.fail(host, fault).then(() => () => pair.mend(host, fault)),
 });
-/** The server accepts no new connection. */
+/** The server accepts no new connection. The rule is no firewall, so it follows those that pass connections on. */
 const hang =
-  "table inet sick { chain c { type filter hook input priority 0; tcp dport { 7000-7003, 8080 } tcp flags == syn drop; }; }";
+  "table inet sick { chain c { type filter hook input priority 2147483646; tcp dport { 7000-7003, 8080 } tcp flags == syn drop; }; }";
 
 const incidents: Record<string, Incident> = {
   reboot: ofHost("killed"),

@@ -61,6 +61,7 @@ const calls = {
       sysctlFile,
       wireguardKeys: createWireguardKeys(),
       onSysctlsLost: console.error,
+      onLimited: console.error,
       onUnguarded: console.error,
     });
     kernel.begin();

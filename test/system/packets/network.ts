@@ -99,7 +99,11 @@ export class PacketNetwork implements AsyncDisposable {
       await this.apply({ ...states[end], links }, end);
     }
     const { ip, client, holder } = this.plan;
-    for (const rule of [`iifname "eth0" ${ip} saddr ${client} drop`, `${ip} saddr ${holder} accept`])
+    // A copy that has entered again has the link-layer header of the loopback device.
+    for (const rule of [
+      `iifname "eth0" ether saddr != 00:00:00:00:00:00 ${ip} saddr ${client} drop`,
+      `${ip} saddr ${holder} accept`,
+    ])
       this.hosts.owner.exec("nft", `insert rule inet capture arrivals ${rule}`);
     const hasCarrier = (end: End) => /(baton|tun)\d+ .*LOWER_UP/.test(this.hosts[end].ip("-brief link"));
     await until("the tunnel", 20_000, () => hasCarrier("holder") && hasCarrier("owner"));
@@ -212,7 +216,7 @@ export class PacketNetwork implements AsyncDisposable {
         set seen { typeof tcp sport . ${ip} ${ttl}; flags dynamic; }
         set resets { type inet_service; flags dynamic; }
         chain arrivals {
-          type filter hook ${hook} priority 100
+          type filter hook ${hook} priority 2147483646
           meta l4proto != { tcp, udp } accept
           ${rules[place].join("\n")}
         }

@@ -116,6 +116,25 @@ describe("a remap with checks", { timeout: 180_000 }, () => {
 });
 
 describe("a remap with a share", { timeout: 180_000 }, () => {
+  it("leaves a connection at the target if the SYN proxy of its firewall has answered (D43)", async () => {
+    const [source, target] = [(await lab.holder()) as string, await other()];
+    const { id } = await lab.fixture.remap(target, "draining", "--share", "0%");
+    await lab.fixture.nft(
+      target,
+      `table inet proxy {
+        chain early { type filter hook prerouting priority raw; iifname "eth0" tcp flags syn notrack; }
+        chain input { type filter hook input priority 0; iifname "eth0" tcp dport 7000 ct state invalid,untracked synproxy mss 1440; }
+      }`,
+    );
+    const { group, servers } = await lab.open(client, 3);
+    await client.close(group);
+    await lab.fixture.nft(target, "delete table inet proxy");
+    await lab.baton("remaps", "share", id, "100%");
+    await ended(id);
+    await lab.fixture.remap(source, "completed");
+    expect(servers).toEqual({ [target]: 3 });
+  });
+
   it.each([
     ["through the gateways", []],
     ["at a relay", ["--steer", "source"]],

@@ -27,7 +27,9 @@ test("a gateway is not ready while its firewall drops all packets from clients",
     { translated_in: 10, forwarded_in: 6 },
   ]);
   expect(before).toEqual([]);
-  expect(during).toEqual([expect.stringContaining("iptables -I FORWARD -i eth0 -o eth1 -j ACCEPT")]);
+  expect(during).toEqual([
+    expect.stringContaining("iptables -A FORWARD -i eth0 -o eth1 -m conntrack --ctstate UNTRACKED -j ACCEPT"),
+  ]);
   expect(after).toEqual([]);
 });
 

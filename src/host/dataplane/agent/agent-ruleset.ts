@@ -44,8 +44,10 @@ import { stayingEgress } from "../nft/port-rules.ts";
 import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
 import { acceptBridged, bridgeChains } from "./bridge-rules.ts";
+import { dropStrayPackets } from "./channel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";
 import { awaitedFlip, edgeChains } from "./edge-rules.ts";
+import { hiddenMarkChains } from "./hidden-marks.ts";
 import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
 import { routeCopies } from "./masqueraded-rules.ts";
@@ -53,6 +55,7 @@ import { newFlowRules, offerChains } from "./new-flow-rules.ts";
 import { candidatesOf, isDrainingRelay, shareOf } from "./new-flows.ts";
 import { catchRefusals, offerSetName } from "./offer-rules.ts";
 import { onHostChains, stateOfForm, withoutHostRules } from "./on-host-rules.ts";
+import { markOpeningAgain, openingChain, routeOpeningCopies } from "./opening-rules.ts";
 import { decidesOthers, noteHolderProtocols, otherProtocolChains, toOtherProtocols } from "./other-protocols.ts";
 import { learnTranslated, resendChains, tagOpened, translateKnown } from "./own-opens.ts";
 import { catchProofs, countSuperseded, egress, neverOpen } from "./owner-rules.ts";
@@ -68,7 +71,9 @@ import {
   trackRefusals,
 } from "./port-clashes.ts";
 import { catchAnswers, forwardAnswers } from "./proof-rules.ts";
+import { takeReentered } from "./reentry-rules.ts";
 import { relayOthers } from "./relay-rules.ts";
+import { strictFilterChains } from "./reverse-paths.ts";
 import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
 import { answerCounters, countAnswers } from "./share-rules.ts";
 import { noteAnswer, onlyDrainsSockets, returnReply, takeFollowed } from "./shortcuts.ts";
@@ -111,7 +116,13 @@ export function renderAgentRuleset(state: AgentState, host: AgentHost, present: 
   const sets = new Map([...translated, ...hosted].flatMap((scope) => [...setsOf(scope)]));
   const ofLinks = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
   const counters = [...ofLinks, ...answerCounters(state)];
-  const ofHost = [...guardSshServers(state.links), trackingChain(new RuleScope(state, host))];
+  const whole = new RuleScope(state, host);
+  const ofHost = [
+    ...guardSshServers(state.links),
+    ...hiddenMarkChains(whole),
+    ...strictFilterChains(whole),
+    trackingChain(whole),
+  ];
   const content = { chains: [...chains, ...ofHost], sets, counters };
   return { text: renderUpdate(tableName, content, present), objects: objectsOf(content) };
 }
@@ -281,6 +292,8 @@ function prerouting(scope: RuleScope): string[] {
         `${saddr} ${servedAtPeer(link)} ${daddr} != ${scope.fabric} ${scope.fromPeer(link)} goto ${chainFor.returned(link.id)}`,
         `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
       ]),
+    ...dropStrayPackets(scope),
+    ...takeReentered(scope),
     ...state.addresses.flatMap((address) => trackRefusals(scope, address)),
     ...deciding.flatMap((address) => newFlowRules(scope, address, "first")),
     ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`),
@@ -327,7 +340,9 @@ function linkChains(scope: RuleScope, link: Link): Chain[] {
   }
   return [
     { name: chainFor.follow(link.id), rules: toOwner(scope, link) },
-    ...(scope.follows(link) ? [{ name: chainFor.handOver(link.id), rules: handOver(scope, link) }] : []),
+    ...(scope.follows(link)
+      ? [{ name: chainFor.handOver(link.id), rules: handOver(scope, link) }, openingChain(scope, link)]
+      : []),
     { name: chainFor.returned(link.id), rules: fromOwner(scope, link) },
     errorToSender(scope, link.id),
   ];
@@ -393,6 +408,7 @@ function tracked(scope: RuleScope): string[] {
   const noOpen = owners.map((link) => link.localPrivate).filter((address, i, all) => all.indexOf(address) === i);
   const arrived = scope.hasMark(arrivedMark(scope.host.marks));
   return [
+    ...markOpeningAgain(scope),
     ...catchCut(scope),
     // Nearly all packets from a channel. None of the other rules concerns them.
     ...(owners.length === 0
@@ -423,6 +439,7 @@ function outputRoute(scope: RuleScope): string[] {
     ...catchCut(scope),
     ...routeSegments(scope),
     ...routeCopies(scope),
+    ...routeOpeningCopies(scope),
     ...state.addresses.flatMap((address) => returnReply(scope, address)),
     // Nearly all other packets of old connections. None of the next rules concerns them.
     ...state.addresses

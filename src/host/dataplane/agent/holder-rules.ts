@@ -8,6 +8,7 @@
 import type { AgentAddress, Link, LinkId } from "../../../core/node/state.ts";
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
+import { classOf } from "./hidden-marks.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { holderBehind, isDrainingRelay } from "./new-flows.ts";
 import { asPeer } from "./on-host-rules.ts";
@@ -24,17 +25,19 @@ const lookupLimit = "limit rate 2000/second burst 2000 packets";
 
 const revived = ({ id }: Link): string => `@${setName.ofLink("revived", id)}`;
 
+export function keepForDeadOwner({ words, state, keep }: RuleScope, link: Link): string[] {
+  return link.ownerDead ? [`${words.saddr} != ${state.probeSource} meta nfproto != ${revived(link)} ${keep}`] : [];
+}
+
 /**
  * Sends a packet into the channel, translated statelessly and without connection tracking. The rules that lead here
  * count the packet if it has to be counted. A packet that is tracked already only gets its mark here: translated-rules.ts
  * sends it after the host's NAT.
  */
 export function toOwner(scope: RuleScope, link: Link): string[] {
-  const { saddr, daddr } = scope.words;
+  const { daddr } = scope.words;
   return [
-    ...(link.ownerDead
-      ? [`${saddr} != ${scope.state.probeSource} meta nfproto != ${revived(link)} ${scope.keep}`]
-      : []),
+    ...keepForDeadOwner(scope, link),
     "notrack",
     scope.setMark(packetMark(scope.host.marks, "followed", link.id)),
     `${isTracked} accept`,
@@ -126,14 +129,14 @@ function decide(scope: RuleScope, address: AgentAddress): string[] {
 function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): string[] {
   const { inbound } = scope.words;
   const set = (kind: FollowSet, link: LinkId) => `@${setName.ofLink(kind, link)}`;
-  const toOwnerOf = (link: LinkId) => `${mayReopen(scope, address, link)}goto ${chainFor.follow(link)}`;
+  const toOwnerOf = (link: LinkId) => `${mayReopen(scope, address, link)}goto ${chainFor.opening(link)}`;
   return [
     ...taken(scope, address),
     ...address.follows.flatMap(({ link }) => [
       `${inbound} ${set("half", link)} counter name ${counterName("followed", link)} ${toOwnerOf(link)}`,
       `${inbound} ${set("follow", link)} ${toOwnerOf(link)}`,
       `${inbound} ${set("learnt", link)} ${toOwnerOf(link)}`,
-      `${inbound} ${set("opened", link)} goto ${chainFor.follow(link)}`,
+      `${inbound} ${set("opened", link)} goto ${chainFor.opening(link)}`,
     ]),
     ...address.follows.map(
       ({ link }) => `${inbound} ${set("closing", link)} delete ${set("closing", link)} { ${inbound} }`,
@@ -200,9 +203,12 @@ export function returnSources(scope: RuleScope): string[] {
     .flatMap((link) => {
       const returned = scope.hasMark(packetMark(scope.host.marks, "returned", link.id));
       const followed = scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
+      const left = `counter name ${counterName("left", link.id)}`;
+      const isRelayed = scope.state.addresses.some((address) => holderBehind(address)?.link === link.id);
       return [
         `${returned} ${saddr} ${link.peerPrivate} ${saddr} set ${link.localPrivate}`,
-        `${followed} counter name ${counterName("left", link.id)}`,
+        `${followed} meta priority != ${classOf(scope, packetMark(scope.host.marks, "opening", link.id))} ${left}`,
+        ...(isRelayed ? [`${returned} ${synAck} ${left}`] : []),
       ];
     });
 }

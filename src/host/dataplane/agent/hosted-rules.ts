@@ -3,8 +3,8 @@
  * the server of an ssh channel. Without these rules the ports would be public, because gateways translate a public address
  * to the same private address, and the host may have an uplink of its own.
  *
- * The rules are at the hook where packets are delivered locally. Followed packets to the same port of their owner don't
- * pass this hook, and neither do packets that the host's own NAT sends elsewhere.
+ * The rules are at the hook where packets are delivered locally. Packets of old connections to the same port of their owner
+ * don't pass this hook, and neither do packets that the host's own NAT sends elsewhere.
  */
 import { familyOf } from "../../../core/flow/address.ts";
 import type { Link } from "../../../core/node/state.ts";

@@ -2,27 +2,20 @@
  * Sends the owner's masqueraded packets into a tunnel.
  *
  * Linux ends a masqueraded connection when one of its packets leaves through another device than the first. So these packets
- * keep their usual route until the host has translated them. Then an untracked copy takes the tunnel. The rules need a table
- * for each family, because a table of the family `inet` can't copy packets.
+ * keep their usual route until the host has translated them. Then an untracked copy takes the tunnel.
  */
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
 import type { AgentState, Link } from "../../../core/node/state.ts";
 import { packetMark } from "../nft/mark.ts";
-import { familyWords } from "../nft/rule-family.ts";
-import type { TableContent } from "../nft/table-update.ts";
-import type { RuleScope } from "./rule-scope.ts";
+import type { Chain, RuleScope } from "./rule-scope.ts";
 
-export function masqueradedTableName(family: AddressFamily): string {
-  return `${familyWords[family].ip} baton_masqueraded`;
-}
-
-/** Undefined if the host owns no connections behind a tunnel. */
-export function masqueradedTable(scope: RuleScope, family: AddressFamily): TableContent | undefined {
+/** Empty if the host owns no connections behind a tunnel. */
+export function masqueradedChains(scope: RuleScope, family: AddressFamily): Chain[] {
   const links = tunnelsToHolders(scope.state).filter(({ localPrivate }) => familyOf(localPrivate) === family);
-  if (links.length === 0) return undefined;
+  if (links.length === 0) return [];
   const masqueraded = "ct direction original ct status & (confirmed | snat) == confirmed | snat";
   const { marks } = scope.host;
-  const chains = [
+  return [
     {
       name: "prerouting",
       hook: "type filter hook prerouting priority -70",
@@ -39,7 +32,6 @@ export function masqueradedTable(scope: RuleScope, family: AddressFamily): Table
       ),
     },
   ];
-  return { chains, sets: new Map(), counters: [] };
 }
 
 /** For the output hook of the main table. The change of the mark makes the kernel route the copy again. */

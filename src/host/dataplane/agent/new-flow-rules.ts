@@ -9,8 +9,8 @@
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { type Protocol, protocols } from "../../../core/flow/flow.ts";
 import type { AgentAddress, Follow, LinkId } from "../../../core/node/state.ts";
-import { connectionMark, packetMark, relayedMark } from "../nft/mark.ts";
-import { chainFor, counterName, setName } from "../nft/names.ts";
+import { packetMark } from "../nft/mark.ts";
+import { chainFor, counterName, ownSynSeconds, setName } from "../nft/names.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { askedPort, followedPorts } from "./followed-ports.ts";
 import {
@@ -65,14 +65,14 @@ const renderers: Renderers = {
     ...offering((scope, address, { to }, protocol) => [
       `${clientsOf(scope, to)} jump ${offerChainName(address, to, protocol)}`,
     ]),
-    other: (scope, _address, { to }) => [`${clientsOf(scope, to)} goto ${chainFor.follow(to.link)}`],
+    other: (scope, _address, { to }) => [`${clientsOf(scope, to)} ${passOn(to.link)}`],
   },
   share: {
     ...offering((scope, address, entry, protocol) =>
       shareRules(scope, address, entry, protocol, `jump ${offerChainName(address, entry.to, protocol)}`),
     ),
     other: (scope, address, { to, ...entry }) =>
-      shareRules(scope, address, entry, "other", to === "relay" ? scope.keep : `goto ${chainFor.follow(to.link)}`),
+      shareRules(scope, address, entry, "other", to === "relay" ? scope.keep : passOn(to.link)),
   },
   "refused-ports": {
     ...offering((scope, address, { to }, protocol) =>
@@ -90,25 +90,24 @@ const renderers: Renderers = {
   "unserved-ports": {
     udpAfterNat: (scope, address, { to: { link } }) => {
       const unknown = `meta l4proto udp ${external(scope, address)} ${scope.hasMark(0)}`;
+      const mark = scope.setMark(packetMark(scope.host.marks, "opening", link));
       return [
         `${unknown} ct status seen-reply,dnat accept`,
         ...listeners(scope, address.private, "udp").map((listens) => `${unknown} ${listens} accept`),
-        `${unknown} ${unheardLimit} counter name ${counterName("unknown", link)} goto ${chainFor.handOver(link)}`,
+        `${unknown} ${unheardLimit} counter name ${counterName("unknown", link)} ${mark} accept`,
       ];
     },
-    translated: (scope, address, { to: { link, ownerPrivate } }) => {
-      const { daddr, ttl, inbound } = scope.words;
+    translated: (scope, address, { to: { link } }) => {
+      const { ttl, inbound } = scope.words;
       const { marks } = scope.host;
       const opening = `${external(scope, address)} ${pureSyn}`;
       const forget = `delete @${setName.ofLink("own_syn", link)} { ${inbound} }`;
-      // Connection tracking has an entry for the SYN and sees no other packet. The mark keeps it out of the address's flows.
-      const elsewhere = scope.setConnectionMark(connectionMark(marks, "new", address.generation));
-      const mark = scope.setMark(packetMark(marks, "followed", link));
+      const mark = scope.setMark(packetMark(marks, "opening", link));
       return [
         ...listeners(scope, address.private, "tcp").map((listens) => `${opening} ${listens} accept`),
+        `${scope.hasMark(packetMark(marks, "opening", link))} accept`,
         `${opening} ${unservedLimit} accept`,
-        // If `meta` follows `ct mark set`, nft 1.0 takes names such as "status" for keywords in the rest of a saved firewall.
-        `${opening} ${forget} ${mark} ${ttl} set ${openingTtl} ${daddr} set ${ownerPrivate} ${elsewhere} accept`,
+        `${opening} ${forget} ${mark} ${ttl} set ${openingTtl} accept`,
       ];
     },
   },
@@ -159,7 +158,7 @@ function listeners(scope: RuleScope, own: IpAddress, protocol: Protocol): string
 
 /** A relay takes back a packet that is on its way to the holder, if its own NAT has a backend and the holder refuses. */
 function offerTranslated(scope: RuleScope, { link }: Follow, protocol: Protocol, opening: string): string[] {
-  const passed = `${scope.hasMark(packetMark(scope.host.marks, "followed", link))} ${opening}ct status dnat`;
+  const passed = `${scope.hasMark(packetMark(scope.host.marks, "opening", link))} ${opening}ct status dnat`;
   return [`${passed} jump ${chainFor.translatedOffer(protocol, link)}`, `${passed} ${scope.keep}`];
 }
 
@@ -180,23 +179,20 @@ function offering<Entry extends NewFlowEntry>(
 function deliver(scope: RuleScope, address: AgentAddress, to: Candidate, protocol: Protocol): string[] {
   if (to === "relay") return [scope.keep];
   if (to === holderBehind(address)) return toHolder(scope, address, to, protocol);
-  return [
-    ...(protocol === "tcp" ? [`${scope.words.ttl} set ${openingTtl}`] : []),
-    ...(address.egress.kind === "relay" ? passOn(scope, to.link) : [`goto ${chainFor.follow(to.link)}`]),
-  ];
+  if (protocol === "udp") return [passOn(to.link)];
+  const { ttl, inbound } = scope.words;
+  // The handshake is this host's until the SYN has passed its firewall, because a SYN proxy there answers it.
+  const reserve = `update @${setName.ofLink("own_syn", to.link)} { ${inbound} timeout ${ownSynSeconds}s }`;
+  return [reserve, `${ttl} set ${openingTtl}`, passOn(to.link)];
 }
 
 function toHolder(scope: RuleScope, address: AgentAddress, { link, settled }: Follow, protocol: Protocol): string[] {
-  if (protocol === "udp") return passOn(scope, link);
+  if (protocol === "udp") return [passOn(link)];
   const { ttl, inbound } = scope.words;
   // A SYN that gets here reuses the ports of a connection that has ended.
   const reused = `${inbound} @${setName.ofLink("own", link)} update @${setName.ofLink("learnt", link)} { ${inbound} }`;
   // A holder that was draining until the flip accepts only a SYN with this time to live.
-  return [
-    ...(address.watchDrain ? [reused] : []),
-    ...(settled ? [] : [`${ttl} set ${openingTtl}`]),
-    ...passOn(scope, link),
-  ];
+  return [...(address.watchDrain ? [reused] : []), ...(settled ? [] : [`${ttl} set ${openingTtl}`]), passOn(link)];
 }
 
 /** The agent adds the relay's own address when the set is complete. Until then every client stays. */
@@ -209,9 +205,8 @@ function clientsOf({ words }: RuleScope, { link }: Follow): string {
   return `${words.saddr} @${setName.ofLink("clients", link)}`;
 }
 
-/** Connection tracking has an entry for the first packet. The mark keeps it out of the relay's flows. */
-export function passOn(scope: RuleScope, link: LinkId): string[] {
-  return [`ct state new ${scope.setConnectionMark(relayedMark(scope.host.marks))}`, `goto ${chainFor.follow(link)}`];
+function passOn(link: LinkId): string {
+  return `goto ${chainFor.opening(link)}`;
 }
 
 function external({ words: { saddr, daddr }, fabric }: RuleScope, address: AgentAddress): string {

@@ -36,7 +36,7 @@ export function translatedOfferChains(scope: RuleScope, address: AgentAddress, t
     rules: [
       // nft 1.0 omits `meta l4proto` from its listing, and then can't load that listing.
       ...noteOffer(scope, address, { to, protocol }, askedPort).map((rule) => `${protocol} sport != 0 ${rule}`),
-      `goto ${chainFor.handOver(to.link)}`,
+      "accept",
     ],
   }));
 }

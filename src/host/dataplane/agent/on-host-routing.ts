@@ -4,7 +4,7 @@
  */
 import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import { type AgentState, linkIdMax, localEndOf } from "../../../core/node/state.ts";
-import { arrivedMark, keptMark } from "../nft/mark.ts";
+import { arrivedMark, keptMark, packetMark } from "../nft/mark.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
 import { type AddressedDevice, segmentDevice } from "./client-devices.ts";
 import type { Route, Rule } from "./routes.ts";
@@ -49,11 +49,14 @@ export function onHostRouting(state: AgentState, host: Host, preference: number)
     return [{ address, ...(device !== undefined && { device }) }];
   });
   const local = hosted.map(({ address }): Route => ({ ...towards(address, localTable), kind: "local", device: "lo" }));
+  const opening = state.links
+    .filter(({ hostAddress, ownerEnd }) => hostAddress !== undefined && !ownerEnd)
+    .map(({ id }) => packetMark(host.marks, "opening", id));
   const marked = addressFamilies
     .filter((family) => local.some((route) => route.family === family))
     .flatMap((family) =>
-      [arrivedMark, keptMark].map(
-        (mark): Rule => ({ family, preference, mark: mark(host.marks), mask: host.marks.mask, table: localTable }),
+      [arrivedMark(host.marks), keptMark(host.marks), ...opening].map(
+        (mark): Rule => ({ family, preference, mark, mask: host.marks.mask, table: localTable }),
       ),
     );
   const lastResorts = addressFamilies.flatMap((family) => lastResort(state, host, family));

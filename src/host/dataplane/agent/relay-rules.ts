@@ -5,11 +5,11 @@
  * holders are followed as in holder-rules.ts, before these rules.
  */
 import { type AgentAddress, type Follow, hasSwitched } from "../../../core/node/state.ts";
-import { formatMark } from "../nft/mark.ts";
+import { formatMark, relayedMark } from "../nft/mark.ts";
 import { chainFor, counterName, setName } from "../nft/names.ts";
-import { newFlowRules, passOn } from "./new-flow-rules.ts";
+import { newFlowRules } from "./new-flow-rules.ts";
 import { isDrainingRelay } from "./new-flows.ts";
-import { pureSyn, type RuleScope } from "./rule-scope.ts";
+import { pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
 
 /** How long the relay remembers a connection of the holder that the trackers have not reported yet. */
 const unreportedSeconds = 3;
@@ -22,7 +22,9 @@ export function relaySegments(scope: RuleScope, address: AgentAddress, { link }:
     `tcp dport != @${setName.ofAddress("bound", address.private)} socket wildcard 0 ${scope.keep}`,
     `${pureSyn} goto ${chainFor.newConnection(address.private)}`,
     ...(address.watchDrain ? [`${scope.words.inbound} @${setName.ofLink("own", link)} ${scope.keep}`] : []),
-    ...passOn(scope, link),
+    // The mark keeps an entry that this packet has created out of the relay's flows.
+    `ct state new ${scope.setConnectionMark(relayedMark(scope.host.marks))}`,
+    `goto ${chainFor.follow(link)}`,
   ];
 }
 
@@ -45,8 +47,10 @@ export function relayOthers(scope: RuleScope, { private: own, egress, moving }: 
   if (egress.kind !== "relay" || moving?.kind === "only") return [];
   const undecided = `meta mark & ${formatMark(scope.host.marks.mask)} == 0`;
   const other = `${daddr} ${own} ${saddr} != ${scope.fabric} ${undecided}`;
-  const pass = `goto ${chainFor.follow(egress.link)}`;
-  return [`${other} ct state new ${pass}`, `${other} ct state invalid ${icmp} type echo-reply ${pass}`];
+  return [
+    `${other} ct state new goto ${chainFor.opening(egress.link)}`,
+    `${other} ct state invalid ${icmp} type echo-reply goto ${chainFor.follow(egress.link)}`,
+  ];
 }
 
 /**
@@ -60,6 +64,8 @@ export function fromHolder(scope: RuleScope, { link, settled }: Follow): string[
   return [
     ...(settled ? [] : [`tcp flags & (rst | ack) == rst counter name ${counterName("refused", link)} drop`]),
     "tcp flags & rst == rst accept",
+    // It is the first packet of a new connection that meets the relay's forward filter.
+    `${synAck} counter name ${counterName("entered", link)}`,
     `update @${setName.ofLink("half", link)} { ${outbound} timeout ${unreportedSeconds}s }`,
   ];
 }

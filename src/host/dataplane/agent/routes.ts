@@ -6,8 +6,8 @@ export interface Route {
   readonly table: number;
   /** Prefix text, or "default". */
   readonly destination: string;
-  readonly kind: "unicast" | "local";
-  readonly device: string;
+  readonly kind: "unicast" | "local" | "blackhole";
+  readonly device?: string;
   readonly via?: IpAddress;
   readonly mtu?: number;
 }
@@ -17,5 +17,6 @@ export interface Rule {
   readonly preference: number;
   readonly mark?: number;
   readonly mask?: number;
+  readonly incomingDevice?: string;
   readonly table: number;
 }

@@ -24,9 +24,11 @@ import { type MarkLayout, packetMark, type packetRoles } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import { vxlanPort, wireguardPort } from "./channel-ports.ts";
 import { type AddressedDevice, clientDevices } from "./client-devices.ts";
-import { checkTable, type HostedAddress, onHostRouting } from "./on-host-routing.ts";
-import { looseFilters } from "./reverse-paths.ts";
+import { blackholeTable, forwardingLimits } from "./forwarding-limits.ts";
+import { type HostedAddress, onHostRouting } from "./on-host-routing.ts";
+import { devicesToLoosen, looseFilter } from "./reverse-paths.ts";
 import type { Route, Rule } from "./routes.ts";
+import type { LoosenedDevice } from "./rule-scope.ts";
 
 const tableBase = 7_000;
 const mainTable = 254;
@@ -35,9 +37,9 @@ const vxlanDefaultMtu = 1_500;
 /** Preference of baton's rules: after the look-up of local addresses, before all other rules. */
 export const firstPreference = 1;
 
-/** Whether a routing table belongs to a link, or to the addresses on the host. */
+/** Whether a routing table belongs to a cluster's agent. */
 export function isAgentTable(table: number): boolean {
-  return table > tableBase && table <= checkTable;
+  return table > tableBase && table <= blackholeTable;
 }
 
 /** A tunnel to another instance. */
@@ -99,11 +101,14 @@ export interface Routing {
   /** Devices that need forwarding of IPv4. */
   readonly forwarding: readonly string[];
   readonly guardedIpv6: GuardedDevices;
+  readonly loosened?: readonly LoosenedDevice[];
 }
 
 export interface RoutingHost extends ForwardingHost {
   readonly marks: MarkLayout;
   readonly rules: readonly HostRule[];
+  /** Whether another program or a floating address has IPv4 routing rules for marks. */
+  readonly routesByMark?: boolean;
   /** Without those of baton. By default the host has only the devices of its private addresses. */
   readonly devices?: readonly AddressedDevice[];
 }
@@ -124,16 +129,19 @@ export function renderRouting(state: AgentState, host: RoutingHost): Routing {
   };
   const forwarding = forwardingOf(4);
   const ipv6 = ipv6Forwarding(forwardingOf(6), host);
+  const loosened = devicesToLoosen(state.links, host);
+  const limits = forwardingLimits(forwarding, ipv6.guarded, host);
   const onHost = onHostRouting(state, host, preferenceBefore(host.rules));
   return {
     devices: state.links.flatMap((link) => channelDevice(link) ?? []),
     hosted: onHost.hosted,
     neighbours,
-    routes: [...state.links.flatMap((link) => linkRoute(link, host) ?? []), ...onHost.routes],
-    rules: [...state.links.flatMap((link) => linkRules(link, host)), ...onHost.rules],
-    sysctls: [...sysctls(state, forwarding), ...looseFilters(state.links, host), ...ipv6.sysctls],
+    routes: [...state.links.flatMap((link) => linkRoute(link, host) ?? []), ...onHost.routes, ...limits.routes],
+    rules: [...state.links.flatMap((link) => linkRules(link, host)), ...onHost.rules, ...limits.rules],
+    sysctls: [...sysctls(state, forwarding), ...loosened.map(looseFilter), ...limits.sysctls, ...ipv6.sysctls],
     forwarding,
     guardedIpv6: ipv6.guarded,
+    ...(loosened.length > 0 && { loosened }),
   };
 }
 

@@ -53,6 +53,12 @@ export interface FilteringBridge {
   readonly families: readonly AddressFamily[];
 }
 
+export interface LoosenedDevice {
+  readonly name: string;
+  /** Whether the kernel's filter looks up routes with the packet's mark (`src_valid_mark`). */
+  readonly usesMarks: boolean;
+}
+
 /** Stands for the device of a private address that the host has lost. Its rules and sets stay until the address is back. */
 export const absentDevice = "baton/absent";
 
@@ -70,6 +76,10 @@ export interface AgentHost {
   readonly guardedDevices: readonly string[];
   /** The same for IPv6; none by default. */
   readonly guardedIpv6?: GuardedDevices;
+  /** Devices whose strict reverse-path filter baton has made loose. */
+  readonly loosenedDevices?: readonly LoosenedDevice[] | undefined;
+  /** Devices at which a tc filter lets copies arrive, in the order of their marks: see reentry-rules.ts. */
+  readonly reentryDevices?: readonly string[];
   /**
    * Track only connections with external peers; false if other rules of the host need all connections to be tracked.
    */
@@ -166,6 +176,10 @@ export class RuleScope {
 
   follows(link: Link): boolean {
     return this.#followed.has(link.id);
+  }
+
+  get followedLinks(): Link[] {
+    return this.state.links.filter((link) => this.follows(link));
   }
 
   linkOf(id: LinkId): Link | undefined {

@@ -15,8 +15,8 @@ import { noteAdoptedDatagrams, renewDirectDatagrams } from "./udp-rules.ts";
 
 /** Base chains that run after the host's NAT has changed the destination or the source. */
 export function afterTranslation(scope: RuleScope): Chain[] {
-  const { addresses, links } = scope.state;
-  const held = links.filter((link) => scope.follows(link));
+  const { addresses } = scope.state;
+  const held = scope.followedLinks;
   const followed = (link: Link): string => scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
   const prerouting = [
     ...addresses.flatMap((address) => noteAdoptedDatagrams(scope, address)),
@@ -57,7 +57,7 @@ export function handOver(scope: RuleScope, link: Link): string[] {
   ];
 }
 
-function restorePort(match: string, port: "sport" | "dport"): string[] {
+export function restorePort(match: string, port: "sport" | "dport"): string[] {
   const original = `ct original ${port === "sport" ? "proto-src" : "proto-dst"}`;
   return protocols.flatMap((protocol) => {
     const [packet, restore] = [`${match} meta l4proto ${protocol}`, `${protocol} ${port} set ${original}`];

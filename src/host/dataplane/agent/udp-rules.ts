@@ -80,7 +80,7 @@ function unknown(scope: RuleScope, address: AgentAddress): string[] {
   const previous = previousHolder(address);
   if (previous === undefined) return known;
   const { link, settled } = previous;
-  const forward = `counter name ${counterName("unknown", link)} goto ${chainFor.follow(link)}`;
+  const forward = `counter name ${counterName("unknown", link)} goto ${chainFor.opening(link)}`;
   const ports = followedPorts(scope, link);
   const settling = settled ? `meta l4proto @${setName.ofLink("udp_settling", link)} ` : "";
   return [

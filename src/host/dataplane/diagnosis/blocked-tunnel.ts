@@ -24,12 +24,15 @@ export function blockedTunnelText(link: Link): string | undefined {
   const iptables = isOverIpv6(link) ? "ip6tables" : "iptables";
   const [match, opening] =
     "udpPort" in outer
-      ? [`-p udp --dport ${outer.udpPort}`, `--add-port ${outer.udpPort}/udp`]
-      : [`-p ${outer.protocol}`, `--add-protocol ${outer.protocol}`];
+      ? [`-p udp --dport ${outer.udpPort}`, `port port=${outer.udpPort} protocol=udp`]
+      : [`-p ${outer.protocol}`, `protocol value=${outer.protocol}`];
+  const peer = link.peerEndpoint ?? link.peerPrivate;
+  const richRule = `rule family=ipv${familyOf(peer)} source address=${peer} ${opening} accept`;
   return (
     `nothing comes back through the ${link.kind} channel: ${link.peerPrivate} is down, or a firewall drops the channel's ` +
-    `packets; to accept them with firewalld, on both hosts run  firewall-cmd ${opening}  and with iptables or ufw run: ` +
-    `${iptables} -I INPUT ${match} -j ACCEPT`
+    `packets; each host must accept them from the other: at the target, with firewalld run  ` +
+    `firewall-cmd --add-rich-rule '${richRule}'  and with iptables or ufw run: ` +
+    `${iptables} -I INPUT -s ${peer} ${match} -j ACCEPT`
   );
 }
 

@@ -9,6 +9,8 @@ import { familyOf, formatPrefix, type Prefix } from "../../../core/flow/address.
 
 export const firewalldTable = "firewalld";
 const policy = "baton";
+export const firewalldWarning =
+  "; the policy for baton also accepts other packets that this host routes from or to the fabric";
 
 /** The devices of channels, as patterns of firewalld. */
 export const channelDevices = ["baton+", "tun7+"] as const;

@@ -4,10 +4,10 @@
  * The input is what `ip -json rule` and `nft -json list ruleset` print, parsed. Unknown parts are ignored, because other
  * versions of these programs print more.
  */
-import type { Prefix } from "../../../core/flow/address.ts";
+import { formatPrefix, type Prefix, prefixesOf } from "../../../core/flow/address.ts";
 import { formatMark, type MarkLayout } from "../nft/mark.ts";
 import { isOwnTable } from "../nft/names.ts";
-import { channelDevices, firewalldCommands, firewalldTable, isPolicyChain } from "./firewalld.ts";
+import { channelDevices, firewalldCommands, firewalldTable, firewalldWarning, isPolicyChain } from "./firewalld.ts";
 import { dockerChain, keptByDocker, keptByUfw } from "./lasting-rules.ts";
 
 export interface Conflict {
@@ -66,6 +66,7 @@ export type Forwarded = {
   readonly fabric: readonly Prefix[];
 } & (
   | { readonly kind: "marked"; readonly marks: MarkLayout; readonly devices: readonly string[] }
+  /** The public device comes first. */
   | { readonly kind: "between"; readonly devices: readonly [string, string] }
 );
 
@@ -79,6 +80,7 @@ export function droppingChains(ruleset: unknown, forwarded: Forwarded): readonly
   const rules = recordsAt(objects, "rule");
   return foreignChains(objects).flatMap((chain) => {
     const { family, table, name, policy } = chain;
+    if (family === "ip6" && leavesIpv6Alone(forwarded)) return [];
     const ofTable = rules.filter((rule) => rule["family"] === family && rule["table"] === table);
     const own = ofTable.filter((rule) => rule["chain"] === name);
     const ofUsers = ofTable.filter((rule) => userChains.includes(String(rule["chain"])));
@@ -87,7 +89,8 @@ export function droppingChains(ruleset: unknown, forwarded: Forwarded): readonly
     if ([...own, ...ofUsers].some((rule) => isException(rule, forwarded))) return [];
     if (table === firewalldTable && acceptsFabric(ofTable, forwarded.fabric)) return [];
     const place = placeOf(chain);
-    return [{ found: `chain ${place} drops forwarded packets`, ...exception(place, forwarded, objects) }];
+    const found = `chain ${place} drops forwarded packets${table === firewalldTable ? firewalldWarning : ""}`;
+    return [{ found, ...exception(place, forwarded, objects) }];
   });
 }
 
@@ -103,7 +106,8 @@ export function firewallText(what: string, chains: readonly Json[], forwarded: F
   if (suspects.length === 0)
     return `this host does not forward ${what}, and nftables has no firewall: check its routes`;
   const commands = [...new Set(suspects.map((place) => exception(place, forwarded, chains).remedy))].join(" && ");
-  return `this host's firewall drops ${what} (${suspects.join(", ")}); to accept them, run: ${commands}`;
+  const order = forwarded.kind === "between" && dropping.length === 0 ? "; rules that ban clients must stay first" : "";
+  return `this host's firewall drops ${what} (${suspects.join(", ")})${order}; to accept them, run: ${commands}`;
 }
 
 /** Chains of other programs at the hook `forward`. */
@@ -111,6 +115,25 @@ function foreignChains(objects: readonly Json[]): readonly Json[] {
   return recordsAt(objects, "chain").filter(
     (chain) => chain["hook"] === "forward" && !isOwnTable(String(chain["table"])),
   );
+}
+
+function leavesIpv6Alone({ kind, fabric }: Forwarded): boolean {
+  return kind === "between" && fabric.length > 0 && prefixesOf(6, fabric).length === 0;
+}
+
+/**
+ * Where a new rule goes, in the words of nft and iptables. A gateway's rule accepts new connections, so it must follow the
+ * rules that ban clients. An instance's rule accepts only packets of connections that exist.
+ */
+function positionIn(place: string, { kind }: Forwarded, objects: readonly Json[]): Match {
+  const first = { nft: `insert rule ${place}`, iptables: "-I FORWARD" };
+  if (kind === "marked") return first;
+  const rules = recordsAt(objects, "rule").filter((rule) => placeOf({ ...rule, name: rule["chain"] }) === place);
+  const last = rules.at(-1);
+  if (last !== undefined && isFinalDrop(last))
+    return { nft: `${first.nft} position ${last["handle"]}`, iptables: `${first.iptables} ${rules.length}` };
+  const drops = recordsAt(objects, "chain").some((chain) => placeOf(chain) === place && chain["policy"] === "drop");
+  return drops ? { nft: `add rule ${place}`, iptables: "-A FORWARD" } : first;
 }
 
 function placeOf({ family, table, name }: Json): string {
@@ -158,35 +181,49 @@ function exception(place: string, forwarded: Forwarded, objects: readonly Json[]
     return { remedy, ...(forwarded.fabric.length > 0 && { fix: remedy }) };
   }
   const matches = matchesOf(forwarded);
+  const position = positionIn(place, forwarded, objects);
   const all = (command: (match: Match) => string): string => matches.map(command).join(" && ");
   if ((family !== "ip" && family !== "ip6") || table !== "filter" || name !== "FORWARD")
-    return { remedy: all(({ nft }) => `nft insert rule ${place} ${nft} accept`) };
+    return { remedy: all(({ nft }) => `nft ${position.nft} ${nft} accept`) };
   const hasUfw = chains.some((chain) => chain["name"] === ufwChain);
   if (hasUfw && forwarded.kind === "between") {
-    const remedy = all(({ ufw }) => `ufw route allow ${ufw}`);
+    const remedy = ufwRoutes(forwarded.devices, forwarded.fabric);
     return { remedy, fix: remedy };
   }
-  const remedy = all(({ iptables }) => `${family}tables -I FORWARD ${iptables} -j ACCEPT`);
+  const remedy = all(({ iptables }) => `${family}tables ${position.iptables} ${iptables} -j ACCEPT`);
   const has = (wanted: string): boolean =>
     chains.some((chain) => chain["family"] === family && chain["name"] === wanted);
   const rules = matches.map(({ iptables }) => `${iptables} -j ACCEPT`);
   if (has(ufwChain) || has("ufw6-user-forward")) return { remedy, fix: keptByUfw(family, rules) };
-  return { remedy, ...(has(dockerChain) && { fix: keptByDocker(family, rules) }) };
+  return {
+    remedy,
+    ...(has(dockerChain) && { fix: keptByDocker(family, rules, forwarded.kind === "marked" ? "first" : "last") }),
+  };
 }
 
-/** Describes packets in the language of each firewall. */
+/** A part of a command, in the language of each firewall. */
 interface Match {
   readonly nft: string;
   readonly iptables: string;
-  readonly ufw?: string;
 }
 
+/** ufw appends the rules. It can't match untracked packets, so they name the fabric. */
+function ufwRoutes([outer, inner]: readonly [string, string], fabric: readonly Prefix[]): string {
+  return (fabric.length === 0 ? ["any"] : fabric.map(formatPrefix))
+    .flatMap((network) => [
+      `in on ${outer} out on ${inner} to ${network}`,
+      `in on ${inner} out on ${outer} from ${network}`,
+    ])
+    .map((route) => `ufw route allow ${route}`)
+    .join(" && ");
+}
+
+/** A gateway exempts only its own packets from connection tracking. Without its table, the matches accept nothing. */
 function matchesOf(forwarded: Forwarded): Match[] {
   if (forwarded.kind === "between")
     return [forwarded.devices, forwarded.devices.toReversed()].map(([from, to]) => ({
-      nft: `iifname ${from} oifname ${to}`,
-      iptables: `-i ${from} -o ${to}`,
-      ufw: `in on ${from} out on ${to}`,
+      nft: `iifname ${from} oifname ${to} ct state untracked`,
+      iptables: `-i ${from} -o ${to} -m conntrack --ctstate UNTRACKED`,
     }));
   const mask = formatMark(forwarded.marks.mask);
   return [{ nft: `meta mark and ${mask} != 0`, iptables: `-m mark ! --mark 0/${mask}` }];

@@ -16,9 +16,11 @@ export function keptByUfw(family: Family, rules: readonly string[]): string {
 }
 
 /** Docker saves no rules, so its unit adds them. A failure there does not stop Docker. */
-export function keptByDocker(family: Family, rules: readonly string[]): string {
+export function keptByDocker(family: Family, rules: readonly string[], position: "first" | "last"): string {
   const directory = "/etc/systemd/system/docker.service.d";
-  const insertions = rules.map((rule) => insertion(family, dockerChain, rule));
+  const insertions = rules.map((rule) =>
+    position === "first" ? insertion(family, dockerChain, rule) : insertion(family, "FORWARD", rule, "-A"),
+  );
   const lines = ["[Service]", ...insertions.map((command) => `ExecStartPost=-/bin/sh -c "${command}"`)];
   return [
     "systemctl cat docker.service >/dev/null",
@@ -29,6 +31,6 @@ export function keptByDocker(family: Family, rules: readonly string[]): string {
   ].join(" && ");
 }
 
-function insertion(family: Family, chain: string, rule: string): string {
-  return `${family}tables -C ${chain} ${rule} 2>/dev/null || ${family}tables -I ${chain} ${rule}`;
+function insertion(family: Family, chain: string, rule: string, verb = "-I"): string {
+  return `${family}tables -C ${chain} ${rule} 2>/dev/null || ${family}tables ${verb} ${chain} ${rule}`;
 }

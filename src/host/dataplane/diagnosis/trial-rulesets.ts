@@ -5,6 +5,8 @@
 import { addressFamilies, type IpAddress, parseIpAddress, parsePrefix } from "../../../core/flow/address.ts";
 import type { AgentAddress, AgentState, Egress, Follow, Link } from "../../../core/node/state.ts";
 import { renderAgentRuleset } from "../agent/agent-ruleset.ts";
+import { copyTable, copyTableName } from "../agent/copy-table.ts";
+import { RuleScope } from "../agent/rule-scope.ts";
 import { fastPathRules, fastTable } from "../floating/fast-path.ts";
 import { floatingGuard } from "../floating/guard.ts";
 import { type FloatingLayout, floatingTable } from "../floating/layout.ts";
@@ -39,6 +41,15 @@ export function trialRulesets(marks: MarkLayout): readonly TrialRuleset[] {
       neededBy: "agent",
       effect: "the agent of a cluster can't run",
       text: inTrialTable(renderAgentRuleset(agentState, host, noObjects).text),
+    },
+    {
+      effect: "shares, affinity and relays pass no new connections on",
+      text: addressFamilies
+        .flatMap((family) => {
+          const content = copyTable(new RuleScope(agentState, { ...host, reentryDevices: [device] }), family);
+          return content === undefined ? [] : renderUpdate(copyTableName(family), content, noObjects);
+        })
+        .join(""),
     },
     {
       neededBy: "gateway",

@@ -40,6 +40,8 @@ export const packetRoles = {
   masqueraded: 2,
   /** At the owner: a packet that enters the channel. */
   egress: 3,
+  /** At the holder, whose end has no `egress` packets: it could open a flow at the owner, and meets this host's firewall first. */
+  opening: 3,
   /** Echo request of the holder, which checks whether the owner's kernel answers through the channel. */
   probe: 0,
 } as const;
@@ -72,6 +74,13 @@ export const hairpinMark = compose(defaultMarks, packetRoles.followed, 0);
  */
 export function detourMark(layout: MarkLayout, peerIndex: number): number {
   return compose(layout, packetRoles.probe, peerIndex + 1);
+}
+
+export const reentryDevicesMax = 64;
+
+/** Mark of copies that a tc filter takes from the loopback device. A probe may have the same mark, but never goes there. */
+export function reentryMark(layout: MarkLayout, slot: number): number {
+  return compose(layout, packetRoles.probe, idMask - slot);
 }
 
 /** Mark of replies from a floating address that a host sends for its peer. */

@@ -250,6 +250,7 @@ export const setName = {
 
 export const chainFor = {
   follow: (link: LinkId): string => `follow_link_${link}`,
+  opening: (link: LinkId): string => `opening_link_${link}`,
   handOver: (link: LinkId): string => `hand_over_link_${link}`,
   returned: (link: LinkId): string => `return_link_${link}`,
   arrival: (link: LinkId): string => `arrival_link_${link}`,
@@ -283,7 +284,7 @@ export const chainFor = {
  * unknown flows, `refused` the owner's packets for handshakes that the holder has accepted, and `answered` probes that
  * the owner's kernel has answered.
  *
- * `entered` and `left` count the same packets towards the owner, before and after the hooks of the host's firewall.
+ * `entered` and `left` count the same forwarded packets, before and after the hooks of the host's firewall.
  *
  * `passed_on` and `passed_back` count at both ends what has passed the host, towards the server and towards the client.
  *

@@ -4,13 +4,11 @@ import { concatBytes, u32Attribute } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkSocket } from "../netlink/netlink.ts";
 import { jump, load, returns, type Step } from "../netlink/socket-filter.ts";
 import type { Device } from "./device.ts";
-import { aboutFilter, bpfField, bpfOptions, ensureQdisc, tcMessage } from "./traffic-control.ts";
+import { aboutFilter, bpfField, bpfOptions, ensureQdisc, metadata, tcMessage } from "./traffic-control.ts";
 
 /** TCA_BPF_FLAG_ACT_DIRECT: the program returns the verdict. */
 const directAction = 1;
 const handle = 0xba70;
-/** SKF_AD_PROTOCOL and SKF_AD_MARK */
-const metadata = { protocol: 0xffff_f000, mark: 0xffff_f014 } as const;
 /** TC_ACT_UNSPEC and TC_ACT_SHOT */
 const verdict = { pass: 0xffff_ffff, drop: 2 } as const;
 const etherType = { 4: 0x0800, 6: 0x86dd } as const;

@@ -79,7 +79,7 @@ export function removeFrameRedirect(socket: NetlinkSocket, { index, name }: Devi
   );
 }
 
-function arriveAt(targetIndex: number): Uint8Array {
+export function arriveAt(targetIndex: number): Uint8Array {
   return nestedAttribute(
     1,
     textAttribute(field.kind, "mirred"),

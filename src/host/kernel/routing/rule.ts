@@ -204,8 +204,9 @@ function decodeRule(payload: Uint8Array): ListedRule | undefined {
     return undefined;
   const to = prefixOf(attributes.bytes(field.to), payload[1]);
   const from = prefixOf(attributes.bytes(field.from), payload[2]);
-  const mark = attributes.u32(field.mark);
   const mask = attributes.u32(field.mask);
+  // The kernel omits the mark 0.
+  const mark = attributes.u32(field.mark) ?? (mask === undefined ? undefined : 0);
   const incomingDevice = attributes.text(field.incomingDevice);
   return {
     family,

@@ -189,8 +189,11 @@ describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
     const portOf = (row: Row) => 40_000 + 100 * stages.indexOf(stage) + stage.rows.indexOf(row);
     const keyOf = (row: Row) => `${network.plan.client} . ${portOf(row)} . ${row[2].port}`;
     const nft = (command: string) => network.hosts.holder.exec("nft", command);
-    const expected = ([, , , sets, way, after = sets]: Row) => ({
-      seen: ways[way].seen,
+    /** The owner has answered no datagram, so each enters its host a second time after a tunnel (D43). */
+    const entersAgain = (rule: string, way: Row[4]) =>
+      stage.tunnel !== undefined && rule.startsWith("UDP") && way === "goes to the owner";
+    const expected = ([rule, , , sets, way, after = sets]: Row) => ({
+      seen: { ...ways[way].seen, ...(entersAgain(rule, way) && { owner: 61 }) },
       sets: after,
       isReset: way === "is reset",
     });

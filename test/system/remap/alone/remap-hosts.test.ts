@@ -50,7 +50,9 @@ describe("a remap between hosts with firewalls and containers", () => {
     await fixture.nft("gw1", "table ip late { chain f { type filter hook forward priority 10; policy drop; }; }");
     await until("gw1 to name the firewall", 30_000, async () => {
       await fixture.exec("client1", process.execPath, "-e", sendScript);
-      return (await readiness("gw1")).includes("nft insert rule ip late f iifname eth0 oifname eth1 accept");
+      return (await readiness("gw1")).includes(
+        "nft add rule ip late f iifname eth0 oifname eth1 ct state untracked accept",
+      );
     });
     await fixture.nft("gw1", "delete table ip late");
     await until("gw1 to be ready", 30_000, async () => {

@@ -54,15 +54,17 @@ describe("chains that drop forwarded packets", () => {
       "nft insert rule inet fw fwd meta mark and 0x0fff0000 != 0 accept",
     ]);
     expect(droppingChains(ruleset, between).map(({ remedy }) => remedy)).toEqual([
-      "iptables -I FORWARD -i eth0 -o eth1 -j ACCEPT && iptables -I FORWARD -i eth1 -o eth0 -j ACCEPT",
-      "nft insert rule inet fw fwd iifname eth0 oifname eth1 accept && nft insert rule inet fw fwd iifname eth1 oifname eth0 accept",
+      "iptables -A FORWARD -i eth0 -o eth1 -m conntrack --ctstate UNTRACKED -j ACCEPT && iptables -A FORWARD -i eth1 -o eth0 -m conntrack --ctstate UNTRACKED -j ACCEPT",
+      "nft add rule inet fw fwd iifname eth0 oifname eth1 ct state untracked accept && nft add rule inet fw fwd iifname eth1 oifname eth0 ct state untracked accept",
     ]);
   });
 
   test("are mended with ufw on a gateway that has it", () => {
     const ufw = [forwardDrop, { chain: { family: "ip", table: "filter", name: "ufw-user-forward" } }];
-    expect(droppingChains({ nftables: ufw }, between).map(({ remedy }) => remedy)).toEqual([
-      "ufw route allow in on eth0 out on eth1 && ufw route allow in on eth1 out on eth0",
+    expect(
+      droppingChains({ nftables: ufw }, { ...between, fabric: fabric.slice(0, 1) }).map(({ remedy }) => remedy),
+    ).toEqual([
+      "ufw route allow in on eth0 out on eth1 to 10.77.0.0/24 && ufw route allow in on eth1 out on eth0 from 10.77.0.0/24",
     ]);
     const devices = between.devices.map((right) => ({ match: { right } }));
     const allowed = rule("ip", "filter", "ufw-user-forward", ...devices, { accept: null });
@@ -73,6 +75,16 @@ describe("chains that drop forwarded packets", () => {
     const reject = rule("inet", "firewalld", "filter_FORWARD", { counter: {} }, { reject: { type: "icmpx" } });
     const ruleset = { nftables: [chain("inet", "firewalld", "filter_FORWARD", "accept"), reject] };
     expect(droppingChains(ruleset, marked)).toHaveLength(1);
+  });
+
+  test("keep a gateway's bans before the advised rule, and its final rule behind it", () => {
+    const remedy = (...place: [string, string, string]) => {
+      const ban = rule(...place, { match: {} }, { drop: null });
+      const final = { rule: { ...rule(...place, { drop: null }).rule, handle: 7 } };
+      return droppingChains({ nftables: [chain(...place, "accept"), ban, final] }, between)[0]?.remedy;
+    };
+    expect(remedy("inet", "fw", "fwd")).toMatch(/^nft insert rule inet fw fwd position 7 iifname/);
+    expect(remedy("ip", "filter", "FORWARD")).toMatch(/^iptables -I FORWARD 2 -i/);
   });
 
   test("of firewalld are mended with a policy, which must have every prefix of the fabric", () => {

@@ -1,7 +1,7 @@
-/** Keeps the tables of src/host/dataplane/agent/masqueraded-rules.ts in the kernel. */
+/** Keeps the tables of src/host/dataplane/agent/copy-table.ts in the kernel. */
 
 import { addressFamilies } from "../../core/flow/address.ts";
-import { masqueradedTable, masqueradedTableName } from "../../host/dataplane/agent/masqueraded-rules.ts";
+import { copyTable, copyTableName } from "../../host/dataplane/agent/copy-table.ts";
 import type { RuleScope } from "../../host/dataplane/agent/rule-scope.ts";
 import {
   noObjects,
@@ -11,16 +11,16 @@ import {
   type TableObjects,
 } from "../../host/dataplane/nft/table-update.ts";
 
-export const masqueradedTableNames: readonly string[] = addressFamilies.map(masqueradedTableName);
+export const copyTableNames: readonly string[] = addressFamilies.map(copyTableName);
 
-export class MasqueradedTables {
+export class CopyTables {
   /** By the names of the tables that the kernel has. */
   #present = new Map<string, TableObjects>();
 
   /** @param list returns undefined if the kernel has no such table */
   reread(list: (table: string) => TableObjects | undefined): void {
     this.#present = new Map();
-    for (const table of masqueradedTableNames) {
+    for (const table of copyTableNames) {
       const objects = list(table);
       if (objects !== undefined) this.#present.set(table, objects);
     }
@@ -30,7 +30,7 @@ export class MasqueradedTables {
   update(scope: RuleScope): { readonly text: string; written(): void } {
     const wanted = new Map<string, TableObjects>();
     const commands = addressFamilies.map((family) => {
-      const [table, content] = [masqueradedTableName(family), masqueradedTable(scope, family)];
+      const [table, content] = [copyTableName(family), copyTable(scope, family)];
       if (content === undefined) return this.#present.has(table) ? removeTable(table) : "";
       wanted.set(table, objectsOf(content));
       return renderUpdate(table, content, this.#present.get(table) ?? noObjects);
