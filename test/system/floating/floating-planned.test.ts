@@ -36,10 +36,11 @@ describe.concurrent("a planned drain", { timeout: 240_000 }, () => {
       lan.move("lb1");
       await Promise.all(lan.hosts.map((host) => lan.serve(host, { bound: true })));
       const before = routingOf(lan, "lb1");
+      const ofTunnelFilter = channel === "vxlan" ? ["hook input", "hook forward", "hook prerouting"] : [];
       const untilResting = () =>
         vi.waitFor(async () => {
           for (const host of lan.hosts) {
-            expect(hooksOf(lan, host)).toEqual(["hook prerouting"]);
+            expect(hooksOf(lan, host)).toEqual(["hook prerouting", ...ofTunnelFilter]);
             expect(routingOf(lan, host)).toBe(before);
             expect(await needsGate(lan, host)).toBe(false);
           }
