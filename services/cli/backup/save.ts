@@ -5,6 +5,7 @@ import { dirname, join, resolve } from "node:path";
 import type { NatsConnection } from "nats";
 import { Identity } from "../../../src/cluster/authority/identity.ts";
 import { saveStream, streamNames } from "../../../src/cluster/bus/stream-snapshot.ts";
+import { connectionStreamName } from "../../../src/core/api/connection-events.ts";
 import { version } from "../../../src/runtime/version.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -12,7 +13,7 @@ import type { HostFiles } from "../setup/host-files.ts";
 import { isReplaceable, type Snapshot, writeArchive } from "./archive.ts";
 import { withNats } from "./connect.ts";
 import { flush } from "./disk.ts";
-import { coordinatorOf, readHost } from "./saved-host.ts";
+import { coordinatorOf, readHost, withConnectionEvents } from "./saved-host.ts";
 
 export interface SaveOptions {
   readonly files: HostFiles;
@@ -45,16 +46,18 @@ export async function saveBackup({ files, file: given, nowMs, signal }: SaveOpti
     );
   await using work = await workDirectory(dirname(file));
   const identity = config.identity === undefined ? undefined : Identity.read(config.identity);
-  const { snapshots, natsVersion } = await withNats(
+  const { snapshots, natsVersion, hasEvents } = await withNats(
     { servers: config.nats.servers, identity, next: "check that nats-server runs, and run the command again" },
     signal,
     async (connection) => ({
       snapshots: await saveStreams(connection, work.path, signal),
+      hasEvents: (await streamNames(connection, signal)).includes(connectionStreamName),
       natsVersion: connection.info?.version ?? "",
     }),
   );
   // Read again, so that the file of the access records is not older than their bucket.
-  const host = await readHost(files);
+  const found = await readHost(files);
+  const host = hasEvents && config.connectionEvents === undefined ? withConnectionEvents(found) : found;
   const fresh = join(work.path, "backup");
   await writeArchive(fresh, { version, natsVersion, createdAtMs: nowMs, host, snapshots }, signal);
   await rename(fresh, file);

@@ -54,6 +54,17 @@ export function coordinatorOf({ services, files }: Pick<SavedHost, "services" | 
   throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"));
 }
 
+/** Another coordinator may have turned the events on. After a restore, this one must create their stream. */
+export function withConnectionEvents(host: SavedHost): SavedHost {
+  const services = host.services.map((service) => {
+    if (service.role !== "coordinator") return service;
+    const document = parseDocument(service.configuration);
+    document.set("connectionEvents", true);
+    return { ...service, configuration: document.toString() };
+  });
+  return { ...host, services };
+}
+
 export function localAddresses(): IpAddress[] {
   return Object.values(networkInterfaces()).flatMap((infos = []) =>
     infos.flatMap(({ address }) => parseIpAddress(address) ?? []),

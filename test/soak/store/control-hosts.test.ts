@@ -13,6 +13,7 @@ import {
   expectHistory,
   remap,
   storedAt,
+  streamNames,
   streamsAt,
 } from "../../system/secure/grown-cluster.ts";
 import { TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
@@ -77,7 +78,8 @@ describe.skipIf(!newNatsServer)("control hosts", { timeout: 1_800_000 }, () => {
     await cluster.stop("c1", "nats");
     cluster.start("c1", { toStart: [`${newNatsServer} --config ${cluster.at("c1", "nats.conf")}`] });
     for (const host of ["c2", "c3"]) await cluster.add("c1", host, "control");
-    await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
+    const withoutEvents = streamNames.filter((name) => name !== "BATON_CONNECTIONS");
+    await expectCopies(cluster, "c3", ["c1", "c2", "c3"], withoutEvents);
 
     await cluster.destroy("c1");
     await expectHistory(cluster, "c2", before);

@@ -43,10 +43,15 @@ export async function storedAt(cluster: TypedCluster, host: string): Promise<Rec
 }
 
 /** Waits until every stream and bucket has a current copy at these servers. `[]`: one copy, at `host`. */
-export async function expectCopies(cluster: TypedCluster, host: string, holders: readonly string[]): Promise<void> {
+export async function expectCopies(
+  cluster: TypedCluster,
+  host: string,
+  holders: readonly string[],
+  names: readonly string[] = streamNames,
+): Promise<void> {
   const copies = async () =>
     Object.entries(await streamsAt(cluster, host)).map(([name, stream]) => [name, stream.replicas, stream.holders]);
-  const wanted = streamNames.map((name) => [name, Math.max(1, holders.length), holders]);
+  const wanted = names.map((name) => [name, Math.max(1, holders.length), holders]);
   await expect
     .poll(copies, { timeout: 2 * waitMs, interval: 2_000 })
     .toEqual(wanted)
