@@ -112,6 +112,10 @@ it("the .deb upgrades version 0.3.0 under live connections, and is removed", asy
   await execute("sh", [join(checkout.root, "packaging/deb/build"), join(share, "released")]);
   await perform([
     ...upgradeDuringDrain([run("dpkg --install released/*.deb")], run("dpkg --install *_amd64.deb")),
+    ...onBoth(
+      run("systemctl is-active baton-keep-rules"),
+      run("systemctl show --value -p DropInPaths nftables", empty),
+    ),
     ...on("vm-a", exits(1, run(packages.installTarball.command, /apt or rpm has installed baton/))),
     ...removal(run("dpkg --remove baton")),
   ]);
