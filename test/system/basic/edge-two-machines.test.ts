@@ -1,6 +1,7 @@
 /** Two machines on a LAN, with only the commands of docs/lan.md. */
 import { expect, it } from "vitest";
 import { runCommand } from "../../../services/lab/command.ts";
+import { writeSecretFile } from "../../../src/cluster/authority/identity.ts";
 import { expectHidden } from "../edges/hidden-address.ts";
 import { type Initialized, TypedCluster, waitMs } from "../secure/typed-cluster.ts";
 
@@ -39,6 +40,12 @@ it("two machines on a LAN go from nothing to a remap under live connections (X1,
   expect(await cluster.done("vm-a", ["remaps", "show", id.slice(0, 5)])).toMatchObject({ id, phase: "draining" });
 
   await cluster.client.close("old");
+  const follow = ["flows", address, "--follow", "--since", "1h", "--owner", "vm-b", "--limit", "1"];
+  const opened = { event: "opened", address, instance: "vm-b" };
+  expect(await cluster.done("vm-a", follow, asRootOf("vm-a"))).toMatchObject(opened);
+  const identity = cluster.at("vm-b", "alice.json");
+  writeSecretFile(identity, JSON.stringify(await cluster.done("vm-a", ["users", "add", "alice", "--role", "view"])));
+  expect(await cluster.eventually("vm-b", follow, { env: { BATON_IDENTITY: identity } })).toMatchObject(opened);
   await expect.poll(() => cluster.eventually("vm-a", ["remaps", "--open"]), { timeout: waitMs }).toEqual([]);
   await cluster.expectAlive("new", "vm-b");
   expect(await cluster.eventually("vm-a", ["status"])).toMatchObject({ health: "healthy" });
