@@ -58,6 +58,12 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton init --agent --agents vm-b", twoMachines, '"init", "--agent", "--agents", "vm-b"'],
   ["baton addresses add 10.0.1.100 --instance vm-a --edge lan", twoMachines, '"--instance", "vm-a", "--edge", "lan"'],
   ["baton remap 10.0.1.100 --to vm-b --wait completed", twoMachines, '"remap", address, "--to", "vm-b"'],
+  ["baton flows 10.0.1.100 --follow", twoMachines, '"flows", address, "--follow"'],
+  [
+    "baton init --hosting --agent --agents vm-b",
+    "test/system/hosting/hosting.test.ts",
+    '"init", "--hosting", "--agent", "--agents"',
+  ],
   ["baton init --fabric 10.0.0.0/16,10.1.0.0/16", "test/soak/networks/fabric.test.ts", '["init", "--fabric", '],
   ["baton edges test mycloud 203.0.113.10", "test/unit/cli/edges-command.test.ts", '"edges", "test", "mycloud"'],
   ["baton edges run <name> <verb>", "src/coordinator/edges/config.ts", '"edges", "run", name'],
