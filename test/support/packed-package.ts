@@ -3,7 +3,7 @@
  * because the project is below node_modules.
  */
 import { execFile } from "node:child_process";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { repositoryRoot } from "../check/files.ts";
@@ -48,6 +48,13 @@ export class PackedPackage implements Disposable {
   /** The command line of the package. */
   get baton(): string {
     return join(this.#project, "node_modules/baton/bin/baton");
+  }
+
+  /** Copies an example of the package into the project, and returns its path. */
+  copyExample(name: string): string {
+    const copy = join(this.#project, name);
+    copyFileSync(join(this.#project, "node_modules/baton/docs/examples", name), copy);
+    return copy;
   }
 
   /** Compiles a program of the documents as a project with strict types would. Returns its path as JavaScript. */

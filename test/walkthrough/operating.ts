@@ -83,6 +83,18 @@ await connection.close();'`,
 const pingVmB = "baton lab exec vm-a -- ping -c 1 -W 1 10.77.0.12";
 
 export const operating: Readonly<Record<string, readonly Step[]>> = {
+  "read connection events, and run the examples": [
+    ...up("--instances 2 --trackers 1"),
+    start("baton flows 203.0.113.10 --follow"),
+    start("node docs/examples/subscriber.mjs 203.0.113.10"),
+    ...listen("vm-a"),
+    ...connect,
+    retry("baton flows 203.0.113.10 --since 1h --peer 198.51.100.2", /opened +tcp +198\.51\.100\.2:/),
+    run("node docs/examples/remap-and-owner.mjs 203.0.113.10 vm-b", /is owned by vm-a/),
+    run("kill $(ip netns pids baton-client1)"),
+    retry("cat /run/output", /ended at vm-a/),
+    retry("cat /run/output", /closed +tcp .* kept by remap/),
+  ],
   "control the services and hosts of a lab": [
     ...up("--instances 2 --trackers 1"),
     run("npm run lab -- env", /export BATON_ENDPOINT=unix:/),

@@ -4,6 +4,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { Client, startServer } from "../../../services/lab/traffic/driver.ts";
+import { BatonClient } from "../../../src/sdk/client/client.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { launchBrowser } from "../../support/browser.ts";
 import { killed } from "../../support/killed.ts";
@@ -134,5 +136,42 @@ describe("the npm package", () => {
     await page.getByText("no NATS server is known").waitFor();
     await page.getByRole("link", { name: "Cluster" }).click();
     await page.getByText("The cluster has no certificates.").waitFor();
+  });
+
+  it("runs the examples and the README's program with the variables of baton lab env", async () => {
+    const readme = await installed.compile("move-and-follow.ts", "README.md");
+    const withEnv = ["-c", `${await lab("env")} exec "$@"`, "sh", systemNode];
+    await using resources = new AsyncDisposableStack();
+    const outputOf = (program: string, ...args: string[]): (() => string) => {
+      let output = "";
+      const child = spawn("sh", [...withEnv, program, ...args], { stdio: ["ignore", "pipe", "inherit"] });
+      resources.adopt(child, killed).stdout.on("data", (text) => {
+        output += text;
+      });
+      return () => output;
+    };
+    const patient = { timeout: 60_000, interval: 200 };
+    const inside = (host: string): string[] => ["ip", "netns", "exec", `${name}-${host}`];
+    resources.use(await startServer(inside("vm-b"), "vm-b"));
+    const client = resources.use(new Client(inside("client1")));
+
+    const typed = outputOf(readme);
+    const plain = outputOf(installed.copyExample("subscriber.mjs"), address);
+    using calls = new BatonClient(/BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] ?? "");
+    await expect.poll(() => calls.listRemaps({}), patient).toMatchObject(Array(3).fill({ phase: "completed" }));
+    await client.open({ group: "old", kind: "echo", to: address, count: 1 });
+    await expect
+      .poll(async () => (await Array.fromAsync(calls.listFlows({ address }))).flat(), patient)
+      .toHaveLength(1);
+
+    const mover = installed.copyExample("remap-and-owner.mjs");
+    expect(await installed.run("sh", [...withEnv, mover, address, "vm-a"])).toEqual({
+      code: 0,
+      stdout: expect.stringMatching(/^new connections go to vm-a\n198\.51\.100\.2 port \d+ is owned by vm-b\n$/),
+      stderr: "",
+    });
+    await client.close("old");
+    await expect.poll(plain, patient).toMatch(/port (\d+) opened at vm-b\n.* port \1 ended at vm-b: closed\n$/);
+    await expect.poll(typed, patient).toMatch(/'opened'.*'closed'/s);
   });
 });
