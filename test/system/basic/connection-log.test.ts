@@ -23,7 +23,7 @@ describe("connection events", () => {
   });
   afterAll(() => site?.[Symbol.asyncDispose]());
 
-  it("match a client's log one to one across a remap and back, also in baton flows --since", async () => {
+  it("match a client's log one to one across a remap and back, also in baton flows --since (T1)", async () => {
     const { events } = await withoutFaults(site, size);
     expect(await json("--since", "1h")).toEqual(events);
     const peer = addressesOf.ipv6.clientAddress;
@@ -51,7 +51,7 @@ describe("connection events", () => {
     await site.compare();
   });
 
-  it("differ only within a gap if an agent, a tracker, the leader, NATS and the subscriber are killed", async () => {
+  it("differ only within a gap if an agent, a tracker, the leader, NATS and the subscriber are killed (T2, T3, T6)", async () => {
     await withFaults(site, size);
     await expect(flows(publicAddress, "--since", "1h", "--port", "443")).rejects.toMatchObject({
       code: 1,

@@ -65,7 +65,7 @@ describe.each([
     expect(() => events.connections({ address: "*" })).toThrow('"*" is not an IP address');
   });
 
-  it("continues at the event that its loop had not finished, also within a batch", async () => {
+  it("continues at the event that its loop had not finished, also within a batch (T6)", async () => {
     await publish("abc");
     let after = -1;
     for await (const { message, sequence } of events.connections({ durable: "audit" })) {
@@ -99,7 +99,7 @@ describe.each([
     expect(await stored({ durable: "audit", from: "new" })).toBe("c");
   });
 
-  it("gets one gap for what has expired in its absence", async () => {
+  it("gets one gap for what has expired in its absence (T7)", async () => {
     await publish("a");
     await stored({ durable: "audit" });
     await keepOnly(1);
@@ -144,7 +144,7 @@ describe.each([
     await subscription.return();
   });
 
-  it("gets a gap and all new events if the stream is replaced", async () => {
+  it("gets a gap and all new events if the stream is replaced (T7)", async () => {
     await publish("a");
     const subscription = events.connections({ from: "all" });
     await next(subscription);
