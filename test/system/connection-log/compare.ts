@@ -64,6 +64,7 @@ function matches(logged: Logged, [opened, closed, ...more]: Reported, gaps: read
   };
   return (
     keyOf(closed) === keyOf(logged) &&
+    (opened.found !== true || isInGap(logged, "opening", gaps)) &&
     isOnTime(opened.at, "opening") &&
     isOnTime(closed.at, "closing") &&
     Math.abs(Date.parse(closed.at) - Date.parse(opened.at) - closed.durationMs) <= earlyMs &&

@@ -29,7 +29,7 @@ const lengthsMs = [0, 0, 0, 2, 0, 0, 20, 0, 0, 0, 300];
 const log: Logged[] = [];
 const failures: string[] = [];
 const held = new Map<string, () => Promise<unknown>>();
-let workers: readonly Promise<void>[] = [];
+const workers: Promise<void>[] = [];
 let isRunning = false;
 
 /** Returns the function that ends the connection. */
@@ -77,7 +77,8 @@ const calls = {
   /** Each worker makes one connection after the other, most from the same port. */
   start(addresses: readonly string[], count: number): void {
     isRunning = true;
-    workers = Array.from({ length: count }, (_, worker) => work(addresses[worker % addresses.length] ?? "", worker));
+    for (let left = count; left > 0; left--)
+      workers.push(work(addresses[left % addresses.length] ?? "", workers.length));
   },
   /** Opens connections with every ending, which last until `release`. */
   async hold(group: string, addresses: readonly string[]): Promise<void> {
@@ -89,7 +90,7 @@ const calls = {
   ended: (): number => log.length,
   async stop(): Promise<{ readonly log: readonly Logged[]; readonly failures: readonly string[] }> {
     isRunning = false;
-    await Promise.all(workers);
+    await Promise.all(workers.splice(0));
     return { log: log.splice(0), failures: failures.splice(0) };
   },
 };
