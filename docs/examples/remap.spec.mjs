@@ -1,5 +1,5 @@
 // A vitest suite with a whole cluster in containers.
-//   npx vitest run remap.test.mjs
+//   npx vitest run remap.spec.mjs
 // It needs the packages baton, vitest and testcontainers, and Docker with the image `baton`: see containers.md.
 import { BatonCluster } from "baton/testing";
 import { afterAll, beforeAll, expect, test } from "vitest";
