@@ -25,12 +25,23 @@ export function differences(log: readonly Logged[], events: readonly ConnectionE
   const reported = Map.groupBy(connections, ([first]) => keyOf(first));
   const logged = Map.groupBy(log, keyOf);
   return [...new Set([...logged.keys(), ...reported.keys()])].flatMap((key) => {
-    const difference = firstDifference(logged.get(key) ?? [], reported.get(key) ?? [], gaps);
+    const difference = firstDifference(logged.get(key) ?? [], inOrder(reported.get(key) ?? []), gaps);
     return difference === undefined ? [] : [`${key}: ${difference}`];
   });
 }
 
-export function isInGap(logged: Logged, moment: "opening" | "closing", gaps: readonly ConnectionGap[]): boolean {
+/** A restarted agent publishes late what its last run still owed. For the others, the stream's order is finer than the times. */
+function inOrder(reported: readonly Reported[]): readonly Reported[] {
+  let newestMs = 0;
+  const placed = reported.map((events) => {
+    const atMs = Date.parse(events[0]?.at ?? "");
+    newestMs = Math.max(newestMs, atMs);
+    return { events, placeMs: atMs < newestMs - earlyMs ? atMs : newestMs };
+  });
+  return placed.sort((one, other) => one.placeMs - other.placeMs).map(({ events }) => events);
+}
+
+function isInGap(logged: Logged, moment: "opening" | "closing", gaps: readonly ConnectionGap[]): boolean {
   const [fromMs, toMs] = logged[moment];
   return gaps
     .filter(({ instance, address }) => instance === logged.instance && address === logged.address)
