@@ -25,6 +25,11 @@ it("closes idle connections, spreads the cut, and reports what the clients saw",
   expect(atHolder).toMatchObject({ code: 1, stderr: expect.stringContaining("still holds") });
   const flow = expect.objectContaining({ protocol: "tcp", peer: lan.at(2, 2), state: "open" });
   expect(await json("lb1", "flows", lan.address)).toEqual(Array(28).fill(flow));
+  expect(await json("lb1", "flows")).toEqual(Array(28).fill(flow));
+  expect(await baton("lb1", "flows", "--follow")).toMatchObject({
+    code: 3,
+    stderr: expect.stringContaining("need a cluster"),
+  });
   expect(await json("lb1", "status")).toMatchObject({ health: "healthy", floating: [{ connectionsHere: 28 }] });
   await status("lb2").toMatchObject({ health: "healthy" });
   expect(await baton("lb2", "flows", lan.address)).toMatchObject({
