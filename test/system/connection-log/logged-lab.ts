@@ -1,10 +1,12 @@
 /** A secure lab of both families, with a client that logs its connections and a durable subscriber outside. */
 import { type ChildProcess, spawn } from "node:child_process";
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { expect } from "vitest";
 import { runCommand } from "../../../services/lab/command.ts";
 import { batonProgram } from "../../../services/lab/program-kind.ts";
+import { runFileIn } from "../../../src/agent/connections/run-file.ts";
 import type { ConnectionEvent, ConnectionGap } from "../../../src/core/api/connection-events.ts";
 import { killed } from "../../support/killed.ts";
 import { Actor } from "../kernel/actor.ts";
@@ -81,6 +83,14 @@ export class LoggedLab implements AsyncDisposable {
   async caughtUp(): Promise<void> {
     const now = new Date().toISOString();
     await until("a new event", withinMs, () => (this.#events.at(-1)?.at ?? "") >= now);
+  }
+
+  /** Waits until the agent has recorded that its events are complete up to this moment, which it returns. */
+  async checkpoint(instance: string): Promise<string> {
+    const now = new Date();
+    const file = runFileIn(this.lab.fixture.lab.directory.data(instance));
+    await until(`a checkpoint of ${instance}`, withinMs, () => statSync(file).mtime > now);
+    return now.toISOString();
   }
 
   /** Moves both addresses, and keeps some connections open during `drain`. Returns the ids of the remaps. */

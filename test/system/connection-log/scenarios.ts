@@ -56,9 +56,11 @@ export async function withFaults(site: LoggedLab, { connections, workers }: Size
   await crash("nats1");
   let agentCrash = { from: "", to: "" };
   await site.move("vm-b", async () => {
-    const from = new Date().toISOString();
     await crash("tracker1");
+    // A gap begins at the agent's last checkpoint. These waits keep the other faults outside it.
+    const from = await site.checkpoint("vm-b");
     await crash("vm-b");
+    await site.checkpoint("vm-b");
     agentCrash = { from, to: new Date().toISOString() };
   });
   await outage(
