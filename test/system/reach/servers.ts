@@ -9,6 +9,8 @@ import { Connection, type Target } from "../../comparison/sockets.ts";
 /** Long enough for TCP to repeat its SYN. */
 const patienceMs = 1_300;
 const repeatMs = 150;
+/** A port of the kernel's choice may be that of a flow which an earlier firewall has accepted. */
+let nextUdpPort = 10_000;
 
 /** Node.js opens a socket when the look-up ends. This look-up ends at once, while the thread is in the namespace. */
 export function bindUdp(namespace: string, family: number, address?: string, port = 0): UdpSocket {
@@ -46,7 +48,7 @@ export class Servers implements Disposable {
   /** Whether a new connection or flow reaches one of the servers. */
   async isReached(protocol: "tcp" | "udp", target: Target): Promise<boolean> {
     if (protocol === "udp") {
-      await using socket = bindUdp(target.namespace, isIP(target.address), target.source);
+      await using socket = bindUdp(target.namespace, isIP(target.address), target.source, nextUdpPort++);
       return await this.receives((text) => socket.send(text, target.port, target.address, () => undefined));
     }
     using connection = new Connection(target, {});
