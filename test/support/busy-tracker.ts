@@ -17,7 +17,7 @@ const pauseMaxMs = 1_000;
 export class BusyTracker {
   /** Target load, from 0 to 1. */
   wanted: number;
-  /** Load that the tracker measures. The load that it publishes follows with hysteresis, at most every 10 s. */
+  /** Load that the tracker measures. The load that it publishes follows with hysteresis, at most twice a minute. */
   load = 0;
   readonly #tracker: TrackerProcess;
   #pauseMs = 20;

@@ -61,7 +61,7 @@ export const lanConfig: GossipConfig = {
   reclaimMs: 30_000,
   reapMs: 24 * 3_600_000,
   packetBytes: 1_300,
-  loadIntervalMs: 10_000,
+  loadIntervalMs: 30_000,
   loadsPerPacket: 4,
 };
 

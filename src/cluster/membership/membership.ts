@@ -37,7 +37,7 @@ export interface ClusterMember {
   readonly name: string;
   readonly roles: readonly MemberRole[];
   readonly state: MemberState;
-  /** 0 to 1, in steps of 1/7, as published by the member. A change may be published up to ten seconds late. */
+  /** 0 to 1, in steps of 1/7, as published by the member. A change may be published up to half a minute late. */
   readonly load: number;
   /** Most of the load comes from other programs than the hosted tracker. Only agents report it. */
   readonly isApplicationLoad?: boolean;

@@ -71,15 +71,16 @@ export function foldLoads(
     const level = smoothed.get(name) ?? before?.level;
     if (level === undefined) continue;
     const mean = meanOfOthers(working, name) ?? meanOfOthers(smoothed, name);
+    // Without this hysteresis, a member just below the limit would be relieved again at each small rise.
+    const continues = before?.lastOverloadedMs === history.atMs && level - (mean ?? level) >= gapMin;
     // An overloaded member may answer the gossip late, so a suspicion does not end its overload.
     const isOverloaded = smoothed.has(name)
-      ? exceeds(level, mean) || (level >= fullLevel && level - lowest >= gapAlone)
+      ? continues || exceeds(level, mean) || (level >= fullLevel && level - lowest >= gapAlone)
       : before?.overloadedSinceMs !== undefined;
     const overloadedSinceMs = isOverloaded ? (before?.overloadedSinceMs ?? atMs) : undefined;
     const hasLasted = overloadedSinceMs !== undefined && atMs - overloadedSinceMs >= lastingMs;
-    const continues = isShedding(history, name) && level - (mean ?? level) >= gapMin;
-    const sheds = isApplicationLoad && (hasLasted || continues);
-    const lastOverloadedMs = hasLasted || sheds ? atMs : before?.lastOverloadedMs;
+    const sheds = isApplicationLoad && hasLasted;
+    const lastOverloadedMs = hasLasted ? atMs : before?.lastOverloadedMs;
     const lastSheddingMs = sheds ? atMs : before?.lastSheddingMs;
     members.set(name, {
       level,

@@ -48,6 +48,6 @@ export const defaultPolicy: PlacementPolicy = {
   handoffMs: 30_000,
   handoffMaxMs: 600_000,
   restMs: 120_000,
-  overloadedMs: 20_000,
+  overloadedMs: 10_000,
   calmMs: 600_000,
 };

@@ -17,15 +17,15 @@ describe("a member's load", () => {
     expect(cluster.node(0).events).toContainEqual(expect.objectContaining({ kind: "load" }));
   });
 
-  it("changes at most once in ten seconds, and then takes its latest value", () => {
+  it("changes at most once in thirty seconds, and then takes its latest value", () => {
     const cluster = SmallCluster.settled(4);
     setLoad(cluster, 0, 0.1);
     cluster.run(5_000);
     setLoad(cluster, 0, 0.9);
     setLoad(cluster, 0, 0.5);
-    cluster.run(4_900);
+    cluster.run(20_000);
     expect(loadAt(cluster, 1, "n0")).toBe(0);
-    cluster.run(5_100);
+    cluster.run(10_000);
     expect(loadAt(cluster, 1, "n0")).toBe(4);
   });
 
