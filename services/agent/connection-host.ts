@@ -3,6 +3,8 @@ import type { ConnectionHost } from "../../src/agent/connections/connection-even
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
 import type { HostHealth } from "../../src/agent/host-health.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
+import { readIpvsLayout } from "../../src/floating/ipvs/listing.ts";
+import { bypassesTracking } from "../../src/host/dataplane/nft/virtual-services.ts";
 import { openConntrack, readConntrack } from "../../src/host/kernel/conntrack/conntrack.ts";
 import { networkIdentity } from "../../src/host/kernel/network-identity.ts";
 import { readSysctl } from "../../src/host/kernel/sysctl.ts";
@@ -22,14 +24,19 @@ export function connectionHost(
 ): ConnectionHost {
   const conntrack = resources.use(openConntrack());
   let prepared = "";
+  const floatingAddresses = () => floating.agent.addresses.map(({ address }) => address);
+  const isBypassed = (): boolean => {
+    const ipvs = readIpvsLayout([...kernel.balancedAddresses(), ...floatingAddresses()]);
+    return ipvs !== undefined && bypassesTracking(ipvs.services, ipvs.isTracked);
+  };
   return {
     kernel: networkIdentity(),
     readEvents: () => tracking().readEvents(),
-    isTracking: () => tracking().isOn && health().report.untracked?.length === 0,
+    isTracking: () => tracking().isOn && health().report.untracked?.length === 0 && !isBypassed(),
     countsTraffic: () => readSysctl("net/netfilter/nf_conntrack_acct") === "1",
     readEntry: (record) => readConntrack(conntrack, record),
     prepare(isOn) {
-      const needs = isOn ? { floating: floating.agent.addresses.map(({ address }) => address) } : undefined;
+      const needs = isOn ? { floating: floatingAddresses() } : undefined;
       const wanted = JSON.stringify(needs) ?? "";
       if (wanted === prepared) return;
       try {

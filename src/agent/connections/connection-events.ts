@@ -31,7 +31,7 @@ export interface ConnectionHost {
   readonly kernel: string;
   /** Reads the events that the kernel has queued. Returns whether none is left, and none was lost. */
   readEvents(): Promise<boolean>;
-  /** False during a pause, and while a firewall exempts ports of an address from tracking. */
+  /** False during a pause, and while a firewall or IPVS keeps connections of an address from being tracked. */
   isTracking(): boolean;
   countsTraffic(): boolean;
   readEntry(record: ConntrackRecord): ConntrackRecord | undefined;
@@ -42,6 +42,8 @@ export interface ConnectionHost {
 const tickMs = 2_000;
 /** A pause of tracking gets a gap at once, after each such time, and at its end. */
 const pauseReportMs = 60_000;
+/** The agent looks for untracked ports and IPVS services every few seconds, so their gap begins this much earlier. */
+const noticeMs = 10_000;
 /** Longest wait of a stopping agent for its last events. */
 const stopMs = 1_000;
 
@@ -94,8 +96,12 @@ export class ConnectionEvents implements ConnectionSink {
   /** The agent has missed events of the kernel, or begins to. */
   miss(cause: GapCause): void {
     if (this.log.mode === "off") return;
+    this.#missFrom(cause, Math.min(this.#missed.get(cause) ?? this.#readUntilMs, this.log.dropSideFlows()));
+  }
+
+  #missFrom(cause: GapCause, fromMs: number): void {
     for (const address of this.#parts.observer().addresses) this.#missedAt.add(address);
-    if (!this.#missed.has(cause)) this.#missed.set(cause, this.#readUntilMs);
+    this.#missed.set(cause, fromMs);
   }
 
   /** Ends shortly after the signal aborts. */
@@ -141,6 +147,7 @@ export class ConnectionEvents implements ConnectionSink {
     const { host, file, observer, clock, log } = this.#parts;
     log.info("connection events are off; a coordinator's setting connectionEvents turns them on");
     this.log.mode = "off";
+    this.log.dropSideFlows();
     this.queue.clear();
     host.prepare(false);
     await file.remove().catch(() => undefined);
@@ -182,6 +189,7 @@ export class ConnectionEvents implements ConnectionSink {
       this.traffic.isCounted = host.countsTraffic();
       const nowMs = clock.nowMs();
       if (await host.readEvents()) this.#readUntilMs = nowMs;
+      this.log.keepSideFlowsOf(observer().addresses);
       await this.#reportMissed(signal);
       if (counts.removed < next.events) continue;
       const { untilMs: completeUntilMs, isRecovered } = next;
@@ -195,7 +203,8 @@ export class ConnectionEvents implements ConnectionSink {
   async #reportMissed(signal: AbortSignal): Promise<void> {
     const { host, clock } = this.#parts;
     const isPaused = !host.isTracking();
-    if (isPaused) this.miss("tracking-paused");
+    const unnoticedMs = Math.max(this.#startedAtMs, this.#readUntilMs - noticeMs);
+    if (isPaused) this.#missFrom("tracking-paused", this.#missed.get("tracking-paused") ?? unnoticedMs);
     if (this.#missed.size === 0 || (isPaused && clock.monotonicMs() - this.#pauseReportedMs < pauseReportMs)) return;
     const missed = [...this.#missed];
     const addresses = [...new Set([...this.#missedAt, ...this.#parts.observer().addresses])];

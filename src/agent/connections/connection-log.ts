@@ -4,10 +4,12 @@ import { connectionId, DistinctTimes } from "../../core/connections/connection-i
 import type { EventQueue } from "../../core/connections/event-queue.ts";
 import { closedText, type Described, describe, openedText } from "../../core/connections/event-text.ts";
 import { KeepingRemaps } from "../../core/connections/keeping-remaps.ts";
+import { type SideFlow, SideFlows } from "../../core/connections/side-flows.ts";
 import type { UnclosedConnection } from "../../core/connections/unclosed.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import { endOf, type FlowEnd, type LifecycleListener, wasEstablished } from "../../core/flow/lifecycle.ts";
-import type { ConntrackRecord } from "../../core/flow/observe.ts";
+import type { ConntrackRecord, ObservedChange } from "../../core/flow/observe.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { TrafficCounts } from "./traffic-counts.ts";
@@ -26,6 +28,7 @@ export class ConnectionLog implements LifecycleListener {
   readonly #parts: ConnectionLogParts;
   readonly #times = new DistinctTimes();
   readonly #remaps = new KeepingRemaps();
+  readonly #side = new SideFlows();
   #serial = 0;
 
   constructor(parts: ConnectionLogParts) {
@@ -41,6 +44,8 @@ export class ConnectionLog implements LifecycleListener {
   }
 
   opened(key: FlowKey, openedAtMs: number, isFound: boolean): boolean {
+    // When an address returns, the connections that its source has opened enter the flow table.
+    this.#side.take(key);
     if (this.mode === "off" || (this.mode === "recovering" && (isFound || key.protocol === "udp"))) return false;
     this.#open(describe(this.#parts.instance, { key, openedAtMs }), isFound);
     return true;
@@ -53,11 +58,29 @@ export class ConnectionLog implements LifecycleListener {
   /** A TCP connection that began and ended within one reading, and so never enters the flow table. */
   brief(key: FlowKey, first: ConntrackRecord, last: ConntrackRecord): void {
     if (this.mode === "off" || !wasEstablished(last)) return;
-    const { instance, clock } = this.#parts;
-    const connection = { key, openedAtMs: first.atMs ?? clock.nowMs() };
-    const described = describe(instance, connection, connectionId(instance, connection, ++this.#serial));
-    this.#open(described);
-    this.#close(described, endOf(last), last);
+    this.#openAndClose({ key, openedAtMs: first.atMs ?? this.#parts.clock.nowMs(), isFound: false }, last);
+  }
+
+  /** A change of one of the {@link SideFlows}. The end of another flow has no effect. */
+  sideChange({ key, state }: ObservedChange, record: ConntrackRecord): void {
+    if (this.mode === "off" || state === "half-open") return;
+    if (state === "closed") {
+      const flow = this.#side.take(key);
+      if (flow !== undefined) this.#openAndClose(flow, record);
+    } else if (key.protocol === "udp" || wasEstablished(record)) {
+      const openedAtMs = record.atMs ?? this.#parts.clock.nowMs();
+      if (!this.#side.add({ key, openedAtMs, isFound: state === "closing" })) this.refused(key);
+    }
+  }
+
+  /** Ends the side flows of the addresses that have left this instance. */
+  keepSideFlowsOf(addresses: readonly IpAddress[]): void {
+    for (const flow of this.#side.takeExcept(addresses)) this.#openAndClose(flow);
+  }
+
+  /** Forgets the side flows, because no listing finds their missed ends. Returns when the oldest began, or infinity. */
+  dropSideFlows(): number {
+    return this.#side.takeExcept([]).reduce((ms, { openedAtMs }) => Math.min(ms, openedAtMs), Number.POSITIVE_INFINITY);
   }
 
   /** The flow table has no room for this flow. */
@@ -73,6 +96,13 @@ export class ConnectionLog implements LifecycleListener {
     const described = describe(this.#parts.instance, connection, connection.id);
     if (connection.needsOpened) this.#open(described);
     if (end !== undefined) this.#close(described, end);
+  }
+
+  #openAndClose(flow: SideFlow, last?: ConntrackRecord): void {
+    const { instance } = this.#parts;
+    const described = describe(instance, flow, connectionId(instance, flow, ++this.#serial));
+    this.#open(described, flow.isFound);
+    this.#close(described, last === undefined ? "unknown" : endOf(last), last);
   }
 
   #open(connection: Described, isFound = false): void {

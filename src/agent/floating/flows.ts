@@ -19,6 +19,8 @@ import { udpKey } from "../../floating/drain/flows.ts";
 import { recordOf } from "../../floating/ipvs/connections.ts";
 import { type IpvsCensus, listBalanced } from "../../floating/ipvs/listing.ts";
 import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
+import { isFollowed } from "../../host/dataplane/floating/ports.ts";
+import { dnsPort } from "../../host/dataplane/floating/scope.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { HostListings } from "../flows/host-listings.ts";
 import type { ListedFlows } from "../flows/listings.ts";
@@ -56,6 +58,22 @@ export class FloatingFlows implements ListedFlows {
       // A command is about to cut the flow. The next listing shows whether it has ended.
       const cut = endOf(record) === "cut" ? observeConntrack(record, scope) : undefined;
       return cut && { ...cut, state: "closed", forgotten: true };
+    };
+  }
+
+  /** The set of UDP flows lacks DNS and the ports that are left out. With `keep: planned`, the listing has them. */
+  sideObserver(): ((record: ConntrackRecord) => ObservedChange | undefined) | undefined {
+    const entries = this.#floating().filter(({ keep }) => keep !== "planned");
+    if (entries.length === 0) return undefined;
+    const scope = this.#scope();
+    return (record) => {
+      const change = record.protocol === "udp" ? observeConntrack(record, scope) : undefined;
+      if (change === undefined) return undefined;
+      const { address, port } = change.key;
+      const entry = entries.find((each) => each.address === address);
+      if (entry === undefined) return undefined;
+      // The settings may have changed since the flow began, so every end counts.
+      return change.state === "closed" || port === dnsPort || !isFollowed(entry, "udp", port) ? change : undefined;
     };
   }
 

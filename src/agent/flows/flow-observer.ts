@@ -23,6 +23,7 @@ import {
   ListingObserver,
   type ObservedChange,
   observeConntrack,
+  observeOpenedSince,
   observeSocket,
   type SocketSighting,
 } from "../../core/flow/observe.ts";
@@ -76,7 +77,7 @@ export class FlowObserver {
 
   constructor(parts: ObserverParts) {
     this.#parts = parts;
-    this.#table = new FlowTable(parts.instance, undefined, parts.connections?.log);
+    this.#table = new FlowTable(parts.instance, parts.flowsMax, parts.connections?.log);
     this.#kept = new KeptDatagrams(parts.visitSent);
     this.#outdated = new Set(Array.from({ length: parts.shards }, (_, shard) => shard));
   }
@@ -193,18 +194,29 @@ export class FlowObserver {
   onConnections(records: Iterable<ConntrackRecord>, brief?: EventBatch["brief"]): void {
     const { clock, connections, listed } = this.#parts;
     const nowMs = clock.monotonicMs();
-    const observeListed = this.#watching && connections?.log.mode !== "off" ? listed?.observer?.() : undefined;
+    const watched = this.#watching && connections?.log.mode !== "off" ? listed : undefined;
+    const [observeListed, observeSide] = [watched?.observer?.(), watched?.sideObserver?.()];
     for (const record of records) {
       if (record.counters !== undefined && isEndedConnection(record)) connections?.onRemoved(record);
       else {
         const change = observeConntrack(record, this.#flowScope) ?? observeListed?.(record);
         if (change !== undefined) this.#onChange(change, record, brief?.get(record), nowMs);
+        else this.#onSideChange(observeOpenedSince(record, this.#flowScope) ?? observeSide?.(record), record, brief);
       }
     }
   }
 
+  #onSideChange(change: ObservedChange | undefined, record: ConntrackRecord, brief?: EventBatch["brief"]): void {
+    if (change === undefined) return;
+    const [log, first] = [this.#parts.connections?.log, brief?.get(record)];
+    if (first === undefined) log?.sideChange(change, record);
+    else log?.brief(change.key, first, record);
+  }
+
   #onChange(change: ObservedChange, record: ConntrackRecord, first: ConntrackRecord | undefined, nowMs: number): void {
     const { key } = change;
+    // A side flow may end after its address has returned, and before a listing has found it.
+    if (change.state === "closed" && !change.forgotten) this.#parts.connections?.log.sideChange(change, record);
     if (change.state === "closed" && this.#kept.has(key)) return;
     if (change.unproven === true) this.#relistings.doubt(key, nowMs);
     else if (change.forgotten) {

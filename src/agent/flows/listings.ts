@@ -23,6 +23,8 @@ export interface ListedFlows {
   readonly addresses: readonly IpAddress[];
   /** Returns what an event says about a flow of these addresses. Undefined if there are none. */
   observer?(): ((record: ConntrackRecord) => ObservedChange | undefined) | undefined;
+  /** Likewise for the flows that {@link list} leaves out. They only get connection events. */
+  sideObserver?(): ((record: ConntrackRecord) => ObservedChange | undefined) | undefined;
   /** Lists the flows of all these addresses, in slices between which other tasks run. */
   list(note: (flow: ObservedChange) => void): Promise<void>;
 }

@@ -42,6 +42,8 @@ export interface FlowSink {
 export interface ObserverParts {
   readonly instance: string;
   readonly shards: number;
+  /** Replaces the capacity of the flow table. */
+  readonly flowsMax?: number;
   /** Marks by which connections are recognised that this instance has opened since an address moved away. */
   readonly marks?: MarkLayout | undefined;
   /** Bucket layouts, updated from this instance's states and shared with the sink. */

@@ -187,6 +187,14 @@ export function observeConntrack(record: ConntrackRecord, flowScope: FlowScope):
   return { key, state, direction: "out", generation: outbound.generation, forgotten };
 }
 
+/** Like {@link observeConntrack}, for the connections that this instance has opened since their address moved away. */
+export function observeOpenedSince(record: ConntrackRecord, flowScope: FlowScope): ObservedChange | undefined {
+  const owner = record.mark === 0 ? undefined : flowScope.owned.get(record.reply.destination);
+  if (owner === undefined || !isOpenedSince(record, owner)) return undefined;
+  const { event, protocol, original, reply, tcpState, status, id } = record;
+  return observeConntrack({ event, protocol, original, reply, tcpState, status, id, mark: 0 }, flowScope);
+}
+
 /** A relay sets all bits of baton's mask on flows that it passes on. An answer of this host makes the flow its own. */
 function isRelayed({ mark, status }: ConntrackRecord, { openedSince }: PublicAddress): boolean {
   return openedSince !== undefined && (~mark & openedSince.mask) === 0 && (status & seenReply) === 0;

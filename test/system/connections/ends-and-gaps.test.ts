@@ -63,17 +63,23 @@ describe("connection events", { timeout: 180_000 }, () => {
     await set("acct=0");
   });
 
-  it("name the remap that kept a connection, and its cut", async () => {
+  it("name the remap that kept a connection, and its cut, and include what the source opens", async () => {
     await site.open([20_030, 20_031]);
     await site.client.call("ask", site.lab.address, echoPort, 20_032);
     const { id } = await site.lab.fixture.remap("vm-b", "draining");
     await site.client.call("end", [20_030], "close");
     await site.open([20_033], "close");
+    const source = site.servers.get("vm-a");
+    await site.client.call("serve", echoPort, clientAddress);
+    await source?.call("open", clientAddress, echoPort, portsFrom(20_040, 5), "close");
+    await source?.call("ask", clientAddress, echoPort, 61_500);
+    await site.expectHistories([echoPort], { "opened closed": 5 });
     await site.lab.baton("remaps", "cut", id, "--yes");
     await site.expectHistories([20_020, ...portsFrom(20_030, 4)], { "opened closed": 2, "opened cut": 3 });
     for (const port of portsFrom(20_030, 3)) expect(await site.closed(port)).toMatchObject([{ remap: id }]);
     expect((await site.closed(20_033))[0]).not.toHaveProperty("remap");
     await site.lab.remapWhere(id, "ends", ({ phase }) => phase === "completed");
+    await eventually(() => site.closed(echoPort)).toHaveLength(6);
     await site.lab.fixture.remap("vm-a", "completed");
     expect(await site.gaps()).toEqual([]);
   });

@@ -37,8 +37,12 @@ export async function startEventLab(theme: string, environment: NodeJS.ProcessEn
   const lab = resources.use(await OperatedLab.start(theme, {}, environment));
   const actor = async <C extends Calls>(host: string, script: string): Promise<Actor<C>> =>
     resources.use(await Actor.start<C>({ name: lab.fixture.namespace(host) }, `../connections/${script}.script.ts`));
-  for (const [host, own] of Object.entries(privateOf))
-    await (await actor<PortCalls>(host, "ports")).call("serve", echoPort, own);
+  const servers = new Map<string, Actor<PortCalls>>();
+  for (const [host, own] of Object.entries(privateOf)) {
+    const server = await actor<PortCalls>(host, "ports");
+    await server.call("serve", echoPort, own);
+    servers.set(host, server);
+  }
   const [client, reader] = [
     await actor<PortCalls>("client1", "ports"),
     await actor<ReaderCalls>("tracker1", "plain-reader"),
@@ -56,6 +60,7 @@ export async function startEventLab(theme: string, environment: NodeJS.ProcessEn
   return {
     lab,
     client,
+    servers,
     events,
     gaps,
     /** Removes the events that the test has read from the stream. */

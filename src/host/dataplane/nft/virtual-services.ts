@@ -22,6 +22,10 @@ export interface IpvsService {
 
 export const routesDirectly = ({ servers }: IpvsService): boolean => servers.some(({ translates }) => !translates);
 
+/** Whether connection tracking misses connections of these services. `isTracked`: net.ipv4.vs.conntrack is set. */
+export const bypassesTracking = (services: readonly IpvsService[], isTracked: boolean): boolean =>
+  services.some((service) => !isTracked || routesDirectly(service));
+
 /** The host's firewall sets the marks, so a service with a mark may take any packet. */
 export const mayServe = (service: VirtualService, address: IpAddress): boolean =>
   "mark" in service || service.address === address;

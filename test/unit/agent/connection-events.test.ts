@@ -1,0 +1,180 @@
+/** What a reader gets for connections that the flow table does not have: their events, or a gap. */
+import { pino } from "pino";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { ConnectionEvents, type ConnectionEventsParts } from "../../../src/agent/connections/connection-events.ts";
+import { FloatingFlows } from "../../../src/agent/floating/flows.ts";
+import { FlowObserver } from "../../../src/agent/flows/flow-observer.ts";
+import { type ConnectionEvent, connectionBatch } from "../../../src/core/api/connection-events.ts";
+import { SideFlows } from "../../../src/core/connections/side-flows.ts";
+import { Layouts } from "../../../src/core/flow/layouts.ts";
+import { type ConntrackRecord, reversed, type Tuple } from "../../../src/core/flow/observe.ts";
+import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
+import { connectionMark, defaultMarkMask, type MarkLayout, markLayout } from "../../../src/host/dataplane/nft/mark.ts";
+import { bypassesTracking } from "../../../src/host/dataplane/nft/virtual-services.ts";
+import { SimulatedClock } from "../../support/simulated-clock.ts";
+import { agentState, ip, plain } from "../host/dataplane/agent-states.ts";
+
+const [own, floating, peer] = [ip("10.77.0.11"), ip("192.0.2.100"), ip("198.51.100.2")];
+const marks = markLayout(defaultMarkMask) as MarkLayout;
+const stateOf = (generation: bigint) => agentState([{ ...plain, private: own, generation }], []);
+
+function entry(original: Tuple, more: Partial<ConntrackRecord>): ConntrackRecord {
+  return { event: "update", protocol: "udp", original, reply: reversed(original), status: 6, mark: 0, id: 1, ...more };
+}
+
+const datagram = (destinationPort: number, more: Partial<ConntrackRecord> = {}, destination = floating) =>
+  entry({ source: peer, sourcePort: 40_000, destination, destinationPort }, more);
+const ownOpen = (tcpState: ConntrackRecord["tcpState"], status = 6) =>
+  entry(
+    { source: own, sourcePort: 40_000, destination: peer, destinationPort: 443 },
+    { protocol: "tcp", tcpState, status, mark: connectionMark(marks, "new", 2n) },
+  );
+
+async function start(addresses: readonly FloatingAddress[] = []) {
+  const [clock, stop] = [new SimulatedClock(), new AbortController()];
+  const common = { instance: "vm-a", clock, log: pino({ enabled: false }) };
+  const kernel = { isSubscribed: true, hasUntracked: false };
+  const [events, tracked]: [ConnectionEvent[], unknown[]] = [[], []];
+  const nothing = async () => undefined;
+  const none = async () => [];
+  const publish = async (_: string, data: Buffer) =>
+    BigInt(events.push(...connectionBatch.parse(JSON.parse(data.toString())).events));
+  const stores = {
+    bus: { publish, hasStream: async () => true, storedMessage: nothing },
+    file: { read: () => undefined, write: nothing },
+  } as unknown as Pick<ConnectionEventsParts, "bus" | "file" | "trackers">;
+  const connections: ConnectionEvents = new ConnectionEvents({
+    ...common,
+    ...stores,
+    bufferBytes: 65_536,
+    observer: () => observer,
+    host: {
+      kernel: "boot",
+      readEvents: async () => kernel.isSubscribed,
+      isTracking: () => kernel.isSubscribed && !kernel.hasUntracked,
+      countsTraffic: () => false,
+      readEntry: () => undefined,
+      prepare() {},
+    },
+  });
+  const census = { *udpFlows() {}, holds: () => true, keysIn: () => undefined, addressesIn: () => undefined };
+  const sink = { adopt: nothing, snapshot: none, snapshotShard: none, barrier: none, forwards() {}, speakFor() {} };
+  const observer = new FlowObserver({
+    ...common,
+    ...{ shards: 1, layouts: new Layouts(1), flowsMax: 1, marks, connections },
+    listings: { walk: nothing },
+    listed: new FloatingFlows(() => addresses, { walk: nothing }, census),
+    sink: { ...sink, change: (flow) => tracked.push(flow) },
+  });
+  observer.watch(stateOf(2n));
+  const running = connections.run(stop.signal);
+  onTestFinished(() => {
+    stop.abort();
+    return running;
+  });
+  await clock.advance(30_500);
+  /** Hands the records to the observer, and lets two ticks pass. Returns a word for each event so far. */
+  const feed = async (...records: ConntrackRecord[]): Promise<string[]> => {
+    observer.onConnections(records);
+    await clock.advance(4_000);
+    return events.map((each) => (each.event === "gap" ? each.cause : each.event === "closed" ? each.end : "opened"));
+  };
+  const isInGap = (ms: number): boolean =>
+    events.some((each) => each.event === "gap" && Date.parse(each.from) <= ms && ms <= Date.parse(each.to));
+  return { clock, kernel, connections, observer, events, tracked, feed, isInGap };
+}
+
+describe("gaps", () => {
+  it("cover a pause of tracking from its beginning to its end", async () => {
+    const { clock, kernel, connections, feed, isInGap } = await start();
+    const fromMs = clock.nowMs();
+    kernel.isSubscribed = false;
+    connections.miss("tracking-paused");
+    expect(await feed()).toEqual(["tracking-paused"]);
+    await clock.advance(86_000);
+    kernel.isSubscribed = true;
+    await clock.advance(120_000);
+    expect(await feed()).toHaveLength(3);
+    for (let ms = 0; ms <= 90_000; ms += 500) expect(isInGap(fromMs + ms)).toBe(true);
+    expect([fromMs - 3_000, fromMs + 93_000].map(isInGap)).toEqual([false, false]);
+  });
+
+  it("begin before the agent has noticed an untracked port", async () => {
+    const { clock, kernel, feed, isInGap } = await start();
+    const firstPacketMs = clock.nowMs();
+    expect(await feed()).toEqual([]);
+    kernel.hasUntracked = true;
+    expect(await feed()).toEqual(["tracking-paused"]);
+    expect(isInGap(firstPacketMs)).toBe(true);
+  });
+
+  it("stand for a flow that the full table refuses", async () => {
+    const { clock, feed, isInGap } = await start();
+    const atMs = clock.nowMs();
+    expect(await feed(datagram(1, {}, own), datagram(2, {}, own))).toEqual(["opened", "buffer-full"]);
+    expect(isInGap(atMs)).toBe(true);
+  });
+
+  it.each([
+    [true, true, false],
+    [true, false, true],
+    [false, true, true],
+  ])("are due for IPVS with NAT %s and tracking %s: %s", (translates, isTracked, isDue) => {
+    const servers = [{ address: own, port: 80, translates }];
+    expect(bypassesTracking([{ service: { mark: 1 }, servers }], isTracked)).toBe(isDue);
+  });
+});
+
+describe("a connection that a source opens during its drain", () => {
+  it("has both events at its end, unless it is refused, and the trackers don't learn it", async () => {
+    const { feed, events, tracked } = await start();
+    await feed(ownOpen("SYN_SENT", 0), ownOpen("CLOSE", 0), ownOpen("SYN_SENT", 0), ownOpen("ESTABLISHED"));
+    expect(await feed(ownOpen("FIN_WAIT"), ownOpen("TIME_WAIT"), ownOpen("CLOSE"))).toEqual(["opened", "closed"]);
+    expect(events[1]).toMatchObject({ address: plain.address, port: 40_000, peerPort: 443, durationMs: 4_000 });
+    expect(tracked).toEqual([]);
+  });
+
+  it.each([true, false])("counts once if the address returns (in the flow table: %s)", async (entersTable) => {
+    const { feed, observer } = await start();
+    await feed(ownOpen("ESTABLISHED"));
+    observer.watch(stateOf(3n));
+    if (entersTable) await feed(ownOpen("ESTABLISHED"));
+    expect(await feed(ownOpen("TIME_WAIT"))).toEqual(["opened", "closed"]);
+  });
+
+  it("ends with the drain", async () => {
+    const { feed, observer } = await start();
+    await feed(ownOpen("ESTABLISHED"));
+    observer.watch(agentState([], []));
+    expect(await feed()).toEqual(["opened", "unknown"]);
+  });
+
+  it("lies in the gap if its end may be lost", async () => {
+    const { clock, feed, observer, isInGap } = await start();
+    const openedAtMs = clock.nowMs();
+    await feed(ownOpen("ESTABLISHED"));
+    observer.onOverflow();
+    expect(await feed()).toEqual(["kernel-overflow"]);
+    expect(isInGap(openedAtMs)).toBe(true);
+  });
+});
+
+it("DNS and left-out UDP ports of a floating address have events, and the trackers don't learn them", async () => {
+  const { feed, events, tracked } = await start([{ address: floating, peers: [], except: ["udp/123"] }]);
+  await feed(datagram(53, { status: 0 }), datagram(53, { event: "destroy", status: 0 }));
+  const lives = [53, 123, 443].flatMap((port) => [datagram(port), datagram(port, { event: "destroy" })]);
+  expect(await feed(...lives)).toEqual(["opened", "timed-out", "opened", "timed-out"]);
+  expect(events).toMatchObject([53, 53, 123, 123].map((port) => ({ address: floating, port })));
+  expect(tracked).toEqual([]);
+});
+
+it("side flows are bounded", () => {
+  const flows = new SideFlows(2);
+  const add = (peerPort: number): boolean => {
+    const key = { address: floating, protocol: "udp", peer, port: 53, peerPort } as const;
+    return flows.add({ key, openedAtMs: 0, isFound: false });
+  };
+  expect([1, 2, 1, 3].map(add)).toEqual([true, true, true, false]);
+  expect(flows.takeExcept([]).length).toBe(2);
+  expect(add(3)).toBe(true);
+});
