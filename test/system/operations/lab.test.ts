@@ -169,7 +169,7 @@ describe("the lab", () => {
 
   it("removes everything on `down`, even if its own records are missing", async () => {
     const pids = (await status()).services.map((service) => service.pid);
-    const directory = (await mustLab("env")).replace(/^.*unix:(.*)\/socket\/.*\n$/, "$1");
+    const directory = /unix:(.*)\/socket\//.exec(await mustLab("env"))?.[1] ?? "";
     rmSync(join(directory, "lab.json"));
     rmSync(join(directory, "process"), { recursive: true });
     await mustLab("down");
