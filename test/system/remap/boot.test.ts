@@ -75,7 +75,9 @@ describe("a reboot without a coordinator", () => {
       await until("the guard to be added", timeoutMs, async () =>
         /^(?!.*_draft).*baton_guard/s.test(await tables("vm-b")),
       );
-      const own = [...flowTables, "inet baton_fence", "inet baton_guard"].map((name) => `table ${name}`).sort();
+      const own = [...flowTables, "inet baton_fence", "inet baton_guard", "ip baton_masqueraded"]
+        .map((name) => `table ${name}`)
+        .sort();
       expect((await tables("vm-b")).trim().split(/ ?\n/).sort()).toEqual(own);
       await expectProgress();
       await nothingBroken();
