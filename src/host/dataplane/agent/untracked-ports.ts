@@ -1,4 +1,5 @@
 /** Finds ports whose traffic another program exempts from connection tracking. The agent sees none of their flows. */
+import { formatPrefix } from "../../../core/flow/address.ts";
 import { type Port, parsePort } from "../../../core/flow/port.ts";
 import type { AgentAddress } from "../../../core/node/state.ts";
 import { chainFor, setName } from "../nft/names.ts";
@@ -30,10 +31,20 @@ export function untrackedChains(scope: RuleScope, { private: own }: AgentAddress
     `${scope.words.saddr} ${scope.state.probeSource} return`,
     ...first,
     `${port} ${set} update ${set} { ${port} } return`,
+    ...skipFabric(scope),
     `meta l4proto udp ${note}`,
     `tcp flags & syn == 0 ${note}`,
   ];
   return [{ name: chainFor.untracked(own), rules }];
+}
+
+/**
+ * On Linux 6.18, a packet from the fabric can miss a set of the fabric's prefixes while the rules change. Its port would then count
+ * as exempt for minutes. A single prefix needs no set.
+ */
+function skipFabric({ words, state, family }: RuleScope): string[] {
+  if (family === 4 && state.fabric.length === 1) return [];
+  return state.fabric.map((prefix) => `${words.saddr} ${formatPrefix(prefix)} return`);
 }
 
 const protocolsByNumber: Readonly<Record<number, string>> = { 6: "tcp", 17: "udp" };
