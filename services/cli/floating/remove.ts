@@ -6,6 +6,7 @@ import { AddressStateFiles } from "../../../src/floating/address-state.ts";
 import { Census, countOf } from "../../../src/floating/census.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
+import { takeBack } from "../../../src/floating/handover/steps.ts";
 import { removeFloating } from "../../../src/floating/removal.ts";
 import { type PeerView, surveyPeers } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
@@ -17,7 +18,6 @@ import { CommandFailed } from "../failure.ts";
 import { hostFiles, stopAgent } from "../setup/host-files.ts";
 import type { Shell } from "../shell.ts";
 import { setShutdownLimit } from "../shutdown/units.ts";
-import { takeBack } from "./drain.ts";
 import { apply, validText, without } from "./edit.ts";
 import { agentFile, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
 

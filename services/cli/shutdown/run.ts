@@ -58,8 +58,8 @@ async function drainFloating(
     await drain(shell, { ...options, atShutdown: true, leftOut, onDeadline: "cut", deadline, cutOver });
     return;
   }
-  using handover = new Handover(config, shell);
+  using handover = new Handover({ ...config, atShutdown: true }, shell);
   // The peers must be prepared when the addresses return.
-  if (handover.held().length > 0) handover.announce(true);
+  if (handover.held().length > 0) handover.announce();
   shell.terminal.lines([["The floating addresses have no connections here."]]);
 }

@@ -21,7 +21,11 @@ export interface HandoverSettings {
   readonly stateDirectory: string;
   readonly served: readonly FloatingAddress[];
   readonly mover?: MoverCommands | undefined;
+  readonly atShutdown?: boolean | undefined;
 }
+
+export const moverOf = ({ mover, stateDirectory }: HandoverSettings): Mover =>
+  mover === undefined ? keepalived : commandMover(mover, stateDirectory);
 
 interface Context {
   readonly clock: Clock;
@@ -41,10 +45,12 @@ export class Handover implements Disposable {
   readonly #wishes: WishFile;
   readonly #addresses: readonly FloatingAddress[];
   readonly #context: Context;
+  readonly #atShutdown: boolean;
 
   constructor(settings: HandoverSettings, context: Context) {
     this.file = new HandoverFile(settings);
-    this.mover = settings.mover === undefined ? keepalived : commandMover(settings.mover, settings.stateDirectory);
+    this.mover = moverOf(settings);
+    this.#atShutdown = settings.atShutdown === true;
     this.#wishes = new WishFile(settings);
     this.#addresses = settings.served;
     this.#context = context;
@@ -62,9 +68,9 @@ export class Handover implements Disposable {
   }
 
   /** Tells the peers that this host wants to drain. */
-  announce(atShutdown: boolean): void {
+  announce(): void {
     const held = this.held();
-    this.file.update({ atShutdown });
+    this.file.update({ atShutdown: this.#atShutdown });
     this.#wishes.announce({ held: held.map(({ address }) => address), services: servicesInUse(this.#census, held) });
   }
 
